@@ -1,7 +1,7 @@
 /**
- * Connections to the endpoints of a cluster: one per endpoint, opened together, each reopened after a loss with growing
- * pauses. A call takes the next usable connection in turn and waits for one when there is none, as a gRPC channel with
- * the round-robin policy does.
+ * Connections to the endpoints of a cluster: one per endpoint, dialed concurrently, and reconnected with exponential
+ * backoff. As in a gRPC channel with the round-robin policy, a call takes the next usable connection, and waits if
+ * there is none.
  */
 import { GrpcClient } from "../grpc/client.ts";
 import { GrpcError } from "../grpc/status.ts";
@@ -14,49 +14,49 @@ import { Code } from "../wire/errors.ts";
 import { dialText } from "./dial-text.ts";
 import { parseEndpoint, usesTls, type Endpoint } from "./endpoint.ts";
 
-/** First pause after a failed connect, doubled up to the longest one, each varied by a fifth. */
-const reconnectMsFirst = 100;
-const reconnectMsLongest = 5000;
-/** Each dial that follows a failed one is given twice its time, up to this: enough to shake hands with a satellite's far side. */
-const dialMsLongest = 8000;
+/** Reconnection backoff: doubles from the first value to the second, with ±20% jitter. */
+const backoffMsMin = 100;
+const backoffMsMax = 5000;
+/** The dial timeout doubles after each failure up to this, which allows a TLS handshake over a satellite link. */
+const dialTimeoutMsMax = 8000;
 
-/** A call that has waited for so long for a connection says so in the log, once until there is one. */
-const silenceMsMax = 10_000;
+/** A warning is logged when a call has waited this long for a connection, once per outage. */
+const outageWarningMs = 10_000;
 
-/** gRPC is spoken over HTTP/2, and servers that can do something else too must know that we want it. */
+/** gRPC needs HTTP/2, which a server that also speaks HTTP/1.1 selects by ALPN. */
 const alpn = ["h2"];
 
-/** How servers are known, and how they know us. */
+/** TLS settings: how servers are verified, and the client certificate. */
 export interface ClientSecurity extends Pick<ClientTls, "certFile" | "keyFile" | "caFile"> {
-  /** Name that every server's certificate must bear; default: the host of its endpoint. */
+  /** The name to verify in every server certificate. Default: the host of each endpoint. */
   readonly serverName?: string | undefined;
-  /** False: whoever answers is taken for the server. Default true. */
+  /** False skips the verification of the server certificate. Default true. */
   readonly verifiesServer?: boolean;
 }
 
 export interface ChannelOptions {
   readonly network: Network;
   readonly clock: Clock;
-  /** Varies the pauses between connects. */
+  /** Source of the backoff jitter. */
   readonly random: Pick<Random, "float">;
   readonly endpoints: readonly string[];
-  /** Endpoints that do not say `http://` are reached over TLS. Without it those are that say `https://`. */
+  /** If set, all endpoints except `http://` use TLS. Otherwise the scheme decides; see {@link usesTls}. */
   readonly security?: ClientSecurity | undefined;
   readonly log: Logger;
-  /** For programs that run on while nobody can be reached: the log says why, once for each reason. Default false. */
+  /** For long-running programs: logs why a connection attempt failed, whenever the reason changes. Default false. */
   readonly logsFailures?: boolean;
-  /** Longest wait for the first connection, until the server has said something; 0 = the system's. */
+  /** Initial timeout for the dial and for the server's HTTP/2 preface; 0 = the operating system's. */
   readonly dialTimeoutMs: number;
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** Ping also while no call is open; default false. */
+  /** Send keepalive pings even while no call is open. Default false. */
   readonly pingsWithoutCalls?: boolean;
-  /** Largest message sent and received; 0 = the defaults of etcd's client (2 MiB, 2 GiB). */
+  /** Message size limits; 0 = clientv3's defaults (2 MiB to send, 2 GiB to receive). */
   readonly maxSendBytes: number;
   readonly maxReceiveBytes: number;
 }
 
-/** One endpoint's connection: in one of these states, `ready` being the only one that serves calls. */
+/** The state of one endpoint's connection. `greeting` waits for the server's preface; only `ready` serves calls. */
 type LinkState =
   | { readonly kind: "connecting"; readonly dial: AbortController }
   | { readonly kind: "greeting"; readonly client: GrpcClient; readonly timer: Timer | undefined }
@@ -68,10 +68,10 @@ export class Channel {
   readonly #options: ChannelOptions;
   readonly #links: Link[];
   #waiters: ((usable: boolean) => void)[] = [];
-  #turn = 0;
+  #nextIndex = 0;
   #lastError: string | undefined;
-  /** The log has said that nobody can be reached. */
-  #isLossTold = false;
+  /** The current outage has been logged. */
+  #isOutageLogged = false;
 
   constructor(options: ChannelOptions) {
     this.#options = options;
@@ -80,7 +80,7 @@ export class Channel {
       const isSecure = usesTls(endpoint, endpoints[0], options.security !== undefined);
       return new Link(options, endpoint, isSecure ? tlsFor(endpoint, options) : undefined, {
         ready: () => {
-          this.#isLossTold = false;
+          this.#isOutageLogged = false;
           this.#wake(true);
         },
         failed: (message) => {
@@ -98,16 +98,16 @@ export class Channel {
     return this.#options.clock;
   }
 
-  /** Why the most recent failed connection attempt failed. */
+  /** The error of the most recent failed connection attempt. */
   get lastError(): string | undefined {
     return this.#lastError;
   }
 
   /**
-   * The next usable connection.
+   * Waits for the next usable connection.
    *
-   * @param deadline - monotonic milliseconds; undefined = wait for ever.
-   * @throws {GrpcError} DeadlineExceeded, with the last connection error in its text; Canceled after `close`.
+   * @param deadline - monotonic milliseconds; undefined = no deadline.
+   * @throws {GrpcError} DeadlineExceeded, with the last connection error in its message; Canceled after `close`.
    */
   async connection(deadline: number | undefined): Promise<GrpcClient> {
     for (;;) {
@@ -115,7 +115,7 @@ export class Channel {
       if (client !== undefined) return client;
       if (this.#links.every((link) => link.isClosed))
         throw new GrpcError(Code.Canceled, "grpc: the client connection is closing");
-      if (!(await this.#changed(deadline))) {
+      if (!(await this.#waitForChange(deadline))) {
         const detail =
           this.#lastError === undefined ? "context deadline exceeded" : `latest balancer error: ${this.#lastError}`;
         throw new GrpcError(Code.DeadlineExceeded, detail);
@@ -123,7 +123,7 @@ export class Channel {
     }
   }
 
-  /** Connects now wherever a pause is under way: for who knows that a server has come back. */
+  /** Reconnects immediately to every endpoint that is in backoff. For callers that know that a server has restarted. */
   resetBackoff(): void {
     for (const link of this.#links) link.resetBackoff();
   }
@@ -136,24 +136,24 @@ export class Channel {
   /** The next usable connection in round-robin order, without waiting. */
   nextConnection(): GrpcClient | undefined {
     for (let count = 0; count < this.#links.length; count++) {
-      const { client } = this.#links[this.#turn++ % this.#links.length];
+      const { client } = this.#links[this.#nextIndex++ % this.#links.length];
       if (client !== undefined) return client;
     }
     return undefined;
   }
 
-  /** Resolves with true when a connection came up or the channel closed, with false at the deadline. */
-  #changed(deadline: number | undefined): Promise<boolean> {
+  /** Resolves with true when a connection becomes ready or the channel closes, and with false at the deadline. */
+  #waitForChange(deadline: number | undefined): Promise<boolean> {
     const { clock } = this.#options;
     return new Promise((resolve) => {
-      const silence = clock.setTimer(() => this.#tellLoss(), silenceMsMax);
+      const warningTimer = clock.setTimer(() => this.#logOutage(), outageWarningMs);
       const timer =
         deadline === undefined
           ? undefined
           : clock.setTimer(() => settle(false), Math.max(0, deadline - clock.monotonic()));
       const settle = (usable: boolean): void => {
         timer?.cancel();
-        silence.cancel();
+        warningTimer.cancel();
         this.#waiters = this.#waiters.filter((waiter) => waiter !== settle);
         resolve(usable);
       };
@@ -161,9 +161,9 @@ export class Channel {
     });
   }
 
-  #tellLoss(): void {
-    if (this.#isLossTold) return;
-    this.#isLossTold = true;
+  #logOutage(): void {
+    if (this.#isOutageLogged) return;
+    this.#isOutageLogged = true;
     const endpoints = this.endpoints.map((endpoint) => parseEndpoint(endpoint).authority);
     this.#options.log.warn("no endpoint can be reached; waiting for one", { endpoints, error: this.#lastError });
   }
@@ -191,14 +191,14 @@ interface LinkEvents {
 class Link {
   readonly #options: ChannelOptions;
   readonly #endpoint: Endpoint;
-  /** The same object for every connection: what was read from the files hangs on it. */
+  /** The same object for every connection, because it is the cache key for the contents of the TLS files. */
   readonly #tls: ClientTls | undefined;
   readonly #events: LinkEvents;
   #state: LinkState = { kind: "closed" };
-  #pauseMs = reconnectMsFirst;
+  #backoffMs = backoffMsMin;
   #dialMs: number;
-  /** The last failure in the log. */
-  #logged = "";
+  /** The last failure that was logged. */
+  #lastLoggedFailure = "";
 
   constructor(options: ChannelOptions, endpoint: Endpoint, tls: ClientTls | undefined, events: LinkEvents) {
     this.#options = options;
@@ -213,7 +213,7 @@ class Link {
     return this.#state.kind === "closed";
   }
 
-  /** The connection when it can take a call. */
+  /** The connection, if it can accept a call. */
   get client(): GrpcClient | undefined {
     return this.#state.kind === "ready" && this.#state.client.usable ? this.#state.client : undefined;
   }
@@ -221,7 +221,7 @@ class Link {
   resetBackoff(): void {
     if (this.#state.kind !== "waiting") return;
     this.#state.timer.cancel();
-    this.#pauseMs = reconnectMsFirst;
+    this.#backoffMs = backoffMsMin;
     this.#connect();
   }
 
@@ -270,40 +270,43 @@ class Link {
       ...(maxSendBytes > 0 ? { maxSendBytes } : {}),
       ...(maxReceiveBytes > 0 ? { maxReceiveBytes } : {}),
     });
-    // Somebody who accepts and says nothing is no server.
-    let isSilent = false;
-    const giveUp = (): void => {
-      isSilent = true;
+    // A peer that accepts the connection but sends no preface counts as a failed dial.
+    let isTimedOut = false;
+    const onPrefaceTimeout = (): void => {
+      isTimedOut = true;
       client.close();
     };
-    const timer = this.#dialMs > 0 ? clock.setTimer(giveUp, this.#dialMs) : undefined;
+    const timer = this.#dialMs > 0 ? clock.setTimer(onPrefaceTimeout, this.#dialMs) : undefined;
     this.#state = { kind: "greeting", client, timer };
-    void client.greeted.then(() => this.#greeted());
+    void client.greeted.then(() => this.#onPreface());
     void client.closed.then((error) => {
       if (this.isClosed) return;
       if (this.#state.kind === "greeting") {
         timer?.cancel();
-        this.#failedWith(`error reading server preface: ${isSilent ? "i/o timeout" : lossText(error)}`);
+        this.#reportFailure(`error reading server preface: ${isTimedOut ? "i/o timeout" : closeReason(error)}`);
       }
       this.#retryLater();
     });
   }
 
-  /** Only now is it known that the server wants to talk to us: under TLS 1.3 it judges our certificate after the handshake. */
-  #greeted(): void {
+  /**
+   * Only the preface proves that the server accepted the client: in TLS 1.3 it verifies the client certificate after
+   * the handshake.
+   */
+  #onPreface(): void {
     if (this.#state.kind !== "greeting") return;
     this.#state.timer?.cancel();
     this.#state = { kind: "ready", client: this.#state.client };
-    this.#pauseMs = reconnectMsFirst;
+    this.#backoffMs = backoffMsMin;
     this.#dialMs = this.#options.dialTimeoutMs;
-    this.#logged = "";
+    this.#lastLoggedFailure = "";
     this.#events.ready();
   }
 
   #failed(error: unknown): void {
     if (this.isClosed) return;
     const isHandshake = error instanceof NetworkError && error.code === "ETLS";
-    this.#failedWith(
+    this.#reportFailure(
       isHandshake
         ? `transport: authentication handshake failed: ${error.message}`
         : `transport: Error while dialing: ${dialText(this.#endpoint.address, error)}`,
@@ -311,10 +314,10 @@ class Link {
     this.#retryLater();
   }
 
-  #failedWith(description: string): void {
+  #reportFailure(description: string): void {
     const { log, logsFailures = false } = this.#options;
-    if (logsFailures && description !== this.#logged) {
-      this.#logged = description;
+    if (logsFailures && description !== this.#lastLoggedFailure) {
+      this.#lastLoggedFailure = description;
       log.warn("failed to connect to an endpoint; retrying", {
         endpoint: this.#endpoint.authority,
         error: description,
@@ -325,15 +328,15 @@ class Link {
 
   #retryLater(): void {
     const { clock, random } = this.#options;
-    const pauseMs = this.#pauseMs * (0.8 + 0.4 * random.float());
-    this.#pauseMs = Math.min(this.#pauseMs * 2, reconnectMsLongest);
-    this.#dialMs = Math.max(this.#dialMs, Math.min(this.#dialMs * 2, dialMsLongest));
+    const pauseMs = this.#backoffMs * (0.8 + 0.4 * random.float());
+    this.#backoffMs = Math.min(this.#backoffMs * 2, backoffMsMax);
+    this.#dialMs = Math.max(this.#dialMs, Math.min(this.#dialMs * 2, dialTimeoutMsMax));
     this.#state = { kind: "waiting", timer: clock.setTimer(() => this.#connect(), pauseMs) };
   }
 }
 
-/** What ended a connection before the server said a word. */
-function lossText(error: NetworkError | undefined): string {
+/** Describes the error that closed a connection before the server's preface. */
+function closeReason(error: NetworkError | undefined): string {
   if (error === undefined) return "EOF";
   return error.code === "ECONNRESET" ? "read: connection reset by peer" : error.message;
 }

@@ -1,12 +1,12 @@
 /**
- * Errors of the client as Go's clientv3 shows them: etcd's own texts stand bare (`etcdserver: key is not provided`),
- * anything else as `rpc error: code = Unavailable desc = ...`, and a deadline as `context deadline exceeded`.
+ * Client errors, formatted as clientv3 formats them: etcd's own messages without a prefix (`etcdserver: key is not
+ * provided`), a timeout as `context deadline exceeded`, and all others as `rpc error: code = Unavailable desc = ...`.
  */
 import { messageOf } from "../base/errors.ts";
 import { GrpcError } from "../grpc/status.ts";
 import { Code, codeName, reasons } from "../wire/errors.ts";
 
-/** Texts that Go's client knows and therefore prints without their code. */
+/** Messages that clientv3 recognizes and therefore prints without their code. */
 const knownMessages: ReadonlySet<string> = new Set(
   Object.values(reasons)
     .map((reason) => reason.message)
@@ -16,10 +16,10 @@ const knownMessages: ReadonlySet<string> = new Set(
 export class ClientError extends Error {
   override readonly name = "ClientError";
   readonly code: number;
-  /** The server's text without any decoration. */
+  /** The server's message, without the `rpc error` prefix. */
   readonly description: string;
 
-  /** @param message - as Go's client prints the error. */
+  /** @param message - the error as clientv3 prints it. */
   constructor(code: number, description: string, message: string, options?: ErrorOptions) {
     super(message, options);
     this.code = code;
@@ -27,12 +27,12 @@ export class ClientError extends Error {
   }
 }
 
-/** What Go prints of a status that was not converted: `rpc error: code = NotFound desc = ...`. */
+/** Formats a status as grpc-go does: `rpc error: code = NotFound desc = ...`. */
 export function statusText(error: GrpcError): string {
   return `rpc error: code = ${codeName(error.code)} desc = ${error.message}`;
 }
 
-/** Converts what a call threw; `timedOut` when our own deadline passed. */
+/** Converts the error of a call. @param timedOut - the client's own deadline has passed. */
 export function clientError(error: unknown, timedOut = false): ClientError {
   if (error instanceof ClientError) return error;
   if (!(error instanceof GrpcError)) {

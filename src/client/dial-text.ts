@@ -1,10 +1,10 @@
-/** What Go says of a connection that could not be made. */
+/** Formats dial errors as Go's `net` package does. */
 import { messageOf } from "../base/errors.ts";
 import { joinHostPort } from "../base/host-port.ts";
 import type { Address } from "../platform/address.ts";
 import { NetworkError } from "../platform/network.ts";
 
-/** System error → Go's words for it. */
+/** System error code → Go's message. */
 const systemTexts: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connect: connection refused",
   ENETUNREACH: "connect: network is unreachable",
@@ -19,7 +19,7 @@ export function dialText(address: Address, error: unknown): string {
   const target =
     "path" in address ? `dial unix ${address.path}` : `dial tcp ${joinHostPort(address.host, address.port)}`;
   if (error instanceof NetworkError) {
-    // Nothing was dialled: there is no address.
+    // The error occurred before there was an address to dial.
     if (/^(lookup|address) |^missing address/.test(error.message)) return `dial tcp: ${error.message}`;
     return `${target}: ${systemTexts[error.code] ?? error.message}`;
   }

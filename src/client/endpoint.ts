@@ -1,5 +1,5 @@
 /**
- * What an endpoint of `--endpoints` means: where to connect and whether the connection must be encrypted.
+ * Parses an endpoint of `--endpoints` into its address and its TLS requirement.
  *
  * @see etcd client/v3/internal/endpoint/endpoint.go
  */
@@ -8,20 +8,20 @@ import { Url } from "../base/url.ts";
 import type { Address } from "../platform/address.ts";
 
 export interface Endpoint {
-  /** As the user wrote it; it may hold a password. */
+  /** The original text, which may contain a password. */
   readonly text: string;
   readonly address: Address;
-  /** Why `address` leads nowhere, in Go's words: `address 10.0.0.1: missing port in address`. It is not dialled then. */
+  /** Go's error message if the address is invalid: `address 10.0.0.1: missing port in address`. It is then never dialed. */
   readonly problem: string | undefined;
   /** `:authority` of requests. */
   readonly authority: string;
-  /** What the server's certificate must be for. */
+  /** The name to verify in the server's certificate. */
   readonly serverName: string;
-  /** `required` for `https` and `unixs`, `never` for `http`; others leave it to {@link usesTls}. */
+  /** `required` for `https` and `unixs`, `never` for `http`; otherwise {@link usesTls} decides. */
   readonly tls: "required" | "never" | "optional";
 }
 
-/** Never throws: an address that makes no sense fails when it is dialled, as with Go's client. */
+/** Never throws: as in clientv3, an invalid address fails when it is dialed. */
 export function parseEndpoint(text: string): Endpoint {
   const unix = /^(unixs?):(\/\/)?(.*)$/i.exec(text);
   if (unix !== null) {
@@ -31,7 +31,8 @@ export function parseEndpoint(text: string): Endpoint {
     const tls = unix[1].toLowerCase() === "unixs" ? "required" : "optional";
     return { text, address: { path }, problem: undefined, authority, serverName, tls };
   }
-  // Nobody asks for user and password, and their signs (`#`, `%`, `/`) must not stand in the way of the host.
+  // User info is ignored. Strip it, so that special characters in it (`#`, `%`, `/`) do not break the parsing of the
+  // host.
   const plain = webUrl(text) === undefined ? text.replace(/^(https?:\/\/)?.*@/is, "$1") : text;
   const url = webUrl(plain);
   const tls = url === undefined ? "optional" : url.scheme === "https" ? "required" : "never";
@@ -53,22 +54,22 @@ export function parseEndpoint(text: string): Endpoint {
   }
 }
 
-/** Puts together what the commas of a list cut: `http://user:pass,word@host:2379`. Blanks around an endpoint do not count. */
+/** Rejoins endpoints that were split at a comma in a password (`http://user:pass,word@host:2379`), and trims whitespace. */
 export function wholeEndpoints(texts: readonly string[]): string[] {
-  const left = texts.map((text) => text.trim());
-  const whole: string[] = [];
-  while (left.length > 0) {
-    const first = left.shift() ?? "";
-    const isCut = first.includes("://") && parseEndpoint(first).problem !== undefined;
+  const remaining = texts.map((text) => text.trim());
+  const joined: string[] = [];
+  while (remaining.length > 0) {
+    const first = remaining.shift() ?? "";
+    const isTruncated = first.includes("://") && parseEndpoint(first).problem !== undefined;
     // The rest of a password ends with the next `@`, before another URL begins.
-    const end = isCut ? left.findIndex((text) => /@|:\/\//.test(text)) : -1;
-    const isRest = end >= 0 && !left[end].includes("://");
-    whole.push([first, ...(isRest ? left.splice(0, end + 1) : [])].join(","));
+    const end = isTruncated ? remaining.findIndex((text) => /@|:\/\//.test(text)) : -1;
+    const hasContinuation = end >= 0 && !remaining[end].includes("://");
+    joined.push([first, ...(hasContinuation ? remaining.splice(0, end + 1) : [])].join(","));
   }
-  return whole;
+  return joined;
 }
 
-/** Undefined for everything but a URL of `http` or `https`, whose path does not matter. */
+/** Parses an `http` or `https` URL. Returns undefined for anything else. */
 function webUrl(text: string): Url | undefined {
   if (!text.includes("://")) return undefined;
   try {
@@ -80,8 +81,8 @@ function webUrl(text: string): Url | undefined {
 }
 
 /**
- * Whether the connection to an endpoint is under TLS. Where the endpoint does not say, a TLS option decides, or else the
- * first endpoint: `https://a:2379,b:2379` must not send the second one a password in plain text.
+ * Whether the connection to an endpoint uses TLS. Without a scheme, it does if a TLS option is set or the first
+ * endpoint requires TLS: `https://a:2379,b:2379` must not send a password to `b` in plaintext.
  */
 export function usesTls(endpoint: Endpoint, first: Endpoint, hasOption: boolean): boolean {
   if (endpoint.tls !== "optional") return endpoint.tls === "required";

@@ -1,10 +1,10 @@
-/** A streaming call with messages instead of bytes; its errors are {@link ClientError}s. */
+/** Wraps a stream of bytes as a stream of typed messages, whose errors are {@link ClientError}s. */
 import type { ClientStream } from "../grpc/client.ts";
 import type { MessageFns } from "../wire/gen/etcdserverpb/rpc.ts";
 import { clientError } from "./client-error.ts";
 import type { Method } from "./methods.ts";
 
-/** The fields of a request that are not zero. */
+/** The fields of a request. Omitted fields have their protobuf defaults. */
 export type Fields<Message> = Partial<Message>;
 
 /** A bidirectional or server-streaming call with decoded messages; the iteration throws {@link ClientError}. */
@@ -19,7 +19,7 @@ export function encodeFields<Message>(type: MessageFns<Message>, fields: Fields<
   return type.encode(message).finish();
 }
 
-/** @param hasDeadline - the call has a deadline of ours, which errors then name. */
+/** @param hasDeadline - the client set a deadline, so DeadlineExceeded is reported as `context deadline exceeded`. */
 export function messageStream<Request, Response>(
   method: Method<Request, Response>,
   stream: ClientStream,

@@ -1,4 +1,4 @@
-/** The remote procedures of etcd's API that the client uses, with their messages and how they may be retried. */
+/** The gRPC methods of etcd's API that the clients use, with their message types and retry policy. */
 import * as rpc from "../wire/gen/etcdserverpb/rpc.ts";
 import type { MessageFns } from "../wire/gen/etcdserverpb/rpc.ts";
 
@@ -7,7 +7,7 @@ export interface Method<Request, Response> {
   readonly path: string;
   readonly request: MessageFns<Request>;
   readonly response: { decode(bytes: Uint8Array): Response };
-  /** True when the call may be sent again although an earlier one may have been carried out. */
+  /** The call is idempotent: it may be retried even if an earlier attempt may have been executed. */
   readonly repeatable: boolean;
 }
 
@@ -20,6 +20,7 @@ function method<Request, Response>(
   return { path: `/etcdserverpb.${path}`, request, response, repeatable: repeatable === "repeatable" };
 }
 
+/** Descriptors of etcd's gRPC methods, to pass to a client's `call` or `open`. */
 export const methods = {
   range: method("KV/Range", rpc.RangeRequest, rpc.RangeResponse, "repeatable"),
   rangeStream: method("KV/RangeStream", rpc.RangeRequest, rpc.RangeStreamResponse),

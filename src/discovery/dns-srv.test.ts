@@ -28,7 +28,7 @@ function members(
   });
 }
 
-test("a member finds itself by its address and numbers the others", async () => {
+test("a member identifies itself by its address and numbers its peers", async () => {
   const found = await members({ "_etcd-server._tcp.example.com": [at(1), at(2), at(3)] });
   expect(found).toEqual([
     { name: "0", peerUrls: ["http://m1.example.com:2380"] },
@@ -37,22 +37,22 @@ test("a member finds itself by its address and numbers the others", async () => 
   ]);
 });
 
-test("a member that advertises its IP finds itself by the name", async () => {
+test("a member that advertises an IP address matches a record whose target resolves to it", async () => {
   const found = await members({ "_etcd-server._tcp.example.com": [at(1), at(2)] }, ["http://10.0.0.2:2380"]);
   expect(found).toContainEqual({ name: "infra", peerUrls: ["http://m2.example.com:2380"] });
 });
 
-test("any address of a host counts, however it is written", async () => {
+test("every address of a host matches, in any notation", async () => {
   const found = await members({ "_etcd-server._tcp.example.com": [at(1), at(2)] }, ["http://[FD00:0::2]:2380"]);
   expect(found).toContainEqual({ name: "infra", peerUrls: ["http://m2.example.com:2380"] });
 });
 
-test("nobody is asked for a user and password of the advertised URL", async () => {
+test("the user and password of the advertised URL are ignored", async () => {
   const found = await members({ "_etcd-server._tcp.example.com": [at(2)] }, ["http://root:s3cret@m2.example.com:2380"]);
   expect(found).toEqual([{ name: "infra", peerUrls: ["http://m2.example.com:2380"] }]);
 });
 
-test("the service name stands behind the service, and -ssl before it", async () => {
+test("the service name is appended to the service, after -ssl", async () => {
   const found = await members(
     { "_etcd-server-ssl-blue._tcp.example.com": [at(1), at(2)] },
     ["https://m2.example.com:2380"],
@@ -71,7 +71,7 @@ test.each([
     "error querying DNS SRV records for _etcd-server lookup _etcd-server._tcp.example.com: no such host",
   ],
   [
-    "this member is not among those found",
+    "no record matches this member",
     { "_etcd-server._tcp.example.com": [at(1), at(3)] },
     'cannot find local etcd member "infra" in SRV records',
   ],
@@ -85,11 +85,11 @@ test.each([
     { "_etcd-server._tcp.example.com": [at(9)] },
     "error querying DNS SRV records for _etcd-server lookup m9.example.com.: no such host",
   ],
-])("refused with etcd's text when %s", async (_case, services, text) => {
+])("discovery fails with etcd's message when %s", async (_case, services, text) => {
   await expect(members(services)).rejects.toThrow(text);
 });
 
-test("endpoints: the encrypted ones first, one kind is enough", async () => {
+test("TLS endpoints are listed first, and records of one scheme are sufficient", async () => {
   const both = resolverOf({
     "_etcd-client._tcp.example.com": [at(1, 2379)],
     "_etcd-client-ssl._tcp.example.com": [at(2, 2379)],

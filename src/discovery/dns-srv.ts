@@ -33,7 +33,7 @@ export interface SrvDiscovery {
 
 type Scheme = "http" | "https";
 
-/** @throws {Error} with etcd's text, by rejection: nothing is found, or this member is not among what is. */
+/** @throws {Error} by rejection, with etcd's message, if there are no records or none matches this member. */
 export async function membersBySrv(options: SrvDiscovery): Promise<NamedUrls[]> {
   const { log, name } = options;
   const found: string[] = [];
@@ -74,19 +74,19 @@ async function entriesOf(options: SrvDiscovery, service: string, scheme: Scheme)
   const { resolver, name } = options;
   const own = new Map<string, string>();
   for (const url of options.advertised) {
-    for (const place of await resolved(resolver, Url.parse(url).host)) own.set(place, url);
+    for (const address of await resolveHostPort(resolver, Url.parse(url).host)) own.set(address, url);
   }
   const entries: string[] = [];
   let problem: Error | undefined;
   try {
     let number = 0;
     for (const record of await resolver.lookupServices(`_${service}._tcp.${options.domain}`)) {
-      const places = await resolved(resolver, hostPortOf(record)).catch((error: Error) => {
+      const addresses = await resolveHostPort(resolver, hostPortOf(record)).catch((error: Error) => {
         problem = error;
       });
-      if (places === undefined) continue;
-      const ownPlace = places.find((place) => own.has(place));
-      const ownUrl = ownPlace === undefined ? undefined : own.get(ownPlace);
+      if (addresses === undefined) continue;
+      const ownAddress = addresses.find((address) => own.has(address));
+      const ownUrl = ownAddress === undefined ? undefined : own.get(ownAddress);
       const url = `${scheme}://${hostPortOf(record, "short")}`;
       if (ownUrl !== undefined && !ownUrl.startsWith(`${scheme}:`)) {
         problem = new Error(
@@ -105,21 +105,21 @@ async function entriesOf(options: SrvDiscovery, service: string, scheme: Scheme)
   return entries;
 }
 
-/** URLs for clients as {@link clientRecords} finds them. */
+/** The client URLs of {@link clientRecords}. */
 export async function endpointsBySrv(resolver: Resolver, domain: string, serviceName: string): Promise<string[]> {
   const records = await clientRecords(resolver, domain, serviceName);
   return records.map(({ url }) => url);
 }
 
-/** An SRV record of a member's client port, and the URL that it stands for. */
+/** An SRV record of a member's client port, with the corresponding URL. */
 export interface ClientRecord extends ServiceRecord {
   readonly url: string;
 }
 
 /**
- * What clients may connect to, the encrypted ones first. Host names keep the dot at their end, as etcdctl prints them.
+ * Looks up the client endpoints, TLS first. Host names keep their trailing dot, as etcdctl prints them.
  *
- * @throws {Error} with etcd's text, by rejection, when there are records of neither kind.
+ * @throws {Error} by rejection, with etcd's message, if both lookups fail.
  */
 export async function clientRecords(resolver: Resolver, domain: string, serviceName: string): Promise<ClientRecord[]> {
   const endpoints: ClientRecord[] = [];
@@ -141,13 +141,13 @@ function serviceOf(service: string, name: string, scheme: Scheme): string {
   return service + (scheme === "https" ? "-ssl" : "") + (name === "" ? "" : `-${name}`);
 }
 
-/** `short`: without the dot at the end of the name, as URLs of members are written. */
+/** `short` omits the trailing dot, as in peer URLs. */
 function hostPortOf({ target, port }: ServiceRecord, form: "full" | "short" = "full"): string {
   return `${form === "short" ? target.replace(/\.$/, "") : target}:${port}`;
 }
 
-/** `host:port` with each address of the host. */
-async function resolved(resolver: Resolver, hostPort: string): Promise<string[]> {
+/** Resolves `host:port` to `ip:port` for each address of the host. */
+async function resolveHostPort(resolver: Resolver, hostPort: string): Promise<string[]> {
   const separator = hostPort.lastIndexOf(":");
   const host = hostPort.slice(0, separator).replace(/^\[|\]$/g, "");
   const addresses = await resolver.lookupAddresses(host);

@@ -1,6 +1,6 @@
 /**
- * Finding a cluster by a registry: another etcd cluster, in which each initial member registers under a token that the
- * operator created for this cluster, together with the number of members:
+ * v3 discovery. The registry is another etcd cluster, in which the operator stores the cluster size under a token, and
+ * each initial member registers itself:
  *
  *     /_etcd/registry/<token>/_config/size        3
  *     /_etcd/registry/<token>/members/<hex id>    infra0=http://10.0.0.10:2380
@@ -19,9 +19,9 @@ import type { Logger } from "../platform/logger.ts";
 import { DiscoveryError } from "./discovery-error.ts";
 
 const REGISTRY = "/_etcd/registry";
-/** The pause between attempts doubles up to 2^8 seconds; etcd goes on for ever, too. */
-const PAUSE_DOUBLINGS_MAX = 8;
-const WATCH_AGAIN_MS = 1_000;
+/** The backoff doubles up to 2^8 seconds. As in etcd, the number of retries is unlimited. */
+const BACKOFF_EXPONENT_MAX = 8;
+const WATCH_RETRY_MS = 1_000;
 
 export interface RegistryOptions extends Omit<ClientOptions, "log"> {
   readonly log: Logger;
@@ -39,17 +39,18 @@ interface Registered {
 }
 
 /**
- * Registers `own` and waits until as many members as the registry asks for have done so. A registry that cannot be
- * reached is retried indefinitely.
+ * Registers `own` and waits until the configured number of members has registered. An unreachable registry is retried
+ * indefinitely.
  *
- * @returns the initial members, `own` among them. @throws {DiscoveryError} by rejection.
+ * @returns the initial members, including `own`.
+ * @throws {DiscoveryError} by rejection.
  */
 export async function joinByRegistry(options: RegistryOptions, memberId: bigint, own: NamedUrls): Promise<NamedUrls[]> {
   const log = options.log.withCaller("discovery/registry.ts");
   let registry: Registry | undefined;
   try {
     registry = await Registry.open({ ...options, log }, memberId);
-    const members = parseFounders(await registry.join(formatUrlsMap([own])));
+    const members = parseInitialMembers(await registry.join(formatUrlsMap([own])));
     log.info("discovery joined cluster successfully", { cluster: formatUrlsMap(members) });
     return members;
   } catch (error) {
@@ -61,7 +62,7 @@ export async function joinByRegistry(options: RegistryOptions, memberId: bigint,
   }
 }
 
-function parseFounders(text: string): NamedUrls[] {
+function parseInitialMembers(text: string): NamedUrls[] {
   try {
     return parseUrlsMap(text);
   } catch (cause) {
@@ -85,7 +86,7 @@ class Registry {
     this.#ownKey = posix.join(this.#membersPrefix, memberId.toString(16));
   }
 
-  /** @throws {ClientError} when the user is not let in. */
+  /** @throws {ClientError} if authentication fails. */
   static async open(options: RegistryOptions, memberId: bigint): Promise<Registry> {
     const registry = new Registry(options, memberId);
     try {
@@ -101,10 +102,10 @@ class Registry {
     this.#client.close();
   }
 
-  /** @returns the initial members as one text. */
+  /** @returns the initial members in the format of `--initial-cluster`. */
   async join(own: string): Promise<string> {
     await this.#check();
-    await this.#untilDone("register member itself", async () => {
+    await this.#retry("register member itself", async () => {
       const fields = { key: bytes(this.#ownKey), value: bytes(own) };
       await this.#client.call(methods.put, fields, this.#timeout());
     });
@@ -118,21 +119,22 @@ class Registry {
 
   /** The registered members. @throws {Error} if the cluster is full without this member. */
   async #check(): Promise<{ size: number; members: Registered[]; revision: bigint }> {
-    const { size, members, revision } = await this.#untilDone("cluster status check", async () => ({
+    const { size, members, revision } = await this.#retry("cluster status check", async () => ({
       size: await this.#readSize(),
       ...(await this.#readMembers()),
     }));
     const position = members.findIndex(({ key }) => key === this.#ownKey);
-    if (position < 0 ? members.length >= size : position >= size) throw new RefusedError("discovery: cluster is full");
+    if (position < 0 ? members.length >= size : position >= size)
+      throw new PermanentError("discovery: cluster is full");
     return { size, members, revision };
   }
 
   async #readSize(): Promise<number> {
     const { kvs } = await this.#client.call(methods.range, { key: bytes(this.#sizeKey) }, this.#timeout());
-    if (kvs.length === 0) throw new RefusedError("discovery: size key not found");
+    if (kvs.length === 0) throw new PermanentError("discovery: size key not found");
     const text = asBuffer(kvs[0].value).toString("utf8");
     const size = /^[+-]?\d{1,15}$/.test(text) ? Number(text) : 0;
-    if (size <= 0) throw new RefusedError("discovery: size key is bad");
+    if (size <= 0) throw new PermanentError("discovery: size key is bad");
     return size;
   }
 
@@ -143,7 +145,7 @@ class Registry {
     return { members, revision: header?.revision ?? 0n };
   }
 
-  /** @returns false when the watch ended before: then it is time to look again. */
+  /** @returns false if the watch ended early, in which case the caller must read the members again. */
   #waitForPeers(members: Registered[], size: number, revision: bigint): Promise<boolean> {
     const { log, clock } = this.#options;
     log.info("waiting for peers from discovery service", { clusterSize: size, "found-peers": members.length });
@@ -165,14 +167,14 @@ class Registry {
           closed: (error) => {
             log.warn("lost the connection to the discovery service", { error });
             watches.close();
-            clock.setTimer(() => resolve(false), WATCH_AGAIN_MS);
+            clock.setTimer(() => resolve(false), WATCH_RETRY_MS);
           },
         },
       );
     });
   }
 
-  /** Keeps `members` in the order of registration. What is no registration is logged and left out. */
+  /** Adds a member, keeping `members` in registration order. Invalid and duplicate entries are logged and skipped. */
   #add(members: Registered[], kv: { key: Uint8Array; value: Uint8Array; createRevision: bigint }): void {
     const [key, text] = [kv.key, kv.value].map((each) => asBuffer(each).toString("utf8").trim());
     const fields = { memberKey: key, memberInfo: text };
@@ -190,8 +192,8 @@ class Registry {
     members.sort((a, b) => (a.createRevision < b.createRevision ? -1 : 1));
   }
 
-  /** Repeats what fails with growing pauses, but for a refusal. */
-  async #untilDone<T>(step: string, attempt: () => Promise<T>): Promise<T> {
+  /** Retries with exponential backoff, except after a {@link PermanentError}. */
+  async #retry<T>(step: string, attempt: () => Promise<T>): Promise<T> {
     const { log, clock } = this.#options;
     for (;;) {
       try {
@@ -199,16 +201,16 @@ class Registry {
         this.#failures = 0;
         return result;
       } catch (error) {
-        if (error instanceof RefusedError) throw error;
+        if (error instanceof PermanentError) throw error;
         this.#failures++;
-        const seconds = 2 ** Math.min(this.#failures, PAUSE_DOUBLINGS_MAX);
+        const seconds = 2 ** Math.min(this.#failures, BACKOFF_EXPONENT_MAX);
         log.warn("retry connecting to discovery service", { reason: step, backoff: `${seconds}s`, error });
         await new Promise<void>((resolve) => void clock.setTimer(resolve, seconds * 1_000));
       }
     }
   }
 
-  /** Without a slash at its end, as etcd has it. */
+  /** As in etcd, the prefix has no trailing slash. */
   #membersRange(): { key: Uint8Array; rangeEnd: Uint8Array } {
     const key = bytes(this.#membersPrefix);
     return { key, rangeEnd: prefixEnd(key) };
@@ -219,9 +221,9 @@ class Registry {
   }
 }
 
-/** What the registry says will not change by asking again. */
-class RefusedError extends Error {
-  override readonly name = "RefusedError";
+/** An error that retrying cannot resolve. */
+class PermanentError extends Error {
+  override readonly name = "PermanentError";
 }
 
 function joinTexts(members: readonly Registered[]): string {

@@ -24,7 +24,7 @@ const REDIRECTS_MAX = 10;
 export interface Node {
   readonly key: string;
   readonly value: string;
-  /** Of a directory. */
+  /** The children of a directory. */
   readonly nodes: readonly Node[];
   readonly createdIndex: number;
   readonly modifiedIndex: number;
@@ -37,7 +37,7 @@ export interface KeysAnswer {
   readonly index: number;
 }
 
-/** The service refuses: `100: Key not found (/k) [7]`. */
+/** An error response of the service: `100: Key not found (/k) [7]`. */
 export class KeysError extends Error {
   override readonly name = "KeysError";
   readonly errorCode: number;
@@ -48,7 +48,7 @@ export class KeysError extends Error {
   }
 }
 
-/** The service cannot be reached, or has no leader: worth another attempt. */
+/** The service is unreachable or has no leader. The request can be retried. */
 export class UnavailableError extends Error {
   override readonly name = "UnavailableError";
 }
@@ -64,8 +64,8 @@ export class V2Keys {
   readonly #proxy: Url | undefined;
 
   /**
-   * @param base - scheme, host and port of the service; a query is sent along.
-   * @param proxy - asked instead of the service, for http URLs.
+   * @param base - scheme, host and port of the service. Its query is added to every request.
+   * @param proxy - HTTP proxy, used only for http URLs.
    */
   constructor(platform: Platform, base: Url, proxy: Url | undefined) {
     this.#base = base;
@@ -85,31 +85,37 @@ export class V2Keys {
     this.#dialer.close();
   }
 
-  /** All methods reject with the errors above, and with `context deadline exceeded` after five seconds but for {@link wait}. */
+  /**
+   * All methods reject with the errors above. All except {@link wait} time out after 5 seconds with `context deadline
+   * exceeded`.
+   */
   get(key: string): Promise<KeysAnswer> {
-    return this.#ask(
+    return this.#request(
       "GET",
       this.#url(key, { quorum: "false", recursive: "false", sorted: "false" }),
       REQUEST_TIMEOUT_MS,
     );
   }
 
-  /** @throws {KeysError} by rejection, 105 when there is such a key. */
+  /** @throws {KeysError} by rejection, with code 105 if the key exists. */
   create(key: string, value: string): Promise<KeysAnswer> {
-    return this.#ask("PUT", this.#url(key, { prevExist: "false" }), REQUEST_TIMEOUT_MS, value);
+    return this.#request("PUT", this.#url(key, { prevExist: "false" }), REQUEST_TIMEOUT_MS, value);
   }
 
-  /** The first change of a key, or of anything below it, with an index of at least `from`; 0: the next one. */
+  /**
+   * Waits for the first change of a key or its descendants with an index of at least `from`, or for the next change if
+   * `from` is 0.
+   */
   async wait(key: string, from: number, isRecursive: boolean): Promise<KeysAnswer> {
     const url = this.#url(key, { recursive: `${isRecursive}`, wait: "true", waitIndex: `${from}` });
     for (;;) {
-      const answer = await this.#fetch("GET", url, undefined);
+      const response = await this.#fetch("GET", url, undefined);
       // A service that ends a wait without a change sends an empty response.
-      if (answer.body.length > 0) return this.#read(answer);
+      if (response.body.length > 0) return this.#read(response);
     }
   }
 
-  async #ask(method: "GET" | "PUT", url: Url, timeoutMs: number, value?: string): Promise<KeysAnswer> {
+  async #request(method: "GET" | "PUT", url: Url, timeoutMs: number, value?: string): Promise<KeysAnswer> {
     return this.#read(await this.#fetch(method, url, timeoutMs, value));
   }
 
@@ -128,13 +134,13 @@ export class V2Keys {
   ): Promise<HttpResponse> {
     let url = first;
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
-      const answer = await this.#send(method, url, timeoutMs, value);
-      const { status, fields, statusLine } = answer.head;
+      const response = await this.#send(method, url, timeoutMs, value);
+      const { status, fields, statusLine } = response.head;
       if (status >= 500) throw new UnavailableError(`client: etcd member ${this.#base.origin} returns ${statusLine}`);
-      if (status < 300 || status >= 400) return answer;
+      if (status < 300 || status >= 400) return response;
       const location = fields.get("location");
       if (location === undefined) throw new UnavailableError("location header not set");
-      url = redirected(url, location);
+      url = resolveRedirect(url, location);
     }
     throw new UnavailableError("client: too many redirects");
   }
@@ -160,8 +166,8 @@ export class V2Keys {
     try {
       return await fetchWhole(this.#dialer, request, { timeoutMs, bodyBytesMax: BODY_BYTES_MAX });
     } catch (error) {
-      const isLate = error instanceof NetworkError && error.message === "context deadline exceeded";
-      if (isLate) throw error;
+      const isTimeout = error instanceof NetworkError && error.message === "context deadline exceeded";
+      if (isTimeout) throw error;
       throw new UnavailableError(messageOf(error), { cause: error });
     }
   }
@@ -171,12 +177,12 @@ export class V2Keys {
     if (head.status !== 200 && head.status !== 201) throw readError(text);
     if (text === "") throw new NotKeysServiceError("client: response body is empty");
     const index = Number(head.fields.get("x-etcd-index") ?? 0);
-    return reading(text, ({ action, node }) => ({ action: asString(action), node: readNode(asObject(node)), index }));
+    return parseBody(text, ({ action, node }) => ({ action: asString(action), node: readNode(asObject(node)), index }));
   }
 }
 
-/** @param location - a whole URL, or a path at the same host. @throws {UnavailableError} */
-function redirected(from: Url, location: string): Url {
+/** @param location - an absolute or relative URL. @throws {UnavailableError} */
+function resolveRedirect(from: Url, location: string): Url {
   try {
     const to = Url.parse(location);
     if (to.scheme !== "") return to;
@@ -189,7 +195,7 @@ function redirected(from: Url, location: string): Url {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-function reading<T>(text: string, read: (fields: Fields) => T): T {
+function parseBody<T>(text: string, read: (fields: Fields) => T): T {
   try {
     return read(asObject(JSON.parse(text)));
   } catch (cause) {
@@ -199,7 +205,7 @@ function reading<T>(text: string, read: (fields: Fields) => T): T {
 }
 
 function readError(text: string): KeysError {
-  return reading(text, ({ errorCode, message, cause, index }) => {
+  return parseBody(text, ({ errorCode, message, cause, index }) => {
     const code = Number(errorCode ?? 0);
     return new KeysError(code, `${code}: ${asString(message)} (${asString(cause)}) [${Number(index ?? 0)}]`);
   });

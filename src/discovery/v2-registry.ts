@@ -1,11 +1,11 @@
 /**
- * Finding a cluster by a v2 discovery service (`--discovery`), a directory of the keys API of etcd 2 that the operator
- * created for this cluster together with the number of its members:
+ * v2 discovery (`--discovery`). The operator creates a directory with the cluster size in a service that speaks the
+ * keys API of etcd 2, and each initial member registers itself there:
  *
  *     https://discovery.example.com/<token>/_config/size    3
  *     https://discovery.example.com/<token>/<hex id>        infra0=http://10.0.0.10:2380
  *
- * The first members to register bootstrap the cluster; later ones are rejected. Deprecated, and still spoken by etcd
+ * The first members to register bootstrap the cluster; later ones are rejected. Deprecated, but still supported by etcd
  * 3.6. Source: etcd server/etcdserver/api/v2discovery/discovery.go.
  */
 import { posix } from "node:path";
@@ -17,8 +17,8 @@ import type { Platform } from "../platform/platform.ts";
 import { DiscoveryError } from "./discovery-error.ts";
 import { KeysError, type Node, NotKeysServiceError, UnavailableError, V2Keys } from "./v2-keys.ts";
 
-/** The pause between attempts doubles up to 2^8 seconds; etcd goes on for ever, too. */
-const PAUSE_DOUBLINGS_MAX = 8;
+/** The backoff doubles up to 2^8 seconds. As in etcd, the number of retries is unlimited. */
+const BACKOFF_EXPONENT_MAX = 8;
 const NODE_EXISTS = 105;
 
 export interface V2RegistryOptions {
@@ -39,10 +39,11 @@ export class DuplicateNameError extends Error {
 }
 
 /**
- * Registers `own` and waits until as many members as the service asks for have done so. A service that cannot be
- * reached, or has no leader, is retried indefinitely.
+ * Registers `own` and waits until the configured number of members has registered. A service that is unreachable or has
+ * no leader is retried indefinitely.
  *
- * @returns the initial members, `own` among them. @throws {DiscoveryError} by rejection.
+ * @returns the initial members, including `own`.
+ * @throws {DiscoveryError} by rejection.
  */
 export async function joinByV2Registry(
   { platform, url, proxy }: V2RegistryOptions,
@@ -61,7 +62,7 @@ export async function joinByV2Registry(
   }
 }
 
-/** What misses a scheme is taken for http, as etcd does. @throws {Error} with etcd's text. */
+/** As in etcd, a URL without a scheme defaults to http. @throws {Error} with etcd's message. */
 export function proxyOf(text: string, log: Logger): Url | undefined {
   if (text === "") return undefined;
   const proxy = proxyUrl(text);
@@ -83,10 +84,10 @@ function proxyUrl(text: string): Url {
   throw new Error(`invalid proxy address ${quote(text)}${reason}`, { cause: problem });
 }
 
-interface Found {
+interface ClusterStatus {
   readonly nodes: readonly Node[];
   readonly size: number;
-  /** Of the store: what comes later has a higher one. */
+  /** The store's index at the time of the read. */
   readonly index: number;
 }
 
@@ -113,19 +114,19 @@ class V2Registry {
   }
 
   async join(own: string): Promise<NamedUrls[]> {
-    // A full cluster needs no registration of one more.
-    await this.#whileUnavailable("cluster status check", () => this.#check());
+    // Do not register if the cluster is already full.
+    await this.#retryWhileUnavailable("cluster status check", () => this.#check());
     await this.#registerSelf(own);
-    const { nodes, size } = await this.#whileUnavailable("waiting for other nodes", async () =>
-      this.#wait(await this.#check()),
+    const { nodes, size } = await this.#retryWhileUnavailable("waiting for other nodes", async () =>
+      this.#waitForPeers(await this.#check()),
     );
-    return founders(nodes, size);
+    return parseInitialMembers(nodes, size);
   }
 
   async #registerSelf(own: string): Promise<void> {
     try {
       const { node } = await this.#keys.create(this.#ownKey, own);
-      // Seen where it is asked from now on.
+      // Wait until the registration is visible to reads.
       await this.#keys.wait(this.#ownKey, node.createdIndex > 1 ? node.createdIndex : 0, false);
     } catch (error) {
       const isTaken = error instanceof KeysError && error.errorCode === NODE_EXISTS;
@@ -134,7 +135,7 @@ class V2Registry {
   }
 
   /** The registered members. @throws {Error} by rejection, if the cluster is full without this member. */
-  async #check(): Promise<Found> {
+  async #check(): Promise<ClusterStatus> {
     const size = await this.#readSize();
     const { node, index } = await this.#keys.get(this.#directory);
     const nodes = node.nodes
@@ -157,7 +158,7 @@ class V2Registry {
     throw new Error("discovery: size key is bad");
   }
 
-  async #wait({ nodes, size, index }: Found): Promise<Found> {
+  async #waitForPeers({ nodes, size, index }: ClusterStatus): Promise<ClusterStatus> {
     const all = [...nodes];
     const at = { "discovery-url": this.#url };
     for (const node of all) {
@@ -184,15 +185,15 @@ class V2Registry {
     return posix.basename(key) === posix.basename(this.#ownKey);
   }
 
-  /** Repeats with growing pauses what fails because the service is away, and nothing else. */
-  async #whileUnavailable<T>(step: string, attempt: () => Promise<T>): Promise<T> {
+  /** Retries with exponential backoff, but only after an {@link UnavailableError}. */
+  async #retryWhileUnavailable<T>(step: string, attempt: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         return await attempt();
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error;
         this.#log.warn("failed to get from discovery server", { "discovery-url": this.#url, error });
-        const seconds = 2 ** Math.min(++this.#failures, PAUSE_DOUBLINGS_MAX);
+        const seconds = 2 ** Math.min(++this.#failures, BACKOFF_EXPONENT_MAX);
         const fields = { url: this.#url, reason: step, backoff: `${seconds}s` };
         this.#log.info("retry connecting to discovery service", fields);
         await new Promise<void>((resolve) => void this.#platform.clock.setTimer(resolve, seconds * 1_000));
@@ -201,8 +202,8 @@ class V2Registry {
   }
 }
 
-/** @throws {Error} when what they registered is not as many members. */
-function founders(nodes: readonly Node[], size: number): NamedUrls[] {
+/** @throws {Error} if a URL is invalid or the registrations do not contain `size` distinct names. */
+function parseInitialMembers(nodes: readonly Node[], size: number): NamedUrls[] {
   let found: NamedUrls[];
   try {
     found = parseUrlsMap(nodes.map(({ value }) => value).join(","));

@@ -11,22 +11,22 @@ import { sendError } from "./responses.ts";
 export interface AccessRules {
   /** `*` alone allows every origin. */
   readonly cors: readonly string[];
-  /** `*`, or nothing at all, allows every host. */
+  /** `*` or an empty list allows every host. */
   readonly hostWhitelist: readonly string[];
-  /** A caller named a host that is not on the list. */
+  /** Called when a request's Host is not on the whitelist. */
   readonly onRefusedHost?: (host: string) => void;
   /**
-   * Common names of certificates are user names for gRPC now, and the gateway below this path does not honour them: a
-   * caller with one gets an error instead of being served anonymously.
+   * The gateway's path prefix, while gRPC treats certificate common names as user names. The gateway does not, so a
+   * caller with such a certificate gets an error instead of being served anonymously.
    */
   readonly namelessPath?: () => string | undefined;
 }
 
-/** What the rules look at beside the request. */
+/** Inputs of the rules in addition to the request. */
 export interface AccessSubject {
   /** Undefined on a plain connection. */
   readonly tls: TlsIdentity | undefined;
-  /** Undefined for a target that is no URL. */
+  /** Undefined if the request target is not a valid URL. */
   readonly path: string | undefined;
 }
 
@@ -46,9 +46,9 @@ export function answeredByRules(
       return true;
     }
   } else if (tls.verified && (tls.commonName ?? "") !== "") {
-    const nameless = rules.namelessPath?.();
-    if (nameless !== undefined && path?.startsWith(nameless) === true) {
-      sendError(response, 400, namedCertificate);
+    const gatewayPath = rules.namelessPath?.();
+    if (gatewayPath !== undefined && path?.startsWith(gatewayPath) === true) {
+      sendError(response, 400, commonNameIgnored);
       return true;
     }
   }
@@ -76,8 +76,8 @@ function hostName(header: string): string {
   return colon < 0 ? header : header.slice(0, colon);
 }
 
-/** This and the next: etcd's words, which people search for. */
-const namedCertificate =
+/** This message and the next are etcd's, because operators search for them. */
+const commonNameIgnored =
   "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
 function unrecognisedHost(host: string): string {

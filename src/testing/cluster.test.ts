@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { type Change, startCluster, type TestClient, type TestCluster } from "./index.ts";
 
-test("under the manual clock a cluster elects, serves, and loses nothing with its leader", async () => {
+test("with the manual clock, a cluster elects a leader, serves requests and loses no data when the leader crashes", async () => {
   await using cluster = await startCluster({ size: 3, seed: 7, clock: "manual" });
   expect(await cluster.run(cluster.client.put("greeting", "hello"))).toBe(2n);
   const first = cluster.leader();
@@ -16,8 +16,8 @@ test("under the manual clock a cluster elects, serves, and loses nothing with it
   expect(await cluster.run(first.client.get("greeting"))).toBe("hello");
 });
 
-test("the same seed gives the same run, another one another", async () => {
-  const story = async (seed: number): Promise<string> => {
+test("the same seed reproduces a run, and different seeds give different runs", async () => {
+  const runScenario = async (seed: number): Promise<string> => {
     await using cluster = await startCluster({ size: 3, seed, clock: "manual" });
     const seen: unknown[] = [];
     for (let round = 0; round < 3; round++) {
@@ -30,11 +30,11 @@ test("the same seed gives the same run, another one another", async () => {
     }
     return JSON.stringify(seen, (_, value: unknown) => (typeof value === "bigint" ? `${value}` : value));
   };
-  expect(await story(3)).toBe(await story(3));
-  expect(new Set(await Promise.all([story(4), story(5), story(6)])).size).toBeGreaterThan(1);
+  expect(await runScenario(3)).toBe(await runScenario(3));
+  expect(new Set(await Promise.all([runScenario(4), runScenario(5), runScenario(6)])).size).toBeGreaterThan(1);
 });
 
-test("a minority serves no linearizable read, and joins in again when healed", async () => {
+test("a minority serves no linearizable read, and catches up after the partition heals", async () => {
   await using cluster = await startCluster({ size: 5, seed: 2, clock: "manual" });
   await cluster.run(cluster.client.put("x", "old"));
   const [cutOff] = cluster.followers();
@@ -50,7 +50,7 @@ test("a minority serves no linearizable read, and joins in again when healed", a
   expect(await cluster.run(cutOff.client.get("x"))).toBe("new");
 });
 
-test("under the real clock members serve real ports and go on after a crash", async () => {
+test("with the real clock, members listen on real ports and keep serving after the leader crashes", async () => {
   await using cluster = await startCluster({ size: 3 });
   const changes: Change[] = [];
   cluster.client.watch("k", (change) => changes.push(change), { prefix: true, fromRevision: 1n });
@@ -64,7 +64,7 @@ test("under the real clock members serve real ports and go on after a crash", as
   await expect.poll(() => changes.map(({ key }) => key), { timeout: 30_000 }).toEqual(["k1", "k2"]);
 });
 
-test.each(["manual", "real"] as const)("with the %s clock the next leader can be waited for", async (clock) => {
+test.each(["manual", "real"] as const)("with the %s clock, waitForLeader returns the next leader", async (clock) => {
   await using cluster = await startCluster({ size: 3, clock });
   const first = await cluster.waitForLeader();
   expect(first).toBe(cluster.leader());
@@ -73,14 +73,14 @@ test.each(["manual", "real"] as const)("with the %s clock the next leader can be
   expect(second).not.toBe(first);
   expect(cluster.leader()).toBe(second);
   cluster.partition(second);
-  await expect(cluster.waitForLeader()).rejects.toThrow("1 of 3 members run and reach each other, it takes 2");
+  await expect(cluster.waitForLeader()).rejects.toThrow("1 of 3 members are running and connected, quorum is 2");
   cluster.heal();
   await cluster.waitForLeader();
   cluster.crash(second);
-  await expect(cluster.waitForLeader()).rejects.toThrow("1 of 3 members run");
+  await expect(cluster.waitForLeader()).rejects.toThrow("1 of 3 members are running");
 });
 
-test("a request after the leader has crashed is answered by the next one", async () => {
+test("a request after a leader crash is served by the next leader", async () => {
   await using cluster = await startCluster({ size: 3 });
   await cluster.client.put("k", "before");
   const first = cluster.leader();
@@ -89,7 +89,7 @@ test("a request after the leader has crashed is answered by the next one", async
   expect(await cluster.leader().client.get("k")).toBe("after");
 });
 
-test("nobody's machine has the name of a member in virtual time", async () => {
+test("with the manual clock, members have reserved .invalid host names", async () => {
   await using cluster = await startCluster({ clock: "manual" });
   expect(cluster.members.map(({ endpoint }) => new URL(endpoint).hostname)).toEqual([
     "m1.invalid",
@@ -98,27 +98,29 @@ test("nobody's machine has the name of a member in virtual time", async () => {
   ]);
 });
 
-test("a test may choose the times of raft", async () => {
+test("flags can override the Raft timing", async () => {
   await using cluster = await startCluster({ size: 1, flags: ["--heartbeat-interval=150"] });
   expect(await cluster.client.put("k", "v")).toBe(2n);
 });
 
-test("what was closed is not started again", async () => {
+test("a member of a closed cluster cannot be restarted", async () => {
   const cluster = await startCluster({ clock: "manual" });
   await cluster.close();
   await cluster.close();
   await expect(cluster.restart(cluster.members[0])).rejects.toThrow("Cannot restart m1: its cluster was closed");
 });
 
-test("an impossible size is refused", async () => {
-  await expect(startCluster({ size: 0 })).rejects.toThrow("Cannot start a cluster of 0 members: 1 to 9 are possible");
+test("an invalid size is rejected", async () => {
+  await expect(startCluster({ size: 0 })).rejects.toThrow(
+    "Cannot start a cluster of 0 members: the size must be 1 to 9",
+  );
 });
 
 /**
- * The example of docs/reference/testing-library.md: a lock that is a key with a lease. Its holder works on a counter, and is
- * paused for longer than the lease in the middle of it.
+ * The example in docs/reference/testing-library.md: a lock implemented as a key with a lease. The holder is paused for
+ * longer than the lease's TTL while it updates a counter.
  */
-async function paused(cluster: TestCluster, work: Work): Promise<string | undefined> {
+async function runWithPausedHolder(cluster: TestCluster, work: Work): Promise<string | undefined> {
   const { client } = cluster;
   await cluster.run(client.put("counter", "0"));
   const lock = async (): Promise<void> => {
@@ -127,17 +129,17 @@ async function paused(cluster: TestCluster, work: Work): Promise<string | undefi
   };
   await lock();
   const seen = await cluster.run(client.entry("counter"));
-  await cluster.advance(10_000); // the first holder stands still; its lease runs out
+  await cluster.advance(10_000); // the first holder is paused, and its lease expires
   await lock();
   const second = await cluster.run(client.entry("counter"));
   await cluster.run(work(client, second?.value, second?.modRevision));
-  await cluster.run(work(client, seen?.value, seen?.modRevision)); // it wakes up, and knows of nothing
+  await cluster.run(work(client, seen?.value, seen?.modRevision)); // it resumes, unaware that it lost the lock
   return cluster.run(client.get("counter"));
 }
 
 type Work = (client: TestClient, value: string | undefined, revision: bigint | undefined) => Promise<unknown>;
 
-test("a naive lock loses an update, one that is checked by revision does not", async () => {
+test("a naive lock loses an update, and a revision check detects the lost lock", async () => {
   await using cluster = await startCluster({ size: 3, seed: 1, clock: "manual" });
   const naive: Work = (client, value) => client.put("counter", `${Number(value) + 10}`);
   const seen: string[] = [];
@@ -145,9 +147,9 @@ test("a naive lock loses an update, one that is checked by revision does not", a
     const done = await client.putIf("counter", revision, `${Number(value) + 10}`);
     seen.push(done ? "done" : "refused: the lock was lost");
   };
-  // Two holders added ten each.
-  expect(await paused(cluster, naive)).toBe("10");
+  // Both holders add 10, so one update is lost.
+  expect(await runWithPausedHolder(cluster, naive)).toBe("10");
   await cluster.run(cluster.client.delete("lock"));
-  expect(await paused(cluster, checked)).toBe("10");
+  expect(await runWithPausedHolder(cluster, checked)).toBe("10");
   expect(seen).toEqual(["done", "refused: the lock was lost"]);
 });

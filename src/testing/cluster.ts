@@ -1,10 +1,10 @@
 /**
- * A cluster inside a test. Members are whole ones; their disks and the network between them are in memory, so that a
- * power failure or a partition is a method call.
+ * An etcd cluster inside the test process. The members run the production code, but their disks and the peer network
+ * are in memory, so a test can cause a power failure or a partition with a method call.
  *
- * With the clock `"real"` clients of any kind connect to real ports. With the clock `"manual"` nothing moves by itself:
- * virtual time passes in {@link TestCluster.advance} and {@link TestCluster.run}, chance comes from the seed, and the
- * same test gives the same run each time, elections and timeouts included.
+ * With `clock: "real"`, any etcd client can connect to the members over TCP. With `clock: "manual"`, virtual time
+ * passes only while the test drives it, as in {@link TestCluster.advance} and {@link TestCluster.run}, and all
+ * randomness comes from the seed. The run is then deterministic, including elections and timeouts.
  *
  *     const cluster = await startCluster({ size: 3, seed: 7, clock: "manual" });
  *     await cluster.run(cluster.client.put("greeting", "hello"));
@@ -24,32 +24,41 @@ import { newsOfCrash } from "./stoppable-clock.ts";
 import { TestClient } from "./test-client.ts";
 
 const membersMax = 9;
-/** How long {@link TestCluster.waitForLeader} waits, on the cluster's clock. */
+/** Timeout of {@link TestCluster.waitForLeader}, on the cluster's clock. */
 const leaderTimeoutMs = 10_000;
-/** How often it looks. */
-const lookMs = 5;
-/** A vote is over by then, or is called again. */
-const voteMs = 50;
+/** Polling interval while waiting for a leader. */
+const pollIntervalMs = 5;
+/** Time allowed for the first election before the member campaigns again. */
+const campaignMs = 50;
 
+/** Options of {@link startCluster}. */
 export interface ClusterOptions {
-  /** Members, 1 to 9; 3 when left out. */
+  /** Number of members, from 1 to 9. Default: 3. */
   readonly size?: number;
-  /** Of everything that is left to chance under the manual clock; 1 when left out. */
+  /** Random seed. With the manual clock, the same seed reproduces the same run. Default: 1. */
   readonly seed?: number;
+  /**
+   * - `"real"` (default): real time and TCP ports, so any etcd client can connect.
+   * - `"manual"`: deterministic virtual time, driven by {@link TestCluster.advance} and {@link TestCluster.run}.
+   *   Only the built-in clients can connect.
+   */
   readonly clock?: "real" | "manual";
-  /** Flags of every member beyond. */
+  /** Additional etcd flags for every member, such as `["--snapshot-count=100"]`. */
   readonly flags?: readonly string[];
-  /** What the members log on standard error; nothing when left out. */
+  /** Minimum level of the members' log, which is written to stderr. Default: no logging. */
   readonly logLevel?: LogLevel;
 }
 
-/** One member of the cluster: running, or down with its disk kept. */
+/** A member of a {@link TestCluster}. It keeps its disk and its endpoint across a stop or a crash. */
 export class ClusterMember {
-  /** `m1`, `m2`, ... */
+  /** The member's name: `m1`, `m2`, and so on. */
   readonly name: string;
-  /** Where its clients connect: a real address under the real clock. */
+  /**
+   * The client URL: `http://127.0.0.1:<port>` with the real clock. With the manual clock it is a virtual address that
+   * only the built-in clients can reach.
+   */
   readonly endpoint: string;
-  /** A client of this member alone. */
+  /** A client that connects only to this member. */
   readonly client: TestClient;
   readonly #settings: Settings;
   readonly #hosts: Hosts;
@@ -73,41 +82,45 @@ export class ClusterMember {
     });
   }
 
+  /** Whether the member has started and has not since stopped, crashed or failed. */
   get isRunning(): boolean {
     return this.#process.isRunning;
   }
 
-  /** What it believes: whether it leads. Two may believe it at a time, in different terms. */
+  /**
+   * Whether the member considers itself the leader. During a partition this can be true of two members, in different
+   * terms.
+   */
   get isLeader(): boolean {
     return this.term > 0 && this.leaderId === this.id;
   }
 
-  /** Its raft term; 0 while it is down. */
+  /** The member's current Raft term, or 0 while it is down. */
   get term(): number {
     return this.isRunning ? (this.#process.member?.raft.term ?? 0) : 0;
   }
 
-  /** Why it stopped by itself, as on a disk that is full; undefined while it has not. */
+  /** The error that made the member stop itself, such as a full disk. Undefined if it has not failed. */
   get failure(): Error | undefined {
     return this.#process.failure;
   }
 
-  /** @internal Takes part in the cluster, or is about to. */
+  /** @internal Whether the member is running or starting. */
   get isThere(): boolean {
     return this.#process.isThere;
   }
 
-  /** @internal 0n while it is down. */
+  /** @internal The member ID, or 0n while the member is down. */
   get id(): bigint {
     return this.#process.member?.memberId ?? 0n;
   }
 
-  /** @internal Who leads, as it believes; 0n: nobody. */
+  /** @internal The leader's ID according to this member, or 0n if it has no leader. */
   get leaderId(): bigint {
     return this.#process.member?.raft.leaderId ?? 0n;
   }
 
-  /** @internal How many of the others it is connected to. */
+  /** @internal Number of connected peers. */
   get connectionCount(): number {
     const peers = this.#process.member?.peerMetrics.peers.values() ?? [];
     return Array.from(peers).reduce((count, { active }) => count + active, 0);
@@ -146,9 +159,11 @@ export class ClusterMember {
   }
 }
 
+/** A cluster started by {@link startCluster}, with methods that inject faults and control time. */
 export class TestCluster implements AsyncDisposable {
+  /** All members, running or not, ordered by name. */
   readonly members: readonly ClusterMember[];
-  /** A client of all members. */
+  /** A client that connects to all members and fails over between them. */
   readonly client: TestClient;
   readonly #hosts: Hosts;
   readonly #internet: VirtualInternet;
@@ -171,7 +186,7 @@ export class TestCluster implements AsyncDisposable {
   static async start(options: ClusterOptions): Promise<TestCluster> {
     const { size = 3, seed = 1, clock = "real", flags = [], logLevel } = options;
     if (!Number.isInteger(size) || size < 1 || size > membersMax) {
-      throw new RangeError(`Cannot start a cluster of ${size} members: 1 to ${membersMax} are possible`);
+      throw new RangeError(`Cannot start a cluster of ${size} members: the size must be 1 to ${membersMax}`);
     }
     const log = createStderrLogger(logLevel ?? "fatal", logLevel === undefined ? () => undefined : undefined);
     const internet = new VirtualInternet();
@@ -199,47 +214,59 @@ export class TestCluster implements AsyncDisposable {
     return cluster;
   }
 
-  /** The leader of the newest term. @throws {Error} when nobody leads. */
+  /**
+   * Returns the current leader without waiting. If several members consider themselves the leader, returns the one with
+   * the highest term.
+   *
+   * @throws {Error} if there is no leader; see {@link waitForLeader}.
+   */
   leader(): ClusterMember {
     const leaders = this.members.filter(({ isLeader }) => isLeader).sort((a, b) => b.term - a.term);
-    if (leaders.length === 0) throw new Error("Cannot tell the leader: there is none now");
+    if (leaders.length === 0) throw new Error("The cluster has no leader; use waitForLeader() to wait for an election");
     return leaders[0];
   }
 
   /**
-   * Waits for the leader that a majority follows, and lets time pass meanwhile: after a {@link crash}, a {@link stop} or a
-   * {@link partition} of the leader it is the next one; while nothing is wrong, the present one.
+   * Waits until a quorum follows one leader, and returns that leader. After a {@link crash}, {@link stop} or {@link
+   * partition} of the leader, this is its successor. With the manual clock, advances virtual time while it waits.
    *
-   * @throws {Error} when no majority runs and is connected, or nobody is elected within 10 seconds.
+   * @throws {Error} if the running, connected members cannot form a quorum, or if no leader is elected within 10
+   * seconds.
    */
   async waitForLeader(): Promise<ClusterMember> {
-    const majority = quorumSize(this.members.length);
+    const quorum = quorumSize(this.members.length);
     const { clock } = this.#hosts.client;
     const deadline = clock.monotonic() + leaderTimeoutMs;
     while (clock.monotonic() < deadline) {
       const sides = this.members.map((member) => ({ member, side: this.#sideOf(member) }));
       const found = sides.find(
-        ({ member, side }) =>
-          member.isLeader && side.filter(({ leaderId }) => leaderId === member.id).length >= majority,
+        ({ member, side }) => member.isLeader && side.filter(({ leaderId }) => leaderId === member.id).length >= quorum,
       );
       if (found !== undefined) return found.member;
-      const most = Math.max(...sides.map(({ side }) => side.length));
-      if (most < majority) {
-        const count = `${most} of ${this.members.length}`;
-        throw new Error(`Cannot wait for a leader: ${count} members run and reach each other, it takes ${majority}`);
+      const largestSide = Math.max(...sides.map(({ side }) => side.length));
+      if (largestSide < quorum) {
+        const count = `${largestSide} of ${this.members.length}`;
+        throw new Error(`Cannot wait for a leader: ${count} members are running and connected, quorum is ${quorum}`);
       }
-      await this.advance(lookMs);
+      await this.advance(pollIntervalMs);
     }
-    throw new Error(`Cannot wait for a leader any longer: nobody was elected within ${leaderTimeoutMs / 1_000} s`);
+    throw new Error(`No leader was elected within ${leaderTimeoutMs / 1_000} s`);
   }
 
-  /** Members that do not lead. */
+  /**
+   * Returns all members except the {@link leader}, including members that are down.
+   *
+   * @throws {Error} if there is no leader.
+   */
   followers(): ClusterMember[] {
     const leader = this.leader();
     return this.members.filter((member) => member !== leader);
   }
 
-  /** Cuts these members off from all others; clients still reach both sides. */
+  /**
+   * Partitions the given members from the rest of the cluster until {@link heal}. They stay connected to each other,
+   * and clients can still reach both sides.
+   */
   partition(...members: readonly ClusterMember[]): void {
     for (const inside of members) {
       for (const outside of this.members) {
@@ -249,7 +276,7 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** Ends every partition. */
+  /** Removes all partitions. */
   heal(): void {
     for (const [position, one] of this.members.entries()) {
       for (const other of this.members.slice(position + 1)) {
@@ -258,80 +285,91 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** The power of one member fails: it loses what it had not synced. The next request waits for the next leader. */
+  /**
+   * Simulates a power failure of a member: its connections are reset, and data that it has not fsynced is lost. If it
+   * was the leader, the next request waits for a new leader. Use {@link restart} to start it again.
+   */
   crash(member: ClusterMember): void {
     const { id } = member;
     member.crash();
-    // Not at once: what it had sent still makes the others believe that it leads.
+    // Delayed, because messages still in flight would make the peers recognize the crashed leader again.
     if (id === 0n) return;
-    const news = newsOfCrash(this.#hosts.client.clock).then(() => {
+    const propagation = newsOfCrash(this.#hosts.client.clock).then(() => {
       for (const other of this.members) if (other.leaderId === id) other.forgetLeader();
     });
-    for (const { client } of [this, ...this.members]) client.memberCrashed(news);
+    for (const { client } of [this, ...this.members]) client.memberCrashed(propagation);
   }
 
-  /** Stops one member in order. */
+  /** Stops a member gracefully. Its data is kept for {@link restart}. */
   async stop(member: ClusterMember): Promise<void> {
     await this.run(this.#hold.during(member.stop(), startMsMax));
   }
 
-  /** Starts a member that is down, on what its disk holds; resolves when it serves, for which it needs a leader. */
+  /**
+   * Restarts a stopped or crashed member from its disk. Resolves when the member serves clients, which requires a
+   * leader.
+   *
+   * @throws {Error} if the member is running or the cluster is closed.
+   */
   async restart(member: ClusterMember): Promise<void> {
     if (this.#isClosed) throw new Error(`Cannot restart ${member.name}: its cluster was closed, start a new one`);
     await this.run(this.#hold.during(member.start(), startMsMax));
     this.client.memberStarted();
   }
 
-  /** Lets time pass: virtual time at once under the manual clock, real time else. */
+  /** With the manual clock, advances virtual time and runs every timer that becomes due. With the real clock, sleeps. */
   async advance(milliseconds: number): Promise<void> {
     await this.#hosts.advance(milliseconds);
   }
 
-  /** Lets time pass until `promise` settles, and gives its result. Under the real clock it only waits. */
+  /**
+   * Advances virtual time until `promise` settles, and returns its result. With the manual clock, wrap every client
+   * call in this method. With the real clock, it only awaits the promise.
+   */
   run<T>(promise: Promise<T>): Promise<T> {
     return this.#hosts.run(promise);
   }
 
-  /** Ends all members and gives their ports back. Idempotent. */
+  /** Terminates all members, closes the built-in clients and releases the ports. Idempotent. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.heal();
     this.client.close();
     for (const { client } of this.members) client.close();
-    // Nothing of it is kept: an orderly end would only hand leadership around.
+    // The data is discarded, and a graceful shutdown would only waste time on leadership transfers.
     for (const member of this.members) member.crash();
     await this.#hosts.release();
   }
 
-  /** As {@link close}. */
+  /** Calls {@link close}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
   async #startAll(): Promise<void> {
-    let isOver = false;
-    const started = Promise.all(this.members.map((member) => member.start())).finally(() => (isOver = true));
-    if (this.#hosts.electsAtOnce) void this.#electFirst(() => isOver);
+    let isStartupDone = false;
+    const started = Promise.all(this.members.map((member) => member.start())).finally(() => (isStartupDone = true));
+    if (this.#hosts.electsAtOnce) void this.#electFirstLeader(() => isStartupDone);
     await started;
   }
 
-  /** Real time is not spent on an election timeout when it is known that nobody leads yet. */
-  async #electFirst(isOver: () => boolean): Promise<void> {
+  /** Makes the first member campaign as soon as all peers are connected, which saves an election timeout of real time. */
+  async #electFirstLeader(isStartupDone: () => boolean): Promise<void> {
     const [first] = this.members;
     const others = this.members.length - 1;
     const { clock } = this.#hosts.client;
     const deadline = clock.monotonic() + leaderTimeoutMs;
-    while (!isOver() && first.leaderId === 0n && clock.monotonic() < deadline) {
+    while (!isStartupDone() && first.leaderId === 0n && clock.monotonic() < deadline) {
       if (this.members.every(({ connectionCount }) => connectionCount === others)) {
         first.campaign();
-        await this.advance(voteMs);
+        await this.advance(campaignMs);
       }
-      await this.advance(lookMs);
+      await this.advance(pollIntervalMs);
     }
   }
 
-  /** The members that run and are connected with `member`, itself included. */
+  /** The running members on the same side of any partition as `member`, including `member`. */
   #sideOf(member: ClusterMember): ClusterMember[] {
     const at = this.#hosts.peerHost(member.name);
     return this.members.filter((other) => {
@@ -342,11 +380,16 @@ export class TestCluster implements AsyncDisposable {
 }
 
 /**
- * Starts a cluster in this process and resolves when all members serve: they have found each other, elected a leader, and
- * written into the common log where clients reach them.
+ * Starts an etcd cluster in this process. Resolves when a leader is elected and all members serve clients.
  *
- * @throws {RangeError} for a size that is not possible.
- * @throws {Error} with etcd's text for flags that are wrong.
+ * @example
+ * await using cluster = await startCluster({ size: 3 });
+ * await cluster.client.put("greeting", "hello");
+ * cluster.crash(cluster.leader());
+ * const next = await cluster.waitForLeader();
+ *
+ * @throws {RangeError} if `size` is not an integer from 1 to 9.
+ * @throws {Error} with etcd's message if a flag is invalid.
  */
 export function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   return new ProcessHold().during(TestCluster.start(options), startMsMax);
@@ -364,7 +407,7 @@ interface MemberPlan {
 }
 
 function memberSettings({ name, names, endpoint, hosts, flags, log }: MemberPlan): Settings {
-  const peerUrl = (of: string): string => `http://${hosts.peerHost(of)}:2380`;
+  const peerUrl = (memberName: string): string => `http://${hosts.peerHost(memberName)}:2380`;
   return resolveSettings(
     parseArguments([
       `--name=${name}`,
@@ -373,7 +416,7 @@ function memberSettings({ name, names, endpoint, hosts, flags, log }: MemberPlan
       `--advertise-client-urls=${endpoint}`,
       `--listen-peer-urls=${hosts.listenUrl(peerUrl(name))}`,
       `--initial-advertise-peer-urls=${peerUrl(name)}`,
-      `--initial-cluster=${names.map((of) => `${of}=${peerUrl(of)}`).join(",")}`,
+      `--initial-cluster=${names.map((memberName) => `${memberName}=${peerUrl(memberName)}`).join(",")}`,
       ...(flags.some((flag) => timingFlag.test(flag)) ? [] : hosts.timing),
       ...flags,
     ]),

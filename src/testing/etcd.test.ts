@@ -5,14 +5,14 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type Change, startEtcd } from "./index.ts";
 
-function untilSome<T>(found: () => T | undefined): Promise<T> {
+function waitForValue<T>(getValue: () => T | undefined): Promise<T> {
   return expect
-    .poll(found, { timeout: 30_000, interval: 5 })
+    .poll(getValue, { timeout: 30_000, interval: 5 })
     .toBeDefined()
-    .then(() => found() as T);
+    .then(() => getValue() as T);
 }
 
-test("an etcd in memory serves, and ends with its scope", async () => {
+test("an in-memory etcd serves requests and closes at the end of its scope", async () => {
   let endpoint: string;
   {
     await using etcd = await startEtcd();
@@ -31,12 +31,12 @@ test("an etcd in memory serves, and ends with its scope", async () => {
   await expect(health(endpoint)).rejects.toThrow(/ECONNREFUSED/);
 });
 
-test("it answers health and JSON on the same port", async () => {
+test("/health is served on the client port", async () => {
   await using etcd = await startEtcd();
   expect(await health(etcd.endpoint)).toBe('{"health":"true","reason":""}');
 });
 
-test("what was acknowledged outlives a crash and a stop, at the same address", async () => {
+test("acknowledged writes survive a crash and a stop, and the endpoint stays the same", async () => {
   await using etcd = await startEtcd();
   const { endpoint } = etcd;
   for (let round = 0; round < 5; round++) {
@@ -50,17 +50,17 @@ test("what was acknowledged outlives a crash and a stop, at the same address", a
   }
 });
 
-test("a watch goes on over a crash with every change once", async () => {
+test("a watch resumes after a crash and delivers every change exactly once", async () => {
   await using etcd = await startEtcd();
   const changes: Change[] = [];
   const stop = etcd.client.watch("w/", (change) => changes.push(change), { prefix: true, fromRevision: 1n });
   await etcd.client.put("w/1", "a");
-  await untilSome(() => changes[0]);
+  await waitForValue(() => changes[0]);
   etcd.crash();
   await etcd.restart();
   await etcd.client.put("w/2", "b");
   await etcd.client.delete("w/1");
-  await untilSome(() => changes[2]);
+  await waitForValue(() => changes[2]);
   stop();
   expect(changes).toEqual([
     { type: "put", key: "w/1", value: "a", revision: 2n },
@@ -69,7 +69,7 @@ test("a watch goes on over a crash with every change once", async () => {
   ]);
 });
 
-test("a directory is etcd's own data directory and is there for the next start", async () => {
+test("data in a dataDir persists for the next start", async () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-testing-"));
   try {
     {
@@ -84,12 +84,12 @@ test("a directory is etcd's own data directory and is there for the next start",
   }
 });
 
-test("a directory that another etcd uses is named", async () => {
+test("a dataDir that another etcd uses is rejected with an error that names it", async () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-testing-"));
   try {
     await using etcd = await startEtcd({ dataDir: folder });
     await expect(startEtcd({ dataDir: folder })).rejects.toThrow(
-      `Cannot start an etcd in ${folder}: another one runs there`,
+      `Cannot start an etcd in ${folder}: another etcd is using it`,
     );
     expect(await etcd.client.put("k", "v")).toBe(2n);
   } finally {
@@ -97,7 +97,7 @@ test("a directory that another etcd uses is named", async () => {
   }
 });
 
-test("flags reach the member, wrong ones are refused with etcd's text", async () => {
+test("flags are passed to the member, and invalid flags are rejected with etcd's message", async () => {
   await using etcd = await startEtcd({ flags: ["--max-request-bytes=1024"] });
   await expect(etcd.client.put("big", "x".repeat(4096))).rejects.toThrow("etcdserver: request is too large");
   await expect(startEtcd({ flags: ["--no-such-flag"] })).rejects.toThrow(
@@ -105,7 +105,7 @@ test("flags reach the member, wrong ones are refused with etcd's text", async ()
   );
 });
 
-test("two hundred of them live in one process, one after the other and at the same time", async () => {
+test("one process can run 200 instances, concurrently and in sequence", async () => {
   const many = await Promise.all(Array.from({ length: 20 }, () => startEtcd()));
   await Promise.all(many.map(({ client }, position) => client.put("me", `${position}`)));
   expect(await Promise.all(many.map(({ client }) => client.get("me")))).toEqual(

@@ -1,12 +1,13 @@
 /**
- * An etcd in the test's own process: a whole member, on a real port, with its data in memory (or in a directory).
+ * A single etcd member inside the test process. It listens on a real port and keeps its data in memory or in a
+ * directory.
  *
  *     const etcd = await startEtcd();
  *     await etcd.client.put("greeting", "hello");
- *     const other = new Etcd3({ hosts: etcd.endpoint });   // any client will do
+ *     const other = new Etcd3({ hosts: etcd.endpoint });   // any etcd client works
  *     await etcd.close();
  *
- * It keeps no process alive: a test that forgets to close it ends all the same.
+ * The member does not keep the process alive, so a test that forgets to close it still exits.
  */
 import { parseArguments } from "../embed/settings/parse.ts";
 import { resolveSettings, type Settings } from "../embed/settings/settings.ts";
@@ -21,29 +22,36 @@ import { memoryDisk } from "../platform/virtual/memory-disk.ts";
 import { newsOfCrash, StoppableClock } from "./stoppable-clock.ts";
 import { TestClient } from "./test-client.ts";
 
-/** Where a member in memory thinks its files are. */
+/** Path of the data directory on the in-memory disk. */
 const memoryDataDir = "/etcd";
-/** An etcd that ends gives its directory free in this time. */
-const otherEtcdMsMax = 2_000;
-/** How often it is looked at. */
-const lookMs = 50;
+/** How long to wait for an etcd that is shutting down to unlock the data directory. */
+const dataDirWaitMs = 2_000;
+/** Polling interval for the data directory lock. */
+const pollIntervalMs = 50;
 
+/** Options of {@link startEtcd}. */
 export interface EtcdOptions {
-  /** Keep the data in this directory, durably, in etcd's format. In memory when left out. */
+  /**
+   * Stores the data durably in this directory, in etcd's format. Default: in memory, which {@link TestEtcd.crash}
+   * requires.
+   */
   readonly dataDir?: string;
-  /** Where clients connect, on 127.0.0.1; a free port when left out. */
+  /** Client port on 127.0.0.1. Default: a free port. */
   readonly port?: number;
-  /** Flags of the server beyond: `["--quota-backend-bytes=1048576", "--auth-token=jwt,..."]`. */
+  /** Additional etcd flags, such as `["--quota-backend-bytes=1048576"]`. */
   readonly flags?: readonly string[];
-  /** What the member logs on standard error; nothing when left out. */
+  /** Minimum level of the member's log, which is written to stderr. Default: no logging. */
   readonly logLevel?: LogLevel;
 }
 
-/** A running member, or one that was crashed and waits for {@link TestEtcd.restart}. */
+/** A single-member etcd started by {@link startEtcd}. It can be stopped, crashed and restarted with its data. */
 export class TestEtcd implements AsyncDisposable {
-  /** `http://127.0.0.1:<port>`: gRPC, the JSON gateway and the health pages. The same after a restart. */
+  /**
+   * The client URL, `http://127.0.0.1:<port>`. It serves gRPC, the JSON gateway and the health endpoints, and stays the
+   * same across restarts.
+   */
   readonly endpoint: string;
-  /** A client of it; closed with it. */
+  /** A client connected to this member. {@link close} closes it. */
   readonly client: TestClient;
   readonly #settings: Settings;
   readonly #platform: Platform;
@@ -68,7 +76,7 @@ export class TestEtcd implements AsyncDisposable {
     });
   }
 
-  /** Resolves when it serves. @see startEtcd */
+  /** @see startEtcd */
   static async start(options: EtcdOptions): Promise<TestEtcd> {
     const log = createStderrLogger(options.logLevel ?? "fatal", options.logLevel === undefined ? () => {} : undefined);
     const platform = createNodePlatform({ log, isBackground: true });
@@ -102,58 +110,62 @@ export class TestEtcd implements AsyncDisposable {
     }
   }
 
-  /** True while it serves. */
+  /** Whether the member has started and has not since stopped, crashed or failed. */
   get isRunning(): boolean {
     return this.#process.isRunning;
   }
 
-  /** Why the member stopped by itself, as on a disk that is full; undefined while it has not. */
+  /** The error that made the member stop itself, such as a full disk. Undefined if it has not failed. */
   get failure(): Error | undefined {
     return this.#process.failure;
   }
 
-  /** Starts it again on what its disk holds. @throws {Error} when it runs. */
+  /**
+   * Restarts the member from its disk after {@link stop} or {@link crash}. Resolves when it serves clients.
+   *
+   * @throws {Error} if the member is running or closed.
+   */
   restart(): Promise<void> {
     return this.#hold.during(this.#start(), startMsMax);
   }
 
-  /** Stops it in order; its data stays for a {@link restart}. Idempotent. */
+  /** Stops the member gracefully. Its data and port are kept for {@link restart}. Idempotent. */
   stop(): Promise<void> {
     return this.#hold.during(this.#process.stop(), startMsMax);
   }
 
   /**
-   * The power fails: connections break, and what was not synced to the disk is lost or torn. Everything acknowledged is
-   * there after a {@link restart}.
+   * Simulates a power failure: connections are reset, and writes that were not fsynced are lost or torn. Every
+   * acknowledged write is present after {@link restart}.
    *
-   * @throws {Error} when the data is in a directory: no process can lose another's disk cache.
+   * @throws {Error} if `dataDir` is set, because a power failure cannot be simulated on a real disk.
    */
   crash(): void {
-    if (this.#drive === undefined) throw new Error("Cannot crash an etcd on a real disk: leave dataDir out");
+    if (this.#drive === undefined) throw new Error("Cannot crash an etcd on a real disk: omit dataDir");
     this.#drive.crash();
     this.#clock?.stop();
     this.#process.kill();
     this.client.memberCrashed(newsOfCrash(this.#platform.clock));
   }
 
-  /** Ends it for good and gives the port back. Idempotent. */
+  /** Terminates the member, closes {@link client} and releases the port. In-memory data is discarded. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.client.close();
-    // Nothing in memory is kept, so nothing need end in order.
+    // In-memory data is discarded, so it needs no graceful shutdown.
     if (this.#drive === undefined) await this.stop();
     else this.crash();
     await this.#ports.release();
   }
 
-  /** As {@link close}. */
+  /** Calls {@link close}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
   async #start(): Promise<void> {
     if (this.#isClosed) throw new Error("Cannot restart an etcd that was closed: start a new one");
-    if (this.#drive === undefined) await untilFree(this.#settings.values["data-dir"], this.#platform);
+    if (this.#drive === undefined) await waitForDataDir(this.#settings.values["data-dir"], this.#platform);
     await this.#process.start(() => {
       const clock = new StoppableClock(this.#platform.clock);
       const disk = this.#drive === undefined ? this.#platform.disk : memoryDisk(this.#drive, clock);
@@ -165,22 +177,29 @@ export class TestEtcd implements AsyncDisposable {
   }
 }
 
-/** A member waits for its database for as long as another one has it; a test wants to know that. */
-async function untilFree(dataDir: string, { disk, clock }: Platform): Promise<void> {
-  const deadline = clock.monotonic() + otherEtcdMsMax;
+/** A member would wait indefinitely for a locked database. A test should fail with a clear error instead. */
+async function waitForDataDir(dataDir: string, { disk, clock }: Platform): Promise<void> {
+  const deadline = clock.monotonic() + dataDirWaitMs;
   while (await isDataDirInUse(disk, dataDir)) {
     if (clock.monotonic() >= deadline) {
-      throw new Error(`Cannot start an etcd in ${dataDir}: another one runs there; close it, or take another dataDir`);
+      throw new Error(
+        `Cannot start an etcd in ${dataDir}: another etcd is using it; close it or choose another dataDir`,
+      );
     }
-    await new Promise<void>((resolve) => void clock.setTimer(resolve, lookMs));
+    await new Promise<void>((resolve) => void clock.setTimer(resolve, pollIntervalMs));
   }
 }
 
 /**
- * Starts an etcd in this process on a free port and resolves when it serves, in some tens of milliseconds.
+ * Starts a single-member etcd in this process. Resolves when it serves clients, typically within tens of milliseconds.
+ * The member does not keep the process alive.
  *
- * @throws {Error} with etcd's text for flags that are wrong, a port that is taken, or a directory that cannot be used;
- * nothing runs then.
+ * @example
+ * await using etcd = await startEtcd();
+ * await etcd.client.put("greeting", "hello");
+ * // Any other etcd client can connect to etcd.endpoint.
+ *
+ * @throws {Error} if a flag is invalid, the port is in use, or the data directory is unusable. Nothing is left running.
  */
 export function startEtcd(options: EtcdOptions = {}): Promise<TestEtcd> {
   return new ProcessHold().during(TestEtcd.start(options), startMsMax);

@@ -1,9 +1,12 @@
 /**
- * The client of a test. Members in a test keep no process alive, and Node ends when nothing does, whatever somebody awaits:
- * so each call holds the process until it is answered. In virtual time nothing does: a call ends only while time is turned.
+ * A client that keeps the test process alive while it has work pending. Test members use unreferenced handles, and
+ * Node.js exits when no referenced handle is left, even if a promise is being awaited. Each call therefore holds the
+ * process until it completes. In virtual time no hold is needed, because calls progress only while the test advances
+ * the clock.
  *
- * Who listens (to a watch, to a stream) must not, or a test that forgets to end it would never end itself. It holds the process
- * only as long as news can come of what the test did: shortly after each call, and until a short lease is over.
+ * A watch or stream must not hold the process indefinitely, or a test that forgets to close it would never exit. It
+ * holds the process only while events caused by the test can still arrive: briefly after each call, and until short
+ * leases expire.
  */
 import type { ChannelOptions } from "../client/channel.ts";
 import {
@@ -16,31 +19,31 @@ import {
 import type { Method } from "../client/methods.ts";
 import type { ProcessHold } from "../platform/node/index.ts";
 
-/** A call is over by then; see the time limits of `TestClient`. */
+/** Upper bound on the duration of a call; see the timeouts of `TestClient`. */
 const callMsMax = 12_000;
-/** In this time a new stream is there, and has told what there was to tell. */
+/** Time allowed for a new stream to open and deliver its initial messages. */
 const openMs = 1_000;
-/** In this time what a call has caused is told to all who listen. */
-const echoMs = 300;
-/** How late a lease may end. */
+/** Time allowed for the events caused by a call to reach all listeners. */
+const eventDelayMs = 300;
+/** Maximum delay between a lease's expiry and its revocation. */
 const leaseSlackMs = 1_500;
-/** Nobody waits in a test for the end of a lease that is longer. */
+/** The process is not held for the expiry of leases with a longer TTL. */
 const leaseMsMax = 5_000;
 
 export class HeldClient extends Client {
   readonly #hold: ProcessHold | undefined;
-  /** When short leases end by themselves, by their ids. */
+  /** Lease ID → monotonic time by which that short lease will have been revoked. */
   readonly #leases = new Map<bigint, number>();
   #listeners = 0;
-  #news: Promise<void> | undefined;
+  #crashPropagation: Promise<void> | undefined;
 
-  /** @param hold - absent in virtual time. */
+  /** @param hold - undefined in virtual time. */
   constructor(options: ChannelOptions, hold: ProcessHold | undefined) {
     super(options);
     this.#hold = hold;
   }
 
-  /** For watches and renewed leases, which open their streams again and again: they hold nothing by that. */
+  /** Opens streams without holding the process. For watches and lease keep-alives, which reconnect indefinitely. */
   get background(): StreamOpener {
     return {
       channel: this.channel,
@@ -54,8 +57,8 @@ export class HeldClient extends Client {
     fields: Fields<Request>,
     options?: CallOptions,
   ): Promise<Response> {
-    const answer = this.#call(method, fields, options);
-    return this.#hold?.during(answer, callMsMax) ?? answer;
+    const response = this.#call(method, fields, options);
+    return this.#hold?.during(response, callMsMax) ?? response;
   }
 
   override async open<Request, Response>(
@@ -72,36 +75,36 @@ export class HeldClient extends Client {
     this.#hold?.release();
   }
 
-  /** A lease ends by itself in so long, from now on. */
+  /** Records that a lease expires `ttlSeconds` from now. */
   leaseEnds(id: bigint, ttlSeconds: number): void {
     const ttlMs = ttlSeconds * 1_000;
     if (ttlMs > leaseMsMax) return;
     this.#leases.set(id, this.channel.clock.monotonic() + ttlMs + leaseSlackMs);
-    this.#holdForNews();
+    this.#holdForEvents();
   }
 
-  /** It was revoked, or is renewed. */
+  /** Stops tracking a lease that was revoked or is being kept alive. */
   forgetLease(id: bigint): void {
-    if (this.#leases.delete(id)) this.#holdForNews();
+    if (this.#leases.delete(id)) this.#holdForEvents();
   }
 
-  /** Somebody waits for news, until the returned function is called. */
+  /** Registers a listener that waits for events, until the returned function is called. */
   listening(): () => void {
     this.#listeners++;
-    this.#holdForNews(openMs);
-    let isOver = false;
+    this.#holdForEvents(openMs);
+    let isReleased = false;
     return () => {
-      if (isOver) return;
-      isOver = true;
+      if (isReleased) return;
+      isReleased = true;
       if (--this.#listeners === 0) this.#hold?.release();
     };
   }
 
-  /** Calls wait for `news`: by then no connection leads to a member that has just crashed. */
-  waitFor(news: Promise<void>): void {
-    this.#news = news;
-    void news.then(() => {
-      if (this.#news === news) this.#news = undefined;
+  /** Delays calls until `propagation` resolves, by which time the connections to a crashed member are closed. */
+  waitFor(propagation: Promise<void>): void {
+    this.#crashPropagation = propagation;
+    void propagation.then(() => {
+      if (this.#crashPropagation === propagation) this.#crashPropagation = undefined;
     });
   }
 
@@ -110,11 +113,11 @@ export class HeldClient extends Client {
     fields: Fields<Request>,
     options?: CallOptions,
   ): Promise<Response> {
-    if (this.#news !== undefined) await this.#news;
+    if (this.#crashPropagation !== undefined) await this.#crashPropagation;
     try {
       return await super.call(method, fields, options);
     } finally {
-      this.#holdForNews();
+      this.#holdForEvents();
     }
   }
 
@@ -127,10 +130,10 @@ export class HeldClient extends Client {
     }
   }
 
-  #holdForNews(leastMs = echoMs): void {
+  #holdForEvents(minMs = eventDelayMs): void {
     if (this.#listeners === 0) return;
     const nowMs = this.channel.clock.monotonic();
-    let untilMs = nowMs + leastMs;
+    let untilMs = nowMs + minMs;
     for (const [id, endMs] of this.#leases) {
       if (endMs < nowMs) this.#leases.delete(id);
       else untilMs = Math.max(untilMs, endMs);

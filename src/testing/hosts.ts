@@ -1,6 +1,6 @@
 /**
- * The machines that the members of a cluster in a test run on: one kind in virtual time, one on the process' own clock
- * and ports. Under both the disks are virtual, and so is the network between members.
+ * The simulated machines of a test cluster, in two variants: virtual time, or the real clock with real client ports. In
+ * both, the disks and the peer network are virtual.
  */
 import type { Address } from "../platform/address.ts";
 import type { Connection, Listener, Network } from "../platform/network.ts";
@@ -18,30 +18,30 @@ import { KeptPorts } from "./kept-ports.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
 import { StoppableClock } from "./stoppable-clock.ts";
 
-/** The process that a member runs in, from its start to its end. */
+/** The simulated process of a member, from one start to the next stop or crash. */
 export interface Host {
   readonly platform: Platform;
-  /** Its member answers others from now on. */
+  /** Starts accepting peer connections. */
   openToPeers(): void;
-  /** The process is gone at once: nothing of it happens any more, and its connections are reset. */
+  /** Kills the process: none of its callbacks run again, and its connections are reset. */
   die(): void;
 }
 
 export interface Hosts {
-  /** What clients in the test run on. */
+  /** The platform of the test's clients. */
   readonly client: Platform;
   boot(name: string, drive: VirtualDrive): Host;
-  /** Where the clients of a member connect; asked once for each. */
+  /** Allocates a member's client URL. Called once per member. */
   clientUrl(name: string): Promise<string>;
-  /** A member's address on the network between members. */
+  /** A member's host name on the peer network. */
   peerHost(name: string): string;
-  /** What a member listens on to be reached at `url`. */
+  /** The listen URL for the advertised `url`. */
   listenUrl(url: string): string;
-  /** Flags of every member, unless a test sets such times itself: they must fit each other. */
+  /** Default heartbeat and election flags. They depend on each other, so both are dropped if the test sets either. */
   readonly timing: readonly string[];
-  /** Time is real, and too good to be spent on the first election timeout. */
+  /** Whether to trigger the first election instead of waiting for an election timeout of real time. */
   readonly electsAtOnce: boolean;
-  /** For a client; undefined in virtual time, which holds nothing. */
+  /** Creates a process hold for a client. Undefined in virtual time, which needs none. */
   newHold(): ProcessHold | undefined;
   advance(milliseconds: number): Promise<void>;
   run<T>(promise: Promise<T>): Promise<T>;
@@ -53,21 +53,21 @@ interface HostsOptions {
   readonly log: Logger;
 }
 
-/** `m3` → `m3.invalid`: a name that nobody can have (RFC 6761), so that no request ever reaches a machine by mistake. */
+/** `m3` → `m3.invalid`. The domain is reserved (RFC 6761), so a request can never reach a real machine by mistake. */
 function hostOf(name: string): string {
   return `${name}.invalid`;
 }
 
-/** A server listens on addresses, not on names. */
+/** Replaces the host name with 0.0.0.0, because a listen URL needs an IP address. */
 function onAnyAddress(url: string): string {
   return url.replace(/\/\/[^/:]+/, "//0.0.0.0");
 }
 
-/** Everything in virtual time, clients included. */
+/** Hosts that run in virtual time, including the clients. */
 export function manualHosts({ internet, log, seed }: HostsOptions & { readonly seed: number }): Hosts {
   const scheduler = new Scheduler();
   let boots = 0;
-  // Each process draws from a sequence of its own, and another one after a restart.
+  // Each process gets its own random sequence, and a new one after a restart.
   const platformOf = (host: string, drive: VirtualDrive | undefined): ReturnType<typeof createVirtualPlatform> =>
     createVirtualPlatform({
       scheduler,
@@ -103,7 +103,7 @@ export function manualHosts({ internet, log, seed }: HostsOptions & { readonly s
   };
 }
 
-/** Real time and real ports for clients. */
+/** Hosts that run in real time and serve clients on real ports. */
 export function realHosts({ internet, log }: HostsOptions): Hosts {
   const client = createNodePlatform({ log, isBackground: true });
   const ports = new KeptPorts(client.network);
@@ -131,8 +131,8 @@ export function realHosts({ internet, log }: HostsOptions): Hosts {
     electsAtOnce: true,
     newHold: () => new ProcessHold(),
     advance(milliseconds) {
-      const over = new Promise<void>((resolve) => client.clock.setTimer(resolve, milliseconds));
-      return hold.during(over, milliseconds + 1_000);
+      const elapsed = new Promise<void>((resolve) => client.clock.setTimer(resolve, milliseconds));
+      return hold.during(elapsed, milliseconds + 1_000);
     },
     run: (promise) => promise,
     release: () => ports.release(),
@@ -140,20 +140,21 @@ export function realHosts({ internet, log }: HostsOptions): Hosts {
 }
 
 /**
- * Loopback is the real one, everything else the network between members.
+ * Routes loopback addresses to the real network and all other addresses to the virtual peer network.
  *
- * There a listener is reached only when its member answers. Founders ask each other whether the cluster is there already: real
- * ones, started together, wait a second for an answer that nobody gives yet; those of a test are refused at once.
+ * Peer listeners open only once the member can respond. During bootstrap, each initial member asks its peers whether
+ * the cluster already exists. Real members that start together wait a second for that request to time out; here the
+ * connection is refused immediately.
  */
 class SplitNetwork implements Network {
   readonly #loopback: Network;
-  readonly #between: Network;
-  /** Listeners that wait for {@link open}; undefined since. */
+  readonly #peerNetwork: Network;
+  /** Listeners deferred until {@link open}; undefined afterwards. */
   #waiting: (() => void)[] | undefined = [];
 
-  constructor(loopback: Network, between: Network) {
+  constructor(loopback: Network, peerNetwork: Network) {
     this.#loopback = loopback;
-    this.#between = between;
+    this.#peerNetwork = peerNetwork;
   }
 
   open(): void {
@@ -163,11 +164,11 @@ class SplitNetwork implements Network {
   }
 
   listen(...[address, ...rest]: Parameters<Network["listen"]>): Promise<Listener> {
-    if (this.#of(address) === this.#loopback) return this.#loopback.listen(address, ...rest);
+    if (this.#networkFor(address) === this.#loopback) return this.#loopback.listen(address, ...rest);
     let isClosed = false;
     let listener: Promise<Listener> | undefined;
     const listen = (): void => {
-      if (!isClosed) listener = this.#between.listen(address, ...rest);
+      if (!isClosed) listener = this.#peerNetwork.listen(address, ...rest);
     };
     if (this.#waiting === undefined) listen();
     else this.#waiting.push(listen);
@@ -179,14 +180,14 @@ class SplitNetwork implements Network {
   }
 
   connect(...[address, ...rest]: Parameters<Network["connect"]>): Promise<Connection> {
-    return this.#of(address).connect(address, ...rest);
+    return this.#networkFor(address).connect(address, ...rest);
   }
 
   checkFiles(...material: Parameters<Network["checkFiles"]>): Promise<void> {
     return this.#loopback.checkFiles(...material);
   }
 
-  #of(address: Address): Network {
-    return "path" in address || address.host === "127.0.0.1" ? this.#loopback : this.#between;
+  #networkFor(address: Address): Network {
+    return "path" in address || address.host === "127.0.0.1" ? this.#loopback : this.#peerNetwork;
   }
 }

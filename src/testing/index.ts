@@ -1,4 +1,4 @@
-/** `quorate/testing`: an etcd, or a cluster of them, inside a test. */
+/** `quorate/testing`: runs an etcd member or cluster inside the test process. */
 export { type ClusterMember, type ClusterOptions, startCluster, type TestCluster } from "./cluster.ts";
 export { type EtcdOptions, startEtcd, type TestEtcd } from "./etcd.ts";
 export { type Change, type Entry, TestClient, type WatchOptions } from "./test-client.ts";

@@ -1,6 +1,6 @@
 /**
- * The network of a member inside a test: ports of the loopback interface that stay ours from the first start to the last
- * stop, so that a restarted member comes back at the same address and no other program can take it in between.
+ * The network of a test member. Its loopback ports stay bound from the first start until it is closed, so a restarted
+ * member has the same address and no other program can take the port in between.
  */
 import { listenErrorText } from "../embed/listeners/listeners.ts";
 import type { Address } from "../platform/address.ts";
@@ -11,38 +11,43 @@ const loopback = "127.0.0.1";
 
 type Accept = (connection: Connection) => void;
 
-interface KeptPort {
+interface ReservedPort {
   readonly listener: Listener;
-  /** Undefined while nobody listens: who connects then is turned away. */
+  /** Undefined while the member is down; incoming connections are then closed. */
   accept: Accept | undefined;
 }
 
 export class KeptPorts implements Network {
   readonly #network: Network;
-  readonly #ports = new Map<number, KeptPort>();
+  readonly #ports = new Map<number, ReservedPort>();
 
   constructor(network: Network) {
     this.#network = network;
   }
 
-  /** Takes a port and keeps it; a free one for 0. @returns its number. @throws {Error} that names the port and the way out. */
-  async keep(wanted = 0): Promise<number> {
-    const target = { host: loopback, port: wanted };
+  /**
+   * Binds and reserves a port, or a free port if `requested` is 0.
+   *
+   * @returns the port number.
+   * @throws {Error} if the port cannot be bound.
+   */
+  async keep(requested = 0): Promise<number> {
+    const target = { host: loopback, port: requested };
     const accept = (connection: Connection): void => {
       if (port.accept === undefined) connection.destroy();
       else port.accept(connection);
     };
     const listener = await this.#network.listen(target, accept).catch((cause: unknown) => {
-      throw new Error(`${listenErrorText(target, cause)}; leave the port out to get a free one`, { cause });
+      throw new Error(`${listenErrorText(target, cause)}; omit the port to get a free one`, { cause });
     });
-    const port: KeptPort = { listener, accept: undefined };
+    const port: ReservedPort = { listener, accept: undefined };
     const { address } = listener;
-    if ("path" in address) throw new NetworkError("EINVAL", "a port was asked for");
+    if ("path" in address) throw new NetworkError("EINVAL", "expected a TCP address");
     this.#ports.set(address.port, port);
     return address.port;
   }
 
-  /** On a kept port no socket is opened: the one that is there is served. */
+  /** Reuses the bound socket if the port is reserved. */
   async listen(address: Address, onConnection: Accept, options?: Parameters<Network["listen"]>[2]): Promise<Listener> {
     const port = "path" in address ? undefined : this.#ports.get(address.port);
     if (port === undefined) return this.#network.listen(address, onConnection, options);
@@ -57,7 +62,7 @@ export class KeptPorts implements Network {
     };
   }
 
-  /** Without files there is nothing to check, and no TLS to load for it. */
+  /** Avoids loading the TLS module when there are no files to check. */
   checkFiles(material: TlsMaterial): Promise<void> {
     const hasFiles = material.certFile !== undefined || material.caFile !== undefined;
     return hasFiles ? this.#network.checkFiles(material) : Promise.resolve();
@@ -67,7 +72,7 @@ export class KeptPorts implements Network {
     return this.#network.connect(...target);
   }
 
-  /** Gives the ports back. */
+  /** Closes all reserved ports. */
   async release(): Promise<void> {
     await Promise.all([...this.#ports.values()].map(({ listener }) => listener.close()));
     this.#ports.clear();

@@ -1,62 +1,62 @@
-/** The life of one member inside the test's process: from a start to a stop or a sudden end, again and again. */
+/** The lifecycle of one member inside the test process: repeated starts, stops and crashes. */
 import { type RunningMember, runMember, type RunOptions } from "../embed/run-member.ts";
 
-/** How long running calls may take to end on a stop. A watch has no end of its own, and no test waits for that. */
+/** Grace period for in-flight calls on a stop. Short, because watches never finish and would use all of it. */
 const drainTimeoutMs = 50;
-/** What starts or stops for longer never ends: a process must not wait for it. */
+/** A start or stop that takes longer is considered hung and stops keeping the process alive. */
 export const startMsMax = 60_000;
 
 type Member = RunningMember["member"];
 type StartOptions = Pick<RunOptions, "settings" | "platform"> & {
-  /** It takes part in its cluster from now on. */
+  /** Called when the member starts to participate in its cluster, before it serves clients. */
   readonly onStarted?: () => void;
 };
 
 export class MemberProcess {
   readonly #name: string;
-  /** Set as soon as it takes part in its cluster. */
+  /** Set as soon as the member participates in its cluster. */
   #member: Member | undefined;
   #running: RunningMember | undefined;
   #failure: Error | undefined;
-  /** Ends the start that is under way. */
-  #giveUp: ((reason: Error) => void) | undefined;
+  /** Aborts the start in progress. */
+  #abortStart: ((reason: Error) => void) | undefined;
 
   constructor(name: string) {
     this.#name = name;
   }
 
-  /** True while it serves. */
+  /** True while the member serves clients. */
   get isRunning(): boolean {
     return this.#running !== undefined && this.#failure === undefined;
   }
 
-  /** True while it serves, or is about to. */
+  /** True while the member is running or starting. */
   get isThere(): boolean {
-    return this.isRunning || this.#giveUp !== undefined;
+    return this.isRunning || this.#abortStart !== undefined;
   }
 
-  /** Undefined while it is down. */
+  /** Undefined while the member is down. */
   get member(): Member | undefined {
     return this.#failure === undefined ? this.#member : undefined;
   }
 
-  /** Why it stopped by itself. */
+  /** The error that made the member stop itself. */
   get failure(): Error | undefined {
     return this.#failure;
   }
 
   /**
-   * Resolves when it serves.
+   * Resolves when the member serves clients.
    *
-   * @param boot - what it runs on; asked for when it does not run already.
-   * @throws {Error} when it runs already, cannot start, or is killed before it serves.
+   * @param boot - creates the settings and platform; not called if the member is already running.
+   * @throws {Error} if the member is already running, fails to start, or is killed while starting.
    */
   async start(boot: () => StartOptions): Promise<void> {
-    if (this.#running !== undefined || this.#giveUp !== undefined) {
-      throw new Error(`Cannot start ${this.#name}, which runs: stop or crash it first`);
+    if (this.#running !== undefined || this.#abortStart !== undefined) {
+      throw new Error(`Cannot start ${this.#name}: it is already running; stop or crash it first`);
     }
     this.#failure = undefined;
-    const killed = new Promise<never>((_, reject) => (this.#giveUp = reject));
+    const killed = new Promise<never>((_, reject) => (this.#abortStart = reject));
     const { onStarted, ...options } = boot();
     const started = runMember({
       ...options,
@@ -74,11 +74,11 @@ export class MemberProcess {
       this.#member = undefined;
       throw error;
     } finally {
-      this.#giveUp = undefined;
+      this.#abortStart = undefined;
     }
   }
 
-  /** Ends it in order. */
+  /** Stops the member gracefully. */
   async stop(): Promise<void> {
     const running = this.#running;
     this.#running = undefined;
@@ -86,10 +86,10 @@ export class MemberProcess {
     await running?.stop();
   }
 
-  /** It is gone at once, when its disk and its clock have stopped already. */
+  /** Abandons the member immediately. The caller must have stopped its disk and clock. */
   kill(): void {
     this.#running?.abandon();
-    this.#giveUp?.(new Error(`${this.#name} crashed while it started`));
+    this.#abortStart?.(new Error(`${this.#name} crashed while starting`));
     this.#running = undefined;
     this.#member = undefined;
   }

@@ -1,4 +1,4 @@
-/** The clock of a member that may die in the middle of its process: once stopped, nothing that was set on it fires. */
+/** The clock of a member that can crash while the real process continues. Once it is stopped, none of its timers fire. */
 import type { Clock, Timer } from "../platform/clock.ts";
 import { CrashedError, type ProcessClock } from "../platform/virtual/index.ts";
 
@@ -46,7 +46,7 @@ export class StoppableClock implements ProcessClock {
     this.#isStopped = true;
   }
 
-  /** A turn of the process; nothing happens when it is dead. A callback in which the disk dies ends there, as its process would. */
+  /** Runs a callback unless the clock is stopped. A simulated disk crash aborts the callback and stops the clock. */
   run(callback: () => void): void {
     if (this.#isStopped) return;
     try {
@@ -58,11 +58,11 @@ export class StoppableClock implements ProcessClock {
   }
 }
 
-/** By then everybody on the clock has heard of a member that crashed now, and what it had sent has arrived. */
-const newsMs = 2;
+/** Time for a crashed member's in-flight messages and connection resets to arrive. */
+const crashPropagationMs = 2;
 
 export function newsOfCrash(clock: Clock): Promise<void> {
   return new Promise((resolve) => {
-    clock.setTimer(() => clock.nextTurn(() => clock.nextTurn(resolve)), newsMs);
+    clock.setTimer(() => clock.nextTurn(() => clock.nextTurn(resolve)), crashPropagationMs);
   });
 }

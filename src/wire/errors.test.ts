@@ -2,13 +2,13 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { cancelReasons, Code, codeName, EtcdError, reasons, statusText } from "./errors.ts";
 
-/** Lines `code<TAB>text`: every status a client of etcd 3.6 can meet, collected from observation apart from the table. */
+/** Lines of `code<TAB>text`: every status that a client of etcd 3.6 can receive, recorded independently of the table. */
 const observed = readFileSync(new URL("testdata/errors.tsv", import.meta.url), "utf8")
   .trimEnd()
   .split("\n")
   .sort();
 
-test("the table holds exactly the statuses known of etcd, and quorate's own limits", () => {
+test("the table contains exactly etcd's known statuses and quorate's own limits", () => {
   const { responseTooLarge, nameTooLong, ...upstream } = reasons;
   expect(responseTooLarge.code).toBe(Code.ResourceExhausted);
   expect(nameTooLong.code).toBe(Code.InvalidArgument);
@@ -16,7 +16,7 @@ test("the table holds exactly the statuses known of etcd, and quorate's own limi
   expect(table.sort()).toEqual(observed);
 });
 
-test("no two reasons say the same", () => {
+test("no two reasons have the same code and message", () => {
   const texts = Object.values(reasons).map(({ code, message }) => `${code} ${message}`);
   expect(new Set(texts).size).toBe(texts.length);
 });
@@ -30,13 +30,13 @@ test("an EtcdError takes code and text from its reason and keeps its cause", () 
   expect("cause" in new EtcdError("compacted")).toBe(false);
 });
 
-test("a reason with a variable end appends the detail", () => {
+test("the detail is appended to a message with a variable suffix", () => {
   expect(new EtcdError("messageTooLarge", { detail: "(3000000 vs. 2097152)" }).message).toBe(
     "grpc: received message larger than max (3000000 vs. 2097152)",
   );
 });
 
-test("a status prints as in Go", () => {
+test("a status is formatted as in grpc-go", () => {
   const { code, message } = new EtcdError("userEmpty");
   expect(statusText(code, message)).toBe("rpc error: code = InvalidArgument desc = etcdserver: user name is empty");
   expect(codeName(77)).toBe("Code(77)");

@@ -91,15 +91,18 @@ test.each(Object.keys(faults))(
   },
 );
 
-test.each(Object.keys(faults))("a watch alone leaves a member that %s within 10 seconds", async (name) => {
-  const watch = await fleet.run((await connectTo(follower)).watch("k"));
-  await fleet.pass(100);
-  faults[name](follower);
-  const startMs = fleet.scheduler.nowMs;
-  await fleet.run(other.put("k", "v"));
-  expect((await fleet.run(watch.next())).value?.value).toBe("v");
-  expect(fleet.scheduler.nowMs - startMs).toBeLessThan(10_000);
-});
+test.each(Object.keys(faults))(
+  "a client with only a watch fails over within 10 seconds when its member %s",
+  async (name) => {
+    const watch = await fleet.run((await connectTo(follower)).watch("k"));
+    await fleet.pass(100);
+    faults[name](follower);
+    const startMs = fleet.scheduler.nowMs;
+    await fleet.run(other.put("k", "v"));
+    expect((await fleet.run(watch.next())).value?.value).toBe("v");
+    expect(fleet.scheduler.nowMs - startMs).toBeLessThan(10_000);
+  },
+);
 
 test("a watch that loses its member between fragments delivers the revision once", async () => {
   const keys = Array.from({ length: 12 }, (_, index) => `k/${index + 10}`);

@@ -266,7 +266,7 @@ export function describeScenarios(programs: () => Programs): void {
     const cluster = await TestCluster.found([etcd, etcd, etcd]);
     try {
       const leader = await cluster.leader();
-      // The followers start answering later, so the client selects the leader.
+      // The followers are paused until the client has connected, so it selects the leader.
       const followers = cluster.members.filter((member) => member !== leader);
       for (const { process } of followers) process?.signal("SIGSTOP");
       const connecting = connect({ endpoints: cluster.members.map(({ endpoint }) => endpoint), timeoutMs });

@@ -40,10 +40,10 @@ export function checkOptions(options: CallOptions, known: readonly string[] = ca
   }
 }
 
-export function integerOf(value: unknown, what: string, least: number): number {
+export function integerOf(value: unknown, what: string, min: number): number {
   if (typeof value !== "number") throw new TypeError(`${what} must be a number`);
-  if (!Number.isSafeInteger(value) || value < least) {
-    throw new RangeError(`${what} must be an integer of at least ${least}, not ${value}`);
+  if (!Number.isSafeInteger(value) || value < min) {
+    throw new RangeError(`${what} must be an integer of at least ${min}, not ${value}`);
   }
   return value;
 }

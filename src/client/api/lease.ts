@@ -15,10 +15,10 @@ import type { Rpc } from "./request.ts";
 import type { Transport } from "./transport.ts";
 import type { CallOptions, Lease } from "./types.ts";
 
-/** The share of the TTL that the client relies on. The rest allows for clock drift and late timers. */
-const validShare = 0.9;
-/** The share of the TTL after which a lease is renewed. */
-const renewalShare = 1 / 3;
+/** The fraction of the TTL that the client relies on. The rest allows for clock drift and late timers. */
+const validFraction = 0.9;
+/** The fraction of the TTL after which a lease is renewed. */
+const renewalFraction = 1 / 3;
 /** The pause after a renewal that a member rejected. */
 const rejectedPauseMs = 500;
 
@@ -32,7 +32,7 @@ export async function grantLease(
   const { response, sentMs } = await transport.call(leaseRpc(methods.leaseGrant, { TTL }), options);
   transport.closing.throwIfAborted();
   const granted = { id: response.ID, ttlSeconds: Number(response.TTL), sentMs };
-  if (transport.clock.monotonic() - sentMs > granted.ttlSeconds * 1000 * renewalShare) {
+  if (transport.clock.monotonic() - sentMs > granted.ttlSeconds * 1000 * renewalFraction) {
     // The grant was slow, as during an election, and may have used up the local validity.
     const renewal = await transport.call(leaseRpc(methods.leaseKeepAlive, { ID: granted.id }), options);
     if (renewal.response.TTL <= 0n) throw new LeaseLostError("the lease expired before its first renewal");
@@ -72,7 +72,7 @@ export class RenewedLease implements Lease {
   async revoke(options: CallOptions = {}): Promise<void> {
     checkOptions(options);
     if (this.#isRevoked) return;
-    // The holder must learn of the end before another client can.
+    // The holder must be notified before another client can observe the revocation.
     this.end(this.#transport.closing.aborted ? "the client was closed" : "the lease was released");
     try {
       await this.#transport.call(leaseRpc(methods.leaseRevoke, { ID: this.id }), options);
@@ -100,11 +100,11 @@ export class RenewedLease implements Lease {
     const { clock } = this.#transport;
     const ttlMs = this.ttlSeconds * 1000;
     const nowMs = clock.monotonic();
-    this.#validUntilMs = sentMs + ttlMs * validShare;
+    this.#validUntilMs = sentMs + ttlMs * validFraction;
     this.#lastFailure = undefined;
     this.#expiry?.cancel();
     this.#expiry = clock.setTimer(() => this.#expire(), Math.max(0, this.#validUntilMs - nowMs));
-    this.#renewIn(Math.max(0, sentMs + ttlMs * renewalShare - nowMs));
+    this.#renewIn(Math.max(0, sentMs + ttlMs * renewalFraction - nowMs));
   }
 
   #renewIn(delayMs: number): void {

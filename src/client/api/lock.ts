@@ -16,7 +16,7 @@ import { waitForChange } from "./wait-for-change.ts";
 
 const defaultTtlSeconds = 30;
 const lockOptions = optionNames("ttlSeconds");
-/** A lock that is held for less needs no watch. The watch starts at the acquisition's revision, so it misses nothing. */
+/** A lock that is released sooner needs no watch. The watch starts at the acquisition's revision, so it misses nothing. */
 const monitorDelayMs = 100;
 const keyDeleted = "the lock's key was deleted";
 

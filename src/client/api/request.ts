@@ -19,7 +19,10 @@ import type { MemberSelector } from "./member-selector.ts";
 /** An attempt has stalled after a quarter of the timeout, within these bounds. */
 const stallMsMin = 250;
 const stallMsMax = 2500;
-/** Rejected tokens after which a request or watch fails. Each change of a user or role can invalidate a new token. */
+/**
+ * Number of rejected tokens after which a request or watch fails. Each change of a user or role can invalidate a new
+ * token.
+ */
 export const staleTokensMax = 10;
 
 export interface Rpc<Result> {

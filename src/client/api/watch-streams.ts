@@ -18,7 +18,7 @@ const backlogMax = 50_000;
 const cancelRequest = encodeFields(methods.watch.request, { cancelRequest: { watchId: 0n } });
 
 export class WatchStreams {
-  /** The number of open watches, which they maintain. */
+  /** The number of open watches, maintained by `Watcher`. */
   watchCount = 0;
   readonly #clock: Clock;
   readonly #meter = new RateMeter(resetRate);

@@ -24,11 +24,14 @@ import type { Watch, WatchEvent } from "./types.ts";
 import { WatchCursor } from "./watch-cursor.ts";
 import { send } from "./watch-streams.ts";
 
-/** An idle watch requests progress after this time, and gives up on its member after the same time again. */
+/** An idle watch requests progress after this interval, and switches members after a second interval without a response. */
 const probeMsMin = 3000;
-/** Members do not report progress during a catch-up or before a future start revision, so the time doubles up to this. */
+/**
+ * Members do not report progress during a catch-up or before a future start revision, so the interval doubles up to
+ * this.
+ */
 const probeMsMax = 300_000;
-/** The time also grows with the number of watches, which bounds the load of an idle client. */
+/** The interval also grows with the number of watches, which bounds the load of an idle client. */
 const probeMsPerWatch = 10;
 
 const progressRequest = encodeFields(methods.watch.request, { progressRequest: {} });

@@ -23,20 +23,20 @@ import { refusingPort } from "../../../test/support/refusing-port.ts";
 
 const clock = new NodeClock();
 const network = new NodeNetwork();
-const closing: (() => Promise<void> | void)[] = [];
+const cleanups: (() => Promise<void> | void)[] = [];
 
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
-/** Starts a server whose methods `register` gives. @returns its endpoint. */
+/** Starts a server with the methods that `register` adds. @returns its endpoint. */
 async function serve(register: (server: GrpcServer) => void): Promise<string> {
   const server = new GrpcServer({ clock });
   register(server);
   const listener: Listener = await network.listen({ host: "127.0.0.1", port: 0 }, (connection) =>
     server.handleConnection(connection),
   );
-  closing.push(() => listener.close());
+  cleanups.push(() => listener.close());
   return "port" in listener.address ? `127.0.0.1:${listener.address.port}` : "";
 }
 
@@ -54,20 +54,20 @@ function connect(endpoints: readonly string[], warnings: string[] = [], token?: 
     maxSendBytes: 0,
     maxReceiveBytes: 0,
   });
-  closing.push(() => client.close());
+  cleanups.push(() => client.close());
   return client;
 }
 
-/** An endpoint where nobody listens. */
-async function refusing(): Promise<string> {
+/** An endpoint that refuses connections. */
+async function refusingEndpoint(): Promise<string> {
   const { port, close } = await refusingPort();
-  closing.push(close);
+  cleanups.push(close);
   return `127.0.0.1:${port}`;
 }
 
 const key = Buffer.from("k");
 
-test("a read is sent again when the member was unavailable, a write is not", async () => {
+test("a read is retried after Unavailable, but a write is not", async () => {
   let reads = 0;
   let writes = 0;
   const endpoint = await serve((server) => {
@@ -87,7 +87,7 @@ test("a read is sent again when the member was unavailable, a write is not", asy
   expect([reads, writes]).toEqual([3, 1]);
 });
 
-test("a token that the client was given goes with every call, and is not renewed", async () => {
+test("a supplied token is sent with every call and is never refreshed", async () => {
   const seen: (string | undefined)[] = [];
   const endpoint = await serve((server) => {
     server.unary(methods.range.path, (call) => {
@@ -101,14 +101,14 @@ test("a token that the client was given goes with every call, and is not renewed
   expect(seen).toEqual(["somebody's"]);
 });
 
-test("the pieces of a streamed range make one answer", async () => {
+test("the chunks of a streamed range are merged into one response", async () => {
   const header = { ...ResponseHeader.create(), revision: 10n };
   const kv = (name: string) => ({ ...KeyValue.create(), key: Buffer.from(name) });
-  const pieces = [{ kvs: [kv("a"), kv("b")] }, { kvs: [kv("c")], header, more: true, count: 7n }];
+  const chunks = [{ kvs: [kv("a"), kv("b")] }, { kvs: [kv("c")], header, more: true, count: 7n }];
   const endpoint = await serve((server) => {
     server.serverStream(methods.rangeStream.path, (call) => {
-      for (const piece of pieces) {
-        const rangeResponse = { ...RangeResponse.create(), ...piece };
+      for (const chunk of chunks) {
+        const rangeResponse = { ...RangeResponse.create(), ...chunk };
         call.send(RangeStreamResponse.encode({ rangeResponse }).finish());
       }
       call.end();
@@ -119,17 +119,17 @@ test("the pieces of a streamed range make one answer", async () => {
   expect(rest).toEqual({ header, more: true, count: 7n });
 });
 
-test("an endpoint that is down does not matter when another one answers", async () => {
+test("calls succeed while one of two endpoints is down", async () => {
   const endpoint = await serve((server) => {
     server.unary(methods.range.path, (call) => call.respond(RangeResponse.encode(RangeResponse.create()).finish()));
   });
-  const client = connect([await refusing(), endpoint]);
+  const client = connect([await refusingEndpoint(), endpoint]);
   for (let count = 0; count < 3; count++) await client.call(methods.range, { key });
 });
 
-test("a call without any server ends at its deadline, with Go's words, and the log says why", async () => {
+test("a call with no reachable server fails at its deadline with clientv3's message, and the cause is logged", async () => {
   const warnings: string[] = [];
-  const endpoint = await refusing();
+  const endpoint = await refusingEndpoint();
   const client = connect([endpoint], warnings);
   await expect(client.call(methods.range, { key }, { timeoutMs: 300 })).rejects.toThrow("context deadline exceeded");
   expect(JSON.parse(warnings[0])).toMatchObject({
@@ -139,10 +139,10 @@ test("a call without any server ends at its deadline, with Go's words, and the l
   });
 });
 
-test("nothing is sent to a server that has not said a word, and its connection is not taken for one that serves", async () => {
+test("no request is sent to a server before its HTTP/2 preface", async () => {
   const received: number[] = [];
   const silent = await network.listen({ host: "127.0.0.1", port: 0 }, (connection) => {
-    // HTTP/2's preface and the settings come in any case.
+    // The client's preface and SETTINGS are always sent.
     connection.setHandlers({
       data: (chunk) => void received.push(chunk.length),
       end: () => connection.destroy(),
@@ -150,32 +150,32 @@ test("nothing is sent to a server that has not said a word, and its connection i
       closed() {},
     });
   });
-  closing.push(() => silent.close());
+  cleanups.push(() => silent.close());
   const endpoint = "port" in silent.address ? `127.0.0.1:${silent.address.port}` : "";
   await expect(connect([endpoint]).call(methods.put, { key }, { timeoutMs: 300 })).rejects.toThrow(
     "context deadline exceeded",
   );
   expect(received.reduce((sum, size) => sum + size, 0)).toBeLessThan(128);
-  const answering = await serve((server) => {
+  const healthy = await serve((server) => {
     server.unary(methods.range.path, (call) => call.respond(RangeResponse.encode(RangeResponse.create()).finish()));
   });
-  const client = connect([endpoint, answering]);
+  const client = connect([endpoint, healthy]);
   for (let count = 0; count < 3; count++) await client.call(methods.range, { key });
 });
 
-test("a server that hangs up before its first word is named in the log", async () => {
-  const rude = await network.listen({ host: "127.0.0.1", port: 0 }, (connection) => {
+test("a server that closes the connection before its preface is logged", async () => {
+  const closingServer = await network.listen({ host: "127.0.0.1", port: 0 }, (connection) => {
     connection.setHandlers({ data: () => connection.end(), end() {}, drained() {}, closed() {} });
   });
-  closing.push(() => rude.close());
+  cleanups.push(() => closingServer.close());
   const warnings: string[] = [];
-  const endpoint = "port" in rude.address ? `127.0.0.1:${rude.address.port}` : "";
+  const endpoint = "port" in closingServer.address ? `127.0.0.1:${closingServer.address.port}` : "";
   const call = connect([endpoint], warnings).call(methods.put, { key }, { timeoutMs: 1000 });
   await expect(call).rejects.toThrow("context deadline exceeded");
   expect(warnings.join()).toContain('connection error: desc = \\"error reading server preface: EOF\\"');
 });
 
-test("texts of etcd stand bare, others with their code", async () => {
+test("etcd's messages are reported without a prefix, and other messages with their code", async () => {
   const texts = ["etcdserver: key is not provided", "something else"];
   const endpoint = await serve((server) => {
     server.unary(methods.put.path, (call) => call.fail(Code.InvalidArgument, texts.shift() ?? ""));
@@ -187,8 +187,8 @@ test("texts of etcd stand bare, others with their code", async () => {
   );
 });
 
-test("a watch goes on behind the last event after its stream was lost", async () => {
-  const asked: bigint[] = [];
+test("a watch resumes after its last event when its stream is lost", async () => {
+  const startRevisions: bigint[] = [];
   const header = { ...ResponseHeader.create(), revision: 10n };
   const event = (revision: bigint) => ({
     type: 0 as const,
@@ -200,9 +200,9 @@ test("a watch goes on behind the last event after its stream was lost", async ()
   const endpoint = await serve((server) => {
     server.bidi(methods.watch.path, (call) => {
       call.onMessage((bytes) => {
-        asked.push(WatchRequest.decode(bytes).createRequest?.startRevision ?? -1n);
+        startRevisions.push(WatchRequest.decode(bytes).createRequest?.startRevision ?? -1n);
         send(call, { created: true });
-        if (asked.length === 1) {
+        if (startRevisions.length === 1) {
           send(call, { events: [event(11n)] });
           call.fail(Code.Unavailable, "etcdserver: no leader");
         } else send(call, { events: [event(12n)] });
@@ -210,7 +210,7 @@ test("a watch goes on behind the last event after its stream was lost", async ()
     });
   });
   const watches = new Watches(connect([endpoint]));
-  closing.push(() => watches.close());
+  cleanups.push(() => watches.close());
   const seen = await new Promise<bigint[]>((resolve) => {
     const revisions: bigint[] = [];
     watches.watch(
@@ -225,10 +225,10 @@ test("a watch goes on behind the last event after its stream was lost", async ()
     );
   });
   expect(seen).toEqual([11n, 12n]);
-  expect(asked).toEqual([0n, 12n]);
+  expect(startRevisions).toEqual([0n, 12n]);
 });
 
-test("endpoints are read in all of etcd's forms", () => {
+test("all of etcd's endpoint formats are parsed", () => {
   expect(parseEndpoint("10.0.0.1:2379")).toMatchObject({ address: { host: "10.0.0.1", port: 2379 }, tls: "optional" });
   expect(parseEndpoint("http://[::1]:2379/x")).toMatchObject({ address: { host: "::1", port: 2379 }, tls: "never" });
   expect(parseEndpoint("https://example.com:1")).toMatchObject({ authority: "example.com:1", tls: "required" });
@@ -236,7 +236,7 @@ test("endpoints are read in all of etcd's forms", () => {
   expect(parseEndpoint("unix:e.sock")).toMatchObject({ address: { path: "e.sock" }, authority: "e.sock" });
 });
 
-test("what no host is, or has no port, is not dialled but explained in Go's words", () => {
+test("an invalid host or port is reported with Go's message", () => {
   const problems = ["10.0.0.1", "http://10.0.0.1", "", "::1:2379", "a:99999", "tcp://a:1", "root:s3cret@a:1"].map(
     (text) => parseEndpoint(text).problem,
   );
@@ -251,7 +251,7 @@ test("what no host is, or has no port, is not dialled but explained in Go's word
   ]);
 });
 
-test("user and password of an endpoint reach neither a resolver nor the other end", () => {
+test("the user and password of an endpoint are excluded from its address, authority and server name", () => {
   expect(parseEndpoint("http://root:s3cret@etcd.1:2379")).toMatchObject({
     address: { host: "etcd.1", port: 2379 },
     authority: "etcd.1:2379",
@@ -264,11 +264,11 @@ test("user and password of an endpoint reach neither a resolver nor the other en
   }
 });
 
-test("a password with a comma stays whole in a list of endpoints", () => {
+test("a password with a comma is preserved in a list of endpoints", () => {
   const whole = ["http://root:a,b@a:1", "b:1", "http://root:a@b,c,d@c:1"];
   expect(wholeEndpoints(whole.join(", ").split(","))).toEqual(whole);
-  const apart = ["http://root:a@a:1", "root:a@b:1", ""];
-  expect(wholeEndpoints(apart)).toEqual(apart);
+  const separate = ["http://root:a@a:1", "root:a@b:1", ""];
+  expect(wholeEndpoints(separate)).toEqual(separate);
 });
 
 test.each([
@@ -277,7 +277,7 @@ test.each([
   ["a:1", "a"],
   ["unixs://localhost:1", "localhost"],
   ["unixs:///run/etcd/m0.sock", "m0.sock"],
-])("the server behind %s must be %s", (text, name) => expect(parseEndpoint(text).serverName).toBe(name));
+])("the TLS server name of %s is %s", (text, name) => expect(parseEndpoint(text).serverName).toBe(name));
 
 test.each([
   ["https://a:1", "http://b:1", { without: false, withOption: false }],
@@ -286,7 +286,7 @@ test.each([
   ["a:1", "b:1", { without: false, withOption: true }],
   ["http://a:1", "https://b:1", { without: true, withOption: true }],
   ["https://a:1", "unix://b:1", { without: true, withOption: true }],
-])("behind %s, whether %s is reached over TLS without and with a TLS option: %j", (first, text, expected) => {
+])("with first endpoint %s, whether %s uses TLS without and with a TLS option: %j", (first, text, expected) => {
   const [one, other] = [parseEndpoint(first), parseEndpoint(text)];
   expect(usesTls(other, one, false)).toBe(expected.without);
   expect(usesTls(other, one, true)).toBe(expected.withOption);

@@ -1,6 +1,6 @@
 /**
- * A client of an etcd cluster: typed calls with deadlines, retried and worded as Go's clientv3 does it, over a
- * {@link Channel} of connections. Watches, leases and locks build on it (see the files beside).
+ * The etcd client of the command-line tools: typed calls over a {@link Channel}, with clientv3's deadlines, retries and
+ * error messages. The other files in this folder build watches, leases and locks on it.
  */
 import { quorumSize } from "../../base/quorum.ts";
 import type { Metadata } from "../../grpc/client.ts";
@@ -15,16 +15,16 @@ import { methods, type Method } from "../methods.ts";
 
 export type { Fields, MessageStream } from "../message-stream.ts";
 
-/** Version of the API that the client speaks, told to the server with every call. */
+/** The `client-api-version` sent with every call. */
 const apiVersion = "3.6";
 
-/** Attempts of one call, as in clientv3. */
+/** Maximum attempts per call, as in clientv3. */
 const attemptsMax = 100;
 
-/** Pause before the endpoints are asked again after a quorum of them failed. */
+/** Backoff after a quorum of the endpoints has failed. */
 const retryPauseMs = 25;
 
-/** For a new token; members that have no quorum say so earlier. */
+/** Timeout of an Authenticate call. A member without a quorum fails the call sooner. */
 const tokenTimeoutMs = 10_000;
 
 export interface Credentials {
@@ -34,21 +34,21 @@ export interface Credentials {
 
 export interface ClientOptions extends ChannelOptions {
   readonly credentials?: Credentials | undefined;
-  /** A token that somebody else got; it is not renewed. Without {@link credentials}. */
+  /** An externally obtained token, which is never refreshed. Use it instead of {@link credentials}. */
   readonly token?: string | undefined;
-  /** How long calls look for a member that serves them. Default: for all of their time. */
+  /** How long a call waits for a connection and retries. Default: the call's whole timeout. */
   readonly patienceMs?: number | undefined;
 }
 
 export interface CallOptions {
-  /** Without it the call takes as long as it takes; see also {@link ClientOptions.patienceMs}. */
+  /** Default: no deadline. See also {@link ClientOptions.failoverTimeoutMs}. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Carried out twice it does no more than once: it is sent again where nobody knows whether it was. */
+  /** The request is idempotent, so it is retried even if the outcome of an attempt is unknown. */
   readonly isRepeatable?: boolean;
   /** Fail when the member has lost its leader. */
   readonly requireLeader?: boolean;
-  /** That the server has no such method is an answer like others, and not logged. */
+  /** Unimplemented is an expected result and is not logged. */
   readonly mayBeMissing?: boolean;
 }
 
@@ -56,25 +56,25 @@ function isUnimplemented(error: unknown): boolean {
   return error instanceof GrpcError && error.code === Code.Unimplemented;
 }
 
-/** Timers count whole milliseconds: one set for a deadline may fire this much before it. */
+/** Timers have millisecond resolution, so a timer for a deadline may fire this much early. */
 const timerSlackMs = 2;
 
-/** Until when; monotonic milliseconds, undefined = for ever. */
+/** Deadlines in monotonic milliseconds; undefined = none. */
 interface TimeLimits {
-  /** It must be answered. */
+  /** Deadline for the response. */
   readonly deadline: number | undefined;
-  /** A member must be found that serves it. */
-  readonly searchEnd: number | undefined;
+  /** Deadline for connecting and retrying. */
+  readonly failoverDeadline: number | undefined;
 }
 
-/** What watches and renewed leases need of a client. */
+/** The part of a client that watches and lease keep-alives need. */
 export type StreamOpener = Pick<Client, "channel" | "open" | "hasCredentials">;
 
 export class Client {
   readonly channel: Channel;
   readonly #options: ClientOptions;
   #token: string | undefined;
-  /** Under way; whoever needs a token meanwhile waits for the same one. */
+  /** The Authenticate call in flight, shared by all calls that need a token. */
   #renewal: Promise<void> | undefined;
 
   /** @throws {ClientError} without endpoints. */
@@ -92,7 +92,7 @@ export class Client {
     return this.channel.endpoints;
   }
 
-  /** The one that it shows now. All members know it. */
+  /** The current auth token, valid on all members. */
   get token(): string | undefined {
     return this.#token;
   }
@@ -102,12 +102,12 @@ export class Client {
     this.#token = token;
   }
 
-  /** Whether it can get a token; others are known by their certificate, or not at all. */
+  /** Whether the client has a user and password, and so can request a token. */
   get hasCredentials(): boolean {
     return this.#options.credentials !== undefined;
   }
 
-  /** One request, one response. @throws {ClientError} */
+  /** Makes a unary call. @throws {ClientError} */
   async call<Request, Response>(
     method: Method<Request, Response>,
     fields: Fields<Request>,
@@ -116,9 +116,9 @@ export class Client {
     const bytes = encodeFields(method.request, fields);
     const { clock } = this.channel;
     const limits = this.#limitsOf(options);
-    const { deadline, searchEnd = Infinity } = limits;
+    const { deadline, failoverDeadline = Infinity } = limits;
     for (let attempt = 0; ; attempt++) {
-      await this.#pauseBefore(attempt);
+      await this.#backoffBefore(attempt);
       const token = this.#token;
       const start = clock.monotonic();
       try {
@@ -128,12 +128,12 @@ export class Client {
           this.#reportFailure(method.path, attempt, error);
         }
         const now = clock.monotonic();
-        const isLate = now >= searchEnd - timerSlackMs;
-        if (isLate || attempt + 1 >= attemptsMax || options.signal?.aborted === true) {
-          throw clientError(error, isLate);
+        const isPastDeadline = now >= failoverDeadline - timerSlackMs;
+        if (isPastDeadline || attempt + 1 >= attemptsMax || options.signal?.aborted === true) {
+          throw clientError(error, isPastDeadline);
         }
-        if (wasNotBegun(error, (now - start) / ((deadline ?? Infinity) - start))) continue;
-        if (method !== methods.authenticate && (await this.#renewedToken(error, token, deadline))) continue;
+        if (timedOutBeforeStart(error, (now - start) / ((deadline ?? Infinity) - start))) continue;
+        if (method !== methods.authenticate && (await this.#refreshStaleToken(error, token, deadline))) continue;
         const isRepeatable = method.repeatable || options.isRepeatable === true;
         if (!mayRetry(isRepeatable, error, this.endpoints.length)) throw clientError(error);
       }
@@ -141,21 +141,23 @@ export class Client {
   }
 
   /**
-   * Opens a stream on the next usable connection, with a new token: the present one may end, or be forgotten by a member that
-   * was started again, and a stream cannot change it. @throws {ClientError}
+   * Opens a stream on the next usable connection. Requests a new token first, because a stream cannot change its token,
+   * and the current one may expire or be lost in a member's restart.
+   *
+   * @throws {ClientError}
    */
   async open<Request, Response>(
     method: Method<Request, Response>,
     options: CallOptions = {},
   ): Promise<MessageStream<Request, Response>> {
     const { clock } = this.channel;
-    const { deadline, searchEnd } = this.#limitsOf(options);
+    const { deadline, failoverDeadline } = this.#limitsOf(options);
     try {
       if (this.hasCredentials) {
-        await this.channel.connection(searchEnd);
+        await this.channel.connection(failoverDeadline);
         await this.#tokenForStream(deadline);
       }
-      const connection = await this.channel.connection(searchEnd);
+      const connection = await this.channel.connection(failoverDeadline);
       const timeoutMs = deadline === undefined ? undefined : Math.max(1, deadline - clock.monotonic());
       const stream = connection.stream(method.path, {
         metadata: this.#metadata(options),
@@ -164,13 +166,15 @@ export class Client {
       });
       return messageStream(method, stream, deadline !== undefined);
     } catch (error) {
-      throw clientError(error, searchEnd !== undefined);
+      throw clientError(error, failoverDeadline !== undefined);
     }
   }
 
   /**
-   * Gets a token for the credentials; does nothing without, or when the server has authentication off. Whoever asks while one
-   * is on its way gets the same. @throws {ClientError}
+   * Requests a token. Does nothing without credentials or if authentication is disabled. Concurrent calls share one
+   * request.
+   *
+   * @throws {ClientError}
    */
   async authenticate(timeoutMs: number): Promise<void> {
     if (!this.hasCredentials) return;
@@ -184,14 +188,14 @@ export class Client {
 
   #limitsOf({ timeoutMs }: CallOptions): TimeLimits {
     const now = this.channel.clock.monotonic();
-    const searchMs = Math.min(timeoutMs ?? Infinity, this.#options.patienceMs ?? Infinity);
+    const failoverMs = Math.min(timeoutMs ?? Infinity, this.#options.patienceMs ?? Infinity);
     return {
       deadline: timeoutMs === undefined ? undefined : now + timeoutMs,
-      searchEnd: searchMs === Infinity ? undefined : now + searchMs,
+      failoverDeadline: failoverMs === Infinity ? undefined : now + failoverMs,
     };
   }
 
-  /** Once more when no server has begun with it: its connection went away in that moment. As gRPC clients do. */
+  /** gRPC's transparent retry: sends the request once more if the connection closed before a server processed it. */
   async #attempt(path: string, bytes: Uint8Array, limits: TimeLimits, options: CallOptions): Promise<Uint8Array> {
     try {
       return await this.#send(path, bytes, limits, options);
@@ -204,14 +208,14 @@ export class Client {
   async #send(
     path: string,
     bytes: Uint8Array,
-    { deadline, searchEnd }: TimeLimits,
+    { deadline, failoverDeadline }: TimeLimits,
     options: CallOptions,
   ): Promise<Uint8Array> {
     const { clock } = this.channel;
     if (deadline !== undefined && deadline <= clock.monotonic()) {
       throw new GrpcError(Code.DeadlineExceeded, "context deadline exceeded");
     }
-    const connection = await this.channel.connection(searchEnd);
+    const connection = await this.channel.connection(failoverDeadline);
     return connection.unary(path, bytes, {
       metadata: this.#metadata(options, path !== methods.authenticate.path),
       ...(options.signal === undefined ? {} : { signal: options.signal }),
@@ -219,16 +223,16 @@ export class Client {
     });
   }
 
-  #metadata(options: CallOptions, tellsToken = true): Metadata {
+  #metadata(options: CallOptions, includesToken = true): Metadata {
     return {
       "client-api-version": apiVersion,
       ...(options.requireLeader === true ? { hasleader: "true" } : {}),
-      ...(this.#token === undefined || !tellsToken ? {} : { token: this.#token }),
+      ...(this.#token === undefined || !includesToken ? {} : { token: this.#token }),
     };
   }
 
-  /** Waits when a quorum of the endpoints has been asked once more. */
-  #pauseBefore(attempt: number): Promise<void> | undefined {
+  /** Backs off each time that a quorum of the endpoints has been tried. */
+  #backoffBefore(attempt: number): Promise<void> | undefined {
     const quorum = quorumSize(this.endpoints.length);
     if (attempt === 0 || attempt % quorum !== 0) return undefined;
     return new Promise((resolve) => this.channel.clock.setTimer(resolve, retryPauseMs));
@@ -243,10 +247,10 @@ export class Client {
     });
   }
 
-  /** True when the server did not take `token`, the one that was sent, and there may be a better one now. */
-  async #renewedToken(error: unknown, token: string | undefined, deadline: number | undefined): Promise<boolean> {
+  /** Refreshes the token if the server rejected `token` as stale. @returns whether the call should be retried. */
+  async #refreshStaleToken(error: unknown, token: string | undefined, deadline: number | undefined): Promise<boolean> {
     if (!(error instanceof GrpcError)) return false;
-    // Users and roles were changed at that moment. Who is known by a certificate needs no token to ask again.
+    // Users or roles changed concurrently. A client authenticated by its certificate can retry without a token.
     if (!this.hasCredentials) return error.message === reasons.authOldRevision.message;
     const stale: readonly string[] = [
       reasons.userEmpty.message,
@@ -264,24 +268,24 @@ export class Client {
     } catch (error) {
       const { code, description, message } = clientError(error);
       if (deadline !== undefined || code !== Code.DeadlineExceeded) throw error;
-      // The stream itself has no deadline that could have passed.
+      // The timeout was the token request's; the stream itself has no deadline.
       throw new ClientError(Code.Unavailable, description, message, { cause: error });
     }
   }
 
-  /** Waits for a token that may have been asked for by another call, but not beyond `deadline`. @throws {ClientError} */
+  /** Waits for a new token, possibly requested by another call, until `deadline`. @throws {ClientError} */
   async #newToken(deadline: number | undefined): Promise<void> {
     const token = this.authenticate(tokenTimeoutMs);
     if (deadline === undefined) return token;
     const { clock } = this.channel;
     let timer: Timer | undefined;
-    const passed = new Promise<never>((_, reject) => {
-      const late = (): void =>
+    const deadlineExceeded = new Promise<never>((_, reject) => {
+      const onDeadline = (): void =>
         reject(clientError(new GrpcError(Code.DeadlineExceeded, "context deadline exceeded"), true));
-      timer = clock.setTimer(late, Math.max(0, deadline - clock.monotonic()));
+      timer = clock.setTimer(onDeadline, Math.max(0, deadline - clock.monotonic()));
     });
     try {
-      await Promise.race([token, passed]);
+      await Promise.race([token, deadlineExceeded]);
     } finally {
       timer?.cancel();
     }
@@ -302,25 +306,25 @@ export class Client {
   }
 }
 
-/** An endpoint without its scheme, as Go's client names it. */
+/** An endpoint without its scheme, as clientv3 logs it. */
 function targetOf(endpoint: string): string {
   const { address, authority } = parseEndpoint(endpoint);
   return "path" in address ? address.path : authority;
 }
 
-/** A member's clock may run a little faster than ours. */
-const wholeTime = 0.9;
+/** Fraction of the timeout after which a member may consider it expired: its clock may run faster than the client's. */
+const timeoutFractionMax = 0.9;
 
 /**
- * Whether a member gave a call up that it had not begun with, as it found no leader within its own time limit.
+ * Whether a member timed out waiting for a leader, before it started to process the call.
  *
- * @param timeUsed - share of the time that we have told the member: when that is over nobody knows what was done.
+ * @param timeUsed - elapsed fraction of the timeout sent to the member. If that has expired, the outcome is unknown.
  */
-function wasNotBegun(error: unknown, timeUsed: number): boolean {
-  return error instanceof GrpcError && error.code === Code.DeadlineExceeded && timeUsed < wholeTime;
+function timedOutBeforeStart(error: unknown, timeUsed: number): boolean {
+  return error instanceof GrpcError && error.code === Code.DeadlineExceeded && timeUsed < timeoutFractionMax;
 }
 
-/** Whether a failed call is sent again: reads whenever the member was unavailable, writes only when nothing was sent. */
+/** Whether to retry a failed call: an idempotent call after any Unavailable, a write only if it was not sent. */
 function mayRetry(isRepeatable: boolean, error: unknown, endpoints: number): boolean {
   if (!(error instanceof GrpcError)) return false;
   if (error.message === reasons.notSupportedForLearner.message && endpoints > 1) return true;

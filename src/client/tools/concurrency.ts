@@ -1,7 +1,7 @@
 /**
- * Locks and elections as etcd's client library builds them from leases, transactions and watches, key for key, so that
- * Go programs and ours contend with each other: every contender has the key `<name>/<lease id in hex>`, bound to its
- * session's lease, and the one with the lowest creation revision holds the lock.
+ * Locks and elections for etcdctl, built from leases, transactions and watches with the same keys as clientv3's
+ * `concurrency` package, so that they exclude Go programs. Each contender creates the key `<name>/<lease ID in hex>`
+ * with its session's lease, and the key with the lowest creation revision holds the lock.
  */
 import { prefixEnd } from "../../base/bytes.ts";
 import {
@@ -24,10 +24,10 @@ import { LeaseKeeper } from "./lease-keeper.ts";
 import { methods } from "../methods.ts";
 import { Watches } from "./watches.ts";
 
-/** How long others wait after the death of a session whose time nobody chose. */
+/** Default session TTL. */
 export const sessionTtlSeconds = 60;
 
-/** A lease that is kept alive as long as the process lives. */
+/** A lease that is kept alive until the session is stopped or the process exits. */
 export class Session {
   readonly client: Client;
   readonly leaseId: bigint;
@@ -35,7 +35,7 @@ export class Session {
   readonly expired: Promise<void>;
   readonly #keeper: LeaseKeeper;
 
-  /** @param ttlSeconds - how long others wait after our death. */
+  /** @param ttlSeconds - how long a crashed process keeps its locks. */
   static async open(client: Client, ttlSeconds: number): Promise<Session> {
     const { ID } = await client.call(methods.leaseGrant, { TTL: BigInt(ttlSeconds) });
     return new Session(client, ID);
@@ -56,7 +56,7 @@ export class Session {
   }
 }
 
-/** The key of one contender and the revision that orders it among the others. */
+/** A contender's key, and the creation revision that determines its position in the queue. */
 interface Claim {
   readonly key: Uint8Array;
   readonly createRevision: bigint;
@@ -73,17 +73,17 @@ export class Mutex {
     this.#prefix = Buffer.concat([name, Buffer.from("/")]);
   }
 
-  /** Our key, once {@link lock} was called. */
+  /** This contender's key, after {@link lock} has been called. */
   get key(): Uint8Array {
     return this.#claim?.key ?? this.#prefix;
   }
 
-  /** Store revision at which the lock was taken. */
+  /** The store revision at which the lock was acquired. */
   get revision(): bigint {
     return this.#claim?.header?.revision ?? 0n;
   }
 
-  /** Waits until the lock is ours. @throws {ClientError}, or the reason of `signal` when it is aborted. */
+  /** Waits until the lock is acquired. @throws {ClientError}, or the reason of `signal` if it is aborted. */
   async lock(signal: AbortSignal): Promise<void> {
     const { client, leaseId } = this.#session;
     const key = contenderKey(this.#prefix, leaseId);
@@ -128,12 +128,12 @@ export class Election {
     this.#prefix = Buffer.concat([name, Buffer.from("/")]);
   }
 
-  /** Our key, once {@link campaign} was called. */
+  /** This contender's key, after {@link campaign} has been called. */
   get key(): Uint8Array {
     return this.#claim?.key ?? this.#prefix;
   }
 
-  /** Waits until we are the leader, with `proposal` as the value that observers see. */
+  /** Waits until this contender is the leader. Observers see `proposal` as the leader's value. */
   async campaign(proposal: Uint8Array, signal: AbortSignal): Promise<void> {
     const { client, leaseId } = this.#session;
     const key = contenderKey(this.#prefix, leaseId);
@@ -160,15 +160,15 @@ export class Election {
     const claim = this.#claim;
     if (claim === undefined) return;
     this.#claim = undefined;
-    const ifStillOurs = {
+    const deleteIfOwned = {
       compare: [createRevisionIs(claim.key, claim.createRevision)],
       success: [{ requestDeleteRange: { ...DeleteRangeRequest.create(), key: claim.key } }],
     };
-    await this.#session.client.call(methods.txn, ifStillOurs, { isRepeatable: true });
+    await this.#session.client.call(methods.txn, deleteIfOwned, { isRepeatable: true });
   }
 
-  /** Tells the leader and every change of it, until `signal` is aborted. Returns when the observation is lost. */
-  async observe(told: (leader: RangeResponse) => void, signal: AbortSignal): Promise<void> {
+  /** Reports the leader and each change of it, until `signal` is aborted. Returns if the watch ends. */
+  async observe(onLeader: (leader: RangeResponse) => void, signal: AbortSignal): Promise<void> {
     const { client } = this.#session;
     const watches = new Watches(client);
     signal.addEventListener("abort", () => watches.close());
@@ -184,10 +184,10 @@ export class Election {
         leader = put;
         revision = put.modRevision;
       }
-      told({ header: { ...header, revision }, kvs: [leader], more: false, count: 0n });
+      onLeader({ header: { ...header, revision }, kvs: [leader], more: false, count: 0n });
       const request = { key: leader.key, startRevision: revision + 1n };
       const deleted = await firstEvent(watches, request, Event_EventType.DELETE, signal, (changed) =>
-        told({ header, kvs: [changed], more: false, count: 0n }),
+        onLeader({ header, kvs: [changed], more: false, count: 0n }),
       );
       if (deleted === undefined) return;
     }
@@ -240,13 +240,16 @@ async function waitUntilFirst(
   }
 }
 
-/** The first event of a type; `other` sees those of the other type before it. Undefined when the watch ended. */
+/**
+ * Waits for the first event of `type`, and passes earlier events to `onOther`. Resolves with undefined if the watch
+ * ends.
+ */
 function firstEvent(
   watches: Watches,
   request: { key: Uint8Array; rangeEnd?: Uint8Array; startRevision: bigint },
   type: Event_EventType,
   signal: AbortSignal,
-  other: (pair: KeyValue) => void = () => undefined,
+  onOther: (pair: KeyValue) => void = () => undefined,
 ): Promise<KeyValue | undefined> {
   return new Promise((resolve, reject) => {
     const aborted = (): void => reject(new Error("context canceled"));
@@ -264,7 +267,7 @@ function firstEvent(
           if (event.type === type) {
             settle(event.kv);
             watch.cancel();
-          } else other(event.kv);
+          } else onOther(event.kv);
         }
       },
       closed: () => settle(undefined),

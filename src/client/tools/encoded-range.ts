@@ -55,10 +55,10 @@ function rangeOf(chunks: readonly Uint8Array[]): EncodedRange {
   return { ...RangeResponse.decode(Buffer.concat(chunks.flatMap(otherFields))), kvs };
 }
 
-function* fields(message: Uint8Array, wanted: number): Iterable<Uint8Array> {
+function* fields(message: Uint8Array, fieldTag: number): Iterable<Uint8Array> {
   for (const reader = new WireReader(message); reader.hasMore;) {
     const tag = reader.tag();
-    if (tag === wanted) yield reader.view();
+    if (tag === fieldTag) yield reader.view();
     else reader.skip(tag);
   }
 }

@@ -1,4 +1,4 @@
-/** What a client makes of endpoints that are down, silent, slow to answer, or going away, in virtual time. */
+/** Failover between endpoints that are down, unresponsive, slow or shutting down, in virtual time. */
 import { beforeEach, expect, test } from "vitest";
 import { GrpcServer } from "../../grpc/server.ts";
 import { NetworkError, type Connection } from "../../platform/network.ts";
@@ -23,10 +23,10 @@ beforeEach(() => {
 });
 
 const key = Buffer.from("k");
-const answer = (call: UnaryCall): void => call.respond(RangeResponse.encode(RangeResponse.create()).finish());
+const respond = (call: UnaryCall): void => call.respond(RangeResponse.encode(RangeResponse.create()).finish());
 
-/** A member that answers reads and writes, unless told otherwise. */
-async function serve(host: string, handle: (call: UnaryCall) => void = answer): Promise<GrpcServer> {
+/** Starts a member that responds to reads and writes, or passes them to `handle`. */
+async function serve(host: string, handle: (call: UnaryCall) => void = respond): Promise<GrpcServer> {
   const clock = new VirtualClock(scheduler);
   const server = new GrpcServer({ clock });
   for (const { path } of [methods.range, methods.put]) {
@@ -56,7 +56,7 @@ function connect(hosts: readonly string[], changes: Partial<ClientOptions> = {})
   });
 }
 
-test("calls go to all healthy endpoints in turn", async () => {
+test("calls are distributed round-robin over the healthy endpoints", async () => {
   for (const host of ["a", "b", "c"]) await serve(host);
   const client = connect(["a", "b", "c"]);
   await scheduler.runFor(10);
@@ -64,7 +64,7 @@ test("calls go to all healthy endpoints in turn", async () => {
   expect(called).toEqual(["a", "b", "c", "a", "b", "c"]);
 });
 
-test("an endpoint that is down is left out, and is called again once it is there", async () => {
+test("an endpoint is skipped while it is down and used again when it is back", async () => {
   await serve("b");
   const client = connect(["a", "b"]);
   for (let count = 0; count < 3; count++) await scheduler.run(client.call(methods.range, { key }));
@@ -76,7 +76,7 @@ test("an endpoint that is down is left out, and is called again once it is there
   expect(called.toSorted()).toEqual(["a", "b"]);
 });
 
-test("an endpoint that accepts and says nothing is never called, and alone it ends a call with the dial's error", async () => {
+test("an endpoint that sends no preface is never called, and its dial error is logged if it is the only one", async () => {
   await internet
     .join("silent", new VirtualClock(scheduler))
     .listen({ host: "silent", port: 2379 }, (connection) =>
@@ -88,14 +88,14 @@ test("an endpoint that accepts and says nothing is never called, and alone it en
   for (let count = 0; count < 3; count++) await scheduler.run(both.call(methods.range, { key }, { timeoutMs: 5_000 }));
   expect(scheduler.nowMs - start).toBeLessThan(100);
   const logged: string[] = [];
-  const alone = connect(["silent"], { log: createStderrLogger("warn", (line) => logged.push(line)) });
-  await expect(scheduler.run(alone.call(methods.range, { key }, { timeoutMs: 5_000 }))).rejects.toThrow(
+  const silentOnly = connect(["silent"], { log: createStderrLogger("warn", (line) => logged.push(line)) });
+  await expect(scheduler.run(silentOnly.call(methods.range, { key }, { timeoutMs: 5_000 }))).rejects.toThrow(
     "context deadline exceeded",
   );
   expect(logged[0]).toContain("error reading server preface: i/o timeout");
 });
 
-test("a program that runs on says once why an endpoint cannot be reached", async () => {
+test("with logsFailures, the reason why an endpoint is unreachable is logged once", async () => {
   const logged: string[] = [];
   const log = createStderrLogger("warn", (line) => logged.push(line));
   connect(["down"], { log, logsFailures: true });
@@ -104,7 +104,7 @@ test("a program that runs on says once why an endpoint cannot be reached", async
   expect(logged[0]).toMatch(/"endpoint":"down:2379","error":"transport: Error while dialing: dial tcp/);
 });
 
-test("an endpoint that shakes hands for longer than a dial may take is reached by a later, longer one", async () => {
+test("the dial timeout grows until a slow handshake succeeds", async () => {
   await serve("far");
   const network = internet.join("client", new VirtualClock(scheduler));
   const limits: number[] = [];
@@ -118,7 +118,7 @@ test("an endpoint that shakes hands for longer than a dial may take is reached b
   expect(limits).toEqual([2000, 4000]);
 });
 
-test("a call to a member that fell silent ends with the keep-alive, and the next goes elsewhere", async () => {
+test("keepalive fails a call to an unresponsive member, and the next call goes to another member", async () => {
   await serve("a", () => undefined);
   await serve("b");
   const client = connect(["a", "b"]);
@@ -133,7 +133,7 @@ test("a call to a member that fell silent ends with the keep-alive, and the next
   expect(called).toEqual(["a", "b"]);
 });
 
-test("while the leader changes a read is sent to the next member, a write is given back", async () => {
+test("after a leader change error, a read is retried on the next member and a write fails", async () => {
   const failing = (call: UnaryCall): void => call.fail(Code.Unavailable, "etcdserver: leader changed");
   await serve("a", failing);
   await serve("b");
@@ -145,9 +145,9 @@ test("while the leader changes a read is sent to the next member, a write is giv
   expect(called).toEqual(["a", "b", "a"]);
 });
 
-test("a write that no server has begun with is sent elsewhere", async () => {
+test("a write that the server did not process before GOAWAY is retried on another member", async () => {
   const settings = Uint8Array.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
-  const goAwayBehindNothing = Uint8Array.of(0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0);
+  const goAwayLastStreamZero = Uint8Array.of(0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0);
   const headersFrame = 1;
   let requests = 0;
   const accept = (connection: Connection): void => {
@@ -155,7 +155,7 @@ test("a write that no server has begun with is sent elsewhere", async () => {
       data: (chunk) => {
         if (chunk[3] !== headersFrame) return;
         requests++;
-        connection.write(goAwayBehindNothing);
+        connection.write(goAwayLastStreamZero);
       },
       end() {},
       drained() {},
@@ -172,14 +172,14 @@ test("a write that no server has begun with is sent elsewhere", async () => {
   expect(called).toEqual(["b"]);
 });
 
-test("a renewal is tried at the next member when one is not available", async () => {
-  const renewing = (server: GrpcServer, host: string, handle: (call: StreamCall) => void): void =>
+test("a lease renewal is retried on the next member after Unavailable", async () => {
+  const serveKeepAlive = (server: GrpcServer, host: string, handle: (call: StreamCall) => void): void =>
     server.bidi(methods.leaseKeepAlive.path, (call) => {
       called.push(host);
       handle(call);
     });
-  renewing(await serve("a"), "a", (call) => call.fail(Code.Unavailable, "etcdserver: no leader"));
-  renewing(await serve("b"), "b", (call) => {
+  serveKeepAlive(await serve("a"), "a", (call) => call.fail(Code.Unavailable, "etcdserver: no leader"));
+  serveKeepAlive(await serve("b"), "b", (call) => {
     call.onMessage(() => call.send(LeaseKeepAliveResponse.encode({ header: undefined, ID: 7n, TTL: 5n }).finish()));
   });
   const client = connect(["a", "b"]);
@@ -188,7 +188,7 @@ test("a renewal is tried at the next member when one is not available", async ()
   expect(called).toEqual(["a", "b"]);
 });
 
-test("a connection that is lost in the middle of a write fails the write, as it may have been carried out", async () => {
+test("a write fails if its connection is lost, because it may have been applied", async () => {
   const server = await serve("a", () => undefined);
   const client = connect(["a"]);
   await scheduler.runFor(10);
@@ -199,10 +199,10 @@ test("a connection that is lost in the middle of a write fails the write, as it 
   expect(called).toEqual(["a"]);
 });
 
-test("a call that a member gave up for want of a leader is carried out once there is one", async () => {
+test("a write that timed out on the member while it waited for a leader is retried", async () => {
   let calls = 0;
   await serve("a", (call) => {
-    if (++calls > 2) answer(call);
+    if (++calls > 2) respond(call);
     else
       new VirtualClock(scheduler).setTimer(() => call.fail(Code.DeadlineExceeded, "context deadline exceeded"), 7_000);
   });
@@ -210,36 +210,36 @@ test("a call that a member gave up for want of a leader is carried out once ther
   await scheduler.run(client.call(methods.put, { key }, { timeoutMs: 30_000 }));
   expect(calls).toBe(3);
   calls = 0;
-  // Nearly all of the time that the member was told: it may have begun.
+  // Almost all of the timeout has elapsed, so the member may have started the write.
   await expect(scheduler.run(client.call(methods.put, { key }, { timeoutMs: 7_100 }))).rejects.toThrow(
     "DeadlineExceeded",
   );
   expect(calls).toBe(1);
 });
 
-test("a write that does no harm when it is carried out twice is sent again like a read", async () => {
+test("a write marked as repeatable is retried like a read", async () => {
   let calls = 0;
   await serve("a", (call) =>
-    ++calls === 1 ? call.fail(Code.Unavailable, "etcdserver: leader changed") : answer(call),
+    ++calls === 1 ? call.fail(Code.Unavailable, "etcdserver: leader changed") : respond(call),
   );
   const client = connect(["a"]);
   await scheduler.run(client.call(methods.put, { key }, { isRepeatable: true }));
   expect(calls).toBe(2);
 });
 
-test("without a time limit a call waits for a member as long as the client's patience, and the log says so once", async () => {
+test("a call without a deadline waits for a member until the failover timeout, and a long wait is logged once", async () => {
   const logged: string[] = [];
   const log = createStderrLogger("warn", (line) => logged.push(line));
   const start = scheduler.nowMs;
-  const hurried = connect(["a"], { patienceMs: 5_000, log });
-  await expect(scheduler.run(hurried.call(methods.put, { key }))).rejects.toThrow("context deadline exceeded");
-  await expect(scheduler.run(hurried.open(methods.snapshot))).rejects.toThrow("context deadline exceeded");
+  const limited = connect(["a"], { patienceMs: 5_000, log });
+  await expect(scheduler.run(limited.call(methods.put, { key }))).rejects.toThrow("context deadline exceeded");
+  await expect(scheduler.run(limited.open(methods.snapshot))).rejects.toThrow("context deadline exceeded");
   expect(scheduler.nowMs - start).toBe(10_000);
   expect(logged.join()).not.toContain("waiting for one");
-  const patient = connect(["a"], { log });
-  const answers = [patient.call(methods.put, { key }), patient.call(methods.range, { key })];
+  const unlimited = connect(["a"], { log });
+  const responses = [unlimited.call(methods.put, { key }), unlimited.call(methods.range, { key })];
   await scheduler.runFor(60_000);
   await serve("a");
-  await scheduler.run(Promise.all(answers));
+  await scheduler.run(Promise.all(responses));
   expect(logged.filter((line) => line.includes("no endpoint can be reached; waiting for one"))).toHaveLength(1);
 });

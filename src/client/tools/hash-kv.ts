@@ -7,14 +7,14 @@ import { methods } from "../methods.ts";
 const hashTimeoutMs = 600_000;
 
 /**
- * For a named revision at which it was compacted, a member returns the hash that the compaction recorded. It always computes
+ * For a request at its compaction revision, a member returns the hash that the compaction recorded. It always computes
  * the hash of the current revision, so that is tried first.
  */
 export async function hashAtRevision(client: Client, revision: number): Promise<HashKVResponse> {
   const limit = { timeoutMs: hashTimeoutMs };
-  const present = await client.call(methods.hashKv, {}, limit);
-  // Before 3.6 only the header names the hashed revision.
-  const hashed = present.hashRevision === 0n ? present.header?.revision : present.hashRevision;
-  if (Number(hashed) === revision) return present;
+  const current = await client.call(methods.hashKv, {}, limit);
+  // Before 3.6, only the header reports the hashed revision.
+  const hashed = current.hashRevision === 0n ? current.header?.revision : current.hashRevision;
+  if (Number(hashed) === revision) return current;
   return client.call(methods.hashKv, { revision: BigInt(revision) }, limit);
 }

@@ -1,4 +1,4 @@
-/** Keeps a lease alive: a request every third of its TTL, on a stream that is opened again when it is lost. */
+/** Keeps a lease alive with a request every third of its TTL, on a stream that is reopened when it is lost. */
 import type { Timer } from "../../platform/clock.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -7,23 +7,23 @@ import { ClientError, clientError } from "../client-error.ts";
 import { methods } from "../methods.ts";
 import { ReopenedStream } from "./reopened-stream.ts";
 
-/** Pause before a lost stream is opened again, and before a request that is not answered is sent again. */
+/** Delay before a lost stream is reopened, and before a request without a response is resent. */
 const retryMs = 500;
 
-/** How long a lease may go without an answer before the first one came and told its TTL. */
-const firstAnswerMs = 5000;
+/** Timeout of the first response, before which the TTL is unknown. */
+const firstResponseTimeoutMs = 5000;
 
 export interface LeaseHandlers {
   response(response: LeaseKeepAliveResponse): void;
-  /** Exactly once: the lease expired, was revoked, or `stop` was called. */
+  /** Called exactly once, when the lease has expired or was revoked, or `stop` was called. */
   ended(): void;
 }
 
 /**
- * Renews once, wherever it is possible.
+ * Renews a lease once, retrying transient errors on other members.
  *
- * @param timeoutMs - default: as long as it takes.
- * @throws {ClientError} `leaseNotFound` when there is no such lease.
+ * @param timeoutMs - default: no deadline.
+ * @throws {ClientError} `leaseNotFound` if the lease does not exist.
  */
 export async function keepAliveOnce(
   client: Client,
@@ -31,14 +31,14 @@ export async function keepAliveOnce(
   timeoutMs?: number,
 ): Promise<LeaseKeepAliveResponse> {
   const { clock } = client.channel;
-  const end = clock.monotonic() + (timeoutMs ?? Infinity);
+  const deadline = clock.monotonic() + (timeoutMs ?? Infinity);
   for (;;) {
     try {
-      return await renewOnce(client, leaseId, timeoutMs === undefined ? undefined : end - clock.monotonic());
+      return await renewOnce(client, leaseId, timeoutMs === undefined ? undefined : deadline - clock.monotonic());
     } catch (error) {
       const { code } = clientError(error);
-      const isPassing = code === Code.Unavailable || code === Code.Internal;
-      if (!isPassing || clock.monotonic() + retryMs >= end) throw error;
+      const isTransient = code === Code.Unavailable || code === Code.Internal;
+      if (!isTransient || clock.monotonic() + retryMs >= deadline) throw error;
       await new Promise<void>((resolve) => clock.setTimer(resolve, retryMs));
     }
   }
@@ -66,25 +66,25 @@ export class LeaseKeeper {
   readonly #handlers: LeaseHandlers;
   readonly #stream: ReopenedStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   #nextRequest: Timer | undefined;
-  /** Ends the lease for us unless an answer comes first. */
+  /** Considers the lease expired unless a response arrives first. */
   #deadline: Timer;
-  #isOver = false;
+  #isStopped = false;
 
   private constructor(client: StreamOpener, leaseId: bigint, handlers: LeaseHandlers) {
     this.#client = client;
     this.#leaseId = leaseId;
     this.#handlers = handlers;
     const { clock } = client.channel;
-    this.#deadline = clock.setTimer(() => this.stop(), firstAnswerMs);
+    this.#deadline = clock.setTimer(() => this.stop(), firstResponseTimeoutMs);
     this.#stream = new ReopenedStream({
       clock,
       open: () => client.open(methods.leaseKeepAlive, { requireLeader: true }),
       reopenMs: retryMs,
       owner: {
         opened: () => this.#renew(),
-        received: (response) => this.#answered(response),
-        // Another stream may work; the lease is over when none does in time.
-        lost: () => !this.#isOver,
+        received: (response) => this.#onResponse(response),
+        // Keep reopening the stream until the deadline.
+        lost: () => !this.#isStopped,
       },
     });
   }
@@ -96,8 +96,8 @@ export class LeaseKeeper {
   }
 
   stop(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isStopped) return;
+    this.#isStopped = true;
     this.#nextRequest?.cancel();
     this.#deadline.cancel();
     this.#stream.close();
@@ -109,7 +109,7 @@ export class LeaseKeeper {
     this.#renewIn(retryMs);
   }
 
-  #answered(response: LeaseKeepAliveResponse): void {
+  #onResponse(response: LeaseKeepAliveResponse): void {
     const ttlMs = Number(response.TTL) * 1000;
     if (ttlMs <= 0) {
       this.stop();

@@ -1,39 +1,39 @@
 /**
- * One bidirectional call to whichever member serves it: opened when its owner needs it, opened again after a loss, and over
- * when the owner closes it, also while it is still being opened.
+ * A bidirectional stream to any member, opened on demand and reopened when it is lost. Its owner can close it in any
+ * state, including while it is opening.
  *
  *     idle ──start──► opening ──► open ──loss──► waiting ──► opening ...
  *      ▲                 │          │               │
- *      └───────── close, or a loss that another stream does not repair
+ *      └───────── close, or a loss that the owner does not retry
  */
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { type ClientError, clientError } from "../client-error.ts";
 import type { Fields, MessageStream } from "../message-stream.ts";
 
-/** Who talks on the stream. Nothing is told to it after `close`. */
+/** The stream's callbacks. None is called after `close`. */
 export interface StreamOwner<Response> {
-  /** A new stream: what the member must know has to be said again. */
+  /** A new stream is open. The owner must resend its state. */
   opened(): void;
   received(response: Response): void;
   /**
-   * The stream is gone, or could not be had.
+   * The stream ended or could not be opened.
    *
-   * @param error - undefined when the member ended it without one.
-   * @returns whether to open another one.
+   * @param error - undefined if the member ended the stream with status OK.
+   * @returns whether to reopen the stream.
    */
   lost(error: ClientError | undefined): boolean;
 }
 
 export interface ReopenedStreamOptions<Request, Response> {
   readonly clock: Clock;
-  /** Waits as long as it takes. @throws {ClientError} by rejection. */
+  /** Has no deadline. @throws {ClientError} by rejection. */
   readonly open: () => Promise<MessageStream<Request, Response>>;
-  /** Pause before a lost stream is opened again. */
+  /** Delay before a lost stream is reopened. */
   readonly reopenMs: number;
   readonly owner: StreamOwner<Response>;
 }
 
-/** Each stream has a state object of its own: one that is not the present state belongs to a stream that is given up. */
+/** Each stream has its own state object, so an identity comparison detects that a stream was abandoned. */
 type State<Request, Response> =
   | { readonly kind: "idle" }
   | { readonly kind: "opening" }
@@ -52,18 +52,18 @@ export class ReopenedStream<Request, Response> {
     return this.#state.kind === "open";
   }
 
-  /** Opens the stream unless it is there or on its way. */
+  /** Opens the stream if it is idle. */
   start(): void {
     if (this.#state.kind === "idle") void this.#run();
   }
 
-  /** Does nothing while there is no stream; `opened` is the time to say what a new one must know. */
+  /** Drops the request unless the stream is open. The owner resends its state in `opened`. */
   send(request: Fields<Request>): void {
-    // A message that cannot be sent is the stream's loss, which the reading side notices.
+    // A failed send means that the stream is lost, which the read loop reports.
     if (this.#state.kind === "open") this.#state.stream.send(request).catch(() => undefined);
   }
 
-  /** May be started again. */
+  /** The stream can be started again afterwards. */
   close(): void {
     const state = this.#state;
     this.#state = { kind: "idle" };
@@ -110,7 +110,7 @@ export class ReopenedStream<Request, Response> {
     const { clock, owner, reopenMs } = this.#options;
     const idle = { kind: "idle" } as const;
     this.#state = idle;
-    // The owner may have closed or started it again when it was told.
+    // The owner may close or restart the stream in its callback.
     if (!owner.lost(error) || this.#state !== idle) return;
     this.#state = { kind: "waiting", timer: clock.setTimer(() => void this.#run(), reopenMs) };
   }

@@ -1,4 +1,4 @@
-/** What a download of a snapshot says and does when nothing comes, in virtual time. */
+/** A stalled snapshot download, in virtual time. */
 import { expect, test } from "vitest";
 import { Client } from "./client.ts";
 import { methods } from "../methods.ts";
@@ -8,7 +8,7 @@ import { createVirtualPlatform, Scheduler, VirtualDrive, VirtualInternet } from 
 import { SnapshotResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { downloadSnapshot } from "./snapshot-download.ts";
 
-test("a snapshot that stands still is told, and given up when that lasts", async () => {
+test("a stalled download is logged periodically and eventually aborted", async () => {
   const scheduler = new Scheduler();
   const internet = new VirtualInternet();
   const logged: string[] = [];
@@ -22,9 +22,9 @@ test("a snapshot that stands still is told, and given up when that lasts", async
     call.send(SnapshotResponse.encode(part).finish());
   });
   await network.listen({ host: "member", port: 2379 }, (connection) => server.handleConnection(connection));
-  const own = platformOf("client");
+  const clientPlatform = platformOf("client");
   const client = new Client({
-    ...own,
+    ...clientPlatform,
     log,
     endpoints: ["member:2379"],
     dialTimeoutMs: 2_000,
@@ -33,13 +33,13 @@ test("a snapshot that stands still is told, and given up when that lasts", async
     maxSendBytes: 0,
     maxReceiveBytes: 0,
   });
-  const file = own.disk.open("/part", "createNew");
+  const file = clientPlatform.disk.open("/part", "createNew");
   const start = scheduler.nowMs;
   const download = downloadSnapshot(client, file, { endpoint: "member:2379", log, clientLog: log, options: {} });
   await expect(scheduler.run(download)).rejects.toThrow("the snapshot has stalled for 600s");
   expect(scheduler.nowMs - start).toBeLessThan(601_000);
   expect(file.size()).toBe(100);
-  const told = logged.filter((line) => line.includes("the snapshot stands still"));
-  expect(told).toHaveLength(59);
-  expect(JSON.parse(told[0])).toMatchObject({ endpoint: "member:2379", for: "10s" });
+  const warnings = logged.filter((line) => line.includes("snapshot download is stalled"));
+  expect(warnings).toHaveLength(59);
+  expect(JSON.parse(warnings[0])).toMatchObject({ endpoint: "member:2379", for: "10s" });
 });

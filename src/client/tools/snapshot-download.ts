@@ -1,4 +1,4 @@
-/** The database of one member, streamed into a file. */
+/** Streams a member's database snapshot into a file. */
 import { messageOf } from "../../base/errors.ts";
 import { ClientError } from "../client-error.ts";
 import type { Client, MessageStream } from "./client.ts";
@@ -9,31 +9,31 @@ import type { Logger } from "../../platform/logger.ts";
 import { statusText } from "../../wire/errors.ts";
 import { StallDetector, stallSecondsMax } from "./stall-detector.ts";
 
-/** The stream ends with the SHA-256 of all before it; the database's part is a multiple of 512 bytes. */
+/** The stream is the database, a multiple of 512 bytes, followed by its SHA-256. */
 const digestBytes = 32;
 const blockBytes = 512;
 
 export interface Download {
   readonly endpoint: string;
   readonly log: Logger;
-  /** What the client library logs. */
+  /** Receives the lines that clientv3 logs. */
   readonly clientLog: Logger;
   readonly options: { timeoutMs?: number };
-  /** Called as bytes come, at most once for each percent of them, and at the end. */
+  /** Called at most once per percent of the download, and at the end. */
   readonly onProgress?: (progress: Progress) => void;
 }
 
-/** Bytes of the database. */
+/** In bytes. */
 export interface Progress {
   readonly done: number;
   readonly total: number;
 }
 
 /**
- * Writes the stream to `file` as it comes, and checks the digest at its end; nothing is synced.
+ * Writes the stream to `file` and verifies the trailing digest. Does not fsync.
  *
- * @returns the size with the digest, and the storage version as the server tells it (empty before 3.6).
- * @throws {ClientError} or {Error} when the stream breaks or the digest is not right.
+ * @returns the size including the digest, and the storage version reported by the server (empty before 3.6).
+ * @throws {ClientError} or {Error} if the stream fails or the digest does not match.
  */
 export async function downloadSnapshot(
   client: Client,
@@ -41,7 +41,7 @@ export async function downloadSnapshot(
   download: Download,
 ): Promise<{ size: number; version: string }> {
   const { endpoint, log, clientLog, options, onProgress } = download;
-  const stream = await opened(client, options, clientLog);
+  const stream = await openStream(client, options, clientLog);
   await stream.send({});
   stream.halfClose();
   clientLog.info("opened snapshot stream; downloading");
@@ -50,8 +50,8 @@ export async function downloadSnapshot(
   let tail: Uint8Array = new Uint8Array(0);
   let size = 0;
   let version: string | undefined;
-  let shown = 0;
-  for await (const response of received(stream, client.channel.clock, download)) {
+  let reportedSize = 0;
+  for await (const response of readResponses(stream, client.channel.clock, download)) {
     if (version === undefined) {
       version = response.version;
       log.info("fetching snapshot", { endpoint });
@@ -59,11 +59,11 @@ export async function downloadSnapshot(
     await file.write(response.blob, size);
     size += response.blob.length;
     const total = size + Number(response.remainingBytes);
-    if (onProgress !== undefined && size < total && size - shown >= total / 100) {
-      shown = size;
+    if (onProgress !== undefined && size < total && size - reportedSize >= total / 100) {
+      reportedSize = size;
       onProgress({ done: size, total });
     }
-    // The digest covers all but the last bytes, which are known only at the end.
+    // The last 32 bytes are the digest itself, so they are held back from the hash until more data arrives.
     const isShort = response.blob.length < digestBytes;
     if (!isShort) hash.update(tail);
     const bytes = isShort ? Buffer.concat([tail, response.blob]) : response.blob;
@@ -81,7 +81,7 @@ export async function downloadSnapshot(
   return { size, version: version ?? "" };
 }
 
-async function opened(client: Client, options: Download["options"], log: Logger) {
+async function openStream(client: Client, options: Download["options"], log: Logger) {
   try {
     return await client.open(methods.snapshot, options);
   } catch (error) {
@@ -90,33 +90,33 @@ async function opened(client: Client, options: Download["options"], log: Logger)
   }
 }
 
-/** Go's client shows the status itself, with its code, when the stream ends before the first response. */
-async function* received<Response>(
+/** Like clientv3, reports the full status with its code if the stream fails before the first response. */
+async function* readResponses<Response>(
   stream: MessageStream<never, Response>,
   clock: Clock,
   { endpoint, log, clientLog }: Download,
 ): AsyncIterableIterator<Response> {
   let isFirst = true;
-  let isGivenUp = false;
-  const standstill = new StallDetector(clock, {
-    quiet: (seconds) => log.warn("the snapshot stands still", { endpoint, for: `${seconds}s` }),
+  let isTimedOut = false;
+  const stallDetector = new StallDetector(clock, {
+    quiet: (seconds) => log.warn("snapshot download is stalled", { endpoint, for: `${seconds}s` }),
     givenUp() {
-      isGivenUp = true;
+      isTimedOut = true;
       stream.cancel();
     },
   });
   try {
     for await (const response of stream) {
       isFirst = false;
-      standstill.moved();
+      stallDetector.moved();
       yield response;
     }
   } catch (error) {
     clientLog.warn("failed to receive from snapshot stream; closing", { error: statusOf(error) });
-    if (isGivenUp) throw new Error(`the snapshot has stalled for ${stallSecondsMax}s`, { cause: error });
+    if (isTimedOut) throw new Error(`the snapshot has stalled for ${stallSecondsMax}s`, { cause: error });
     throw isFirst ? new Error(statusOf(error), { cause: error }) : error;
   } finally {
-    standstill.stop();
+    stallDetector.stop();
   }
 }
 

@@ -1,4 +1,4 @@
-/** Detects when background work stalls, reports it periodically and eventually gives up. */
+/** Detects when background work stalls, reports it periodically and eventually times out. */
 import type { Clock, Timer } from "../../platform/clock.ts";
 
 /** Seconds without progress before the first report, and between reports. */

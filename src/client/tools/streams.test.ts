@@ -1,4 +1,4 @@
-/** Watches and leases on streams that are late, lost, refused or given up, at a scripted member in virtual time. */
+/** Watches and leases on streams that are delayed, lost, rejected or closed, against a scripted member in virtual time. */
 import { beforeEach, expect, test } from "vitest";
 import type { StreamCall } from "../../grpc/calls.ts";
 import { GrpcServer } from "../../grpc/server.ts";
@@ -22,7 +22,7 @@ import { Watches, type WatchesOptions, type WatchHandlers } from "./watches.ts";
 let scheduler: Scheduler;
 let internet: VirtualInternet;
 let server: GrpcServer;
-/** What the member was told on watch streams, in order: `create k`, `cancel 1`, `progress`, `gone`. */
+/** What the member received on watch streams, in order: `create k`, `cancel 1`, `progress`, `closed`. */
 let told: string[];
 
 beforeEach(async () => {
@@ -68,9 +68,9 @@ interface MemberStream {
   send(response: Fields<WatchResponse>): void;
 }
 
-/** Serves watches; `answer` gets every creation with the id that it is to have, counted over all streams. */
+/** Serves watches. `onCreate` receives each create request with its watch ID, which is unique across streams. */
 function serveWatches(
-  answer: (stream: MemberStream, name: string, watchId: bigint, startRevision: bigint) => void,
+  onCreate: (stream: MemberStream, name: string, watchId: bigint, startRevision: bigint) => void,
 ): void {
   let streams = 0;
   let watches = 0n;
@@ -81,13 +81,13 @@ function serveWatches(
       send: (response) =>
         void call.send(WatchResponse.encode({ ...WatchResponse.create(), header: header(10n), ...response }).finish()),
     };
-    call.onClose(() => told.push("gone"));
+    call.onClose(() => told.push("closed"));
     call.onMessage((bytes) => {
       const { createRequest, cancelRequest, progressRequest } = WatchRequest.decode(bytes);
       if (createRequest !== undefined) {
         const name = Buffer.from(createRequest.key).toString();
         told.push(`create ${name} ${createRequest.startRevision}`);
-        answer(stream, name, ++watches, createRequest.startRevision);
+        onCreate(stream, name, ++watches, createRequest.startRevision);
       } else if (cancelRequest !== undefined) told.push(`cancel ${cancelRequest.watchId}`);
       else if (progressRequest !== undefined) {
         told.push("progress");
@@ -99,7 +99,7 @@ function serveWatches(
 
 const created = (stream: MemberStream, _name: string, watchId: bigint): void => stream.send({ created: true, watchId });
 
-/** What one watch was given: revisions of events, `progress R`, `cancelled`, and why it is over. */
+/** Records what one watch receives: event revisions, `progress R`, `cancelled`, and the reason for closing. */
 function recorder(): { readonly seen: string[]; readonly handlers: WatchHandlers } {
   const seen: string[] = [];
   return {
@@ -110,7 +110,7 @@ function recorder(): { readonly seen: string[]; readonly handlers: WatchHandlers
         else if (events.length === 0) seen.push(`progress ${head?.revision}`);
         else seen.push(...events.map(({ kv }) => `${Buffer.from(kv?.key ?? []).toString()}@${kv?.modRevision}`));
       },
-      closed: (error) => void seen.push(`closed: ${error?.message ?? "by us"}`),
+      closed: (error) => void seen.push(`closed: ${error?.message ?? "by the client"}`),
     },
   };
 }
@@ -120,17 +120,17 @@ function watch(watcher: Watches, name: string, startRevision = 0n) {
   return { seen, ...watcher.watch({ key: key(name), startRevision }, handlers) };
 }
 
-test("a watcher that is closed before its stream is open leaves nothing at the member", async () => {
+test("closing the watches before their stream is open creates no watch on the member", async () => {
   serveWatches(created);
   const watcher = new Watches(connect());
   const { seen } = watch(watcher, "k");
   watcher.close();
   await scheduler.runFor(1_000);
-  expect(told.filter((word) => word !== "gone")).toEqual([]);
+  expect(told.filter((request) => request !== "closed")).toEqual([]);
   expect(seen).toEqual([]);
 });
 
-test("a lease that is given up before its stream is open is not renewed", async () => {
+test("a lease keeper that is stopped before its stream is open sends no renewal", async () => {
   let renewals = 0;
   server.bidi(methods.leaseKeepAlive.path, (call) => {
     call.onMessage((bytes) => {
@@ -141,18 +141,18 @@ test("a lease that is given up before its stream is open is not renewed", async 
   });
   const client = connect();
   let ended = 0;
-  const keep = () => LeaseKeeper.start(client, 7n, { response: () => undefined, ended: () => void ended++ });
-  keep().stop();
+  const startKeeper = () => LeaseKeeper.start(client, 7n, { response: () => undefined, ended: () => void ended++ });
+  startKeeper().stop();
   await scheduler.runFor(10_000);
   expect([renewals, ended]).toEqual([0, 1]);
-  const keeper = keep();
+  const keeper = startKeeper();
   await scheduler.runFor(3_500);
   keeper.stop();
   await scheduler.runFor(10_000);
   expect([renewals, ended]).toEqual([4, 2]);
 });
 
-test("a renewal that is not answered is sent again; without any answer the lease is over with its time", async () => {
+test("a renewal without a response is resent, and the lease ends after its TTL if none arrives", async () => {
   let requests = 0;
   server.bidi(methods.leaseKeepAlive.path, (call) => {
     call.onMessage(() => {
@@ -170,7 +170,7 @@ test("a renewal that is not answered is sent again; without any answer the lease
   expect(scheduler.nowMs - start).toBeLessThan(5_000);
 });
 
-test("the answer to a watch that was cancelled meanwhile is not taken for the next one's", async () => {
+test("the created response of a cancelled watch is not attributed to the next watch", async () => {
   serveWatches((stream, name, watchId) => {
     stream.send({ created: true, watchId });
     stream.send({ watchId, events: [event(name, 11n)] });
@@ -182,12 +182,12 @@ test("the answer to a watch that was cancelled meanwhile is not taken for the ne
   first.cancel();
   const second = watch(watcher, "second");
   await scheduler.runFor(1_000);
-  expect(first.seen).toEqual(["closed: by us"]);
+  expect(first.seen).toEqual(["closed: by the client"]);
   expect(second.seen).toEqual(["second@11"]);
   expect(told).toEqual(["create ready 0", "create first 0", "cancel 2", "create second 0"]);
 });
 
-test("a watch that is asked for from the answer to another one is asked for once", async () => {
+test("a watch added from another watch's callback is created only once", async () => {
   serveWatches((stream, name, watchId) => {
     if (name === "refused") stream.send({ created: true, canceled: true, watchId: -1n, cancelReason: "no" });
     else stream.send({ created: true, watchId });
@@ -198,7 +198,7 @@ test("a watch that is asked for from the answer to another one is asked for once
   expect(told).toEqual(["create refused 0", "create again 0"]);
 });
 
-test("progress that is asked for right behind watches is told to all of them", async () => {
+test("progress requested immediately after adding watches is delivered to all of them", async () => {
   serveWatches(created);
   const watcher = new Watches(connect());
   const watches = [watch(watcher, "a"), watch(watcher, "b")];
@@ -209,9 +209,9 @@ test("progress that is asked for right behind watches is told to all of them", a
 });
 
 test.each<[string, WatchesOptions, readonly string[]]>([
-  ["ends when it is to do so", { endsWithoutLeader: true }, ["cancelled", "closed: etcdserver: no leader"]],
-  ["otherwise goes on once there is one", {}, ["k@12"]],
-])("a watch at a member without a leader %s", async (_, options, expected) => {
+  ["ends with endsWithoutLeader", { endsWithoutLeader: true }, ["cancelled", "closed: etcdserver: no leader"]],
+  ["otherwise resumes after the election", {}, ["k@12"]],
+])("a watch on a member without a leader %s", async (_, options, expected) => {
   const leaderAt = scheduler.nowMs + 3_000;
   serveWatches((stream, name, watchId) => {
     if (scheduler.nowMs < leaderAt) {
@@ -226,7 +226,7 @@ test.each<[string, WatchesOptions, readonly string[]]>([
   expect(seen).toEqual(expected);
 });
 
-test("behind a lost stream a watch waits for an election, and not for ever", async () => {
+test("after a lost stream, a watch waits for an election for a limited time", async () => {
   let streams = 0;
   let elected = false;
   serveWatches((stream, _name, watchId) => {
@@ -248,7 +248,7 @@ test("behind a lost stream a watch waits for an election, and not for ever", asy
   expect(seen).toEqual(["cancelled", "closed: etcdserver: no leader"]);
 });
 
-test("a revision whose parts were cut off by a loss comes whole", async () => {
+test("a revision is delivered completely and once if the stream is lost between its fragments", async () => {
   serveWatches((stream, _name, watchId) => {
     stream.send({ created: true, watchId });
     stream.send({ watchId, fragment: true, events: [event("a", 11n)] });
@@ -261,7 +261,7 @@ test("a revision whose parts were cut off by a loss comes whole", async () => {
   expect(told).toContain("create k 11");
 });
 
-test("a watch whose place is compacted while its stream is lost ends with the reason", async () => {
+test("a watch whose resume revision was compacted ends with the compaction error", async () => {
   serveWatches((stream, name, watchId) => {
     stream.send({ created: true, watchId });
     if (stream.number === 1) {
@@ -275,26 +275,26 @@ test("a watch whose place is compacted while its stream is lost ends with the re
   expect(told).toContain("create k 12");
 });
 
-/** Gives a new token each time, slowly; `used` gets the token of every watch stream. */
-function serveTokens(used: (string | undefined)[]): { readonly given: () => number } {
-  let given = 0;
+/** Issues a new token for each request, after a delay. `used` records the token of every watch stream. */
+function serveTokens(used: (string | undefined)[]): { readonly issued: () => number } {
+  let issued = 0;
   server.unary(methods.authenticate.path, (call) => {
-    const token = `token-${++given}`;
+    const token = `token-${++issued}`;
     const respond = (): void => call.respond(AuthenticateResponse.encode({ header: undefined, token }).finish());
     new VirtualClock(scheduler).setTimer(respond, 50);
   });
   serveWatches((stream, _name, watchId) => {
     used.push(stream.call.metadata("token"));
-    // Users were changed when the second stream asked for its watches.
+    // The auth revision changed just before the second stream created its watches.
     const isStale = stream.number === 2;
     const cancelReason = statusText(reasons.authOldRevision.code, reasons.authOldRevision.message);
     stream.send(isStale ? { created: true, canceled: true, watchId: -1n, cancelReason } : { created: true, watchId });
     if (stream.number === 1) stream.call.fail(Code.Unavailable, "connection lost");
   });
-  return { given: () => given };
+  return { issued: () => issued };
 }
 
-test("each stream begins with a new token, and one that is refused for its token begins again", async () => {
+test("each stream gets a new token, and a stream whose token is stale is reopened", async () => {
   const used: (string | undefined)[] = [];
   serveTokens(used);
   const client = connect({ user: "root", password: "pw" });
@@ -305,10 +305,10 @@ test("each stream begins with a new token, and one that is refused for its token
   expect(seen).toEqual([]);
 });
 
-test("streams that are opened at once ask for one token", async () => {
-  const { given } = serveTokens([]);
+test("streams that are opened concurrently share one token request", async () => {
+  const { issued } = serveTokens([]);
   const client = connect({ user: "root", password: "pw" });
   const streams = Array.from({ length: 20 }, () => client.open(methods.watch));
   await scheduler.run(Promise.all(streams));
-  expect(given()).toBe(1);
+  expect(issued()).toBe(1);
 });

@@ -1,8 +1,8 @@
 /**
- * All watches that share one stream to a member. A stream that is lost is opened again, and each watch is asked for once more
- * from where it is by then.
+ * Multiplexes watches on one stream to a member. A lost stream is reopened, and each watch is recreated at its next
+ * revision.
  *
- * Creation is one at a time, as a member's answer to a creation that it refuses carries no id to tell it by.
+ * Watches are created one at a time, because the response to a rejected create request has no watch ID.
  *
  * @see etcd client/v3/watch.go, `watchGRPCStream`
  */
@@ -13,61 +13,61 @@ import type { ClientError } from "../client-error.ts";
 import type { Fields, MessageStream } from "../message-stream.ts";
 import { ReopenedStream } from "./reopened-stream.ts";
 
-/** Pause before a lost stream is opened again. */
+/** Delay before a lost stream is reopened. */
 const reopenMs = 100;
-/** How long members may say that they have no leader after a stream was lost: an election takes less, also on busy machines. */
+/** How long "no leader" errors are tolerated after a lost stream. An election takes less, even on busy machines. */
 const electionMs = 15_000;
-/** How often in a row one watch may be refused for a token before that is its end. */
+/** Consecutive stale token errors after which a watch fails. */
 const staleTokensMax = 3;
-/** The id of answers that concern all watches of a stream. */
+/** The watch ID of responses that apply to all watches of a stream. */
 export const allWatches = -1n;
 
-/** A watch, which keeps its own place. */
+/** A watch that tracks its own next revision. */
 export interface StreamWatch {
-  /** How it is asked for now: from its beginning, or behind what it was given last. */
+  /** The current create request, which starts at the initial revision or after the last delivered one. */
   readonly request: Fields<WatchCreateRequest>;
-  /** Created (each time it is), events, progress; `canceled` is the last. */
+  /** Receives `created` (again after each reconnect), events and progress notifications. `canceled` is the last response. */
   response(response: WatchResponse): void;
-  /** The stream cannot be had any more; nothing follows. */
+  /** The stream failed permanently. No callback follows. */
   failed(error: ClientError): void;
 }
 
 export interface WatchStreamOptions {
   readonly clock: Clock;
   readonly open: () => Promise<MessageStream<WatchRequest, WatchResponse>>;
-  /** Members that have no leader end all watches; without it another member is tried, for as long as it takes. */
+  /** Whether "no leader" fails all watches. Otherwise other members are tried indefinitely. */
   readonly endsWithoutLeader: boolean;
-  /** Whether a watch that was refused with this status may be asked for again on a new stream. */
+  /** Whether a watch that was rejected with this reason can be retried on a new stream. */
   readonly isStaleToken: (cancelReason: string) => boolean;
-  /** All watches have been told everything up to the header's revision. */
+  /** All watches are synced up to the header's revision. */
   readonly progress: (response: WatchResponse) => void;
 }
 
 interface Pending {
-  /** Undefined: cancelled while the member had been asked for it already, so its answer must be met. */
+  /** Undefined if the watch was cancelled after its create request was sent. The response must still be consumed. */
   watch: StreamWatch | undefined;
   staleTokens: number;
 }
 
 interface Running {
   readonly watch: StreamWatch;
-  /** Parts of a response that is not complete. */
+  /** The merged fragments of an incomplete response. */
   parts: WatchResponse | undefined;
 }
 
 export class WatchStream {
   readonly #options: WatchStreamOptions;
   readonly #stream: ReopenedStream<WatchRequest, WatchResponse>;
-  /** Waiting for their creation; the first one has been asked for when the stream is open. */
+  /** Watches waiting to be created. While the stream is open, the first one's request is in flight. */
   #pending: Pending[] = [];
   readonly #running = new Map<bigint, Running>();
-  /** Requests for progress that wait until all watches from before them are created. */
-  #progressWaiting = 0;
-  /** A member has been asked for progress and has not answered. */
-  #isProgressAsked = false;
-  /** A stream was lost and no other has served since: an election may be under way. */
+  /** Progress requests that are deferred until all earlier watches are created. */
+  #deferredProgressRequests = 0;
+  /** A progress request is in flight. */
+  #isProgressInFlight = false;
+  /** A stream was lost and no response has arrived since, so an election may be in progress. */
   #isLost = false;
-  /** Since when members have said only that they have no leader. */
+  /** Start of the current series of "no leader" errors. */
   #leaderlessSince: number | undefined;
 
   constructor(options: WatchStreamOptions) {
@@ -78,14 +78,14 @@ export class WatchStream {
       open,
       reopenMs,
       owner: {
-        opened: () => this.#askNext(),
-        received: (response) => this.#received(response),
-        lost: (error) => this.#lost(error),
+        opened: () => this.#createNext(),
+        received: (response) => this.#onResponse(response),
+        lost: (error) => this.#onStreamLost(error),
       },
     });
   }
 
-  /** Watches that are asked for or running. */
+  /** Number of pending and active watches. */
   get size(): number {
     return this.#running.size + this.#pending.filter(({ watch }) => watch !== undefined).length;
   }
@@ -93,10 +93,10 @@ export class WatchStream {
   add(watch: StreamWatch): void {
     this.#pending.push({ watch, staleTokens: 0 });
     if (!this.#stream.isOpen) this.#stream.start();
-    else if (this.#pending.length === 1) this.#askNext();
+    else if (this.#pending.length === 1) this.#createNext();
   }
 
-  /** Nothing is told to `watch` any more. */
+  /** Cancels a watch. It receives no further callbacks. */
   cancel(watch: StreamWatch): void {
     const [first] = this.#pending;
     if (this.#stream.isOpen && first?.watch === watch) first.watch = undefined;
@@ -108,84 +108,84 @@ export class WatchStream {
     }
   }
 
-  /** Asks the member how far all watches are, once those asked for are created. */
+  /** Requests a progress notification once the pending watches are created. */
   requestProgress(): void {
     if (this.size === 0) return;
-    this.#progressWaiting++;
-    if (this.#stream.isOpen && this.#pending.length === 0) this.#askProgress();
+    this.#deferredProgressRequests++;
+    if (this.#stream.isOpen && this.#pending.length === 0) this.#sendProgressRequests();
   }
 
-  /** Nothing is told to any watch any more. */
+  /** Closes the stream. The watches receive no further callbacks. */
   close(): void {
-    this.#forget();
+    this.#clear();
     this.#stream.close();
   }
 
-  #forget(): StreamWatch[] {
-    const watches = this.#all().flatMap(({ watch }) => watch ?? []);
+  #clear(): StreamWatch[] {
+    const watches = this.#allWatches().flatMap(({ watch }) => watch ?? []);
     this.#running.clear();
     this.#pending = [];
-    this.#progressWaiting = 0;
-    this.#isProgressAsked = false;
+    this.#deferredProgressRequests = 0;
+    this.#isProgressInFlight = false;
     return watches;
   }
 
-  /** Those that ran come first again. */
-  #all(): Pending[] {
+  /** All watches in the order in which to recreate them: the active ones first. */
+  #allWatches(): Pending[] {
     return [...Array.from(this.#running.values(), ({ watch }) => ({ watch, staleTokens: 0 })), ...this.#pending];
   }
 
-  #askNext(): void {
+  #createNext(): void {
     const [first] = this.#pending;
     if (first?.watch !== undefined) {
       this.#stream.send({ createRequest: WatchCreateRequest.fromPartial(first.watch.request) });
-    } else this.#askProgress();
+    } else this.#sendProgressRequests();
   }
 
-  #askProgress(): void {
-    for (; this.#progressWaiting > 0; this.#progressWaiting--) {
-      this.#isProgressAsked = true;
+  #sendProgressRequests(): void {
+    for (; this.#deferredProgressRequests > 0; this.#deferredProgressRequests--) {
+      this.#isProgressInFlight = true;
       this.#stream.send({ progressRequest: {} });
     }
   }
 
-  #received(response: WatchResponse): void {
+  #onResponse(response: WatchResponse): void {
     this.#isLost = false;
     this.#leaderlessSince = undefined;
-    if (response.created) this.#created(response);
+    if (response.created) this.#onCreated(response);
     else if (response.watchId === allWatches) {
-      this.#isProgressAsked = false;
+      this.#isProgressInFlight = false;
       this.#options.progress(response);
-    } else this.#told(response);
+    } else this.#deliver(response);
   }
 
-  #created(response: WatchResponse): void {
+  #onCreated(response: WatchResponse): void {
     const pending = this.#pending.shift();
     if (pending === undefined) return;
     const { watch } = pending;
     if (response.canceled) {
-      if (watch !== undefined && this.#isStaleToken(pending, response)) return;
+      if (watch !== undefined && this.#reopenIfStaleToken(pending, response)) return;
     } else if (watch === undefined) this.#stream.send({ cancelRequest: { watchId: response.watchId } });
     else this.#running.set(response.watchId, { watch, parts: undefined });
-    // First the next one: the watch may add others when it is told.
-    this.#askNext();
+    // Send the next request first, because the callback may add more watches.
+    this.#createNext();
     watch?.response(response);
   }
 
-  /** The token of the whole stream is too old: a new stream comes with a new one. */
-  #isStaleToken(pending: Pending, { cancelReason }: WatchResponse): boolean {
+  /** If the stream's token is stale, reopens the stream, which gets a new token. @returns whether it did. */
+  #reopenIfStaleToken(pending: Pending, { cancelReason }: WatchResponse): boolean {
     if (pending.staleTokens >= staleTokensMax || !this.#options.isStaleToken(cancelReason)) return false;
     pending.staleTokens++;
     this.#pending.unshift(pending);
-    this.#startOver();
+    this.#requeueAll();
     this.#stream.close();
     this.#stream.start();
     return true;
   }
 
-  #told(part: WatchResponse): void {
+  #deliver(part: WatchResponse): void {
     const running = this.#running.get(part.watchId);
-    if (running === undefined) return; // cancelled by us, answers were on their way
+    if (running === undefined) return; // cancelled while the response was in flight
     const { parts } = running;
     const response = parts === undefined ? part : { ...part, events: [...parts.events, ...part.events] };
     running.parts = part.fragment ? response : undefined;
@@ -194,32 +194,32 @@ export class WatchStream {
     running.watch.response(response);
   }
 
-  #lost(error: ClientError | undefined): boolean {
-    if (error !== undefined && !this.#isPassing(error)) {
-      for (const watch of this.#forget()) watch.failed(error);
+  #onStreamLost(error: ClientError | undefined): boolean {
+    if (error !== undefined && !this.#isTransient(error)) {
+      for (const watch of this.#clear()) watch.failed(error);
       return false;
     }
     this.#isLost = true;
-    this.#startOver();
+    this.#requeueAll();
     return this.#pending.length > 0;
   }
 
-  /** Whether a new stream may repair it. */
-  #isPassing({ code, description }: ClientError): boolean {
+  /** Whether a new stream may succeed. */
+  #isTransient({ code, description }: ClientError): boolean {
     if (code !== Code.Unavailable && code !== Code.Internal) return false;
     if (description !== reasons.noLeader.message || !this.#options.endsWithoutLeader) return true;
-    // A member ends a stream that it serves only some time after its leader is lost: it has waited for us.
+    // A member ends an established stream only after it has been leaderless for a while, so do not wait again.
     if (!this.#isLost) return false;
     const now = this.#options.clock.monotonic();
     this.#leaderlessSince ??= now;
     return now - this.#leaderlessSince < electionMs;
   }
 
-  /** All are to be created anew. */
-  #startOver(): void {
-    if (this.#isProgressAsked) this.#progressWaiting++;
-    this.#isProgressAsked = false;
-    this.#pending = this.#all().filter(({ watch }) => watch !== undefined);
+  /** Marks all watches for recreation. */
+  #requeueAll(): void {
+    if (this.#isProgressInFlight) this.#deferredProgressRequests++;
+    this.#isProgressInFlight = false;
+    this.#pending = this.#allWatches().filter(({ watch }) => watch !== undefined);
     this.#running.clear();
   }
 }

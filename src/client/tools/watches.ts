@@ -1,6 +1,6 @@
 /**
- * Watches of one client on one stream. When the stream is lost they go on behind the last event that was delivered, so that a
- * watcher sees every event once and in order.
+ * A client's watches on one stream. If the stream is lost, each watch resumes after its last delivered event, so every
+ * event is delivered once and in order.
  */
 import { Code, reasons, statusText } from "../../wire/errors.ts";
 import { WatchResponse, type WatchCreateRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
@@ -10,20 +10,20 @@ import type { Fields } from "../message-stream.ts";
 import { methods } from "../methods.ts";
 import { type StreamWatch, WatchStream } from "./watch-stream.ts";
 
-/** What a watch is given: events, progress notifications and, last, the response that cancelled it. */
+/** Receives events, progress notifications, and finally the response that cancelled the watch. */
 export interface WatchHandlers {
   response(response: WatchResponse): void;
-  /** Exactly once. `error` when the server refused or ended the watch, with the text that Go's client prints. */
+  /** Called exactly once. `error` is set, with clientv3's message, if the server rejected or ended the watch. */
   closed(error: ClientError | undefined): void;
 }
 
-/** A watch that is asked for or running. */
+/** A pending or active watch. */
 export interface Watch {
   cancel(): void;
 }
 
 export interface WatchesOptions {
-  /** Watches end when their member has no leader. Default: they go on at another member, or when there is a leader again. */
+  /** Watches end if their member has no leader. Default: they resume on another member or after the election. */
   readonly endsWithoutLeader?: boolean;
 }
 
@@ -45,7 +45,7 @@ export class Watches {
     });
   }
 
-  /** @param request - `startRevision` 0 = from now on. */
+  /** @param request - a `startRevision` of 0 starts after the current revision. */
   watch(request: Fields<WatchCreateRequest>, handlers: WatchHandlers): Watch {
     if (this.#isClosed) {
       handlers.closed(undefined);
@@ -63,12 +63,12 @@ export class Watches {
     };
   }
 
-  /** Asks the server to tell all watches how far it is, once those asked for before are running. */
+  /** Requests a progress notification for all watches, once the pending ones are created. */
   async requestProgress(): Promise<void> {
     this.#stream.requestProgress();
   }
 
-  /** Nothing is told to any watch any more. */
+  /** Closes the stream. The watches receive no further callbacks. */
   close(): void {
     this.#isClosed = true;
     this.#entries.clear();
@@ -79,15 +79,15 @@ export class Watches {
 class Entry implements StreamWatch {
   readonly #request: Fields<WatchCreateRequest>;
   readonly #handlers: WatchHandlers;
-  readonly #over: () => void;
-  /** Where the watch goes on after a lost stream; 0 until the server has said where it began. */
+  readonly #onEnd: () => void;
+  /** The revision at which to resume after a lost stream; 0 until the server has reported the start revision. */
   #nextRevision: bigint;
   isCreated = false;
 
-  constructor(request: Fields<WatchCreateRequest>, handlers: WatchHandlers, over: () => void) {
+  constructor(request: Fields<WatchCreateRequest>, handlers: WatchHandlers, onEnd: () => void) {
     this.#request = request;
     this.#handlers = handlers;
-    this.#over = over;
+    this.#onEnd = onEnd;
     this.#nextRevision = request.startRevision ?? 0n;
   }
 
@@ -103,7 +103,7 @@ class Entry implements StreamWatch {
     const current = (response.header?.revision ?? 0n) + 1n;
     const last = response.events.at(-1)?.kv?.modRevision;
     if (last !== undefined) this.#nextRevision = last + 1n;
-    // The answer to a creation tells nothing of events between where the watch begins and now.
+    // A `created` response does not imply that the events since the start revision have been delivered.
     else if (response.created ? this.#nextRevision === 0n : current > this.#nextRevision) this.#nextRevision = current;
     this.isCreated = true;
     if (!response.created) this.#handlers.response(response);
@@ -114,13 +114,13 @@ class Entry implements StreamWatch {
   }
 
   #end(last: WatchResponse, error: ClientError): void {
-    this.#over();
+    this.#onEnd();
     this.#handlers.response(last);
     this.#handlers.closed(error);
   }
 }
 
-/** How a member words a refusal of a watch for the token of its stream. */
+/** The cancel reasons with which a member rejects a watch because of its stream's token. */
 const [oldRevision, noToken, unknownToken] = [reasons.authOldRevision, reasons.userEmpty, reasons.invalidAuthToken].map(
   ({ code, message }) => statusText(code, message),
 );

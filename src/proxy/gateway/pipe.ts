@@ -1,36 +1,36 @@
-/** Two connections joined: what comes out of one goes into the other, no faster than that takes it. */
+/** Copies data between two connections in both directions, with backpressure. */
 import { copyBytes } from "../../base/bytes.ts";
 import type { Connection } from "../../platform/network.ts";
 
 /**
- * Joins them until both ends have finished or either is lost, which ends the other.
+ * Pipes the connections into each other until both have ended. If either closes, the other is destroyed.
  *
- * @param one - paused.
- * @param closed - called once, when both are gone.
+ * @param one - must be paused.
+ * @param closed - called once, when both are closed.
  */
 export function joinConnections(one: Connection, other: Connection, closed: () => void): void {
   let open = 2;
-  const gone = (): void => {
+  const onClosed = (): void => {
     open--;
     if (open === 0) closed();
   };
-  forward(one, other, gone);
-  forward(other, one, gone);
+  forward(one, other, onClosed);
+  forward(other, one, onClosed);
   one.resume();
 }
 
-function forward(source: Connection, target: Connection, gone: () => void): void {
+function forward(source: Connection, target: Connection, onClosed: () => void): void {
   source.setHandlers({
     data(chunk) {
-      // The chunk lies in a buffer that is used again; what the system does not take at once would be overwritten.
+      // The chunk's buffer is reused, so bytes that the kernel does not accept immediately would be overwritten.
       if (!target.write(copyBytes(chunk))) source.pause();
     },
     end: () => target.end(),
-    // Of what is written into this one, the other is the source.
+    // `target` is the source of the data that is written to this connection.
     drained: () => target.resume(),
     closed() {
       target.destroy();
-      gone();
+      onClosed();
     },
   });
 }

@@ -1,4 +1,4 @@
-/** Choosing among the members behind a gateway. */
+/** The gateway's endpoint selection. */
 import { expect, test } from "vitest";
 import { Remotes, type RemoteAddress } from "./remotes.ts";
 
@@ -20,11 +20,11 @@ function counts(remotes: Remotes, picks: number): Record<string, number> {
   return found;
 }
 
-test("without weights they are taken in turn", () => {
+test("endpoints without weights are picked round-robin", () => {
   expect(counts(remotesOf([{ host: "a" }, { host: "b" }, { host: "c" }]), 30)).toEqual({ a: 10, b: 10, c: 10 });
 });
 
-test("one that is down is left out, and all down is nobody", () => {
+test("inactive endpoints are skipped, and none is picked if all are inactive", () => {
   const remotes = remotesOf([{ host: "a" }, { host: "b" }, { host: "c" }]);
   remotes.all[1].isActive = false;
   expect(counts(remotes, 30)).toEqual({ a: 15, c: 15 });
@@ -32,7 +32,7 @@ test("one that is down is left out, and all down is nobody", () => {
   expect(remotes.pick()).toBeUndefined();
 });
 
-test("a worse priority is used only when all of the better one are down", () => {
+test("a lower priority is used only when all endpoints of the higher priority are down", () => {
   const remotes = remotesOf([
     { host: "far", priority: 20 },
     { host: "near", priority: 10 },
@@ -44,7 +44,7 @@ test("a worse priority is used only when all of the better one are down", () => 
   expect(counts(remotes, 10)).toEqual({ far: 10 });
 });
 
-test("weights are shares, and a record without weight gets very little", () => {
+test("endpoints are picked in proportion to their weights, and weight 0 rarely", () => {
   const found = counts(
     remotesOf([
       { host: "heavy", weight: 75 },

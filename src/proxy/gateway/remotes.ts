@@ -1,19 +1,19 @@
 /**
- * The members behind a gateway, and which of them the next connection goes to: those of the best priority that are not
- * known to be down; among them by weight, or in turn where no weights are given (RFC 2782).
+ * Selects the gateway's endpoint for the next connection. Among the active endpoints with the best priority, it picks
+ * by weight, or round-robin if there are no weights (RFC 2782).
  *
  * @see etcd server/proxy/tcpproxy/userspace.go, `pick`
  */
 import { joinHostPort } from "../../base/host-port.ts";
 import type { Random } from "../../platform/random.ts";
 
-/** Where a connection may go. */
+/** An endpoint, with the priority and weight of its SRV record. */
 export interface RemoteAddress {
   readonly host: string;
   readonly port: number;
-  /** The lowest is the best; absent: 0. */
+  /** Lower values are preferred. Default: 0. */
   readonly priority?: number;
-  /** Absent: 0. */
+  /** Default: 0. */
   readonly weight?: number;
 }
 
@@ -22,7 +22,7 @@ export class Remote {
   readonly port: number;
   readonly priority: number;
   readonly weight: number;
-  /** False after a connection to it failed, until one succeeds. */
+  /** False from a failed connection attempt until the next successful one. */
   isActive = true;
 
   constructor({ host, port, priority = 0, weight = 0 }: RemoteAddress) {
@@ -38,13 +38,13 @@ export class Remote {
   }
 }
 
-/** Chance of a record without weight where others have one: RFC 2782 wants it to be very small. */
-const weightlessChance = 0.01;
+/** Probability of picking a record with weight 0 when others have weights. RFC 2782 says that it should be very small. */
+const zeroWeightProbability = 0.01;
 
 export class Remotes {
   readonly all: readonly Remote[];
   readonly #random: Pick<Random, "float">;
-  #turn = 0;
+  #nextIndex = 0;
 
   constructor(addresses: readonly RemoteAddress[], random: Pick<Random, "float">) {
     this.all = addresses.map((address) => new Remote(address));
@@ -58,13 +58,13 @@ export class Remotes {
     const candidates = active.filter(({ priority }) => priority === best);
     const weighted = candidates.filter(({ weight }) => weight > 0);
     const weightless = candidates.filter(({ weight }) => weight === 0);
-    if (weighted.length === 0) return this.#inTurn(weightless);
-    if (weightless.length > 0 && this.#random.float() < weightlessChance) return this.#inTurn(weightless);
+    if (weighted.length === 0) return this.#roundRobin(weightless);
+    if (weightless.length > 0 && this.#random.float() < zeroWeightProbability) return this.#roundRobin(weightless);
     return this.#byWeight(weighted);
   }
 
-  #inTurn(remotes: readonly Remote[]): Remote | undefined {
-    return remotes.length === 0 ? undefined : remotes[this.#turn++ % remotes.length];
+  #roundRobin(remotes: readonly Remote[]): Remote | undefined {
+    return remotes.length === 0 ? undefined : remotes[this.#nextIndex++ % remotes.length];
   }
 
   #byWeight(remotes: readonly Remote[]): Remote | undefined {

@@ -1,6 +1,6 @@
 /**
- * `etcd gateway`: hands each connection on to a member, whatever is spoken over it. A member that cannot be reached is
- * left out until it can be again, which is tried from time to time; the connection that found it so goes to the next.
+ * `etcd gateway`: a TCP proxy that forwards each connection to a member. If a member is unreachable, the connection
+ * goes to the next one, and the member is deactivated until a periodic retry succeeds.
  *
  * @see etcd server/proxy/tcpproxy/userspace.go
  */
@@ -15,23 +15,23 @@ import type { EndpointCheck } from "../discover-endpoints.ts";
 import { joinConnections } from "./pipe.ts";
 import { Remotes, type Remote, type RemoteAddress } from "./remotes.ts";
 
-/** For members that accept nothing and refuse nothing; Go's gateway waits as long as the system does. */
+/** For members that neither accept nor refuse a connection. Upstream's gateway relies on the kernel's timeout. */
 const dialTimeoutMs = 10_000;
-/** Stands for a retry delay of 0, as in etcd. */
+/** Used if the retry delay is 0, as in etcd. */
 const defaultRetryDelayMs = 300_000;
 
 export interface TcpGatewayOptions {
   readonly platform: Platform;
   readonly listen: Address;
   readonly remotes: readonly RemoteAddress[];
-  /** How often members that are down are tried again. */
+  /** Interval for retrying inactive endpoints. */
   readonly retryDelayMs: number;
   /**
-   * Whether a member still is who it was found to be; asked as often as members that are down are tried, which are tried
-   * so. Undefined: whoever accepts a connection is a member.
+   * Verifies an endpoint's identity. It runs for every endpoint once per retry interval, and decides whether an
+   * inactive one is reactivated. If undefined, accepting a connection is sufficient.
    */
   readonly check?: EndpointCheck | undefined;
-  /** Connections of clients. */
+  /** Limits the client connections. */
   readonly places: ConnectionLimiter;
 }
 
@@ -50,12 +50,12 @@ export class TcpGateway {
     this.#remotes = new Remotes(options.remotes, options.platform.random);
   }
 
-  /** Where it listens, once it does. */
+  /** The listen address; undefined before {@link start}. */
   get address(): Address | undefined {
     return this.#listener?.address;
   }
 
-  /** Resolves when it accepts connections. @throws {NetworkError} when the port cannot be had. By rejection. */
+  /** Resolves when the gateway is listening. @throws {NetworkError} by rejection, if the port cannot be bound. */
   async start(): Promise<void> {
     const { platform, listen, places } = this.#options;
     this.#listener = await platform.network.listen(listen, (connection) => void this.#serve(connection), { places });
@@ -69,7 +69,7 @@ export class TcpGateway {
     }, this.#retryDelayMs);
   }
 
-  /** Accepts no more and closes what is open. */
+  /** Closes the listener and all connections. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#ticker?.cancel();
@@ -78,18 +78,18 @@ export class TcpGateway {
   }
 
   async #serve(client: Connection): Promise<void> {
-    let isGone = false;
+    let isClosed = false;
     client.setHandlers({
       data: () => undefined,
       end: () => undefined,
       drained: () => undefined,
       closed: () => {
-        isGone = true;
+        isClosed = true;
       },
     });
     client.pause();
-    const member = await this.#reach();
-    if (member === undefined || isGone || this.#isStopped) {
+    const member = await this.#connectToMember();
+    if (member === undefined || isClosed || this.#isStopped) {
       client.destroy();
       member?.destroy();
       return;
@@ -101,8 +101,8 @@ export class TcpGateway {
     });
   }
 
-  /** A connection to a member; undefined when none can be reached. */
-  async #reach(): Promise<Connection | undefined> {
+  /** Connects to a member. Returns undefined if none is reachable. */
+  async #connectToMember(): Promise<Connection | undefined> {
     const { log } = this.#options.platform;
     for (;;) {
       const remote = this.#remotes.pick();
@@ -141,20 +141,20 @@ export class TcpGateway {
 
   async #dial({ host, port }: Remote): Promise<Connection> {
     const connection = await this.#options.platform.network.connect({ host, port }, { timeoutMs: dialTimeoutMs });
-    if (!this.#isOurs(connection)) return connection;
+    if (!this.#isLoop(connection)) return connection;
     connection.destroy();
     throw new NetworkError("ELOOP", "the endpoint leads back to the gateway itself");
   }
 
   /**
-   * Whether a connection ended in our own listener: a name may come to mean us after the start, where it was looked up.
-   * Connections would then be handed round until there are no files left (CVE-2020-15114).
+   * Whether a connection reached the gateway's own listener. A name that was checked at startup may later resolve to
+   * the gateway, and connections would then loop until the file descriptors run out (CVE-2020-15114).
    */
-  #isOurs({ remote, local }: Connection): boolean {
+  #isLoop({ remote, local }: Connection): boolean {
     const own = this.#listener?.address;
     if (own === undefined || "path" in own || "path" in remote || remote.port !== own.port) return false;
-    const isAnywhere = own.host === "::" || own.host === "0.0.0.0";
-    return isAnywhere ? "host" in local && local.host === remote.host : remote.host === own.host;
+    const isWildcard = own.host === "::" || own.host === "0.0.0.0";
+    return isWildcard ? "host" in local && local.host === remote.host : remote.host === own.host;
   }
 
   #fields(remote: Remote, error: unknown): { address: string; interval: string; error: string } {

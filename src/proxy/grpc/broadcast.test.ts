@@ -14,7 +14,7 @@ function receiverAt(nextRevision: bigint): Receiver & { heads: WatchResponse[] }
   return { ...options, range, caller: nobody, isGone: false, nextRevision, heads, deliver, failed: () => undefined };
 }
 
-/** A broadcast that a member at revision 100 has created. */
+/** A broadcast whose upstream watch was created at revision 100. */
 function broadcastFrom(startRevision: bigint): { broadcast: Broadcast; first: Receiver; orphans: Receiver[] } {
   const orphans: Receiver[] = [];
   const first = receiverAt(startRevision);
@@ -36,19 +36,19 @@ function respond(broadcast: Broadcast, fields: object): void {
   broadcast.response(WatchResponse.fromPartial({ header: { revision: 100n }, ...fields }));
 }
 
-test("a replay of history takes no receiver that is ahead of it until it has caught up", () => {
+test("a broadcast that replays history accepts no receiver at a later revision until it has caught up", () => {
   const { broadcast: live } = broadcastFrom(0n);
   const { broadcast: replay } = broadcastFrom(2n);
-  const takes = (): boolean[] => [replay.mayTakeOver(live), replay.fits(receiverAt(101n))];
+  const accepts = (): boolean[] => [replay.mayTakeOver(live), replay.fits(receiverAt(101n))];
   respond(replay, { events: [{ kv: { modRevision: 50n } }] });
-  expect(takes()).toEqual([false, false]);
+  expect(accepts()).toEqual([false, false]);
   expect(replay.fits(receiverAt(51n))).toBe(true);
   expect(live.mayTakeOver(replay)).toBe(false);
   respond(replay, { events: [{ kv: { modRevision: 100n } }] });
-  expect(takes()).toEqual([true, true]);
+  expect(accepts()).toEqual([true, true]);
 });
 
-test("a compaction ends only the receivers that need the compacted revisions", () => {
+test("a compaction cancels only the receivers that need the compacted revisions", () => {
   const { broadcast, first, orphans } = broadcastFrom(0n);
   const ahead = receiverAt(150n);
   broadcast.join(ahead);

@@ -1,6 +1,6 @@
 /**
- * One watch at a member whose events go to any number of the proxy's watches of the same range. Each of these knows from
- * which revision on it wants events, so that it can change from one broadcast to another without missing or repeating any.
+ * One upstream watch whose events are delivered to any number of client watches of the same range. Each receiver tracks
+ * its next revision, so it can move between broadcasts without missing or repeating an event.
  *
  * @see etcd server/proxy/grpcproxy/watch_broadcast.go, watcher.go
  */
@@ -12,56 +12,58 @@ import type { KeyRange } from "./key-range.ts";
 import { callerKey, type Caller } from "./upstream.ts";
 import type { MemberWatch, WatchUpstream } from "./watch-upstream.ts";
 
-/** A watch of a client of the proxy, as far as broadcasts know it. */
+/** A client watch, as seen by a broadcast. */
 export interface Receiver {
-  /** As the client names it. */
+  /** The range without the namespace prefix. */
   readonly range: KeyRange;
-  /** On whose behalf it was asked for. */
   readonly caller: Caller;
-  /** The client has cancelled it, or is gone. */
+  /** The client has cancelled the watch or disconnected. */
   readonly isGone: boolean;
-  /** Least revision of the next event that it is to get; 0 until it is known where "now" is. */
+  /** Lowest revision of the next event to deliver; 0 until the current revision is known. */
   nextRevision: bigint;
   readonly wantsProgress: boolean;
   readonly wantsPrevious: boolean;
   readonly dropsPuts: boolean;
   readonly dropsDeletes: boolean;
-  /** @param head - all but the id and the events. @param events - encoded, shared with others; empty: none. */
+  /**
+   * @param head - the response without the watch ID and the events.
+   * @param events - encoded, and shared with other receivers; may be empty.
+   */
   deliver(head: WatchResponse, events: Uint8Array): void;
   failed(error: GrpcError): void;
 }
 
-/** What broadcasts tell of themselves. */
+/** Callbacks from a broadcast to the hub. */
 export interface BroadcastListener {
-  /** It was given something new; others may take over its receivers. */
+  /** The broadcast received a response, so another broadcast may now be able to take over its receivers. */
   advanced(broadcast: Broadcast): void;
   /**
-   * It is over: the member cancelled it, or cannot be asked any more. `orphans` have not been told: what ended it may
-   * concern only whoever opened it.
+   * The member cancelled the watch, or the stream failed. `orphans` have not been notified, because the cause may apply
+   * only to the user who opened the watch.
    */
   ended(broadcast: Broadcast, orphans: readonly Receiver[]): void;
-  /** Events were given to several receivers at the cost of one. */
+  /** One upstream response served `count` additional receivers. */
   coalesced(count: number): void;
-  /** Changes an event of a member into one for clients. */
+  /** Converts a member's event to the client's view, without the namespace prefix. */
   inward(event: Event): Event;
 }
 
 export class Broadcast implements MemberWatch {
   readonly range: KeyRange;
-  /** The broadcasts of one range as clients name it have one group. */
+  /** Equal for all broadcasts of the same client range. */
   readonly group: string;
   readonly receivers = new Set<Receiver>();
-  /** Whose credentials opened it. */
+  /** The caller key of the credentials that opened the upstream watch. */
   readonly user: string;
   readonly #upstream: WatchUpstream;
   readonly #listener: BroadcastListener;
-  /** All below has been told; 0 until it is known where "now" is. */
+  /** All earlier revisions have been delivered; 0 until the current revision is known. */
   nextRevision: bigint;
   #header: ResponseHeader | undefined;
-  /** It has reached the member's revision. A replay of history would delay receivers that are ahead of it. */
+  /** The broadcast has caught up with the member's revision. Until then, it would delay receivers at later revisions. */
   #isCurrent = false;
 
-  /** @param range - as the members know it. */
+  /** @param range - with the namespace prefix. */
   constructor(
     upstream: WatchUpstream,
     listener: BroadcastListener,
@@ -85,20 +87,23 @@ export class Broadcast implements MemberWatch {
     return this.#upstream;
   }
 
-  /** Whether a receiver would miss nothing here. One that begins now may join only before it is known where that is. */
+  /**
+   * Whether a receiver can join without missing events. A receiver without a start revision can join only before the
+   * current revision is known.
+   */
   fits({ nextRevision }: Receiver): boolean {
     if (nextRevision === 0n || this.nextRevision === 0n) return nextRevision === this.nextRevision;
     return this.#isCurrent ? this.nextRevision <= nextRevision : this.nextRevision === nextRevision;
   }
 
-  /** Takes a receiver that {@link fits}; it is told at once that it is created, unless the member will say so. */
+  /** Adds a receiver that {@link canAccept} allows. It gets `created` immediately if the upstream watch already exists. */
   join(receiver: Receiver): void {
     this.receivers.add(receiver);
     if (this.#header === undefined) return;
     receiver.deliver({ ...emptyResponse, header: this.#header, created: true }, emptyBytes);
   }
 
-  /** Whether all receivers of `other` can go on here. */
+  /** Whether all receivers of `other` can continue on this broadcast. */
   mayTakeOver(other: Broadcast): boolean {
     return other !== this && this.#isCurrent && other.isCreated && other.nextRevision >= this.nextRevision;
   }
@@ -113,12 +118,12 @@ export class Broadcast implements MemberWatch {
 
   response(response: WatchResponse): void {
     const isFirst = this.#header === undefined;
-    // Created anew after a loss: the receivers know nothing of it.
+    // The watch was recreated after a reconnect, which is hidden from the receivers.
     if (response.created && !isFirst && !response.canceled) return;
     const { header } = response;
     const event = response.events.at(-1)?.kv?.modRevision;
     const current = (header?.revision ?? 0n) + 1n;
-    // The answer to a creation tells nothing of events between where the watch begins and now.
+    // A `created` response does not imply that the events since the start revision have been delivered.
     if (event !== undefined) this.nextRevision = event + 1n;
     else if (!response.canceled && (!response.created || this.nextRevision === 0n)) {
       if (current > this.nextRevision) this.nextRevision = current;
@@ -157,20 +162,20 @@ export class Broadcast implements MemberWatch {
   }
 
   #broadcast(response: WatchResponse, current: bigint): void {
-    const inward = response.events.map((event) => this.#listener.inward(event));
+    const clientEvents = response.events.map((event) => this.#listener.inward(event));
     const last = response.events.at(-1)?.kv?.modRevision;
     const head: WatchResponse = { ...response, events: [] };
-    const isProgress = !response.created && !response.canceled && inward.length === 0;
+    const isProgress = !response.created && !response.canceled && clientEvents.length === 0;
     const encoded = new Map<string, Uint8Array>();
     for (const receiver of this.receivers) {
       if (isProgress && (!receiver.wantsProgress || current < receiver.nextRevision)) continue;
       let events: Uint8Array = emptyBytes;
-      if (inward.length > 0) {
+      if (clientEvents.length > 0) {
         const { nextRevision, wantsPrevious, dropsPuts, dropsDeletes } = receiver;
-        const from = inward.findIndex(({ kv }) => (kv?.modRevision ?? 0n) >= nextRevision);
+        const from = clientEvents.findIndex(({ kv }) => (kv?.modRevision ?? 0n) >= nextRevision);
         if (from < 0) continue;
         const key = `${from} ${wantsPrevious} ${dropsPuts} ${dropsDeletes}`;
-        events = encoded.get(key) ?? eventsFor(receiver, inward.slice(from));
+        events = encoded.get(key) ?? eventsFor(receiver, clientEvents.slice(from));
         encoded.set(key, events);
       }
       if (receiver.nextRevision === 0n) receiver.nextRevision = current;
@@ -183,13 +188,13 @@ export class Broadcast implements MemberWatch {
 
 function eventsFor({ wantsPrevious, dropsPuts, dropsDeletes }: Receiver, events: readonly Event[]): Uint8Array {
   const wanted = events.filter(({ type }) => !(type === Event_EventType.PUT ? dropsPuts : dropsDeletes));
-  const shown = wantsPrevious ? wanted : wanted.map((event) => ({ ...event, prevKv: undefined }));
-  return shown.length === 0 ? emptyBytes : WatchResponse.encode({ ...emptyResponse, events: shown }).finish();
+  const delivered = wantsPrevious ? wanted : wanted.map((event) => ({ ...event, prevKv: undefined }));
+  return delivered.length === 0 ? emptyBytes : WatchResponse.encode({ ...emptyResponse, events: delivered }).finish();
 }
 
 const emptyHeader: ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
 
-/** A response that says nothing. */
+/** A response with all fields at their defaults. */
 export const emptyResponse: WatchResponse = {
   header: undefined,
   watchId: 0n,

@@ -1,6 +1,6 @@
 /**
- * `Cluster/MemberList` through the proxy: clients that look for members are told of the proxies, so that they stay with
- * them. Without an address to advertise they are told of the members.
+ * `Cluster/MemberList` through the proxy. It lists the proxies, so that clients that sync their endpoints keep using
+ * them. Without an advertised address, it lists the members.
  *
  * @see etcd server/proxy/grpcproxy/cluster.go
  */
@@ -17,7 +17,7 @@ export interface MemberListOptions {
   /** `--advertise-client-url`; empty: the members are listed. */
   readonly advertised: string;
   readonly hostname: string;
-  /** Those that have registered. */
+  /** The registered proxies. */
   readonly proxies: () => readonly KnownProxy[];
 }
 

@@ -1,4 +1,4 @@
-/** Handlers that send a call on as it is, or changed by a {@link Rewrite}. */
+/** Handlers that forward a call, unchanged or through a {@link Rewrite}. */
 import { messageOf } from "../../base/errors.ts";
 import { InvariantError } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -8,7 +8,10 @@ import { GrpcError } from "../../grpc/status.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";
 import { callerOf, type Caller, type Upstream } from "./upstream.ts";
 
-/** What is changed on the way; takes and gives owned bytes. @throws {EtcdError} by `request`: refused. */
+/**
+ * Transforms forwarded messages. Takes and returns owned bytes. `request` throws an {@link EtcdError} to reject the
+ * call.
+ */
 export interface Rewrite {
   request(bytes: Uint8Array): Uint8Array;
   response(bytes: Uint8Array): Uint8Array;
@@ -21,12 +24,12 @@ export function forwardUnary(upstream: Upstream, path: string, rewrite?: Rewrite
   });
 }
 
-/** A handler that answers with what `answer` resolves with. @param answer - gets owned bytes. */
-export function answering(answer: (request: Uint8Array, caller: Caller) => Promise<Uint8Array>): UnaryHandler {
+/** Adapts an async function to a unary handler. @param handle - receives owned bytes. */
+export function answering(handle: (request: Uint8Array, caller: Caller) => Promise<Uint8Array>): UnaryHandler {
   return (call, request) => {
     const cancellation = new AbortController();
     call.onCancel(() => cancellation.abort());
-    answer(copyBytes(request), callerOf(call, cancellation.signal)).then(
+    handle(copyBytes(request), callerOf(call, cancellation.signal)).then(
       (response) => call.respond(response),
       (error: unknown) => failCall(call, error),
     );
@@ -50,10 +53,10 @@ interface Relay {
 }
 
 async function relay(upstream: Upstream, path: string, { call, request, caller, rewrite }: Relay): Promise<void> {
-  let room: (() => void) | undefined;
-  const hasRoom = (): void => room?.();
-  call.onDrain(hasRoom);
-  call.onClose(hasRoom);
+  let resume: (() => void) | undefined;
+  const onWritable = (): void => resume?.();
+  call.onDrain(onWritable);
+  call.onClose(onWritable);
   try {
     const stream = await upstream.stream(path, caller);
     stream.onBacklog = (change) => call.hold(change);
@@ -61,7 +64,7 @@ async function relay(upstream: Upstream, path: string, { call, request, caller, 
     stream.halfClose();
     for await (const message of stream) {
       const isFull = !call.send(rewrite === undefined ? message : rewrite.response(message));
-      if (isFull && !call.cancelled) await new Promise<void>((resolve) => (room = resolve));
+      if (isFull && !call.cancelled) await new Promise<void>((resolve) => (resume = resolve));
     }
     call.end();
   } catch (error) {
@@ -69,13 +72,16 @@ async function relay(upstream: Upstream, path: string, { call, request, caller, 
   }
 }
 
-/** Answers with the status that a member gave, or with what we refused for. @throws {InvariantError} as it is. */
+/** Fails a call with a member's status or the proxy's own error. @throws {InvariantError} unchanged. */
 export function failCall(call: Pick<UnaryCall | StreamCall, "fail">, error: unknown): void {
   const { code, message } = error instanceof EtcdError ? error : grpcErrorOf(error);
   call.fail(code, message);
 }
 
-/** What went wrong as a status: a member may also send what is no message. @throws {InvariantError} as it is: our bug. */
+/**
+ * Converts an error to a gRPC status. Unknown errors come from malformed member responses. @throws {InvariantError}
+ * unchanged, because it is a bug.
+ */
 export function grpcErrorOf(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;
   if (error instanceof ClientError && error.cause !== undefined) return grpcErrorOf(error.cause);

@@ -1,6 +1,6 @@
 /**
- * `etcd grpc-proxy`: serves etcd's API to clients and asks the members. Reads that may be a little old come from a cache,
- * watches and renewals of many clients become few at the members.
+ * `etcd grpc-proxy`: serves etcd's API and forwards it to the members. It caches serializable reads, and coalesces
+ * watches and lease keep-alives.
  *
  * @see etcd server/proxy/grpcproxy
  */
@@ -23,16 +23,16 @@ import { Upstream } from "./upstream.ts";
 import { registerWatch } from "./watch.ts";
 import { WatchHub } from "./watch-hub.ts";
 
-/** For the reading of the members' list. */
+/** Timeout of the MemberList call that syncs the endpoints. */
 const syncTimeoutMs = 5000;
-/** Pause between attempts to read where order is kept from. */
+/** Delay between attempts to read the initial revision for serializable ordering. */
 const orderRetryMs = 1000;
-/** For a read that shows whether the members serve. */
+/** Timeout of the health check's read. */
 const healthTimeoutMs = 1000;
 
 export interface GrpcProxyOptions {
   readonly platform: Platform;
-  /** How members are reached. */
+  /** Options for the connections to the members. */
   readonly channel: ChannelOptions;
   /** `--namespace`; empty: none. */
   readonly namespace: string;
@@ -43,11 +43,11 @@ export interface GrpcProxyOptions {
   readonly resolverPrefix: string;
   readonly resolverTtlSeconds: number;
   readonly hostname: string;
-  /** How often the members' list is read to learn of new ones; 0: never. */
+  /** Interval for syncing the endpoints with the member list; 0: never. */
   readonly syncIntervalMs: number;
 }
 
-/** What is sent on without a look at it, or changed for the namespace alone. */
+/** Methods that are forwarded unchanged, apart from the namespace. */
 const forwarded: Readonly<Record<string, string>> = {
   "etcdserverpb.Lease": "LeaseGrant LeaseRevoke LeaseTimeToLive LeaseLeases",
   "etcdserverpb.Cluster": "MemberAdd MemberRemove MemberUpdate MemberPromote",
@@ -68,9 +68,9 @@ export class GrpcProxy {
   readonly #kv: KvProxy;
   readonly #namespace: Namespace | undefined;
   readonly #registration: Registration | undefined;
-  /** For what the proxy asks for itself. */
+  /** For the proxy's own requests. */
   readonly #client: Client | undefined;
-  #syncing: Timer | undefined;
+  #syncTicker: Timer | undefined;
 
   constructor(options: GrpcProxyOptions) {
     this.#options = options;
@@ -109,7 +109,8 @@ export class GrpcProxy {
     for (const path of ["/etcdserverpb.Maintenance/Snapshot", "/v3electionpb.Election/Observe"]) {
       server.serverStream(path, forwardStream(this.#upstream, path, rewrites?.get(path)));
     }
-    // As etcd's proxy: its caches and checks of order are made for whole answers, and clients then ask for pages.
+    // Unsupported, as in etcd's proxy: the cache and the ordering check need whole responses. Clients fall back to
+    // pagination.
     const { code, message } = reasons.rangeStreamByProxy;
     server.serverStream(methods.rangeStream.path, (call) => call.fail(code, message));
     const { advertised, hostname } = this.#options;
@@ -117,22 +118,22 @@ export class GrpcProxy {
     server.unary(memberListPath, memberList(this.#upstream, { advertised, hostname, proxies }));
   }
 
-  /** Resolves when clients may come: with order kept, once it is known which revision they must see at least. */
+  /** Resolves when the proxy can serve clients. With `keepsOrder`, it first reads the current revision. */
   async start(): Promise<void> {
-    if (this.#options.keepsOrder) await this.#readOrder();
+    if (this.#options.keepsOrder) await this.#recoverOrdering();
     this.#registration?.start();
     const { syncIntervalMs, platform } = this.#options;
-    if (syncIntervalMs > 0) this.#syncing = platform.clock.setTicker(() => void this.#sync(), syncIntervalMs);
+    if (syncIntervalMs > 0) this.#syncTicker = platform.clock.setTicker(() => void this.#sync(), syncIntervalMs);
   }
 
   async stop(): Promise<void> {
-    this.#syncing?.cancel();
+    this.#syncTicker?.cancel();
     await this.#registration?.stop();
     this.#client?.close();
     this.#upstream.close();
   }
 
-  /** What is wrong with the members; undefined: nothing, as far as a read shows. */
+  /** Checks the members with a read. Returns the reason if they are unhealthy, and otherwise undefined. */
   async problem(): Promise<string | undefined> {
     try {
       await this.#kv.probe(healthTimeoutMs, this.#options.platform.clock.monotonic());
@@ -157,7 +158,7 @@ export class GrpcProxy {
     });
   }
 
-  async #readOrder(): Promise<void> {
+  async #recoverOrdering(): Promise<void> {
     const { log, clock } = this.#options.platform;
     log.info("waiting for linearized read from cluster to recover ordering");
     for (;;) {
@@ -173,11 +174,14 @@ export class GrpcProxy {
     try {
       const { members = [] } =
         (await this.#client?.call(methods.memberList, { linearizable: true }, { timeoutMs: syncTimeoutMs })) ?? {};
-      const found = members.filter(({ name, isLearner }) => name !== "" && !isLearner).flatMap((one) => one.clientURLs);
-      const isNew = found.length !== this.endpoints.length || found.some((url) => !this.endpoints.includes(url));
-      if (found.length === 0 || !isNew) return;
-      this.#upstream.useEndpoints(found);
-      log.info("set etcd endpoints by autoSync", { endpoints: found });
+      const clientUrls = members
+        .filter(({ name, isLearner }) => name !== "" && !isLearner)
+        .flatMap((member) => member.clientURLs);
+      const isNew =
+        clientUrls.length !== this.endpoints.length || clientUrls.some((url) => !this.endpoints.includes(url));
+      if (clientUrls.length === 0 || !isNew) return;
+      this.#upstream.useEndpoints(clientUrls);
+      log.info("set etcd endpoints by autoSync", { endpoints: clientUrls });
     } catch (error) {
       log.info("Auto sync endpoints failed.", { error: error as Error });
     }

@@ -17,11 +17,11 @@ export interface ProxyHandlersOptions {
   readonly proxy: GrpcProxy;
   readonly platform: Platform;
   readonly grpc: GrpcCounters;
-  /** Wall clock of the process' start, milliseconds. */
+  /** Process start time, in Unix milliseconds. */
   readonly startedAt: number;
-  /** The metrics of a member. Rejects when it does not respond. */
+  /** Fetches a member's metrics. Rejects if the member does not respond. */
   readonly memberMetrics: () => Promise<Uint8Array>;
-  /** What is wrong with the proxy as clients see it; undefined: nothing. */
+  /** Checks the proxy as a client would. Resolves with the reason if it is unhealthy, and otherwise with undefined. */
   readonly ownProblem: () => Promise<string | undefined>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * `Lease/LeaseKeepAlive` through the proxy: renewals of all clients of a caller go over one stream to a member, and those
- * of one lease that come while one is under way are answered with it.
+ * `Lease/LeaseKeepAlive` through the proxy. Clients with the same credentials share one upstream stream, and concurrent
+ * renewals of one lease share one upstream request.
  *
  * @see etcd server/proxy/grpcproxy/lease.go
  */
@@ -19,11 +19,11 @@ import { messageBytes, readMessage } from "./messages.ts";
 import { callerKey, callerOf, nobody, type Caller, type Upstream } from "./upstream.ts";
 
 const { path } = methods.leaseKeepAlive;
-/** Pause before a lost stream is opened again. */
+/** Delay before a lost stream is reopened. */
 const reopenMs = 100;
-/** How long renewals wait for a member before their clients are told to look elsewhere. */
-const giveUpMs = 5000;
-/** Renewals that may wait for answers on one stream. */
+/** How long renewals wait for a member before their client streams fail. */
+const reconnectTimeoutMs = 5000;
+/** Maximum number of pending renewals on one upstream stream. */
 const waitingMax = 100_000;
 
 export function registerKeepAlive(server: GrpcServer, upstream: Upstream, clock: Clock): void {
@@ -58,13 +58,13 @@ export function registerKeepAlive(server: GrpcServer, upstream: Upstream, clock:
 class KeepAliveStream {
   readonly #clock: Clock;
   readonly #stream: ReopenedStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
-  /** Lease → whose streams wait for its answer, as often as they asked. */
+  /** Lease ID → the client streams waiting for its response, once per request. */
   readonly #waiting = new Map<bigint, StreamCall[]>();
-  /** Clients that will ask nothing more. */
+  /** Client streams that are half-closed. */
   readonly #finishing = new Set<StreamCall>();
   #waitingCount = 0;
   #lostSince: number | undefined;
-  /** Open streams of clients. */
+  /** Number of open client streams. */
   clients = 0;
 
   constructor(upstream: Upstream, clock: Clock, { credentials, requiresLeader }: Caller) {
@@ -78,15 +78,15 @@ class KeepAliveStream {
         opened: () => {
           for (const ID of this.#waiting.keys()) this.#stream.send({ ID });
         },
-        received: (response) => this.#answered(response),
-        lost: (error) => this.#lost(error),
+        received: (response) => this.#onResponse(response),
+        lost: (error) => this.#onStreamLost(error),
       },
     });
   }
 
   renew(leaseId: bigint, call: StreamCall): void {
     if (this.#waitingCount >= waitingMax) {
-      call.fail(Code.ResourceExhausted, "too many renewals wait for a member");
+      call.fail(Code.ResourceExhausted, "too many pending lease renewals");
       return;
     }
     this.#waitingCount++;
@@ -100,7 +100,7 @@ class KeepAliveStream {
     else this.#stream.start();
   }
 
-  /** The client ends its side: its stream ends once it has all answers. */
+  /** Handles a half-close: the client's stream ends after its last response. */
   finish(call: StreamCall): void {
     this.#finishing.add(call);
     this.#endFinished();
@@ -110,7 +110,7 @@ class KeepAliveStream {
     this.#stream.close();
   }
 
-  #answered(response: LeaseKeepAliveResponse): void {
+  #onResponse(response: LeaseKeepAliveResponse): void {
     this.#lostSince = undefined;
     const waiting = this.#waiting.get(response.ID) ?? [];
     this.#waiting.delete(response.ID);
@@ -129,13 +129,13 @@ class KeepAliveStream {
     }
   }
 
-  #lost(cause: ClientError | undefined): boolean {
+  #onStreamLost(cause: ClientError | undefined): boolean {
     if (this.#waiting.size === 0) return false;
     const error = grpcErrorOf(cause ?? new GrpcError(Code.Unavailable, "the member has ended the stream"));
     const now = this.#clock.monotonic();
     this.#lostSince ??= now;
-    const isPassing = error.code === Code.Unavailable && error.message !== reasons.noLeader.message;
-    if (isPassing && now - this.#lostSince < giveUpMs) return true;
+    const isTransient = error.code === Code.Unavailable && error.message !== reasons.noLeader.message;
+    if (isTransient && now - this.#lostSince < reconnectTimeoutMs) return true;
     const waiting = new Set([...this.#waiting.values()].flat());
     this.#waiting.clear();
     this.#waitingCount = 0;

@@ -1,4 +1,4 @@
-/** Ranges of keys against a slow twin that tries every key. */
+/** Compares the key range functions with a reference model that tests every key. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
@@ -13,23 +13,25 @@ const keys = letters
 const key = fc.constantFrom(...keys.filter(({ length }) => length < 3));
 const range = fc.record({ key, rangeEnd: fc.oneof(key, fc.constant(Buffer.of(0)), fc.constant(Buffer.alloc(0))) });
 
-function holds({ key: start, rangeEnd }: KeyRange, tried: Uint8Array): boolean {
-  if (rangeEnd.length === 0) return compareBytes(tried, start) === 0;
-  return compareBytes(tried, start) >= 0 && (isOpen(rangeEnd) || compareBytes(tried, rangeEnd) < 0);
+function contains({ key: start, rangeEnd }: KeyRange, candidate: Uint8Array): boolean {
+  if (rangeEnd.length === 0) return compareBytes(candidate, start) === 0;
+  return compareBytes(candidate, start) >= 0 && (isOpen(rangeEnd) || compareBytes(candidate, rangeEnd) < 0);
 }
 
 test("two ranges overlap when a key is in both", () => {
   fc.assert(
     fc.property(range.filter(isPossible), range.filter(isPossible), (one, other) => {
-      expect(overlap(one, other)).toBe(keys.some((tried) => holds(one, tried) && holds(other, tried)));
+      expect(overlap(one, other)).toBe(
+        keys.some((candidate) => contains(one, candidate) && contains(other, candidate)),
+      );
     }),
   );
 });
 
-test("a range is impossible when no key is in it", () => {
+test("a range is non-empty exactly if it contains a key", () => {
   fc.assert(
     fc.property(range, (one) => {
-      expect(isPossible(one)).toBe(keys.some((tried) => holds(one, tried)));
+      expect(isPossible(one)).toBe(keys.some((candidate) => contains(one, candidate)));
     }),
   );
 });

@@ -1,23 +1,26 @@
-/** Ranges of keys as requests name them: a start, and an end that may be absent (one key) or open (all from there on). */
+/**
+ * Key ranges as they appear in requests: a start key, and an end that may be empty (single key) or open (all keys from
+ * the start).
+ */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 
 export interface KeyRange {
   readonly key: Uint8Array;
-  /** Empty: `key` alone; the byte 0: without end. */
+  /** Exclusive. Empty: only `key`. A single zero byte: no upper bound. */
   readonly rangeEnd: Uint8Array;
 }
 
-/** Whether the end of a range says that it has none. */
+/** Whether a range end means "no upper bound". */
 export function isOpen(end: Uint8Array): boolean {
   return end.length === 1 && end[0] === 0;
 }
 
-/** False for a range that no key can be in. */
+/** False if the range cannot contain any key. */
 export function isPossible({ key, rangeEnd }: KeyRange): boolean {
   return rangeEnd.length === 0 || isOpen(rangeEnd) || compareBytes(key, rangeEnd) < 0;
 }
 
-/** Whether some key could be in both. */
+/** Whether the ranges have a key in common. */
 export function overlap(one: KeyRange, other: KeyRange): boolean {
   if (one.rangeEnd.length === 0) return isWithin(one.key, other);
   if (other.rangeEnd.length === 0) return isWithin(other.key, one);

@@ -11,7 +11,7 @@ import type { Namespace } from "./namespace.ts";
 
 type Rewriter = (bytes: Uint8Array) => Uint8Array;
 
-/** Decoding and encoding one small message with the generated codecs. */
+/** Work units for decoding and encoding one small message with the generated codecs. */
 const rewriteUnits = 4;
 
 /** @throws {EtcdError} `emptyKey`. */

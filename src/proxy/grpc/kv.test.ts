@@ -1,4 +1,4 @@
-/** The proxy's KV service over members that answer as a test says. */
+/** The proxy's KV service with scripted member responses. */
 import { expect, test } from "vitest";
 import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import type { UnaryCall, UnaryHandler } from "../../grpc/calls.ts";
@@ -11,7 +11,7 @@ import { Namespace } from "./namespace.ts";
 import { RangeCache } from "./range-cache.ts";
 import type { Upstream } from "./upstream.ts";
 
-/** @param revisions - that the members show, one answer after the other. */
+/** @param revisions - the header revisions of the successive responses. */
 function proxyOver(revisions: bigint[], { namespace = "", keepsOrder = false } = {}) {
   const handlers = new Map<string, UnaryHandler>();
   const sent: rpc.RangeRequest[] = [];
@@ -47,7 +47,7 @@ function proxyOver(revisions: bigint[], { namespace = "", keepsOrder = false } =
 
 const key = Buffer.from("k");
 
-test("with order kept a member that is behind is passed over, and all being behind is an error", async () => {
+test("with ordering, a stale response is retried, and the read fails if all members are stale", async () => {
   const { range, sent } = proxyOver([5n, 3n, 4n, 6n], { keepsOrder: true });
   expect(await range({ key })).toBe(5n);
   expect(await range({ key, limit: 1n })).toBe(6n);
@@ -55,13 +55,13 @@ test("with order kept a member that is behind is passed over, and all being behi
   expect(await range({ key, limit: 2n })).toMatch(/no cluster members have a revision higher/);
 });
 
-test("without it the answer is the member's", async () => {
+test("without ordering, a stale response is returned", async () => {
   const { range } = proxyOver([5n, 3n]);
   expect(await range({ key })).toBe(5n);
   expect(await range({ key, limit: 1n })).toBe(3n);
 });
 
-test("only a serializable read is answered from the cache", async () => {
+test("only a serializable read is served from the cache", async () => {
   const { range, sent } = proxyOver([5n, 6n, 7n]);
   expect(await range({ key })).toBe(5n);
   expect(await range({ key, serializable: true })).toBe(5n);
@@ -70,7 +70,7 @@ test("only a serializable read is answered from the cache", async () => {
   expect(sent).toHaveLength(2);
 });
 
-test("a namespace turns its end into that of all keys", async () => {
+test("an open range end becomes the end of the namespace", async () => {
   const { range, sent } = proxyOver([1n], { namespace: "p/" });
   await range({ key, rangeEnd: Uint8Array.of(0) });
   expect(sent).toEqual([
@@ -79,7 +79,7 @@ test("a namespace turns its end into that of all keys", async () => {
   expect(await range({ rangeEnd: Uint8Array.of(0) })).toBe("etcdserver: key is not provided");
 });
 
-test("a wide transaction and its response cross the namespace in slices", async () => {
+test("the namespace is applied to a wide transaction and its response in slices", async () => {
   const many = <T>(item: T): T[] => Array.from({ length: 3000 }, () => item);
   const request = (key: Buffer): Uint8Array =>
     rpc.TxnRequest.encode(

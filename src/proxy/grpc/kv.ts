@@ -1,6 +1,6 @@
 /**
- * `etcdserverpb.KV` through the proxy: keys in the namespace, serializable reads from the cache, and, if wished, no
- * answer that is older than one before.
+ * `etcdserverpb.KV` through the proxy: applies the namespace, serves serializable reads from the cache, and optionally
+ * ensures that response revisions never decrease.
  *
  * @see etcd server/proxy/grpcproxy/kv.go, client/v3/ordering
  */
@@ -19,8 +19,8 @@ import type { Namespace } from "./namespace.ts";
 import type { RangeCache } from "./range-cache.ts";
 import { callerKey, nobody, type Caller, type Upstream } from "./upstream.ts";
 
-/** How often each member may answer with something older before the read fails. */
-const staleAnswersMax = 5;
+/** Number of stale responses per member before the request fails. */
+const staleResponsesMax = 5;
 const noGreaterRevision = "etcdclient: no cluster members have a revision higher than the previously received revision";
 
 const emptyEnd = new Uint8Array(0);
@@ -42,7 +42,7 @@ const compactPath = "/etcdserverpb.KV/Compact";
 export class KvProxy {
   readonly #upstream: Pick<Upstream, "unary" | "endpoints">;
   readonly #options: KvOptions;
-  /** Newest revision that any answer showed, where order is kept. */
+  /** Highest revision in any response so far. Tracked only with `keepsOrder`. */
   #seenRevision = 0n;
 
   constructor(upstream: Pick<Upstream, "unary" | "endpoints">, options: KvOptions) {
@@ -74,7 +74,7 @@ export class KvProxy {
     );
   }
 
-  /** Whether the members answer: a linearizable read of the proxy itself. Rejects as the read does. */
+  /** Checks that the members respond, with a linearizable read. Rejects with the read's error. */
   async probe(timeoutMs: number, now: number): Promise<void> {
     const request = rpc.RangeRequest.fromPartial({ key: Buffer.from("a"), keysOnly: true });
     await this.#send(rangePath, messageBytes(rpc.RangeRequest, request), { ...nobody, deadline: now + timeoutMs });
@@ -83,12 +83,12 @@ export class KvProxy {
   async #range(bytes: Uint8Array, caller: Caller): Promise<Uint8Array> {
     const { cache } = this.#options;
     const request = readMessage(rpc.RangeRequest, bytes);
-    // Whom it may be shown to is the members' decision: only the same caller gets an answer again.
+    // Only the members can authorize a read, so a cached response is served only to the same caller.
     const id = callerKey(caller) + cacheKey(request);
     if (request.serializable) {
       if (cache.isCompacted(request.revision)) throw new EtcdError("compacted");
-      const known = cache.find(id, this.#seenRevision);
-      if (known !== undefined) return known;
+      const cached = cache.find(id, this.#seenRevision);
+      if (cached !== undefined) return cached;
     }
     const read = cache.begin(id, request, request.revision);
     try {
@@ -109,7 +109,7 @@ export class KvProxy {
     try {
       return await this.#send(path, bytes, caller);
     } finally {
-      // It may have been done even if it failed.
+      // A write that failed may still have been applied.
       invalidate();
     }
   }
@@ -122,13 +122,13 @@ export class KvProxy {
       const seen = this.#seenRevision;
       const received = await this.#upstream.unary(path, sent, caller);
       if (namespace === undefined && !keepsOrder) return received;
-      const shown = revisionOf(received);
-      if (keepsOrder && shown < seen) {
+      const responseRevision = revisionOf(received);
+      if (keepsOrder && responseRevision < seen) {
         // The next attempt goes to the next member.
-        if (stale < staleAnswersMax * this.#upstream.endpoints.length) continue;
+        if (stale < staleResponsesMax * this.#upstream.endpoints.length) continue;
         throw new GrpcError(Code.Unknown, noGreaterRevision);
       }
-      if (keepsOrder && shown > this.#seenRevision) this.#seenRevision = shown;
+      if (keepsOrder && responseRevision > this.#seenRevision) this.#seenRevision = responseRevision;
       return namespace === undefined
         ? received
         : slicer.run("namespace", stripKeys(namespace, path, received, slicer.meter));
@@ -149,13 +149,13 @@ function invalidatedByTxn(bytes: Uint8Array): readonly KeyRange[] {
   return ranges.length > invalidatedRangesMax ? [allKeys] : ranges;
 }
 
-/** The same for a read whichever way it is to be made. */
+/** The same for a serializable and a linearizable read. */
 function cacheKey(request: rpc.RangeRequest): string {
   const bytes = messageBytes(rpc.RangeRequest, { ...request, serializable: true });
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
 
-/** All that a transaction may write, and what it compares: it may know that a cached answer is old. */
+/** The ranges that a transaction may write or compares. A comparison can reveal that a cached response is stale. */
 function touchedBy({ compare, success, failure }: rpc.TxnRequest): KeyRange[] {
   const ranges: KeyRange[] = [...compare];
   for (const { requestPut, requestDeleteRange, requestTxn } of [...success, ...failure]) {

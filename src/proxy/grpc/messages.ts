@@ -1,19 +1,19 @@
-/** Reading and writing the messages of clients, whose bytes may be anything. */
+/** Decodes and encodes client messages, which are untrusted input. */
 import { messageOf } from "../../base/errors.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { MessageFns } from "../../wire/gen/etcdserverpb/rpc.ts";
 
-/** @throws {EtcdError} `unmarshalling`: the bytes are no such message, or one nested beyond measure. */
+/** @throws {EtcdError} `unmarshalling` if the message is malformed or nested too deeply. */
 export function readMessage<Message>(type: MessageFns<Message>, bytes: Uint8Array): Message {
-  return refusing(() => type.decode(bytes));
+  return withUnmarshallingError(() => type.decode(bytes));
 }
 
 export function messageBytes<Message>(type: MessageFns<Message>, message: Message): Uint8Array {
   return type.encode(message).finish();
 }
 
-/** Runs what a message may be too deep for; the stack is the limit. @throws {EtcdError} `unmarshalling`. */
-function refusing<Result>(work: () => Result): Result {
+/** Converts any decoding error, including a stack overflow, to an {@link EtcdError} `unmarshalling`. */
+function withUnmarshallingError<Result>(work: () => Result): Result {
   try {
     return work();
   } catch (cause) {

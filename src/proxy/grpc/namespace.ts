@@ -1,6 +1,6 @@
 /**
- * `--namespace`: all keys of the proxy's clients get a prefix on their way to the members and lose it on the way back.
- * Locks and elections, which are keys, are in it as well; Go's proxy leaves these outside.
+ * `--namespace`: adds a prefix to the keys in requests and strips it from responses. Unlike upstream's proxy, this also
+ * applies to locks and elections.
  *
  * @see etcd client/v3/namespace
  */
@@ -16,9 +16,9 @@ import { isOpen, type KeyRange } from "./key-range.ts";
 
 export class Namespace {
   readonly #prefix: Uint8Array;
-  /** First key behind the namespace. */
+  /** First key after the namespace. */
   readonly #end: Uint8Array;
-  /** How to change calls that are otherwise sent on as they are, by path. */
+  /** Rewrites for calls that are otherwise forwarded unchanged, by path. */
   readonly rewrites: ReadonlyMap<string, Rewrite>;
 
   constructor(prefix: Uint8Array) {
@@ -31,13 +31,13 @@ export class Namespace {
     return Buffer.concat([this.#prefix, key]);
   }
 
-  /** @throws {EtcdError} `emptyKey`: the members would not see that it is. */
+  /** @throws {EtcdError} `emptyKey`, because the members cannot detect an empty key once it has the prefix. */
   range<R extends KeyRange>(range: R): R {
     if (range.key.length === 0) throw new EtcdError("emptyKey");
     return { ...range, key: this.key(range.key), rangeEnd: this.#rangeEnd(range.rangeEnd) };
   }
 
-  /** For a watch or a compare: an empty key is one like any other. */
+  /** For a watch or a compare, where an empty key is valid. */
   watchRange({ key, rangeEnd }: KeyRange): KeyRange {
     return { key: this.key(key), rangeEnd: this.#rangeEnd(rangeEnd) };
   }
@@ -60,7 +60,7 @@ export class Namespace {
     return { ...kv, key: this.#strip(kv.key) };
   }
 
-  /** Keys of the namespace without their prefix; others, which a lease of another client may have, are left out. */
+  /** Strips the prefix, and omits keys outside the namespace, which another client may have attached to a lease. */
   ownKeys(keys: readonly Uint8Array[]): Uint8Array[] {
     const size = this.#prefix.length;
     return keys
@@ -83,13 +83,13 @@ export class Namespace {
       name: this.key(leader.name),
       key: this.key(leader.key),
     });
-    const named = <Request extends { name: Uint8Array }>(request: Request): Request => ({
+    const prefixName = <Request extends { name: Uint8Array }>(request: Request): Request => ({
       ...request,
       name: this.key(request.name),
     });
-    const led = <Request extends { leader: election.LeaderKey | undefined }>(request: Request): Request =>
+    const prefixLeader = <Request extends { leader: election.LeaderKey | undefined }>(request: Request): Request =>
       request.leader === undefined ? request : { ...request, leader: leaderKey(request.leader) };
-    const seen = (response: election.LeaderResponse): election.LeaderResponse =>
+    const stripLeader = (response: election.LeaderResponse): election.LeaderResponse =>
       response.kv === undefined ? response : { ...response, kv: this.stripped(response.kv) };
     return new Map([
       [
@@ -101,7 +101,7 @@ export class Namespace {
       ],
       [
         "/v3lockpb.Lock/Lock",
-        rewriting(lock.LockRequest, lock.LockResponse, named, (response) => ({
+        rewriting(lock.LockRequest, lock.LockResponse, prefixName, (response) => ({
           ...response,
           key: this.#strip(response.key),
         })),
@@ -117,7 +117,7 @@ export class Namespace {
       ],
       [
         "/v3electionpb.Election/Campaign",
-        rewriting(election.CampaignRequest, election.CampaignResponse, named, (response) => ({
+        rewriting(election.CampaignRequest, election.CampaignResponse, prefixName, (response) => ({
           ...response,
           leader:
             response.leader === undefined
@@ -129,13 +129,22 @@ export class Namespace {
                 },
         })),
       ],
-      ["/v3electionpb.Election/Leader", rewriting(election.LeaderRequest, election.LeaderResponse, named, seen)],
-      ["/v3electionpb.Election/Observe", rewriting(election.LeaderRequest, election.LeaderResponse, named, seen)],
+      [
+        "/v3electionpb.Election/Leader",
+        rewriting(election.LeaderRequest, election.LeaderResponse, prefixName, stripLeader),
+      ],
+      [
+        "/v3electionpb.Election/Observe",
+        rewriting(election.LeaderRequest, election.LeaderResponse, prefixName, stripLeader),
+      ],
       [
         "/v3electionpb.Election/Proclaim",
-        rewriting(election.ProclaimRequest, election.ProclaimResponse, led, unchanged),
+        rewriting(election.ProclaimRequest, election.ProclaimResponse, prefixLeader, unchanged),
       ],
-      ["/v3electionpb.Election/Resign", rewriting(election.ResignRequest, election.ResignResponse, led, unchanged)],
+      [
+        "/v3electionpb.Election/Resign",
+        rewriting(election.ResignRequest, election.ResignResponse, prefixLeader, unchanged),
+      ],
     ]);
   }
 }

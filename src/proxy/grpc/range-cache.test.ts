@@ -1,4 +1,4 @@
-/** The cache of range answers. */
+/** The cache of range responses. */
 import { expect, test } from "vitest";
 import type { KeyRange } from "./key-range.ts";
 import { RangeCache, type PendingRead } from "./range-cache.ts";
@@ -8,7 +8,7 @@ const key = (text: string): Uint8Array => Buffer.from(text);
 const point = (text: string): KeyRange => ({ key: key(text), rangeEnd: none });
 const span = (from: string, to: string): KeyRange => ({ key: key(from), rangeEnd: key(to) });
 
-class Clocked {
+class CacheFixture {
   now = 0;
   readonly cache = new RangeCache(() => this.now);
 
@@ -16,8 +16,8 @@ class Clocked {
     return this.cache.begin(id, range, revision);
   }
 
-  keep(id: string, range = point(id), { shown = 1n, revision = 0n, size = 1 } = {}): void {
-    this.cache.keep(this.read(id, range, revision), new Uint8Array(size).fill(id.charCodeAt(0)), shown);
+  keep(id: string, range = point(id), { headerRevision = 1n, revision = 0n, size = 1 } = {}): void {
+    this.cache.keep(this.read(id, range, revision), new Uint8Array(size).fill(id.charCodeAt(0)), headerRevision);
   }
 
   has(id: string): boolean {
@@ -25,59 +25,59 @@ class Clocked {
   }
 }
 
-test("an answer is given again until a write touches its range", () => {
-  const all = new Clocked();
-  all.keep("a");
-  all.keep("b");
-  all.keep("span", span("a", "c"));
-  all.keep("old", span("a", "c"), { revision: 5n });
-  all.cache.invalidate(point("b"));
-  expect(["a", "b", "span", "old"].map((id) => all.has(id))).toEqual([true, false, false, true]);
-  all.cache.invalidate(span("a", "b"));
-  expect(["a", "old"].map((id) => all.has(id))).toEqual([false, true]);
-  expect(all.cache.size).toBe(1);
+test("a response is served from the cache until a write overlaps its range", () => {
+  const fixture = new CacheFixture();
+  fixture.keep("a");
+  fixture.keep("b");
+  fixture.keep("span", span("a", "c"));
+  fixture.keep("old", span("a", "c"), { revision: 5n });
+  fixture.cache.invalidate(point("b"));
+  expect(["a", "b", "span", "old"].map((id) => fixture.has(id))).toEqual([true, false, false, true]);
+  fixture.cache.invalidate(span("a", "b"));
+  expect(["a", "old"].map((id) => fixture.has(id))).toEqual([false, true]);
+  expect(fixture.cache.size).toBe(1);
 });
 
-test("a read that was under way when its range was written is not kept", () => {
-  const all = new Clocked();
-  const [touched, other] = [all.read("a"), all.read("b")];
-  all.cache.invalidate(point("a"));
-  all.cache.keep(touched, key("stale"), 1n);
-  all.cache.keep(other, key("good"), 1n);
-  expect([all.has("a"), all.has("b")]).toEqual([false, true]);
+test("a read is not cached if its range was written while it was in flight", () => {
+  const fixture = new CacheFixture();
+  const [touched, other] = [fixture.read("a"), fixture.read("b")];
+  fixture.cache.invalidate(point("a"));
+  fixture.cache.keep(touched, key("stale"), 1n);
+  fixture.cache.keep(other, key("good"), 1n);
+  expect([fixture.has("a"), fixture.has("b")]).toEqual([false, true]);
 });
 
-test("an answer is forgotten after five seconds", () => {
-  const all = new Clocked();
-  all.keep("a");
-  all.now = 5000;
-  expect(all.has("a")).toBe(true);
-  all.now = 5001;
-  expect(all.has("a")).toBe(false);
-  expect(all.cache.size).toBe(0);
+test("a response expires after five seconds", () => {
+  const fixture = new CacheFixture();
+  fixture.keep("a");
+  fixture.now = 5000;
+  expect(fixture.has("a")).toBe(true);
+  fixture.now = 5001;
+  expect(fixture.has("a")).toBe(false);
+  expect(fixture.cache.size).toBe(0);
 });
 
-test("an answer that shows less than was asked for is not given", () => {
-  const all = new Clocked();
-  all.keep("a", point("a"), { shown: 7n });
-  expect(all.cache.find("a", 8n)).toBeUndefined();
-  expect(all.cache.find("a", 7n)).toBeDefined();
+test("a response below the minimum revision is not served", () => {
+  const fixture = new CacheFixture();
+  fixture.keep("a", point("a"), { headerRevision: 7n });
+  expect(fixture.cache.find("a", 8n)).toBeUndefined();
+  expect(fixture.cache.find("a", 7n)).toBeDefined();
 });
 
-test("what is compacted is neither kept nor found", () => {
-  const all = new Clocked();
-  all.cache.compacted(10n);
-  expect([9n, 10n, 0n].map((revision) => all.cache.isCompacted(revision))).toEqual([true, false, false]);
-  all.keep("a", point("a"), { revision: 9n });
-  expect(all.has("a")).toBe(false);
+test("a read at a compacted revision is not cached", () => {
+  const fixture = new CacheFixture();
+  fixture.cache.compacted(10n);
+  expect([9n, 10n, 0n].map((revision) => fixture.cache.isCompacted(revision))).toEqual([true, false, false]);
+  fixture.keep("a", point("a"), { revision: 9n });
+  expect(fixture.has("a")).toBe(false);
 });
 
-test("the cache is bounded in answers and bytes; those longest unused go first", () => {
-  const all = new Clocked();
-  for (let index = 0; index < 3000; index++) all.keep(`k${index}`);
-  expect(all.cache.size).toBe(2048);
-  expect([all.has("k0"), all.has("k2999")]).toEqual([false, true]);
-  const large = new Clocked();
+test("the cache is bounded in entries and bytes, and evicts the least recently used entry", () => {
+  const fixture = new CacheFixture();
+  for (let index = 0; index < 3000; index++) fixture.keep(`k${index}`);
+  expect(fixture.cache.size).toBe(2048);
+  expect([fixture.has("k0"), fixture.has("k2999")]).toEqual([false, true]);
+  const large = new CacheFixture();
   for (let index = 0; index < 100; index++) {
     large.keep(`k${index}`, point(`k${index}`), { size: 1 << 20 });
     expect(large.has("k0")).toBe(true);

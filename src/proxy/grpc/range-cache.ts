@@ -1,43 +1,42 @@
 /**
- * Answers to range requests, given again to serializable reads. What a write of the proxy's own clients touches is
- * forgotten when the write is sent and again when it is answered; a read that was under way meanwhile is not kept. Writes
- * that do not come through the proxy are not seen: an answer is therefore kept only for a short while.
+ * Caches range responses for serializable reads. A write through the proxy invalidates its range both when it is sent
+ * and when it completes, and a read that was in flight meanwhile is not cached. The proxy does not see writes that
+ * bypass it, so entries expire after a few seconds.
  *
- * @see etcd server/proxy/grpcproxy/cache, which keeps answers without end, for any caller
+ * @see etcd server/proxy/grpcproxy/cache, whose entries never expire and are shared by all callers
  */
 import { assert } from "../../base/assert.ts";
 import { overlap, type KeyRange } from "./key-range.ts";
 
-/** As etcd's. */
+/** The same as in etcd. */
 const entriesMax = 2048;
-/** Memory of all answers together, and of one. */
+/** Size limits for the whole cache and for one entry. */
 const bytesMax = 64 << 20;
 const entryBytesMax = 1 << 20;
-/** How old an answer may be. */
 const ageMsMax = 5000;
 
 interface Entry extends KeyRange {
   readonly id: string;
-  /** Of the revision asked for; 0: the newest. */
+  /** The requested revision; 0 for the latest. */
   readonly revision: bigint;
   readonly response: Uint8Array;
-  /** The store's revision that the response shows. */
-  readonly shown: bigint;
-  readonly keptAt: number;
+  /** The store revision in the response header. */
+  readonly headerRevision: bigint;
+  readonly storedAt: number;
 }
 
 /** A range request that was sent to a member. */
 export interface PendingRead extends KeyRange {
   readonly id: string;
   readonly revision: bigint;
-  /** A write has touched the range since. */
+  /** A write has overlapped the range since the read was sent. */
   isOutdated: boolean;
 }
 
 export class RangeCache {
-  /** In the order of their last use. */
+  /** Least recently used first. */
   readonly #entries = new Map<string, Entry>();
-  /** Entries of single keys by the key as a byte string, and those of ranges: a put touches few of the first. */
+  /** Single-key entries are indexed by key, separately from range entries, so that a put need not scan them. */
   readonly #points = new Map<string, Set<Entry>>();
   readonly #ranges = new Set<Entry>();
   readonly #pending = new Set<PendingRead>();
@@ -56,7 +55,7 @@ export class RangeCache {
     return this.#entries.size;
   }
 
-  /** Whether reads at a revision are known to find it compacted. */
+  /** Whether a revision is known to be compacted. */
   isCompacted(revision: bigint): boolean {
     return revision > 0n && revision < this.#compacted;
   }
@@ -66,15 +65,15 @@ export class RangeCache {
   }
 
   /**
-   * The answer to the same request of the same caller, if it is still to be given.
+   * Returns the cached response for the same caller and request, if it is still valid.
    *
-   * @param id - of caller and request.
-   * @param shownMin - least revision of the store that it must show.
+   * @param id - identifies the caller and the request.
+   * @param revisionMin - the lowest acceptable header revision.
    */
-  find(id: string, shownMin: bigint): Uint8Array | undefined {
+  find(id: string, revisionMin: bigint): Uint8Array | undefined {
     const entry = this.#entries.get(id);
-    if (entry !== undefined && this.#now() - entry.keptAt > ageMsMax) this.#remove(entry);
-    else if (entry !== undefined && entry.shown >= shownMin) {
+    if (entry !== undefined && this.#now() - entry.storedAt > ageMsMax) this.#remove(entry);
+    else if (entry !== undefined && entry.headerRevision >= revisionMin) {
       this.#entries.delete(id);
       this.#entries.set(id, entry);
       this.hits++;
@@ -84,7 +83,7 @@ export class RangeCache {
     return undefined;
   }
 
-  /** A read begins; give it to {@link keep} or {@link forget}. */
+  /** Registers a read that is about to be sent. Pass the result to {@link store} or {@link discard}. */
   begin(id: string, { key, rangeEnd }: KeyRange, revision: bigint): PendingRead {
     const read = { id, key, rangeEnd, revision, isOutdated: false };
     this.#pending.add(read);
@@ -95,17 +94,17 @@ export class RangeCache {
     this.#pending.delete(read);
   }
 
-  /** @param response - owned by the cache from now on, and not changed by anybody. */
-  keep(read: PendingRead, response: Uint8Array, shown: bigint): void {
+  /** @param response - the cache takes ownership; it must not be modified. */
+  keep(read: PendingRead, response: Uint8Array, headerRevision: bigint): void {
     this.forget(read);
     if (read.isOutdated || response.length > entryBytesMax || this.isCompacted(read.revision)) return;
     const { id, key, rangeEnd, revision } = read;
-    const former = this.#entries.get(id);
-    if (former !== undefined) this.#remove(former);
-    const entry = { id, key, rangeEnd, revision, response, shown, keptAt: this.#now() };
+    const previous = this.#entries.get(id);
+    if (previous !== undefined) this.#remove(previous);
+    const entry = { id, key, rangeEnd, revision, response, headerRevision, storedAt: this.#now() };
     this.#entries.set(id, entry);
     this.#bytes += response.length;
-    // What a revision held does not change.
+    // A read at a fixed revision is never invalidated.
     if (revision === 0n) this.#index(entry);
     for (const oldest of this.#entries.values()) {
       if (this.#entries.size <= entriesMax && this.#bytes <= bytesMax) return;
@@ -113,7 +112,7 @@ export class RangeCache {
     }
   }
 
-  /** A write touches these keys. */
+  /** Drops the entries and marks the pending reads that overlap a written range. */
   invalidate(range: KeyRange): void {
     for (const read of this.#pending) if (overlap(read, range)) read.isOutdated = true;
     for (const entry of this.#ranges) if (overlap(entry, range)) this.#remove(entry);
@@ -140,7 +139,7 @@ export class RangeCache {
   #remove(entry: Entry): void {
     this.#entries.delete(entry.id);
     this.#bytes -= entry.response.length;
-    assert(this.#bytes >= 0, "an answer is counted once");
+    assert(this.#bytes >= 0, "each response is counted once");
     this.#ranges.delete(entry);
     const text = keyText(entry.key);
     const entries = this.#points.get(text);

@@ -1,6 +1,6 @@
 /**
- * `--resolver-prefix`: proxies make themselves known under a prefix, each with a key that its lease keeps, and see each
- * other there. Format of client/v3/naming/endpoints:
+ * `--resolver-prefix`: each proxy registers itself under the prefix with a leased key, and watches the prefix for the
+ * other proxies. The format is defined by client/v3/naming/endpoints:
  *
  *     PREFIX/ADDRESS = {"Op":0,"Addr":ADDRESS,"Metadata":"{\"name\":HOST}"}
  *
@@ -16,9 +16,8 @@ import type { Logger } from "../../platform/logger.ts";
 import { type Event, Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import type { Namespace } from "./namespace.ts";
 
-/** For each request. */
 const requestTimeoutMs = 5000;
-/** Pause before another attempt. */
+/** Delay before a retry. */
 const retryMs = 1000;
 
 export interface RegistrationOptions {
@@ -33,7 +32,7 @@ export interface RegistrationOptions {
   readonly hostname: string;
 }
 
-/** Another proxy, or this one. */
+/** A registered proxy, possibly this one. */
 export interface KnownProxy {
   readonly name: string;
   readonly address: string;
@@ -53,17 +52,17 @@ export class Registration {
     this.#watches = new Watches(options.client);
   }
 
-  /** What is known of all proxies; empty until the members have told. */
+  /** All registered proxies. Empty until the first read completes. */
   get proxies(): readonly KnownProxy[] {
     return [...this.#proxies.values()];
   }
 
   start(): void {
     void this.#register();
-    void this.#follow();
+    void this.#watchProxies();
   }
 
-  /** Takes the proxy out again. */
+  /** Deregisters the proxy. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     for (const timer of this.#retries) timer.cancel();
@@ -71,7 +70,7 @@ export class Registration {
     this.#watches.close();
     const { client, log } = this.#options;
     try {
-      if (this.#leaseId !== 0n) await client.call(methods.leaseRevoke, { ID: this.#leaseId }, within);
+      if (this.#leaseId !== 0n) await client.call(methods.leaseRevoke, { ID: this.#leaseId }, callOptions);
     } catch (error) {
       log.warn("failed to revoke the session's lease; it will expire", { error });
     }
@@ -80,61 +79,61 @@ export class Registration {
   async #register(): Promise<void> {
     const { client, log, address, ttlSeconds, hostname } = this.#options;
     try {
-      const granted = await client.call(methods.leaseGrant, { TTL: BigInt(ttlSeconds) }, within);
+      const granted = await client.call(methods.leaseGrant, { TTL: BigInt(ttlSeconds) }, callOptions);
       this.#leaseId = granted.ID;
       const value = JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name: hostname }) });
       const key = this.#key(`/${address}`);
-      await client.call(methods.put, { key, value: Buffer.from(value), lease: granted.ID }, within);
+      await client.call(methods.put, { key, value: Buffer.from(value), lease: granted.ID }, callOptions);
       this.#keeper = LeaseKeeper.start(client, granted.ID, {
         response: () => undefined,
         ended: () => {
           if (this.#isStopped) return;
           log.warn("session expired; possible network partition or server restart");
           log.warn("creating a new session to rejoin");
-          this.#later(() => void this.#register());
+          this.#retryLater(() => void this.#register());
         },
       });
       log.info("registered session with lease", { addr: address, "lease-ttl": ttlSeconds });
     } catch (error) {
       log.warn("failed to create a session", { error: error as Error });
-      if (!this.#isStopped) this.#later(() => void this.#register());
+      if (!this.#isStopped) this.#retryLater(() => void this.#register());
     }
   }
 
-  async #follow(): Promise<void> {
+  async #watchProxies(): Promise<void> {
     const { client, log, prefix } = this.#options;
     const key = this.#key("/");
     const range = { key, rangeEnd: prefixEnd(key) };
     try {
-      const { kvs, header } = await client.call(methods.range, { ...range, serializable: true }, within);
+      const { kvs, header } = await client.call(methods.range, { ...range, serializable: true }, callOptions);
       this.#proxies.clear();
-      for (const kv of kvs) this.#learn(kv);
+      for (const kv of kvs) this.#addProxy(kv);
       this.#watches.watch(
         { ...range, startRevision: (header?.revision ?? 0n) + 1n },
         {
           response: ({ events }) => {
-            for (const event of events) this.#changed(event);
+            for (const event of events) this.#onEvent(event);
           },
           closed: () => {
             if (this.#isStopped) return;
             log.info("endpoints watch channel closed");
-            this.#later(() => void this.#follow());
+            this.#retryLater(() => void this.#watchProxies());
           },
         },
       );
     } catch (error) {
       log.warn("failed to establish endpoint watch", { prefix, error: error as Error });
-      if (!this.#isStopped) this.#later(() => void this.#follow());
+      if (!this.#isStopped) this.#retryLater(() => void this.#watchProxies());
     }
   }
 
-  #changed({ type, kv }: Event): void {
+  #onEvent({ type, kv }: Event): void {
     if (kv === undefined) return;
     if (type === Event_EventType.DELETE) this.#proxies.delete(keyText(kv));
-    else this.#learn(kv);
+    else this.#addProxy(kv);
   }
 
-  #learn(kv: KeyValue): void {
+  #addProxy(kv: KeyValue): void {
     try {
       const { Addr, Metadata } = JSON.parse(Buffer.from(kv.value).toString()) as { Addr?: unknown; Metadata?: unknown };
       const { name } = JSON.parse(String(Metadata)) as { name?: unknown };
@@ -151,7 +150,7 @@ export class Registration {
     return namespace === undefined ? key : namespace.key(key);
   }
 
-  #later(action: () => void): void {
+  #retryLater(action: () => void): void {
     const timer = this.#options.client.channel.clock.setTimer(() => {
       this.#retries.delete(timer);
       action();
@@ -160,7 +159,7 @@ export class Registration {
   }
 }
 
-const within = { timeoutMs: requestTimeoutMs };
+const callOptions = { timeoutMs: requestTimeoutMs };
 
 function keyText({ key }: KeyValue): string {
   return Buffer.from(key).toString();

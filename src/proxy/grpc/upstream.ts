@@ -1,6 +1,6 @@
 /**
- * The proxy's way to the members: calls are sent on as bytes, with the caller's token, deadline and cancellation, on the
- * next usable connection; where nothing can have happened yet, or it does no harm twice, once more elsewhere.
+ * The proxy's connection to the members. Calls are forwarded as bytes on the next usable connection, with the caller's
+ * token, deadline and cancellation. A call that was not sent, or is idempotent, is retried on another member.
  */
 import { Channel, type ChannelOptions } from "../../client/channel.ts";
 import { methods } from "../../client/methods.ts";
@@ -8,16 +8,16 @@ import type { CallOptions, ClientStream, GrpcClient, Metadata } from "../../grpc
 import { GrpcError } from "../../grpc/status.ts";
 import { Code } from "../../wire/errors.ts";
 
-/** What a member is told of the API that the proxy speaks. */
+/** The `client-api-version` that the proxy sends to members. */
 const apiVersion = "3.6";
-/** Longest wait for a connection, whatever the caller's deadline is: no member is up then. */
+/** Maximum wait for a connection, regardless of the caller's deadline. After that, all members are considered down. */
 const connectionWaitMs = 5000;
-/** Pause before all endpoints are asked once more. */
+/** Pause between rounds of attempts over all endpoints. */
 const retryPauseMs = 25;
-/** How often each endpoint is asked. */
+/** Maximum number of attempts per endpoint. */
 const roundsMax = 3;
-/** Calls on connections that are no longer wanted may end for this long. */
-const retireMs = 30_000;
+/** Grace period for calls on the old connections after the endpoints change. */
+const closeGraceMs = 30_000;
 
 const repeatablePaths: ReadonlySet<string> = new Set(
   Object.values(methods)
@@ -25,21 +25,21 @@ const repeatablePaths: ReadonlySet<string> = new Set(
     .map(({ path }) => path),
 );
 
-/** On whose behalf a member is asked. */
+/** The client on whose behalf the proxy calls a member. */
 export interface Caller {
-  /** The caller's token, under the name that it came by; empty without authentication. */
+  /** The caller's token, under the metadata key that it arrived with. Empty without authentication. */
   readonly credentials: Metadata;
-  /** The caller wants no answer from a member without a leader. */
+  /** The caller sent `hasleader`: a member without a leader must reject the call. */
   readonly requiresLeader: boolean;
   /** Monotonic milliseconds. */
   readonly deadline?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The proxy itself. */
+/** The caller for the proxy's own requests. */
 export const nobody: Caller = { credentials: {}, requiresLeader: false };
 
-/** What of a call tells who makes it. */
+/** Extracts the caller from a call's metadata and deadline. */
 export function callerOf(
   call: { metadata(name: string): string | undefined; readonly deadline: number | undefined },
   signal?: AbortSignal,
@@ -52,7 +52,7 @@ export function callerOf(
   return { credentials, requiresLeader: call.metadata("hasleader") === "true", deadline: call.deadline, signal };
 }
 
-/** Equal for callers that members cannot tell apart. */
+/** A map key that is equal for callers that members cannot distinguish. */
 export function callerKey({ credentials, requiresLeader }: Caller): string {
   return JSON.stringify([credentials, requiresLeader]);
 }
@@ -70,11 +70,11 @@ export class Upstream {
     return this.#channel.endpoints;
   }
 
-  /** Moves to other endpoints; what runs on the old ones has some time to end. */
+  /** Switches to new endpoints. Calls on the old connections get a grace period. */
   useEndpoints(endpoints: readonly string[]): void {
-    const former = this.#channel;
+    const previous = this.#channel;
     this.#channel = new Channel({ ...this.#options, endpoints });
-    this.#options.clock.setTimer(() => former.close(), retireMs);
+    this.#options.clock.setTimer(() => previous.close(), closeGraceMs);
   }
 
   /** @param request - owned. @throws {GrpcError} by rejection; Unavailable when no member can be reached. */
@@ -85,13 +85,13 @@ export class Upstream {
         const connection = await this.#connection(caller);
         return await connection.unary(path, request, this.#callOptions(caller));
       } catch (error) {
-        if (!mayRepeat(path, error) || attempt >= length * roundsMax) throw error;
+        if (!isRetryable(path, error) || attempt >= length * roundsMax) throw error;
       }
       if (attempt % length === 0) await this.#pause();
     }
   }
 
-  /** @throws {GrpcError} by rejection, when no member can be reached. */
+  /** @throws {GrpcError} by rejection, if no member is reachable. */
   async stream(path: string, caller: Caller): Promise<ClientStream> {
     const connection = await this.#connection(caller);
     return connection.stream(path, this.#callOptions(caller));
@@ -112,11 +112,11 @@ export class Upstream {
   }
 
   #callOptions({ credentials, requiresLeader, deadline, signal }: Caller): CallOptions {
-    const leftMs = deadline === undefined ? undefined : Math.max(1, deadline - this.#options.clock.monotonic());
+    const remainingMs = deadline === undefined ? undefined : Math.max(1, deadline - this.#options.clock.monotonic());
     return {
       metadata: { "client-api-version": apiVersion, ...credentials, ...(requiresLeader ? { hasleader: "true" } : {}) },
       ...(signal === undefined ? {} : { signal }),
-      ...(leftMs === undefined ? {} : { timeoutMs: leftMs }),
+      ...(remainingMs === undefined ? {} : { timeoutMs: remainingMs }),
     };
   }
 
@@ -125,7 +125,7 @@ export class Upstream {
   }
 }
 
-function mayRepeat(path: string, error: unknown): boolean {
+function isRetryable(path: string, error: unknown): boolean {
   if (!(error instanceof GrpcError)) return false;
   return error.isUnsent || (repeatablePaths.has(path) && error.code === Code.Unavailable);
 }

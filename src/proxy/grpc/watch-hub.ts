@@ -1,7 +1,7 @@
 /**
- * All watches of the proxy, by range: watches of one range share a watch at a member where none misses anything by it.
- * One that begins now gets a watch of its own, as only the member knows where "now" is, and changes to another as soon as
- * it has been told.
+ * All client watches of the proxy, grouped by range. Watches of the same range share one upstream watch if none of them
+ * would miss an event. A watch without a start revision gets its own upstream watch, because only the member knows the
+ * current revision, and is coalesced once the member has reported it.
  *
  * @see etcd server/proxy/grpcproxy/watch_ranges.go, watch_broadcasts.go
  */
@@ -15,19 +15,19 @@ import type { Namespace } from "./namespace.ts";
 import { callerKey, type Upstream } from "./upstream.ts";
 import { WatchUpstream } from "./watch-upstream.ts";
 
-/** A broadcast with so many receivers is not given up for another one, as in etcd. */
-const popularReceivers = 5;
+/** As in etcd, a broadcast with this many receivers is not merged into another. */
+const coalesceReceiversMax = 5;
 
 export class WatchHub {
   readonly #upstream: Upstream;
   readonly #clock: Clock;
   readonly #namespace: Namespace | undefined;
-  /** Streams by caller. */
+  /** Upstream streams by caller key. */
   readonly #streams = new Map<string, WatchUpstream>();
   readonly #groups = new Map<string, Set<Broadcast>>();
   readonly #broadcastOf = new Map<Receiver, Broadcast>();
   readonly #listener: BroadcastListener;
-  /** Events that cost members nothing, since they were sent for another watch already. */
+  /** Number of events that members did not have to send because watches were coalesced. */
   coalescedEvents = 0;
 
   constructor(upstream: Upstream, clock: Clock, namespace: Namespace | undefined) {
@@ -44,12 +44,12 @@ export class WatchHub {
     };
   }
 
-  /** Watches that share another one's watch at a member. */
+  /** Number of watches that share another watch's upstream watch. */
   get coalescedWatchers(): number {
     return this.#broadcastOf.size - this.broadcastCount;
   }
 
-  /** Watches at members. */
+  /** Number of upstream watches. */
   get broadcastCount(): number {
     let count = 0;
     for (const broadcasts of this.#groups.values()) count += broadcasts.size;
@@ -57,9 +57,9 @@ export class WatchHub {
   }
 
   add(watch: Receiver): void {
-    const fitting = this.#fitting(watch);
-    if (fitting === undefined) this.#start(watch);
-    else if (fitting.user === callerKey(watch.caller)) this.#join(watch, fitting);
+    const broadcastToJoin = this.#findBroadcast(watch);
+    if (broadcastToJoin === undefined) this.#start(watch);
+    else if (broadcastToJoin.user === callerKey(watch.caller)) this.#join(watch, broadcastToJoin);
     else void this.#joinIfPermitted(watch);
   }
 
@@ -71,34 +71,37 @@ export class WatchHub {
     if (broadcast.receivers.size === 0) this.#stop(broadcast);
   }
 
-  /** The stream that serves a watch, or would serve one of this caller. */
+  /** The upstream stream that serves a watch, if it has been assigned one. */
   streamOf(watch: Receiver): WatchUpstream | undefined {
     return this.#broadcastOf.get(watch)?.upstream;
   }
 
-  #fitting(watch: Receiver): Broadcast | undefined {
+  #findBroadcast(watch: Receiver): Broadcast | undefined {
     for (const broadcast of this.#groups.get(groupOf(watch.range)) ?? []) {
       if (broadcast.fits(watch)) return broadcast;
     }
     return undefined;
   }
 
-  /** A watch may share that of another user if the members let its own read the keys; they check new watches themselves. */
+  /**
+   * A watch may share another user's broadcast only if its own user may read the range. The members check new upstream
+   * watches themselves.
+   */
   async #joinIfPermitted(watch: Receiver): Promise<void> {
-    const range = this.#outward(watch.range);
+    const range = this.#upstreamRange(watch.range);
     const key = range.key.length === 0 ? Uint8Array.of(0) : range.key;
     const request = rpc.RangeRequest.fromPartial({ ...range, key, serializable: true, countOnly: true, limit: 1n });
     let isPermitted = true;
     try {
       await this.#upstream.unary("/etcdserverpb.KV/Range", messageBytes(rpc.RangeRequest, request), watch.caller);
     } catch {
-      // A watch of its own is refused with the member's words.
+      // The watch gets its own upstream watch, which the member rejects with the proper error.
       isPermitted = false;
     }
     if (watch.isGone) return;
-    const fitting = isPermitted ? this.#fitting(watch) : undefined;
-    if (fitting === undefined) this.#start(watch);
-    else this.#join(watch, fitting);
+    const broadcastToJoin = isPermitted ? this.#findBroadcast(watch) : undefined;
+    if (broadcastToJoin === undefined) this.#start(watch);
+    else this.#join(watch, broadcastToJoin);
   }
 
   #join(watch: Receiver, broadcast: Broadcast): void {
@@ -114,19 +117,23 @@ export class WatchHub {
       this.#streams.set(key, stream);
     }
     const group = groupOf(watch.range);
-    const broadcast = new Broadcast(stream, this.#listener, { range: this.#outward(watch.range), group, first: watch });
+    const broadcast = new Broadcast(stream, this.#listener, {
+      range: this.#upstreamRange(watch.range),
+      group,
+      first: watch,
+    });
     this.#broadcastOf.set(watch, broadcast);
     const broadcasts = this.#groups.get(group);
     if (broadcasts === undefined) this.#groups.set(group, new Set([broadcast]));
     else broadcasts.add(broadcast);
   }
 
-  #outward(range: KeyRange): KeyRange {
+  #upstreamRange(range: KeyRange): KeyRange {
     return this.#namespace === undefined ? range : this.#namespace.watchRange(range);
   }
 
   #coalesce(broadcast: Broadcast): void {
-    if (broadcast.receivers.size >= popularReceivers || broadcast.receivers.size === 0) return;
+    if (broadcast.receivers.size >= coalesceReceiversMax || broadcast.receivers.size === 0) return;
     for (const other of this.#groups.get(broadcast.group) ?? []) {
       if (!other.mayTakeOver(broadcast)) continue;
       for (const receiver of broadcast.receivers) {
@@ -140,28 +147,28 @@ export class WatchHub {
   }
 
   #stop(broadcast: Broadcast): void {
-    this.#forget(broadcast);
+    this.#unregister(broadcast);
     broadcast.stop();
-    this.#forgetStreams();
+    this.#removeIdleStreams();
   }
 
   #ended(broadcast: Broadcast, orphans: readonly Receiver[]): void {
     for (const receiver of broadcast.receivers) this.#broadcastOf.delete(receiver);
-    this.#forget(broadcast);
-    this.#forgetStreams();
+    this.#unregister(broadcast);
+    this.#removeIdleStreams();
     for (const orphan of orphans) {
       this.#broadcastOf.delete(orphan);
       this.#start(orphan);
     }
   }
 
-  #forget(broadcast: Broadcast): void {
+  #unregister(broadcast: Broadcast): void {
     const broadcasts = this.#groups.get(broadcast.group);
     broadcasts?.delete(broadcast);
     if (broadcasts?.size === 0) this.#groups.delete(broadcast.group);
   }
 
-  #forgetStreams(): void {
+  #removeIdleStreams(): void {
     for (const [key, stream] of this.#streams) if (stream.size === 0) this.#streams.delete(key);
   }
 }

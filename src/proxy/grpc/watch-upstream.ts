@@ -1,4 +1,4 @@
-/** The watches at members that callers with the same credentials share: one stream for all of them. */
+/** One Watch stream to a member, shared by all callers with the same credentials. */
 import type { ClientError } from "../../client/client-error.ts";
 import { messageStream } from "../../client/message-stream.ts";
 import { methods } from "../../client/methods.ts";
@@ -10,47 +10,47 @@ import { grpcErrorOf } from "./forward.ts";
 import type { KeyRange } from "./key-range.ts";
 import { nobody, type Caller, type Upstream } from "./upstream.ts";
 
-/** A watch at a member. */
+/** An upstream watch. */
 export interface MemberWatch {
   readonly range: KeyRange;
-  /** Where it begins, or goes on after a loss; 0: now. */
+  /** The revision at which to start, or to resume after a reconnect; 0 for the current revision. */
   readonly nextRevision: bigint;
-  /** Created (each time it is), events, progress; `canceled` is the last. */
+  /** Receives `created` (again after each reconnect), events and progress notifications. `canceled` is the last response. */
   response(response: WatchResponse): void;
-  /** The stream cannot be had any more; nothing follows. */
+  /** The stream failed permanently. No callback follows. */
   failed(error: GrpcError): void;
 }
 
 export class WatchUpstream {
   readonly #stream: WatchStream;
   readonly #watches = new Map<MemberWatch, StreamWatch>();
-  /** Who waits to hear how far all watches are. */
+  /** Callbacks waiting for a progress notification for the whole stream. */
   #progressWaiters: ((header: ResponseHeader | undefined) => void)[] = [];
 
   constructor(upstream: Upstream, clock: Clock, { credentials, requiresLeader }: Caller) {
-    // A stream outlives the call that it was first opened for.
+    // The stream outlives the call that opened it, so it has no deadline or signal.
     const caller: Caller = { ...nobody, credentials, requiresLeader };
     this.#stream = new WatchStream({
       clock,
       open: async () => messageStream(methods.watch, await upstream.stream(methods.watch.path, caller)),
       endsWithoutLeader: true,
-      // The token is the caller's: nobody here can get another one.
+      // The token belongs to the caller; the proxy cannot refresh it.
       isStaleToken: () => false,
       progress: ({ header }) => {
         const waiters = this.#progressWaiters;
         this.#progressWaiters = [];
-        for (const told of waiters) told(header);
+        for (const onProgress of waiters) onProgress(header);
       },
     });
   }
 
-  /** Watches that are asked for or running. */
+  /** Number of pending and active watches. */
   get size(): number {
     return this.#watches.size;
   }
 
   add(watch: MemberWatch): void {
-    const atMember: StreamWatch = {
+    const streamWatch: StreamWatch = {
       get request() {
         return { ...watch.range, startRevision: watch.nextRevision, progressNotify: true, prevKv: true };
       },
@@ -63,24 +63,24 @@ export class WatchUpstream {
         watch.failed(grpcErrorOf(error));
       },
     };
-    this.#watches.set(watch, atMember);
-    this.#stream.add(atMember);
+    this.#watches.set(watch, streamWatch);
+    this.#stream.add(streamWatch);
   }
 
-  /** Nothing is told to `watch` any more. */
+  /** Cancels a watch. It receives no further callbacks. */
   cancel(watch: MemberWatch): void {
-    const atMember = this.#watches.get(watch);
-    if (atMember === undefined) return;
+    const streamWatch = this.#watches.get(watch);
+    if (streamWatch === undefined) return;
     this.#watches.delete(watch);
-    this.#stream.cancel(atMember);
+    this.#stream.cancel(streamWatch);
     if (this.#watches.size > 0) return;
     this.#progressWaiters = [];
     this.#stream.close();
   }
 
-  /** Calls back when the member says that all watches have been told everything up to a revision. */
-  requestProgress(told: (header: ResponseHeader | undefined) => void): void {
-    this.#progressWaiters.push(told);
+  /** Calls back when the member reports that all watches are synced up to a revision. */
+  requestProgress(onProgress: (header: ResponseHeader | undefined) => void): void {
+    this.#progressWaiters.push(onProgress);
     this.#stream.requestProgress();
   }
 }

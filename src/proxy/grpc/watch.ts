@@ -24,11 +24,14 @@ import { callerOf, type Caller } from "./upstream.ts";
 import type { WatchHub } from "./watch-hub.ts";
 import type { WatchUpstream } from "./watch-upstream.ts";
 
-/** What may wait for a client that takes its events slowly. It is told to come again then, and goes on where it was. */
-const waitingBytesMax = 32 << 20;
+/**
+ * Maximum bytes buffered for a slow client. Beyond that the stream fails with Unavailable, and the client resumes on a
+ * new stream.
+ */
+const bufferedBytesMax = 32 << 20;
 
-/** Id of answers to creations that are refused. */
-const noWatch = -1n;
+/** The watch ID in the response to a rejected create request. */
+const invalidWatchId = -1n;
 
 export function registerWatch(server: GrpcServer, hub: WatchHub): void {
   server.bidi("/etcdserverpb.Watch/Watch", (call) => {
@@ -63,7 +66,7 @@ class WatchStream {
     }
     if (request.createRequest !== undefined) this.#create(request.createRequest);
     else if (request.cancelRequest !== undefined) this.#cancel(request.cancelRequest.watchId);
-    else if (request.progressRequest !== undefined) this.#askProgress();
+    else if (request.progressRequest !== undefined) this.#requestProgress();
   }
 
   close(): void {
@@ -85,12 +88,12 @@ class WatchStream {
             ? cancelReasons.duplicateWatchId
             : undefined;
     if (problem !== undefined) {
-      this.#send({ ...emptyResponse, watchId: noWatch, created: true, canceled: true, cancelReason: problem });
+      this.#send({ ...emptyResponse, watchId: invalidWatchId, created: true, canceled: true, cancelReason: problem });
       return;
     }
     const watch = new ClientWatch(this.#idFor(request), request, this.#caller, {
       send: (response, events) => this.#send(response, events),
-      over: (ended) => this.#watches.delete(ended.id),
+      ended: (ended) => this.#watches.delete(ended.id),
       failed: (error) => failCall(this.#call, error),
     });
     this.#watches.set(watch.id, watch);
@@ -112,39 +115,39 @@ class WatchStream {
     this.#send({ ...emptyResponse, header: watch.lastHeader, watchId: id, canceled: true });
   }
 
-  /** Tells the client how far all its watches are once every stream that serves one of them has said how far it is. */
-  #askProgress(): void {
+  /** Sends a progress notification for all watches, with the lowest revision that their upstream streams report. */
+  #requestProgress(): void {
     const streams = new Set<WatchUpstream>();
     for (const watch of this.#watches.values()) {
       const stream = this.#hub.streamOf(watch);
-      // One that is not created yet has been told nothing: the client cannot be told of all.
+      // A watch that is not yet created is not synced, so no progress can be reported for the whole stream.
       if (stream === undefined || !watch.isCreated) return;
       streams.add(stream);
     }
-    let least: ResponseHeader | undefined;
+    let lowest: ResponseHeader | undefined;
     let waiting = streams.size;
     for (const stream of streams) {
       stream.requestProgress((header) => {
-        if (header !== undefined && (least === undefined || header.revision < least.revision)) least = header;
+        if (header !== undefined && (lowest === undefined || header.revision < lowest.revision)) lowest = header;
         waiting--;
-        if (waiting === 0) this.#send({ ...emptyResponse, header: least, watchId: allWatches });
+        if (waiting === 0) this.#send({ ...emptyResponse, header: lowest, watchId: allWatches });
       });
     }
   }
 
   #send(response: WatchResponse, events?: Uint8Array): void {
     const head = WatchResponse.encode(response).finish();
-    // Fields of one message may lie apart: the events, encoded once, are put behind what differs between watches.
+    // Concatenated protobuf messages merge, so the events are encoded once and appended to the per-watch fields.
     if (events === undefined || events.length === 0) this.#call.send(head);
     else this.#call.sendParts([head, events], head.length + events.length);
-    if (this.#call.bufferedBytes <= waitingBytesMax) return;
+    if (this.#call.bufferedBytes <= bufferedBytesMax) return;
     failCall(this.#call, new GrpcError(Code.Unavailable, "the client reads its events too slowly; restart the watch"));
   }
 }
 
 interface WatchOutput {
   send(response: WatchResponse, events: Uint8Array): void;
-  over(watch: ClientWatch): void;
+  ended(watch: ClientWatch): void;
   failed(error: GrpcError): void;
 }
 
@@ -176,17 +179,17 @@ class ClientWatch implements Receiver {
 
   deliver(head: WatchResponse, events: Uint8Array): void {
     if (this.isGone) return;
-    // It may be created again, as part of another broadcast: the client knows of it already.
+    // A move to another broadcast creates the watch again, but the client has already received `created`.
     if (head.created && this.isCreated && !head.canceled) return;
     const created = head.created && !this.isCreated;
     this.isCreated = true;
     if (head.header !== undefined) this.lastHeader = head.header;
-    const isRefused = created && head.canceled;
+    const isRejected = created && head.canceled;
     if (head.canceled) {
       this.isGone = true;
-      this.#output.over(this);
+      this.#output.ended(this);
     }
-    this.#output.send({ ...head, created, watchId: isRefused ? noWatch : this.id }, events);
+    this.#output.send({ ...head, created, watchId: isRejected ? invalidWatchId : this.id }, events);
   }
 
   failed(error: GrpcError): void {
