@@ -8,7 +8,7 @@ import { HttpServer } from "./server.ts";
 const closers: (() => void)[] = [];
 afterEach(() => closers.splice(0).forEach((close) => close()));
 
-/** A server that answers with what it was asked, and hands its sockets over as a member does: with their first bytes. */
+/** Starts a server that echoes each request. As in a member, it receives each socket together with its first bytes. */
 async function start(): Promise<number> {
   const echo: Handler = (request, response, url) => {
     let body = "";
@@ -32,37 +32,41 @@ async function start(): Promise<number> {
   return (listener.address() as AddressInfo).port;
 }
 
-/** Says the pieces one after the other, each in a packet of its own. @returns status and body. */
-async function say(port: number, pieces: readonly string[]): Promise<[string, string]> {
+/** Sends each chunk in its own packet. @returns the status and the body. */
+async function send(port: number, chunks: readonly string[]): Promise<[string, string]> {
   const socket = connect({ port, host: "127.0.0.1", noDelay: true });
-  let heard = "";
-  socket.on("data", (chunk) => (heard += chunk.toString()));
+  let received = "";
+  socket.on("data", (chunk) => (received += chunk.toString()));
   const closed = new Promise<void>((resolve) => socket.on("close", () => resolve()));
-  for (const piece of pieces) {
-    await new Promise<void>((resolve) => socket.write(piece, () => resolve()));
+  for (const part of chunks) {
+    await new Promise<void>((resolve) => socket.write(part, () => resolve()));
     await new Promise((resolve) => setImmediate(resolve));
   }
   await closed;
-  const [head, body] = heard.split("\r\n\r\n");
+  const [head, body] = received.split("\r\n\r\n");
   return [head.split(" ")[1], body];
 }
 
 test.each([
-  ["LF alone", "GET /a HTTP/1.0\nX-A: 1\n\n", "GET /a 1 "],
-  ["no fields", "GET /a HTTP/1.0\n\n", "GET /a undefined "],
-  ["LF at the last line only, as echo leaves it", "GET /a HTTP/1.0\r\nX-A: 1\r\n\n", "GET /a 1 "],
-  ["a body, which stays as it is", "POST /a HTTP/1.0\nX-A: 1\nContent-Length: 5\n\na\nb\r\n", "POST /a 1 a\nb\r\n"],
+  ["bare LFs", "GET /a HTTP/1.0\nX-A: 1\n\n", "GET /a 1 "],
+  ["no headers", "GET /a HTTP/1.0\n\n", "GET /a undefined "],
+  ["a bare LF only on the last line, as echo writes it", "GET /a HTTP/1.0\r\nX-A: 1\r\n\n", "GET /a 1 "],
+  [
+    "bare LFs in its body, which are preserved",
+    "POST /a HTTP/1.0\nX-A: 1\nContent-Length: 5\n\na\nb\r\n",
+    "POST /a 1 a\nb\r\n",
+  ],
   ["CRLF everywhere", "POST /a HTTP/1.0\r\nX-A: 1\r\nContent-Length: 3\r\n\r\na\nb", "POST /a 1 a\nb"],
-  ["a long head", `GET /a HTTP/1.0\nX-B: ${"b".repeat(20_000)}\nX-A: 1\n\n`, "GET /a 1 "],
-])("a request whose lines have %s gets a response, whether sent whole, by line or by byte", async (_, text, answer) => {
+  ["long headers", `GET /a HTTP/1.0\nX-B: ${"b".repeat(20_000)}\nX-A: 1\n\n`, "GET /a 1 "],
+])("a request with %s gets a response, whether sent whole, by line or by byte", async (_, text, expected) => {
   const port = await start();
-  expect(await say(port, [text])).toEqual(["200", answer]);
+  expect(await send(port, [text])).toEqual(["200", expected]);
   if (text.length > 1000) return;
-  expect(await say(port, text.split(/(?<=\n)/))).toEqual(["200", answer]);
-  expect(await say(port, Array.from(text))).toEqual(["200", answer]);
+  expect(await send(port, text.split(/(?<=\n)/))).toEqual(["200", expected]);
+  expect(await send(port, Array.from(text))).toEqual(["200", expected]);
 });
 
-test("a request of HTTP/1.1 without a host is refused, and says why", async () => {
+test("an HTTP/1.1 request without a Host header is rejected with Go's message", async () => {
   const port = await start();
-  expect(await say(port, ["GET /a HTTP/1.1\n\n"])).toEqual(["400", "400 Bad Request: missing required Host header"]);
+  expect(await send(port, ["GET /a HTTP/1.1\n\n"])).toEqual(["400", "400 Bad Request: missing required Host header"]);
 });

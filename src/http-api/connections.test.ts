@@ -1,4 +1,4 @@
-/** How long connections are kept. The sockets are real; the server's time passes only when a test says so. */
+/** Connection timeouts and shutdown, with real sockets and a virtual clock. */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -11,13 +11,13 @@ import { sendText } from "./responses.ts";
 import { HttpServer } from "./server.ts";
 
 const minuteMs = 60_000;
-const openHead = "GET /hello HTTP/1.1\r\nHost: x\r\n";
-const wholeRequest = `${openHead}\r\n`;
-const halfPosted = "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n12345";
+const incompleteHeaders = "GET /hello HTTP/1.1\r\nHost: x\r\n";
+const completeRequest = `${incompleteHeaders}\r\n`;
+const incompletePost = "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n12345";
 
 let openResponses = 0;
 
-const pages = new Map<string, Handler>([
+const handlers = new Map<string, Handler>([
   [
     "/never",
     (_request, response) => {
@@ -41,7 +41,7 @@ let listener: Server;
 
 beforeEach(async () => {
   scheduler = new Scheduler();
-  http = new HttpServer({ clock: new VirtualClock(scheduler), pages });
+  http = new HttpServer({ clock: new VirtualClock(scheduler), pages: handlers });
   listener = createServer().listen(0, "127.0.0.1");
   await once(listener, "listening");
 });
@@ -51,113 +51,116 @@ afterEach(() => {
   listener.close();
 });
 
-interface Caller {
-  /** All that was heard, when the connection has ended. */
+interface TestConnection {
+  /** Resolves with everything received, when the connection closes. */
   readonly closed: Promise<string>;
-  isCutOff(): boolean;
-  leave(): void;
-  /** Resolves when the server has read it. */
-  say(text: string): Promise<void>;
-  hear(text: string): Promise<void>;
+  isDestroyed(): boolean;
+  disconnect(): void;
+  /** Resolves when the server has read the text. */
+  send(text: string): Promise<void>;
+  waitFor(text: string): Promise<void>;
 }
 
-/** A connection whose first words the server has read. */
-async function call(firstWords: string): Promise<Caller> {
+/** Opens a connection, sends `firstBytes` and waits until the server has read them. */
+async function openConnection(firstBytes: string): Promise<TestConnection> {
   const socket = connect({ port: (listener.address() as AddressInfo).port, host: "127.0.0.1", noDelay: true });
   const [accepted] = (await once(listener, "connection")) as [Socket];
-  let heard = "";
-  socket.on("data", (chunk: Buffer) => (heard += chunk.toString()));
-  socket.on("error", () => undefined); // a reset is an end, too
-  const caller: Caller = {
-    closed: new Promise((resolve) => socket.on("close", () => resolve(heard))),
-    isCutOff: () => accepted.destroyed,
-    leave: () => void socket.destroy(),
-    async say(text) {
+  let received = "";
+  socket.on("data", (chunk: Buffer) => (received += chunk.toString()));
+  socket.on("error", () => undefined); // a reset counts as a close
+  const connection: TestConnection = {
+    closed: new Promise((resolve) => socket.on("close", () => resolve(received))),
+    isDestroyed: () => accepted.destroyed,
+    disconnect: () => void socket.destroy(),
+    async send(text) {
       socket.write(text);
       await eventually("the server has read all", () => accepted.bytesRead === socket.bytesWritten);
     },
-    async hear(text) {
-      await eventually(`the server says ${text}`, () => heard.includes(text));
+    async waitFor(text) {
+      await eventually(`the server sends ${text}`, () => received.includes(text));
     },
   };
-  // As a member's doors do, which look at the first bytes to tell the protocol.
+  // Like a member's listeners, which read the first bytes to detect the protocol.
   accepted.once("data", (chunk) => http.handleSocket(accepted.pause(), chunk));
-  await caller.say(firstWords);
-  return caller;
+  await connection.send(firstBytes);
+  return connection;
 }
 
-describe("a head that never ends is cut off after five minutes, however steadily it drips", () => {
-  async function dripUntilCutOff(caller: Caller): Promise<string> {
+describe("a connection whose headers keep trickling in is closed after five minutes", () => {
+  async function trickleUntilClosed(connection: TestConnection): Promise<string> {
     for (let minute = 0; minute < 5; minute++) {
       await scheduler.runFor(minuteMs);
-      expect(caller.isCutOff()).toBe(false);
-      await caller.say("X-Slow: 1\r\n");
+      expect(connection.isDestroyed()).toBe(false);
+      await connection.send("X-Slow: 1\r\n");
     }
     await scheduler.runFor(3_000);
-    expect(caller.isCutOff()).toBe(true);
-    return caller.closed;
+    expect(connection.isDestroyed()).toBe(true);
+    return connection.closed;
   }
 
-  test("the first of a connection", async () => {
-    expect(await dripUntilCutOff(await call(openHead))).toBe("");
+  test("on the first request", async () => {
+    expect(await trickleUntilClosed(await openConnection(incompleteHeaders))).toBe("");
   });
 
-  test("a later one, counted from its own first byte", async () => {
-    const caller = await call(wholeRequest);
-    await caller.hear("hello");
+  test("on a later request, counted from that request's first byte", async () => {
+    const connection = await openConnection(completeRequest);
+    await connection.waitFor("hello");
     await scheduler.runFor(4 * minuteMs);
-    await caller.say(openHead);
-    expect(await dripUntilCutOff(caller)).toMatch(/^HTTP\/1\.1 200 OK.*hello$/s);
+    await connection.send(incompleteHeaders);
+    expect(await trickleUntilClosed(connection)).toMatch(/^HTTP\/1\.1 200 OK.*hello$/s);
   });
 });
 
-test("an idle connection and a slow body are no slow head", async () => {
-  const idle = await call(wholeRequest);
-  await idle.hear("hello");
-  const posting = await call(halfPosted);
-  await posting.hear("12345");
+test("the header timeout does not apply to an idle connection or a slow body", async () => {
+  const idle = await openConnection(completeRequest);
+  await idle.waitFor("hello");
+  const posting = await openConnection(incompletePost);
+  await posting.waitFor("12345");
   await scheduler.runFor(11 * minuteMs);
-  expect([idle.isCutOff(), posting.isCutOff()]).toEqual([false, false]);
-  await posting.say("67890");
-  await posting.hear("67890");
+  expect([idle.isDestroyed(), posting.isDestroyed()]).toEqual([false, false]);
+  await posting.send("67890");
+  await posting.waitFor("67890");
 });
 
-test("close() ends idle connections at once and the others after their answer", async () => {
-  const idle = await call(wholeRequest);
-  await idle.hear("hello");
-  const busy = await call(halfPosted);
-  await busy.hear("12345");
+test("close() ends idle connections immediately and busy ones after their response", async () => {
+  const idle = await openConnection(completeRequest);
+  await idle.waitFor("hello");
+  const busy = await openConnection(incompletePost);
+  await busy.waitFor("12345");
   http.close();
-  expect([idle.isCutOff(), busy.isCutOff()]).toEqual([true, false]);
-  await busy.say("67890");
+  expect([idle.isDestroyed(), busy.isDestroyed()]).toEqual([true, false]);
+  await busy.send("67890");
   expect(await busy.closed).toContain("67890");
 });
 
 test("destroy() ends a connection in the middle of its request", async () => {
-  const busy = await call(halfPosted);
-  await busy.hear("12345");
+  const busy = await openConnection(incompletePost);
+  await busy.waitFor("12345");
   http.destroy();
   expect(await busy.closed).toMatch(/12345\r\n$/);
 });
 
-test("each pipelined response is closed once when the client leaves", async () => {
-  const caller = await call("GET /never HTTP/1.1\r\nHost: x\r\n\r\n".repeat(3));
+test("each pipelined response is closed once when the client disconnects", async () => {
+  const connection = await openConnection("GET /never HTTP/1.1\r\nHost: x\r\n\r\n".repeat(3));
   await eventually("all are served", () => openResponses === 3);
-  caller.leave();
-  await eventually("the connection is closed", () => caller.isCutOff() && openResponses <= 0);
+  connection.disconnect();
+  await eventually("the connection is closed", () => connection.isDestroyed() && openResponses <= 0);
   await new Promise(setImmediate);
   expect(openResponses).toBe(0);
 });
 
 test.each([
-  ["an incomplete head", `${openHead}X-Large: ${"x".repeat(200_000)}`],
-  ["a large head without its body", halfPosted.replace("Host", `X-Large: ${"x".repeat(200_000)}\r\nHost`)],
-  ["pipelined requests", `GET /never HTTP/1.1\r\nHost: x\r\n\r\n${wholeRequest.repeat(50)}`],
-])("a connection that holds the client budget with %s is evicted, and another is not", async (_, text) => {
-  const budget = new ClientBudget(new VirtualClock(scheduler), 200_000);
-  http.chargeTo(budget);
-  const other = await call(halfPosted);
-  const culprit = await call(text);
-  await scheduler.runFor(3000);
-  expect([culprit.isCutOff(), other.isCutOff(), budget.bytes]).toEqual([true, false, 0]);
-});
+  ["incomplete headers", `${incompleteHeaders}X-Large: ${"x".repeat(200_000)}`],
+  ["large headers and an incomplete body", incompletePost.replace("Host", `X-Large: ${"x".repeat(200_000)}\r\nHost`)],
+  ["pipelined requests", `GET /never HTTP/1.1\r\nHost: x\r\n\r\n${completeRequest.repeat(50)}`],
+])(
+  "a connection that exhausts the client budget with %s is evicted, and another connection is not",
+  async (_, text) => {
+    const budget = new ClientBudget(new VirtualClock(scheduler), 200_000);
+    http.chargeTo(budget);
+    const other = await openConnection(incompletePost);
+    const culprit = await openConnection(text);
+    await scheduler.runFor(3000);
+    expect([culprit.isDestroyed(), other.isDestroyed(), budget.bytes]).toEqual([true, false, 0]);
+  },
+);

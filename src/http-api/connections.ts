@@ -1,11 +1,11 @@
 /**
- * The open connections of an HTTP/1.1 server. Node's own bookkeeping (`headersTimeout`, `closeIdleConnections`,
- * `closeAllConnections`) begins with `listen`, and these servers never listen: they are given accepted sockets.
+ * Tracks the open connections of an HTTP/1.1 server. Node's own tracking (`headersTimeout`, `closeIdleConnections`,
+ * `closeAllConnections`) starts with `listen`, but these servers never listen: they receive accepted sockets.
  *
- *     handleSocket ─► a head is awaited ─► a request is in flight ─► idle ─► (first byte) a head is awaited ...
- *                         └ too long: closed
+ *     handleSocket ─► reading headers ─► request in flight ─► idle ─► (first byte) reading headers ...
+ *                         └ timeout: closed
  *
- * A client that sends its head byte by byte ("slowloris") holds its connection for a limited time only.
+ * The header timeout limits how long a client that sends its headers byte by byte ("slowloris") can hold a connection.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ClientBudget } from "../http2/client-budget.ts";
@@ -13,69 +13,70 @@ import type { Clock, Timer } from "../platform/clock.ts";
 import type { ConnectionSlot } from "../platform/connection-limiter.ts";
 import { ConnectionHolder, type CountingSocket } from "./connection-holder.ts";
 
-/** How often the waiting ones are looked at; a head is given up at most this much late. */
+/** The header timeout is checked periodically, so it fires at most one period late. */
 const checksPerTimeout = 20;
 const checkPeriodMaxMs = 1000;
 /** node:http starts every pipelined request that it reads. A client with more in flight is disconnected. */
 const pipelinedMax = 4096;
 
-interface Place {
+interface ConnectionState {
   readonly holder: ConnectionHolder;
-  /** The bytes of an incomplete head do not count as activity. */
+  /** Bytes of incomplete headers do not count as activity. */
   readonly slot: ConnectionSlot | undefined;
   /**
-   * When the head that is awaited began; undefined while a request is in flight or nothing of the next one has come.
+   * When the current request's headers started to arrive. Undefined while the connection is idle or has a request in
+   * flight.
    */
   awaitingSinceMs: number | undefined;
-  /** The bytes that the client had sent and taken at the last check. */
+  /** `transferredBytes` at the last check. */
   checkedBytes: number;
 }
 
 export class HttpConnections {
   budget: ClientBudget | undefined;
   readonly #clock: Clock;
-  readonly #headTimeoutMs: number;
-  readonly #places = new Map<CountingSocket, Place>();
-  #checking: Timer | undefined;
+  readonly #headerTimeoutMs: number;
+  readonly #states = new Map<CountingSocket, ConnectionState>();
+  #checkTicker: Timer | undefined;
   #isClosing = false;
 
-  /** @param headTimeoutMs - from the first byte of a request to the end of its head. */
-  constructor(clock: Clock, headTimeoutMs: number) {
+  /** @param headerTimeoutMs - from the first byte of a request to the end of its headers. */
+  constructor(clock: Clock, headerTimeoutMs: number) {
     this.#clock = clock;
-    this.#headTimeoutMs = headTimeoutMs;
+    this.#headerTimeoutMs = headerTimeoutMs;
   }
 
   get count(): number {
-    return this.#places.size;
+    return this.#states.size;
   }
 
-  /** A socket that has just said something, or says its request once more. */
+  /** Tracks a socket whose first bytes have arrived, or whose request is being parsed again after a declined upgrade. */
   add(socket: CountingSocket, slot: ConnectionSlot | undefined): void {
     const awaitingSinceMs = this.#clock.monotonic();
-    const known = this.#places.get(socket);
+    const known = this.#states.get(socket);
     if (known !== undefined) {
       known.awaitingSinceMs = awaitingSinceMs;
       known.holder.idleAtBytes = bytesRead(socket);
       return;
     }
     const holder = new ConnectionHolder(socket);
-    const place = { holder, slot, awaitingSinceMs, checkedBytes: 0 };
-    this.#places.set(socket, place);
-    if (slot !== undefined) slot.hasRequests = () => isBusy(place);
+    const state = { holder, slot, awaitingSinceMs, checkedBytes: 0 };
+    this.#states.set(socket, state);
+    if (slot !== undefined) slot.hasRequests = () => isBusy(state);
     this.budget?.update(holder);
     socket.once("close", () => this.#remove(socket, holder));
-    const periodMs = Math.min(checkPeriodMaxMs, this.#headTimeoutMs / checksPerTimeout);
-    this.#checking ??= this.#clock.setTicker(() => this.#check(), periodMs);
+    const periodMs = Math.min(checkPeriodMaxMs, this.#headerTimeoutMs / checksPerTimeout);
+    this.#checkTicker ??= this.#clock.setTicker(() => this.#check(), periodMs);
   }
 
-  /** The head of a request is complete. @param serve - calls its handler. */
+  /** Called when a request's headers are complete. @param serve - calls the request's handler. */
   began({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
-    const place = this.#places.get(socket);
-    if (place === undefined || socket.destroyed) return;
-    const { holder } = place;
+    const state = this.#states.get(socket);
+    if (state === undefined || socket.destroyed) return;
+    const { holder } = state;
     if (holder.responses.size >= pipelinedMax) return void socket.destroy();
-    place.awaitingSinceMs = undefined;
-    place.slot?.touch();
+    state.awaitingSinceMs = undefined;
+    state.slot?.touch();
     holder.add(response);
     response.once("close", () => {
       holder.responses.delete(response);
@@ -84,26 +85,27 @@ export class HttpConnections {
       if (this.#isClosing) socket.end();
     });
     serve();
-    // An update visits every response of the connection. The budget polls a holder that it knows.
+    // An update visits every response of the connection, so skip it for long pipelines. The budget polls registered
+    // holders.
     if (holder.responses.size <= 2) this.budget?.update(holder);
   }
 
-  /** The socket speaks another protocol from here on; it is ended by {@link destroy} only. */
+  /** The socket was upgraded to another protocol. Only {@link destroy} closes it. */
   handedOver(socket: CountingSocket): void {
-    const place = this.#places.get(socket);
-    if (place === undefined) return;
-    place.awaitingSinceMs = undefined;
-    place.holder.idleAtBytes = undefined;
+    const state = this.#states.get(socket);
+    if (state === undefined) return;
+    state.awaitingSinceMs = undefined;
+    state.holder.idleAtBytes = undefined;
   }
 
   /** Closes idle connections now, and the rest after their response. */
   close(): void {
     this.#isClosing = true;
-    for (const [socket, place] of this.#places) if (!isBusy(place)) socket.destroy();
+    for (const [socket, state] of this.#states) if (!isBusy(state)) socket.destroy();
   }
 
   destroy(): void {
-    for (const socket of this.#places.keys()) socket.destroy();
+    for (const socket of this.#states.keys()) socket.destroy();
   }
 
   #remove(socket: CountingSocket, holder: ConnectionHolder): void {
@@ -115,30 +117,30 @@ export class HttpConnections {
       response.removeAllListeners("close");
     }
     this.budget?.remove(holder);
-    this.#places.delete(socket);
-    if (this.#places.size > 0) return;
-    this.#checking?.cancel();
-    this.#checking = undefined;
+    this.#states.delete(socket);
+    if (this.#states.size > 0) return;
+    this.#checkTicker?.cancel();
+    this.#checkTicker = undefined;
   }
 
   #check(): void {
     const nowMs = this.#clock.monotonic();
-    for (const [socket, place] of this.#places) {
-      this.budget?.update(place.holder);
-      const { transferredBytes } = place.holder;
-      if (isBusy(place)) {
-        if (transferredBytes > place.checkedBytes) place.slot?.touch();
-      } else if (place.awaitingSinceMs === undefined) {
-        if (place.holder.partialHeadBytes > 0) place.awaitingSinceMs = nowMs;
-      } else if (nowMs - place.awaitingSinceMs > this.#headTimeoutMs) {
+    for (const [socket, state] of this.#states) {
+      this.budget?.update(state.holder);
+      const { transferredBytes } = state.holder;
+      if (isBusy(state)) {
+        if (transferredBytes > state.checkedBytes) state.slot?.touch();
+      } else if (state.awaitingSinceMs === undefined) {
+        if (state.holder.partialHeadBytes > 0) state.awaitingSinceMs = nowMs;
+      } else if (nowMs - state.awaitingSinceMs > this.#headerTimeoutMs) {
         socket.destroy();
       }
-      place.checkedBytes = transferredBytes;
+      state.checkedBytes = transferredBytes;
     }
   }
 }
 
-function isBusy({ holder }: Place): boolean {
+function isBusy({ holder }: ConnectionState): boolean {
   return holder.responses.size > 0 || holder.idleAtBytes === undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * `/debug/vars`: what Go's expvar shows of an etcd: command line, memory, file limit, raft. `memstats` has the names of
- * Go's `runtime.MemStats` that have an honest value here.
+ * `/debug/vars`: the expvar variables of upstream etcd: command line, memory, file limit and Raft status. `memstats`
+ * has only those fields of Go's `runtime.MemStats` that have a Node.js equivalent.
  */
 import { redactArguments } from "../base/redact.ts";
 import { getHeapStatistics } from "node:v8";

@@ -1,7 +1,6 @@
 /**
- * Control of failpoints over HTTP, as gofail's runtime offers it: `GET /` lists them, `GET /name` shows one, `GET
- * /name/count` its hit count, `PUT /name` sets its terms, `PUT /failpoints` those of several, `DELETE /name` switches
- * it off.
+ * gofail's HTTP API for failpoints: `GET /` lists them, `GET /name` returns a failpoint's terms, `GET /name/count` its
+ * hit count, `PUT /name` sets its terms, `PUT /failpoints` sets several, and `DELETE /name` disables it.
  */
 import { type Failpoints, FailpointSyntaxError, isFailpointName } from "../base/failpoints.ts";
 import type { Handler, HandlerRequest, HandlerResponse } from "./handler.ts";
@@ -9,9 +8,9 @@ import { sendError, sendText } from "./responses.ts";
 
 /** Terms are a line of text. */
 const bodyBytesMax = 64 * 1024;
-/** Sets several at once, `name=terms;name=terms`. */
+/** The path that sets several failpoints: `name=terms;name=terms`. */
 const allName = "failpoints";
-const unknown = "failpoint: failpoint does not exist";
+const unknownFailpoint = "failpoint: failpoint does not exist";
 
 export function failpointsHandler(failpoints: Failpoints): Handler {
   return (request, response, url) => {
@@ -19,9 +18,9 @@ export function failpointsHandler(failpoints: Failpoints): Handler {
     if (request.method === "GET") show(failpoints, name, response);
     else if (request.method === "PUT") put(failpoints, name, request, response);
     else if (request.method === "DELETE") {
-      if (!isFailpointName(name)) return sendError(response, 404, `failed to delete failpoint ${unknown}`);
+      if (!isFailpointName(name)) return sendError(response, 404, `failed to delete failpoint ${unknownFailpoint}`);
       failpoints.clear(name);
-      done(response);
+      sendNoContent(response);
     } else {
       response.setHeader("Allow", "PUT, GET, DELETE");
       sendError(response, 405, "Method not allowed");
@@ -31,11 +30,11 @@ export function failpointsHandler(failpoints: Failpoints): Handler {
 
 function show(failpoints: Failpoints, path: string, response: HandlerResponse): void {
   if (path === "") return sendText(response, `${failpoints.list().join("\n")}\n`);
-  const asksForCount = path.endsWith("/count");
-  const name = asksForCount ? path.slice(0, -"/count".length) : path;
-  if (!isFailpointName(name)) return sendError(response, 404, `failed to GET: ${unknown}`);
+  const isCount = path.endsWith("/count");
+  const name = isCount ? path.slice(0, -"/count".length) : path;
+  if (!isFailpointName(name)) return sendError(response, 404, `failed to GET: ${unknownFailpoint}`);
   const point = failpoints.slots[name];
-  if (asksForCount) sendText(response, String(point?.hits ?? 0));
+  if (isCount) sendText(response, String(point?.hits ?? 0));
   else if (point === undefined) sendError(response, 404, "failed to GET: failpoint: failpoint is disabled");
   else sendText(response, `${point.terms}\n`);
 }
@@ -53,8 +52,8 @@ function put(failpoints: Failpoints, name: string, request: HandlerRequest, resp
     try {
       if (name.toLowerCase() === allName) failpoints.setAll(terms);
       else if (isFailpointName(name)) failpoints.set(name, terms);
-      else return sendError(response, 404, `fail to set failpoint: ${unknown}`);
-      done(response);
+      else return sendError(response, 404, `fail to set failpoint: ${unknownFailpoint}`);
+      sendNoContent(response);
     } catch (error) {
       if (!(error instanceof FailpointSyntaxError)) throw error;
       sendError(response, 400, `fail to set failpoint: ${error.message}`);
@@ -62,7 +61,7 @@ function put(failpoints: Failpoints, name: string, request: HandlerRequest, resp
   });
 }
 
-function done(response: HandlerResponse): void {
+function sendNoContent(response: HandlerResponse): void {
   response.writeHead(204);
   response.end();
 }

@@ -12,9 +12,9 @@ export interface HandlerRequest {
    */
   readonly httpVersion?: string | undefined;
   readonly method?: string | undefined;
-  /** The target as it was sent. */
+  /** The raw request target. */
   readonly url?: string | undefined;
-  /** Names in lower case; `host` is there under HTTP/2 too. */
+  /** Names are in lower case. `host` is also set for HTTP/2. */
   readonly headers: IncomingHttpHeaders;
   readonly socket: {
     readonly remoteAddress?: string | undefined;
@@ -44,8 +44,8 @@ export interface HandlerResponse {
   chunkedEncoding?: boolean;
   /** Set by a handler that charges {@link writableLength} to the client budget itself. */
   isCharged?: boolean;
-  /** Bytes that wait for the client. */
+  /** Bytes buffered for the client. */
   readonly writableLength: number;
-  /** @param event - `close`: complete, or the client is gone. Once. */
+  /** @param event - `close` is emitted once, when the response is complete or the client disconnects. */
   on(event: "drain" | "close", listener: () => void): unknown;
 }

@@ -1,5 +1,5 @@
 /**
- * `/health` of etcd 3.0 on, and `/livez`, `/readyz` with their single checks.
+ * `/health`, `/livez` and `/readyz`, and the subpaths of the individual checks.
  *
  * @see etcd server/etcdserver/api/etcdhttp/health.go
  */
@@ -7,13 +7,13 @@ import type { Logger } from "../platform/logger.ts";
 import type { Handler, HandlerResponse } from "./handler.ts";
 import { onlyGet, sendError, sendText } from "./responses.ts";
 
-/** What the checks ask of the member. */
+/** The member state that the checks need. */
 export interface HealthSource {
   readonly hasLeader: boolean;
   readonly isLearner: boolean;
   /** Names of the active alarms: `NOSPACE`, `CORRUPT`. */
   readonly alarms: readonly string[];
-  /** Reads one key as root; serializable = from this member alone. Calls back exactly once. */
+  /** Reads one key as root. A serializable read is local to this member. Calls back exactly once. */
   read(serializable: boolean, callback: (error: Error | undefined) => void): void;
 }
 
@@ -59,16 +59,16 @@ const kinds: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
 
 /** The health handlers by path. */
 export function healthHandlers(source: HealthSource, counters: HealthCounters, log: Logger): Map<string, Handler> {
-  const pages = new Map<string, Handler>();
-  pages.set("/health", healthHandler(source, counters, log));
+  const handlers = new Map<string, Handler>();
+  handlers.set("/health", healthHandler(source, counters, log));
   for (const [kind, checks] of Object.entries(kinds)) {
     const names = Object.keys(checks);
-    pages.set(`/${kind}`, checksHandler(kind, names, { source, counters, log, excludable: true }));
+    handlers.set(`/${kind}`, checksHandler(kind, names, { source, counters, log, excludable: true }));
     for (const name of names) {
-      pages.set(`/${kind}/${name}`, checksHandler(kind, [name], { source, counters, log, excludable: false }));
+      handlers.set(`/${kind}/${name}`, checksHandler(kind, [name], { source, counters, log, excludable: false }));
     }
   }
-  return pages;
+  return handlers;
 }
 
 function healthHandler(source: HealthSource, counters: HealthCounters, log: Logger): Handler {
@@ -76,7 +76,7 @@ function healthHandler(source: HealthSource, counters: HealthCounters, log: Logg
     if (!onlyGet(request, response)) return;
     const excluded = new Set(url.searchParams.getAll("exclude"));
     const serializable = url.searchParams.get("serializable") === "true";
-    const answer = (reason: string): void => {
+    const respond = (reason: string): void => {
       const body = JSON.stringify({ health: reason === "" ? "true" : "false", reason });
       if (reason === "") {
         counters.successes++;
@@ -90,16 +90,16 @@ function healthHandler(source: HealthSource, counters: HealthCounters, log: Logg
     const alarm = source.alarms.find((name) => !excluded.has(name));
     if (alarm !== undefined) {
       log.warn("serving /health false due to an alarm", { alarm });
-      return answer(`ALARM ${alarm === "NOSPACE" || alarm === "CORRUPT" ? alarm : "UNKNOWN"}`);
+      return respond(`ALARM ${alarm === "NOSPACE" || alarm === "CORRUPT" ? alarm : "UNKNOWN"}`);
     }
     if (!serializable && !source.hasLeader) {
       log.warn("serving /health false; no leader");
-      return answer("RAFT NO LEADER");
+      return respond("RAFT NO LEADER");
     }
     source.read(serializable, (error) => {
-      if (error === undefined) return answer("");
+      if (error === undefined) return respond("");
       log.warn("serving /health false; Range fails", { error });
-      answer(`RANGE ERROR:${error.message}`);
+      respond(`RANGE ERROR:${error.message}`);
     });
   };
 }
@@ -138,7 +138,7 @@ function sendFailed(response: HandlerResponse, failure: { path: string; lines: s
   sendError(response, 503, failure.lines);
 }
 
-/** Runs the checks at once and reports them in their order. */
+/** Runs the checks concurrently and reports them in the given order. */
 function runChecks(
   kind: string,
   names: readonly string[],

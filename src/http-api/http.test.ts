@@ -15,7 +15,7 @@ const echo: Handler = (request, response) => {
   request.on("end", () => response.end());
 };
 
-const quiet: Logger = {
+const silentLogger: Logger = {
   enabled: () => false,
   log: () => {},
   debug: () => {},
@@ -23,7 +23,7 @@ const quiet: Logger = {
   warn: () => {},
   error: () => {},
   fatal: () => {},
-  withCaller: () => quiet,
+  withCaller: () => silentLogger,
 };
 
 const closers: (() => void)[] = [];
@@ -57,14 +57,14 @@ async function start({
     read: (serializable, callback) => queueMicrotask(() => callback(serializable ? undefined : fake.readError)),
   };
   const counters = new HealthCounters();
-  const pages = healthHandlers(source, counters, quiet);
-  pages.set(
+  const handlers = healthHandlers(source, counters, silentLogger);
+  handlers.set(
     "/version",
     versionHandler(() => ({ server: "3.6.17", cluster: "3.6.0", storage: undefined })),
   );
   const http = new HttpServer({
     clock: new NodeClock(),
-    pages,
+    pages: handlers,
     access,
     prefixes: [["/v3/", echo]],
     ...(upgrades === undefined ? {} : { upgrades }),
@@ -79,41 +79,41 @@ async function start({
   return { base, counters, get: (path: string, init?: RequestInit) => fetch(base + path, init) };
 }
 
-async function shown(response: Response): Promise<[number, string]> {
+async function statusAndBody(response: Response): Promise<[number, string]> {
   return [response.status, await response.text()];
 }
 
-test("/version tells the versions and what is not known yet", async () => {
+test("/version reports the versions, with a placeholder for an unknown one", async () => {
   const { get } = await start();
-  expect(await shown(await get("/version"))).toEqual([
+  expect(await statusAndBody(await get("/version"))).toEqual([
     200,
     '{"etcdserver":"3.6.17","etcdcluster":"3.6.0","storage":"unknown"}',
   ]);
 });
 
-test("pages that are read answer 405 to anything but GET", async () => {
+test("read-only endpoints respond with 405 to methods other than GET", async () => {
   const { get } = await start();
   for (const path of ["/version", "/health", "/livez"]) {
     const response = await get(path, { method: "POST" });
     expect(response.headers.get("allow")).toBe("GET");
-    expect(await shown(response)).toEqual([405, "Method Not Allowed\n"]);
+    expect(await statusAndBody(response)).toEqual([405, "Method Not Allowed\n"]);
   }
 });
 
-test("a page is found however its path is written", async () => {
+test("a percent-encoded path is decoded before routing", async () => {
   const { get } = await start();
   expect((await get("/%76ersion")).status).toBe(200);
   expect((await get("/version%3Fa")).status).toBe(404);
 });
 
-test("an unknown path is 404 in Go's words", async () => {
+test("an unknown path gets 404 with Go's message", async () => {
   const { get } = await start();
-  expect(await shown(await get("/nope"))).toEqual([404, "404 page not found\n"]);
+  expect(await statusAndBody(await get("/nope"))).toEqual([404, "404 page not found\n"]);
 });
 
 test("/health is true on a healthy member", async () => {
   const { get, counters } = await start();
-  expect(await shown(await get("/health"))).toEqual([200, '{"health":"true","reason":""}']);
+  expect(await statusAndBody(await get("/health"))).toEqual([200, '{"health":"true","reason":""}']);
   expect(counters.successes).toBe(1);
 });
 
@@ -124,7 +124,10 @@ test.each([
   [{ readError: new Error("etcdserver: request timed out") }, "", "RANGE ERROR:etcdserver: request timed out"],
 ])("/health of %j with %j fails for %s", async (state, query, reason) => {
   const { get } = await start(state);
-  expect(await shown(await get(`/health${query}`))).toEqual([503, `${JSON.stringify({ health: "false", reason })}\n`]);
+  expect(await statusAndBody(await get(`/health${query}`))).toEqual([
+    503,
+    `${JSON.stringify({ health: "false", reason })}\n`,
+  ]);
 });
 
 test("a serializable health check needs no leader", async () => {
@@ -132,18 +135,18 @@ test("a serializable health check needs no leader", async () => {
   expect((await get("/health?serializable=true")).status).toBe(200);
 });
 
-test("/readyz shows each check when asked", async () => {
+test("/readyz?verbose lists each check", async () => {
   const { get } = await start();
-  expect(await shown(await get("/readyz?verbose"))).toEqual([
+  expect(await statusAndBody(await get("/readyz?verbose"))).toEqual([
     200,
     "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\nok\n",
   ]);
-  expect(await shown(await get("/readyz"))).toEqual([200, "ok\n"]);
+  expect(await statusAndBody(await get("/readyz"))).toEqual([200, "ok\n"]);
 });
 
-test("/readyz names what failed, unless it is excluded", async () => {
+test("/readyz reports the failed checks, unless they are excluded", async () => {
   const { get, counters } = await start({ readError: new Error("boom"), isLearner: true });
-  expect(await shown(await get("/readyz"))).toEqual([
+  expect(await statusAndBody(await get("/readyz"))).toEqual([
     503,
     "[+]data_corruption ok\n[+]serializable_read ok\n[-]linearizable_read failed: boom\n[-]non_learner failed: not supported for learner\n\n",
   ]);
@@ -153,14 +156,14 @@ test("/readyz names what failed, unless it is excluded", async () => {
   expect(counters.checks.get("readyz/non_learner")).toEqual({ lastPassed: false, passed: 0, failed: 2 });
 });
 
-test("a host outside the whitelist is misdirected", async () => {
+test("a host outside the whitelist gets 421 Misdirected Request", async () => {
   const { get } = await start({ access: { cors: ["*"], hostWhitelist: ["example.com"] } });
   const response = await get("/version");
   expect(response.status).toBe(421);
   expect(await response.text()).toContain("CVE-2018-5702");
 });
 
-test("CORS headers stand on every answer of an allowed origin", async () => {
+test("every response to an allowed origin has CORS headers", async () => {
   const { get } = await start({ access: { cors: ["http://a.example:80"], hostWhitelist: ["*"] } });
   const allowed = await get("/nope", { headers: { origin: "http://a.example:80" } });
   expect(allowed.headers.get("access-control-allow-origin")).toBe("http://a.example:80");
@@ -169,19 +172,19 @@ test("CORS headers stand on every answer of an allowed origin", async () => {
   expect((await get("/any", { method: "OPTIONS" })).status).toBe(200);
 });
 
-/** Sends bytes as they are and reads until the server closes. */
+/** Sends raw text and reads until the server closes the connection. */
 function exchange(base: string, text: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const { hostname, port } = new URL(base);
-    let answer = "";
+    let reply = "";
     const socket = connect(Number(port), hostname, () => socket.write(text));
-    socket.on("data", (chunk: Buffer) => (answer += chunk.toString()));
+    socket.on("data", (chunk: Buffer) => (reply += chunk.toString()));
     socket.on("error", reject);
-    socket.on("close", () => resolve(answer));
+    socket.on("close", () => resolve(reply));
   });
 }
 
-const ignored: Upgrade = (_request, socket) => void socket.end("upgraded");
+const stubUpgrade: Upgrade = (_request, socket) => void socket.end("upgraded");
 
 describe.each([
   ["h2c", "/v3/", "HTTP2-Settings: AAMAAABk\r\nUpgrade: h2c"],
@@ -192,11 +195,11 @@ describe.each([
   const head = `POST /v3/echo HTTP/1.1\r\nHost: a\r\n${offer}\r\nConnection: Upgrade, HTTP2-Settings\r\n`;
 
   test.each([
-    ["sent with the head", "Content-Length: 5\r\n\r\nhello", ""],
+    ["sent with the headers", "Content-Length: 5\r\n\r\nhello", ""],
     ["chunked", "Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n", ""],
     ["sent after 100 Continue", "Content-Length: 5\r\nExpect: 100-continue\r\n\r\n", "hello"],
   ])("with a body that is %s, and the connection stays usable", async (_body, first, second) => {
-    const { base } = await start({ upgrades: route === undefined ? undefined : [[route, ignored]] });
+    const { base } = await start({ upgrades: route === undefined ? undefined : [[route, stubUpgrade]] });
     const socket = connect(Number(new URL(base).port), "127.0.0.1");
     let received = "";
     socket.on("data", (chunk: Buffer) => (received += chunk.toString()));
@@ -213,14 +216,14 @@ describe.each([
   });
 });
 
-test("a WebSocket goes to whom it asks for, if the host is known", async () => {
+test("a WebSocket handshake is routed by its path, if the host is allowed", async () => {
   const access = { cors: [], hostWhitelist: ["good.example"] };
-  const { base } = await start({ access, upgrades: [["/v3/", ignored]] });
-  const wish = (host: string, path: string): string =>
+  const { base } = await start({ access, upgrades: [["/v3/", stubUpgrade]] });
+  const handshake = (host: string, path: string): string =>
     `GET ${path} HTTP/1.1\r\nHost: ${host}\r\nUpgrade: websocket\r\nConnection: close, Upgrade\r\n\r\n`;
-  expect(await exchange(base, wish("good.example", "/v3/watch"))).toBe("upgraded");
-  expect(await exchange(base, wish("evil.example", "/v3/watch"))).toMatch(/^HTTP\/1\.1 421 /);
-  expect(await exchange(base, wish("good.example", "/version"))).toMatch(/^HTTP\/1\.1 200 /);
+  expect(await exchange(base, handshake("good.example", "/v3/watch"))).toBe("upgraded");
+  expect(await exchange(base, handshake("evil.example", "/v3/watch"))).toMatch(/^HTTP\/1\.1 421 /);
+  expect(await exchange(base, handshake("good.example", "/version"))).toMatch(/^HTTP\/1\.1 200 /);
 });
 
 test.each([
@@ -228,12 +231,12 @@ test.each([
   ["/a/../version", "/version"],
   ["/v3", "/v3/"],
   ["//version", "/version"],
-])("%s is sent to %s", async (path, location) => {
+])("%s is redirected to %s", async (path, location) => {
   const { base } = await start();
-  const answer = await exchange(
+  const reply = await exchange(
     base,
     `POST ${path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`,
   );
-  expect(answer).toMatch(/^HTTP\/1\.1 307 /);
-  expect(answer).toContain(`\r\nLocation: ${location}\r\n`);
+  expect(reply).toMatch(/^HTTP\/1\.1 307 /);
+  expect(reply).toContain(`\r\nLocation: ${location}\r\n`);
 });

@@ -17,7 +17,7 @@ import type { HandlerRequest, HandlerResponse } from "./handler.ts";
 import type { HttpServer } from "./server.ts";
 
 /** `write` returns false when more than this is queued on the stream. */
-const waitingBytesHigh = 64 * 1024;
+const highWaterMarkBytes = 64 * 1024;
 /**
  * A response may complete before its request. The rest of the request has this long to arrive before the stream is
  * reset, because clients such as curl treat a reset that arrives with the response as a failure.
@@ -87,7 +87,7 @@ class Http2Request implements HandlerRequest {
     else this.#stream.session.consumed(this.#stream, size);
   }
 
-  /** @param chunk - copied for the listener. */
+  /** Passes a copy of the bytes to the `data` listener. */
   receive(bytes: Uint8Array, start: number, end: number): void {
     this.#onData?.(Buffer.from(bytes.subarray(start, end)));
   }
@@ -104,14 +104,14 @@ class HttpStream extends Http2Stream implements HandlerResponse {
   readonly #isHead: boolean;
   /** Names in lower case. */
   readonly #headers = new Map<string, string>();
-  #isHeadSent = false;
+  #areHeadersSent = false;
   /** The handler has ended its response. */
   #isEnded = false;
   /** The response is complete or aborted. */
-  #isOver = false;
+  #isClosed = false;
   #needsDrain = false;
-  #lingering: Timer | undefined;
-  readonly #headBytes: number;
+  #lingerTimer: Timer | undefined;
+  readonly #headerBytes: number;
   #onDrain: (() => void) | undefined;
   readonly #onClose: (() => void)[] = [];
 
@@ -120,50 +120,50 @@ class HttpStream extends Http2Stream implements HandlerResponse {
     this.#start = start;
     this.#isHead = start.method === "HEAD";
     this.request = new Http2Request(start, this);
-    this.#headBytes = sizeOf(start.list);
+    this.#headerBytes = sizeOf(start.list);
   }
 
   override get path(): string {
     return this.request.url.split("?")[0];
   }
 
-  // ---- Called by the handler-------------------------------------------------------------------------------------
+  // ---- Called by the handler ------------------------------------------------------------------------------------
 
   setHeader(name: string, value: string): void {
     this.#headers.set(name.toLowerCase(), value);
   }
 
   writeHead(status: number, headers: Record<string, string | number> = {}): void {
-    if (this.#isHeadSent || this.#isOver) return;
-    this.#isHeadSent = true;
+    if (this.#areHeadersSent || this.#isClosed) return;
+    this.#areHeadersSent = true;
     for (const [name, value] of Object.entries(headers)) this.setHeader(name, String(value));
     if (!this.#headers.has("date")) this.setHeader("date", new Date(this.#start.clock.now()).toUTCString());
     this.#start.sendHeaders(status, [...this.#headers]);
   }
 
   write(body: string | Uint8Array): boolean {
-    if (this.#isOver || this.#isEnded) return true;
+    if (this.#isClosed || this.#isEnded) return true;
     this.writeHead(200);
     if (this.#isHead) return true;
     this.session.enqueue(this, typeof body === "string" ? Buffer.from(body) : body);
     this.session.pumpStream(this);
-    this.#needsDrain = this.queuedBytes > waitingBytesHigh;
+    this.#needsDrain = this.queuedBytes > highWaterMarkBytes;
     return !this.#needsDrain;
   }
 
   end(body: string | Uint8Array = emptyBytes): void {
-    if (this.#isOver || this.#isEnded) return;
+    if (this.#isClosed || this.#isEnded) return;
     if (body.length > 0) this.write(body);
     else this.writeHead(200);
-    if (this.#isOver) return; // the connection was found broken
+    if (this.#isClosed) return; // the write detected a broken connection
     this.#isEnded = true;
     if (this.queuedBytes === 0) this.#finish();
   }
 
   destroy(): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.session.resetStream(this, ErrorCode.internalError);
-    this.#leave();
+    this.#close();
   }
 
   get writableLength(): number {
@@ -176,7 +176,7 @@ class HttpStream extends Http2Stream implements HandlerResponse {
   }
 
   updateHeldBytes(): void {
-    const heldBytes = this.#isOver ? 0 : this.#headBytes + this.request.withheldBytes;
+    const heldBytes = this.#isClosed ? 0 : this.#headerBytes + this.request.withheldBytes;
     this.session.hold(this, heldBytes - this.heldBytes);
   }
 
@@ -191,12 +191,12 @@ class HttpStream extends Http2Stream implements HandlerResponse {
 
   /** The request is complete; trailers are ignored. */
   onHeaders(): void {
-    this.#lingering?.cancel();
-    if (!this.#isOver) this.request.finish();
+    this.#lingerTimer?.cancel();
+    if (!this.#isClosed) this.request.finish();
   }
 
   onQueueEmpty(): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     if (this.#isEnded) {
       this.#finish();
     } else if (this.#needsDrain) {
@@ -206,27 +206,27 @@ class HttpStream extends Http2Stream implements HandlerResponse {
   }
 
   onAborted(): void {
-    this.#lingering?.cancel();
-    this.#leave();
+    this.#lingerTimer?.cancel();
+    this.#close();
   }
 
   #finish(): void {
     const { session } = this;
     session.beginData(this, 0, true);
     if (this.receivedEnd) session.finished(this);
-    else this.#lingering = this.#start.clock.setTimer(() => session.finished(this), lingerMs);
-    this.#leave();
+    else this.#lingerTimer = this.#start.clock.setTimer(() => session.finished(this), lingerMs);
+    this.#close();
   }
 
-  #leave(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.updateHeldBytes();
     for (const listener of this.#onClose.splice(0)) listener();
   }
 }
 
-/** As node:http gives them: several fields of a name are joined, and the authority is the host. */
+/** Converts headers as node:http does: repeated fields are joined, and `:authority` becomes `host`. */
 function headersOf(list: HeaderList): IncomingHttpHeaders {
   const headers: Record<string, string> = {};
   for (let index = 0; index < list.count; index++) {
@@ -235,7 +235,7 @@ function headersOf(list: HeaderList): IncomingHttpHeaders {
     if (name.startsWith(":")) continue;
     const earlier = headers[name];
     if (earlier === undefined) headers[name] = value;
-    else if (!onlyOnce.has(name)) headers[name] = `${earlier}${name === "cookie" ? "; " : ", "}${value}`;
+    else if (!singletonHeaders.has(name)) headers[name] = `${earlier}${name === "cookie" ? "; " : ", "}${value}`;
   }
   return headers;
 }
@@ -246,5 +246,5 @@ function sizeOf(list: HeaderList): number {
   return size;
 }
 
-/** Further fields of these names are dropped, as node:http does. */
-const onlyOnce = new Set(["authorization", "content-length", "content-type", "host", "origin", "user-agent"]);
+/** As in node:http, repeats of these headers are dropped. */
+const singletonHeaders = new Set(["authorization", "content-length", "content-type", "host", "origin", "user-agent"]);

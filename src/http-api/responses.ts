@@ -6,7 +6,7 @@ import type { HandlerRequest, HandlerResponse } from "./handler.ts";
 
 const plainText = "text/plain; charset=utf-8";
 
-/** `text` plus a newline, marked as text that must not be sniffed. */
+/** Sends `text` and a newline as plain text, with `nosniff`. */
 export function sendError(response: HandlerResponse, status: number, text: string): void {
   send(response, status, `${text}\n`, { "Content-Type": plainText, "X-Content-Type-Options": "nosniff" });
 }
@@ -39,7 +39,7 @@ export function refuseWithoutHost(response: HandlerResponse): void {
   send(response, 400, text, { "Content-Type": plainText, Connection: "close" });
 }
 
-/** Sends the client elsewhere, as Go's `http.Redirect` with status 307 does. */
+/** Redirects with status 307, like Go's `http.Redirect`. */
 export function redirect(request: HandlerRequest, response: HandlerResponse, location: string): void {
   const isRead = request.method === "GET" || request.method === "HEAD";
   const page = `<a href="${location.replaceAll("&", "&amp;").replaceAll('"', "&#34;").replaceAll("<", "&lt;")}">Temporary Redirect</a>.\n\n`;

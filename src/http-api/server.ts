@@ -1,6 +1,6 @@
 /**
  * An HTTP/1.1 server for already accepted sockets: routes by path to handlers, applies the access rules, and closes
- * cleanly. Go's timeouts: five minutes for the head of a request, none for the rest.
+ * gracefully. As in etcd, a request's headers must arrive within five minutes, and there is no other timeout.
  */
 import { createServer, ServerResponse, type IncomingMessage, type Server } from "node:http";
 import type { Duplex } from "node:stream";
@@ -15,29 +15,29 @@ import { completeHead } from "./bare-lf.ts";
 import type { Handler, HandlerRequest, HandlerResponse } from "./handler.ts";
 import { notFound, redirect, refuseWithoutHost, sendError } from "./responses.ts";
 
-/** From the first byte of a request to the end of its head: etcd's `ReadHeaderTimeout`. */
-const headTimeoutMs = 5 * 60_000;
+/** From the first byte of a request to the end of its headers: etcd's `ReadHeaderTimeout`. */
+const headerTimeoutMs = 5 * 60_000;
 
-/** Path prefixes of old API versions → what they mean now. */
-const formerPrefix = "/v3beta/";
-const presentPrefix = "/v3/";
+/** The path prefix of the old API version is an alias of the current one. */
+const legacyPrefix = "/v3beta/";
+const currentPrefix = "/v3/";
 
-/** Takes over the socket of a request that asks for another protocol; `head` are bytes that came after the request. */
+/** Takes over the socket of an upgrade request. `head` holds the bytes that followed the request. */
 export type Upgrade = (request: IncomingMessage, socket: Duplex, head: Uint8Array, url: URL) => void;
 
-/** What there is to see. */
+/** The routes of a server. */
 export interface Site {
   /** Exact paths. */
   readonly pages: ReadonlyMap<string, Handler>;
-  /** Tried in order when no exact path fits; a prefix ends with `/`. */
+  /** Tried in order if no exact path matches. A prefix ends with `/`. */
   readonly prefixes?: readonly (readonly [string, Handler])[];
-  /** WebSockets, by prefix; an upgrade to anything else, or elsewhere, is handled as an ordinary request. */
+  /** WebSocket handlers by prefix. An upgrade to another protocol or on another path is served as an ordinary request. */
   readonly upgrades?: readonly (readonly [string, Upgrade])[];
 }
 
 export interface HttpServerOptions extends Site {
   readonly clock: Clock;
-  /** If true, {@link HttpServer.show} will add routes, and requests for unknown paths wait for them. Default false. */
+  /** If true, {@link HttpServer.setRoutes} will add routes, and requests for unknown paths wait for them. Default false. */
   readonly isOpening?: boolean;
   /** Undefined: no host or origin checks (metrics and peer listeners). */
   readonly access?: AccessRules | undefined;
@@ -50,7 +50,7 @@ export class HttpServer {
   readonly #server: Server;
   readonly #clock: Clock;
   readonly #access: AccessRules | undefined;
-  #site: Site;
+  #routes: Site;
   #isOpening: boolean;
   /** Requests for routes that do not exist yet, by connection, each with the function that serves it. */
   readonly #waiting = new Map<HandlerResponse | Duplex, () => void>();
@@ -58,10 +58,10 @@ export class HttpServer {
   readonly #connections: HttpConnections;
 
   constructor(options: HttpServerOptions) {
-    this.#site = options;
+    this.#routes = options;
     this.#access = options.access;
     this.#isOpening = options.isOpening ?? false;
-    this.#connections = new HttpConnections(options.clock, headTimeoutMs);
+    this.#connections = new HttpConnections(options.clock, headerTimeoutMs);
     this.#clock = options.clock;
     const settings = {
       maxHeaderSize: headBytesMax,
@@ -73,7 +73,7 @@ export class HttpServer {
     };
     this.#server = createServer(settings, (request, response) => {
       this.#connections.began(request, response, () => {
-        this.#date(response);
+        this.#setDate(response);
         if (request.httpVersion === "1.1" && request.headers.host === undefined) refuseWithoutHost(response);
         else this.serve(request, response, this.#identities.get(request.socket));
       });
@@ -85,9 +85,9 @@ export class HttpServer {
     }
   }
 
-  /** Serves these routes from now on. @param site.isOpening - more will follow. */
-  show({ isOpening = false, ...site }: Site & { readonly isOpening?: boolean }): void {
-    this.#site = site;
+  /** Replaces the routes. @param routes.isOpening - more routes will follow. */
+  show({ isOpening = false, ...routes }: Site & { readonly isOpening?: boolean }): void {
+    this.#routes = routes;
     this.#isOpening = isOpening;
     const waiting = [...this.#waiting.values()];
     this.#waiting.clear();
@@ -101,13 +101,13 @@ export class HttpServer {
 
   /** Whether there is a handler for this exact path. @param target - path and query. */
   hasPage(target: string): boolean {
-    return this.#site.pages.has(target.replace(/[?#].*$/s, ""));
+    return this.#routes.pages.has(target.replace(/[?#].*$/s, ""));
   }
 
   /**
    * Serves a socket.
    *
-   * @param firstBytes - what was read of it already, the socket being paused since; the bytes are kept.
+   * @param firstBytes - bytes already read from the socket, which must be paused. They are retained.
    * @param accepted - the connection from which the socket was detached.
    */
   handleSocket(socket: Duplex, firstBytes?: Uint8Array, accepted?: Pick<Connection, "tls" | "slot">): void {
@@ -124,19 +124,19 @@ export class HttpServer {
     });
   }
 
-  /** Serves one request of any HTTP version. @param tls - what the client proved, under TLS. */
+  /** Serves one request of any HTTP version. @param tls - the client's TLS identity; undefined without TLS. */
   serve(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
-    const { pages, prefixes = [] } = this.#site;
+    const { pages, prefixes = [] } = this.#routes;
     const access = this.#access;
     const url = this.#urlOf(request);
     if (access !== undefined && answeredByRules(access, request, response, { tls, path: url?.pathname })) return;
     if (url === undefined) return notFound(response);
     const path = normalizeUrlPath(rawPath(request, url));
-    const page = pages.get(path) ?? prefixes.find(([prefix]) => path.startsWith(prefix))?.[1];
+    const handler = pages.get(path) ?? prefixes.find(([prefix]) => path.startsWith(prefix))?.[1];
     if (prefixes.some(([prefix]) => prefix === `${path}/`)) redirect(request, response, `${path}/${url.search}`);
     else if (path !== rawPath(request, url)) redirect(request, response, path + url.search);
-    else if (page !== undefined) page(request, response, url);
-    else if (this.#isOpening) this.#await(request, response, tls);
+    else if (handler !== undefined) handler(request, response, url);
+    else if (this.#isOpening) this.#waitForRoute(request, response, tls);
     else notFound(response);
   }
 
@@ -152,7 +152,7 @@ export class HttpServer {
   }
 
   /** The route may be added soon. An HTTP/2 request cannot wait, because its body is not buffered. */
-  #await(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
+  #waitForRoute(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
     if (request.httpVersion === undefined || this.#waiting.size >= waitingMax) {
       sendError(response, 503, "the member is starting");
       return;
@@ -161,7 +161,7 @@ export class HttpServer {
     response.on("close", () => this.#waiting.delete(response));
   }
 
-  /** Hands a WebSocket to whom it asks for; the wish for anything else (h2c) is left unheard, as in Go. */
+  /** Passes a WebSocket to the handler for its path. As in Go, other upgrade offers (h2c) are ignored. */
   #upgrade(request: IncomingMessage, socket: Duplex, head: Uint8Array): void {
     this.#connections.handedOver(socket);
     const url = this.#urlOf(request);
@@ -169,18 +169,18 @@ export class HttpServer {
     if (!isWebSocket(request)) return this.#serveWithoutUpgrade(request, socket, head);
     if (this.#isOpening && this.#waiting.size < waitingMax) {
       this.#waiting.set(socket, () => this.#upgrade(request, socket, head));
-      socket.on("error", () => undefined); // Node has left it without a listener
+      socket.on("error", () => undefined); // Node.js has removed its own listener
       socket.once("close", () => this.#waiting.delete(socket));
       return;
     }
-    const upgrade = this.#site.upgrades?.find(([prefix]) => url?.pathname.startsWith(prefix) === true)?.[1];
+    const upgrade = this.#routes.upgrades?.find(([prefix]) => url?.pathname.startsWith(prefix) === true)?.[1];
     if (upgrade === undefined || url === undefined) return this.#serveWithoutUpgrade(request, socket, head);
     const access = this.#access;
-    if (access !== undefined && this.#refusedByRules(access, request, socket, url)) return;
+    if (access !== undefined && this.#applyRulesToUpgrade(access, request, socket, url)) return;
     upgrade(request, socket, head, url);
   }
 
-  /** Node has given the request up to the upgrade, its body included: it is read once more, without the wish. */
+  /** Node.js stops parsing a request that it upgrades, including its body, so parse it again without the upgrade headers. */
   #serveWithoutUpgrade(
     { method, url, httpVersion, rawHeaders }: IncomingMessage,
     socket: Duplex,
@@ -195,10 +195,13 @@ export class HttpServer {
     this.handleSocket(socket, Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), head]));
   }
 
-  /** Applies the access rules to a request whose response Node no longer sends. */
-  #refusedByRules(access: AccessRules, request: IncomingMessage, socket: Duplex, url: URL): boolean {
+  /**
+   * Applies the access rules to an upgrade request, for which Node.js creates no response. @returns true if they
+   * responded.
+   */
+  #applyRulesToUpgrade(access: AccessRules, request: IncomingMessage, socket: Duplex, url: URL): boolean {
     const response = new ServerResponse(request);
-    this.#date(response);
+    this.#setDate(response);
     response.shouldKeepAlive = false;
     // Node's types want a net.Socket; any duplex stream will do.
     const bare = socket as Parameters<ServerResponse["assignSocket"]>[0];
@@ -210,13 +213,13 @@ export class HttpServer {
     return false;
   }
 
-  /** Node would look at a clock of its own. */
-  #date(response: ServerResponse): void {
+  /** Sets the Date header from the platform's clock instead of Node's. */
+  #setDate(response: ServerResponse): void {
     response.sendDate = false;
     response.setHeader("Date", new Date(this.#clock.now()).toUTCString());
   }
 
-  /** The request's target, with former prefixes brought up to date; undefined when it is none. */
+  /** Parses the request target and rewrites `/v3beta/` to `/v3/`. Returns undefined if the target is invalid. */
   #urlOf(request: HandlerRequest): URL | undefined {
     const target = request.url ?? "/";
     let url: URL;
@@ -227,8 +230,8 @@ export class HttpServer {
     } catch {
       return undefined;
     }
-    const isFormer = this.#access !== undefined && url.pathname.startsWith(formerPrefix);
-    if (isFormer) url.pathname = presentPrefix + url.pathname.slice(formerPrefix.length);
+    const isLegacy = this.#access !== undefined && url.pathname.startsWith(legacyPrefix);
+    if (isLegacy) url.pathname = currentPrefix + url.pathname.slice(legacyPrefix.length);
     return url;
   }
 }
@@ -239,7 +242,7 @@ function isWebSocket({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === "websocket" && !hasBody;
 }
 
-/** The path as it stands in the request: a URL has its dot segments resolved, but Go sends the client to the clean path. */
+/** The path with its dot segments. `URL` resolves them silently, but Go redirects to the clean path. */
 function rawPath({ url: target = "/" }: HandlerRequest, url: URL): string {
   if (!/\/\.{1,2}(?=[/?]|$)/.test(target) || !target.startsWith("/")) return url.pathname;
   return target.replace(/\?.*$/s, "");

@@ -1,12 +1,12 @@
-/** `/version`: what this member, the cluster and the store are. */
+/** `/version`: the server, cluster and storage versions. */
 import type { Handler } from "./handler.ts";
 import { onlyGet, sendJson } from "./responses.ts";
 
 export interface Versions {
   readonly server: string;
-  /** Undefined until the members have agreed. */
+  /** Undefined until the cluster version has been decided. */
   readonly cluster: string | undefined;
-  /** Undefined when the store does not say. */
+  /** Undefined if the database has no storage version. */
   readonly storage: string | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * `--discovery-srv` of both proxies: the members' client ports by DNS, and of them those that prove to belong to the
- * domain, unless insecure records are accepted.
+ * `--discovery-srv` for both proxies: looks up the members' client endpoints in DNS. Without `--insecure-discovery`, it
+ * keeps only those that present a certificate for the domain.
  *
  * @see etcd server/etcdmain/util.go, client/pkg/transport/tls.go
  */
@@ -10,7 +10,7 @@ import type { Address } from "../platform/address.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { ClientTls } from "../platform/tls.ts";
 
-/** For one handshake, as in etcd. */
+/** The same as in etcd. */
 const handshakeTimeoutMs = 5000;
 
 export interface EndpointDiscovery {
@@ -19,11 +19,11 @@ export interface EndpointDiscovery {
   readonly serviceName: string;
   /** `--insecure-discovery`. */
   readonly acceptsInsecure: boolean;
-  /** `--trusted-ca-file` or `--cacert`; empty: the system's. */
+  /** `--trusted-ca-file` or `--cacert`; empty: the system's roots. */
   readonly caFile: string;
 }
 
-/** @throws {Error} with etcd's text, by rejection, when DNS has no records. */
+/** @throws {Error} by rejection, with etcd's message, if there are no SRV records. */
 export async function discoverEndpoints(discovery: EndpointDiscovery, platform: Platform): Promise<ClientRecord[]> {
   const { domain, serviceName, acceptsInsecure } = discovery;
   if (domain === "") return [];
@@ -36,13 +36,13 @@ export async function discoverEndpoints(discovery: EndpointDiscovery, platform: 
   log.info("discovered cluster from SRV", fields(found));
   if (acceptsInsecure) return found;
   log.info("validating discovered SRV endpoints", fields(found));
-  const { valid, error } = await validated(found, discovery, platform);
+  const { valid, error } = await validateRecords(found, discovery, platform);
   if (error === undefined) log.info("using validated discovered SRV endpoints", fields(valid));
   else log.warn("failed to validate discovered endpoints", { ...fields(valid), error });
   return valid;
 }
 
-async function validated(
+async function validateRecords(
   records: readonly ClientRecord[],
   discovery: EndpointDiscovery,
   platform: Platform,
@@ -71,10 +71,10 @@ async function validated(
   return { valid, error: problems.length === 0 ? undefined : new Error(problems.join(",")) };
 }
 
-/** Resolves when who answers there has a certificate for the domain. @throws {NetworkError} by rejection. */
+/** Resolves if the server at `address` has a certificate for the domain. @throws {NetworkError} by rejection. */
 export type EndpointCheck = (address: Address) => Promise<void>;
 
-/** @throws {NetworkError} `ETLS` for a CA file that cannot be used. By rejection. */
+/** @throws {NetworkError} by rejection, `ETLS` if the CA file is unusable. */
 export async function endpointCheck(
   { domain, caFile }: Pick<EndpointDiscovery, "domain" | "caFile">,
   { network, log }: Platform,

@@ -1,10 +1,11 @@
 /**
- * Operational errors: what a client may be told. Clients compare the message text, so every text is etcd's, byte for byte.
+ * Operational errors that are returned to clients. Clients compare the message text, so every message is etcd's, byte
+ * for byte.
  *
- * One table ({@link reasons}) maps a reason to its gRPC code and message; {@link EtcdError} carries a reason through the
- * layers. Branch on `reason`, never on the text. Sources: etcd api/v3rpc/rpctypes/error.go,
+ * {@link reasons} maps a reason to its gRPC code and message, and {@link EtcdError} carries a reason through the
+ * layers. Branch on `reason`, never on the message. Sources: etcd api/v3rpc/rpctypes/error.go,
  * server/etcdserver/errors/errors.go, server/auth/store.go and the map in server/etcdserver/api/v3rpc/util.go; codes as
- * of etcd 3.6. Reasons whose code is `Unknown` are those etcd forgets to map (or maps to a plain error), kept so.
+ * of etcd 3.6. A reason has the code `Unknown` if etcd does not map it to a gRPC status.
  */
 
 /** gRPC status codes. */
@@ -29,7 +30,7 @@ export const Code = {
 } as const;
 export type Code = (typeof Code)[keyof typeof Code];
 
-/** Name of a status code as Go prints it; `Code(n)` for one that is not defined. */
+/** The name of a status code as grpc-go prints it; `Code(n)` for an undefined code. */
 export function codeName(code: number): string {
   for (const [name, value] of Object.entries(Code)) if (value === code) return name;
   return `Code(${code})`;
@@ -37,7 +38,7 @@ export function codeName(code: number): string {
 
 interface Reason {
   readonly code: Code;
-  /** The whole text, or its fixed start when the reason takes a detail. */
+  /** The whole message, or its fixed prefix if the reason takes a detail. */
   readonly message: string;
 }
 
@@ -113,7 +114,7 @@ export const reasons = {
   rangeStreamRevisionFilter: { code: Code.Unimplemented, message: "RangeStream does not support revision filters" },
   rangeStreamByProxy: { code: Code.Unimplemented, message: "RangeStream is not supported by the gRPC proxy" },
 
-  // Auth, as clients see it
+  // Auth errors returned to clients
   authNotEnabled: { code: Code.FailedPrecondition, message: "etcdserver: authentication is not enabled" },
   rootUserNotExist: { code: Code.FailedPrecondition, message: "etcdserver: root user does not exist" },
   rootRoleNotExist: { code: Code.FailedPrecondition, message: "etcdserver: root user does not have root role" },
@@ -146,7 +147,7 @@ export const reasons = {
   passwordTooLong: { code: Code.Unknown, message: "bcrypt: password length exceeds 72 bytes" },
   verifyOnlyKey: { code: Code.Unknown, message: "auth: token signing attempted with verify-only key" },
 
-  // Auth, texts of the inside: logs, start-up, and cases that etcd leaves unmapped
+  // The auth store's internal errors: for logs, startup, and cases that etcd leaves unmapped
   internalRootUserNotExist: { code: Code.Unknown, message: "auth: root user does not exist" },
   internalRootRoleNotExist: { code: Code.Unknown, message: "auth: root user does not have root role" },
   internalUserAlreadyExists: { code: Code.Unknown, message: "auth: user already exists" },
@@ -192,14 +193,15 @@ export const reasons = {
   contextCanceled: { code: Code.Canceled, message: "context canceled" },
   contextDeadlineExceeded: { code: Code.DeadlineExceeded, message: "context deadline exceeded" },
 
-  // Made by the gRPC layer; those that end in a blank take a detail: `new EtcdError("unmarshalling", { detail })`
+  // Errors of the gRPC layer. A message that ends in a space takes a detail: `new EtcdError("unmarshalling", { detail
+  // })`
   messageTooLarge: { code: Code.ResourceExhausted, message: "grpc: received message larger than max " },
   unknownService: { code: Code.Unimplemented, message: "unknown service " },
   unknownServiceMethod: { code: Code.Unimplemented, message: "unknown method " },
   unmarshalling: { code: Code.Internal, message: "grpc: error unmarshalling request: " },
   healthUnknownService: { code: Code.NotFound, message: "unknown service" },
 
-  // Lock and election services, whose inner client's errors reach the caller unmapped
+  // Lock and election services, which return the errors of etcd's internal client unmapped
   recipeLeaseNotFound: { code: Code.Unknown, message: "etcdserver: requested lease not found" },
   recipeEmptyKey: { code: Code.Unknown, message: "etcdserver: key is not provided" },
   electionNoLeader: { code: Code.Unknown, message: "election: no leader" },
@@ -212,8 +214,8 @@ export const reasons = {
 export type ReasonName = keyof typeof reasons;
 
 /**
- * Texts for `WatchResponse.cancel_reason`: not statuses, the stream lives on. Start revisions below zero and requests on
- * compacted ones use the message of `compacted`; refusals by auth print the status as Go does (see {@link statusText}).
+ * Values of `WatchResponse.cancel_reason`. They cancel one watch, and the stream stays open. A negative or compacted
+ * start revision uses `compacted`. Auth errors are formatted with {@link statusText}.
  */
 export const cancelReasons = {
   emptyRange: "mvcc: watcher range is empty",
@@ -221,13 +223,13 @@ export const cancelReasons = {
   compacted: reasons.compacted.message,
 } as const;
 
-/** An operational error: expected, reported to the client with `code` and `message`, after which everything goes on. */
+/** An expected error that is returned to the client with `code` and `message`. The member keeps running. */
 export class EtcdError extends Error {
   override readonly name = "EtcdError";
   readonly reason: ReasonName;
   readonly code: Code;
 
-  /** @param options.detail - the variable end of the text, for the reasons that have one. */
+  /** @param options.detail - the variable suffix of the message, for reasons that have one. */
   constructor(reason: ReasonName, options?: { readonly cause?: unknown; readonly detail?: string }) {
     const { code, message } = reasons[reason];
     super(message + (options?.detail ?? ""), options?.cause === undefined ? undefined : { cause: options.cause });
@@ -236,7 +238,7 @@ export class EtcdError extends Error {
   }
 }
 
-/** A status as Go prints it: `rpc error: code = InvalidArgument desc = etcdserver: user name is empty`. */
+/** Formats a status as grpc-go does: `rpc error: code = InvalidArgument desc = etcdserver: user name is empty`. */
 export function statusText(code: number, message: string): string {
   return `rpc error: code = ${codeName(code)} desc = ${message}`;
 }

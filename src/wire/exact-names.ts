@@ -1,7 +1,7 @@
 /**
- * Names of users and roles as strings, without loss. etcd up to 3.6 accepts any bytes in a protobuf string and stores them, so
- * replacing invalid UTF-8 would write other rows than upstream. In a name that is not valid UTF-8, each byte from 0x80 on
- * becomes the unpaired surrogate U+DC00 + byte, which no valid name contains.
+ * Lossless conversion of user and role names to strings. etcd up to 3.6 accepts and stores any bytes in a protobuf
+ * string, so replacing invalid UTF-8 would make the stored rows differ from upstream's. In a name that is not valid
+ * UTF-8, each byte from 0x80 up becomes the unpaired surrogate U+DC00 + byte, which no valid name contains.
  */
 import { isUtf8 } from "node:buffer";
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
@@ -47,7 +47,7 @@ export class NameCache {
   }
 }
 
-/** @param decode - for the message's strings. */
+/** @param decode - decodes the message's string fields. */
 export function decodeWithNames<T>(codec: GeneratedCodec<T>, bytes: Uint8Array, decode = decodeName): T {
   return codec.decode(new BinaryReader(bytes, decode));
 }

@@ -13,7 +13,7 @@ function filesOf(folder: string): Map<string, string> {
   return new Map(names.sort().map((name) => [name, readFileSync(join(folder, name), "utf8")]));
 }
 
-test("the committed codecs are what the .proto files generate", (context) => {
+test("the committed codecs match the output of the generator", (context) => {
   const fresh = mkdtempSync(join(tmpdir(), "quorate-gen-"));
   try {
     const run = spawnSync(process.execPath, [generator, fresh], { encoding: "utf8" });

@@ -1,4 +1,7 @@
-/** Runs a generated codec on a log entry or a database row, and skips unknown fields as a lenient {@link WireReader} does. */
+/**
+ * Runs a generated codec on a Raft entry or a database row, and skips unknown fields as a lenient {@link WireReader}
+ * does.
+ */
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { decodeName, type GeneratedCodec } from "./exact-names.ts";
 import { WireReader } from "./hot/wire-reader.ts";

@@ -2,7 +2,7 @@
 import { sizeOfVarint, writeVarint, writeVarint64 } from "./hot/wire-writer.ts";
 
 /** A tag and a 64-bit varint. */
-const fieldHeadBytesMax = 15;
+const fieldHeaderBytesMax = 15;
 
 export class MessageBuilder {
   #buffer: Uint8Array;
@@ -29,12 +29,12 @@ export class MessageBuilder {
   }
 
   varintField(number: number, value: bigint): void {
-    this.#reserve(fieldHeadBytesMax);
+    this.#reserve(fieldHeaderBytesMax);
     this.#length = writeVarint64(this.#buffer, writeVarint(this.#buffer, this.#length, number * 8), value);
   }
 
   bytesField(number: number, value: Uint8Array): void {
-    this.#reserve(fieldHeadBytesMax + value.length);
+    this.#reserve(fieldHeaderBytesMax + value.length);
     const start = writeVarint(this.#buffer, writeVarint(this.#buffer, this.#length, number * 8 + 2), value.length);
     this.#buffer.set(value, start);
     this.#length = start + value.length;
@@ -42,7 +42,7 @@ export class MessageBuilder {
 
   /** Starts an embedded message. @returns the offset to pass to {@link endMessage}. */
   beginMessage(number: number): number {
-    this.#reserve(fieldHeadBytesMax);
+    this.#reserve(fieldHeaderBytesMax);
     this.#length = writeVarint(this.#buffer, this.#length, number * 8 + 2) + 1;
     return this.#length;
   }

@@ -6,9 +6,9 @@ type ScalarKind = "bytes" | "string" | "bool" | "int64" | "uint64" | "uint32";
 
 interface FieldNames {
   readonly number: number;
-  /** As in the .proto file; what answers use. */
+  /** The name in the .proto file, used in JSON responses. */
   readonly name: string;
-  /** In lowerCamelCase; what errors name. */
+  /** The lowerCamelCase name, used in error messages. */
   readonly jsonName: string;
   readonly isRepeated: boolean;
   /** Full name of the oneof that the field belongs to. */
@@ -28,23 +28,23 @@ export type Field = FieldNames &
 
 export interface MessageType {
   readonly name: string;
-  /** By both of its names. */
+  /** Keyed by both `name` and `jsonName`. */
   readonly byName: ReadonlyMap<string, Field>;
   readonly byNumber: ReadonlyMap<number, Field>;
 }
 
-const known = new Map<string, MessageType>();
+const typeCache = new Map<string, MessageType>();
 
-/** The type of that full name, read from the schema when first asked for. */
+/** Returns the message type with this full name. The schema is parsed on first use. */
 export function messageType(name: string): MessageType {
-  const found = known.get(name);
+  const found = typeCache.get(name);
   if (found !== undefined) return found;
   const text = messageFields[name];
-  assert(text !== undefined, "a message of the schema");
+  assert(text !== undefined, "the message is in the schema");
   const byName = new Map<string, Field>();
   const byNumber = new Map<number, Field>();
   const type: MessageType = { name, byName, byNumber };
-  known.set(name, type); // before the fields: messages contain themselves
+  typeCache.set(name, type); // before parsing the fields, because messages can be recursive
   for (const line of text === "" ? [] : text.split(",")) {
     const field = parseField(line, name);
     byName.set(field.name, field);
@@ -54,7 +54,7 @@ export function messageType(name: string): MessageType {
   return type;
 }
 
-/** `5 filters *etcdserverpb.WatchCreateRequest.FilterType`, perhaps with the name of a oneof behind. */
+/** Parses `5 filters *etcdserverpb.WatchCreateRequest.FilterType`, optionally followed by the name of a oneof. */
 function parseField(line: string, message: string): Field {
   const [number, name, typeText, oneof] = line.split(" ");
   const isRepeated = typeText.startsWith("*");
@@ -71,8 +71,8 @@ function parseField(line: string, message: string): Field {
   if (values === undefined) return { ...names, kind: "message", type: messageType(type) };
   const numbers = new Map<string, number>();
   const valueNames = new Map<number, string>();
-  for (const one of values.split(" ")) {
-    const [value, digits] = one.split("=");
+  for (const pair of values.split(" ")) {
+    const [value, digits] = pair.split("=");
     numbers.set(value, Number(digits));
     valueNames.set(Number(digits), value);
   }

@@ -13,7 +13,7 @@ import { MessageBuilder } from "./message-builder.ts";
 import { type Field, messageType, type MessageType } from "./message-type.ts";
 import { WireError } from "./wire-error.ts";
 
-/** Fields at all nesting levels together. */
+/** Maximum number of fields, over all nesting levels, in a request that is not wide. */
 const narrowFieldsMax = 2048;
 /** Shorter requests are cheap whatever they contain. */
 const uncountedBytesMax = 128;
@@ -24,7 +24,10 @@ const depthMax = 2 * (txnDepthMax + 1);
 /** Skipping a field costs a fraction of a work unit. */
 const skipUnits = 1 / 16;
 
-/** The number of fields, as a measure of the cost of decoding; Infinity if the request is wide. Reads a bounded number. */
+/**
+ * The number of fields, as a measure of decoding cost, or Infinity if the request is wide. The counting itself is
+ * bounded.
+ */
 export function widthOf(type: MessageType, bytes: Uint8Array): number {
   if (bytes.length <= uncountedBytesMax) return 0;
   try {
@@ -32,7 +35,7 @@ export function widthOf(type: MessageType, bytes: Uint8Array): number {
     return left < 0 ? Infinity : narrowFieldsMax - left;
   } catch (error) {
     if (!(error instanceof WireError)) throw error;
-    // The handler's decoder may read on where this one stops.
+    // The handler's decoder may continue past this error, so assume the worst case.
     return bytes.length > narrowFieldsMax ? Infinity : bytes.length;
   }
 }

@@ -1,4 +1,4 @@
-/** Malformed protobuf from outside. Nothing was changed; the text follows Go's generated code. */
+/** Malformed protobuf input. Nothing was changed. The message follows Go's generated code. */
 import { messageOf } from "../base/errors.ts";
 import { EtcdError } from "./errors.ts";
 
@@ -7,9 +7,9 @@ export class WireError extends Error {
 }
 
 /**
- * Decodes a client's message; what is malformed becomes the status that grpc-go answers with.
+ * Decodes a client's message, and converts a decoding error to the status that grpc-go returns.
  *
- * @throws {EtcdError} `unmarshalling`, or the decoder's own.
+ * @throws {EtcdError} `unmarshalling`, or an `EtcdError` of the decoder.
  */
 export function decodeRequest<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T {
   try {
@@ -20,7 +20,7 @@ export function decodeRequest<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8A
   }
 }
 
-/** The generated codecs have words of their own for a message that is cut short. */
+/** Maps the generated codecs' error for a truncated message to Go's. */
 function goText(cause: unknown): string {
   const text = messageOf(cause);
   return text === "premature EOF" ? "unexpected EOF" : text;

@@ -23,12 +23,12 @@ let scheduler: Scheduler;
 let internet: VirtualInternet;
 let server: GrpcServer;
 /** What the member received on watch streams, in order: `create k`, `cancel 1`, `progress`, `closed`. */
-let told: string[];
+let memberLog: string[];
 
 beforeEach(async () => {
   scheduler = new Scheduler();
   internet = new VirtualInternet();
-  told = [];
+  memberLog = [];
   const clock = new VirtualClock(scheduler);
   server = new GrpcServer({ clock });
   await internet
@@ -81,16 +81,16 @@ function serveWatches(
       send: (response) =>
         void call.send(WatchResponse.encode({ ...WatchResponse.create(), header: header(10n), ...response }).finish()),
     };
-    call.onClose(() => told.push("closed"));
+    call.onClose(() => memberLog.push("closed"));
     call.onMessage((bytes) => {
       const { createRequest, cancelRequest, progressRequest } = WatchRequest.decode(bytes);
       if (createRequest !== undefined) {
         const name = Buffer.from(createRequest.key).toString();
-        told.push(`create ${name} ${createRequest.startRevision}`);
+        memberLog.push(`create ${name} ${createRequest.startRevision}`);
         onCreate(stream, name, ++watches, createRequest.startRevision);
-      } else if (cancelRequest !== undefined) told.push(`cancel ${cancelRequest.watchId}`);
+      } else if (cancelRequest !== undefined) memberLog.push(`cancel ${cancelRequest.watchId}`);
       else if (progressRequest !== undefined) {
-        told.push("progress");
+        memberLog.push("progress");
         stream.send({ watchId: -1n });
       }
     });
@@ -126,7 +126,7 @@ test("closing the watches before their stream is open creates no watch on the me
   const { seen } = watch(watcher, "k");
   watcher.close();
   await scheduler.runFor(1_000);
-  expect(told.filter((request) => request !== "closed")).toEqual([]);
+  expect(memberLog.filter((request) => request !== "closed")).toEqual([]);
   expect(seen).toEqual([]);
 });
 
@@ -184,7 +184,7 @@ test("the created response of a cancelled watch is not attributed to the next wa
   await scheduler.runFor(1_000);
   expect(first.seen).toEqual(["closed: by the client"]);
   expect(second.seen).toEqual(["second@11"]);
-  expect(told).toEqual(["create ready 0", "create first 0", "cancel 2", "create second 0"]);
+  expect(memberLog).toEqual(["create ready 0", "create first 0", "cancel 2", "create second 0"]);
 });
 
 test("a watch added from another watch's callback is created only once", async () => {
@@ -195,7 +195,7 @@ test("a watch added from another watch's callback is created only once", async (
   const watcher = new Watches(connect());
   watcher.watch({ key: key("refused") }, { response: () => undefined, closed: () => void watch(watcher, "again") });
   await scheduler.runFor(1_000);
-  expect(told).toEqual(["create refused 0", "create again 0"]);
+  expect(memberLog).toEqual(["create refused 0", "create again 0"]);
 });
 
 test("progress requested immediately after adding watches is delivered to all of them", async () => {
@@ -204,7 +204,7 @@ test("progress requested immediately after adding watches is delivered to all of
   const watches = [watch(watcher, "a"), watch(watcher, "b")];
   await watcher.requestProgress();
   await scheduler.runFor(1_000);
-  expect(told).toEqual(["create a 0", "create b 0", "progress"]);
+  expect(memberLog).toEqual(["create a 0", "create b 0", "progress"]);
   for (const { seen } of watches) expect(seen).toEqual(["progress 10"]);
 });
 
@@ -258,7 +258,7 @@ test("a revision is delivered completely and once if the stream is lost between 
   const { seen } = watch(new Watches(connect()), "k");
   await scheduler.runFor(1_000);
   expect(seen).toEqual(["a@11", "b@11"]);
-  expect(told).toContain("create k 11");
+  expect(memberLog).toContain("create k 11");
 });
 
 test("a watch whose resume revision was compacted ends with the compaction error", async () => {
@@ -272,7 +272,7 @@ test("a watch whose resume revision was compacted ends with the compaction error
   const { seen } = watch(new Watches(connect()), "k", 5n);
   await scheduler.runFor(1_000);
   expect(seen).toEqual(["k@11", "cancelled", "closed: etcdserver: mvcc: required revision has been compacted"]);
-  expect(told).toContain("create k 12");
+  expect(memberLog).toContain("create k 12");
 });
 
 /** Issues a new token for each request, after a delay. `used` records the token of every watch stream. */

@@ -3,8 +3,8 @@ import type { ClientBudget, Holder } from "../../http2/client-budget.ts";
 import type { Address } from "../../platform/address.ts";
 
 /**
- * Linux reports a socket as writable when a third of its send buffer of up to 4 MiB is free. A client that reads at the
- * minimum rate of 64 KiB per second needs this long for that.
+ * Linux reports a socket as writable when a third of its send buffer of up to 4 MiB is free. Freeing that much takes
+ * this long at the minimum read rate of 64 KiB per second.
  */
 const socketProgressDelayMs = 22_000;
 
@@ -17,7 +17,7 @@ export interface HeldExchange {
   requestBytes(): number;
   /** Responses that are not yet encoded. */
   unencodedBytes(): number;
-  /** Text that the client has not taken. */
+  /** JSON text that is buffered for the client. */
   unsentBytes(): number;
   abort(): void;
 }

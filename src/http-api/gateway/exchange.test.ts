@@ -7,11 +7,11 @@ import { PutResponse, RangeResponse, WatchRequest, WatchResponse } from "../../w
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { GatewayExchange, type GatewayOutput } from "./exchange.ts";
 
-class Recorded implements GatewayOutput {
+class RecordingOutput implements GatewayOutput {
   status = 0;
   text = "";
   isClosed = false;
-  hasRoom = true;
+  acceptsMore = true;
   bufferedBytes = 0;
 
   headers: Readonly<Record<string, string>> = {};
@@ -29,7 +29,7 @@ class Recorded implements GatewayOutput {
 
   write(text: string): boolean {
     this.text += text;
-    return this.hasRoom;
+    return this.acceptsMore;
   }
 
   isAborted = false;
@@ -58,7 +58,7 @@ function start(path: string, headers: Record<string, string> = {}, maxReceiveByt
     seen.stream = call;
     call.onMessage((message) => seen.requests.push(message));
   });
-  const output = new Recorded();
+  const output = new RecordingOutput();
   const remote = { host: "::1", port: 1 };
   const body = { isPaused: false, pause: () => (body.isPaused = true), resume: () => (body.isPaused = false) };
   const exchange = new GatewayExchange({ grpc, clock }, { method: "POST", path, headers, remote, body }, output);
@@ -67,7 +67,7 @@ function start(path: string, headers: Record<string, string> = {}, maxReceiveByt
 
 const handled = (grpc: GrpcServer, path: string): number[] => grpc.route(path)?.stats.handled ?? [];
 
-test("a client that goes away cancels its call", () => {
+test("a client that disconnects cancels its call", () => {
   const { exchange, seen, grpc, send, output } = start("/v3/kv/put");
   send("{}");
   let isCancelled = false;
@@ -96,7 +96,7 @@ test("headers become metadata", () => {
   expect(names.map((name) => seen.unary?.metadata(name))).toEqual(["token", "true", "curl", undefined, "::1"]);
 });
 
-test("who is not known is told so in a header too, written as Go writes it", () => {
+test("Unauthenticated sets the Www-Authenticate header, with Go's capitalization", () => {
   const { seen, send, output } = start("/v3/kv/put");
   send("{}");
   seen.unary?.fail(Code.Unauthenticated, "etcdserver: invalid auth token");
@@ -104,14 +104,14 @@ test("who is not known is told so in a header too, written as Go writes it", () 
   expect(output.headers).toHaveProperty("Www-Authenticate", "etcdserver: invalid auth token");
 });
 
-test("a request larger than the server takes is refused, however it is sent", () => {
+test("a request above the size limit is rejected, even if it arrives in small chunks", () => {
   const { send, output } = start("/v3/kv/put");
   for (let at = 0; at < 10 && !output.isClosed; at++) send(at === 0 ? `{"value":"${"A".repeat(500)}` : "A".repeat(500));
   expect(output.status).toBe(429);
   expect(output.text).toContain("grpc: received message larger than max");
 });
 
-test("a stream that cannot be read any more is half-closed, and goes on answering", () => {
+test("invalid JSON half-closes a stream, and responses continue", () => {
   const { send, seen, output } = start("/v3/watch");
   let isHalfClosed = false;
   seen.stream?.onHalfClose(() => (isHalfClosed = true));
@@ -123,11 +123,11 @@ test("a stream that cannot be read any more is half-closed, and goes on answerin
   expect(output.text).toBe('{"result":{"watch_id":"7"}}\n');
 });
 
-test("a slow client is waited for", () => {
+test("a slow client causes backpressure until the output drains", () => {
   const { seen, output, exchange, clock } = start("/v3/watch");
   let drained = 0;
   seen.stream?.onDrain(() => drained++);
-  output.hasRoom = false;
+  output.acceptsMore = false;
   expect(seen.stream?.send(new Uint8Array(0))).toBe(false);
   exchange.drained();
   clock.advance(0);
@@ -182,7 +182,7 @@ test.each(["resumes", "stalls"])("a chunked response is not produced ahead of a 
   const pair = RangeResponse.encode(RangeResponse.create({ kvs: [{ value: new Uint8Array(1000) }] })).finish();
   let [produced, released] = [0, 0];
   send("{}");
-  output.hasRoom = false;
+  output.acceptsMore = false;
   const next = (): Uint8Array => {
     produced++;
     return pair;
@@ -190,7 +190,7 @@ test.each(["resumes", "stalls"])("a chunked response is not produced ahead of a 
   seen.unary?.respondChunked(500 * pair.length, next, () => released++);
   clock.advance(0);
   expect([produced, released]).toEqual([1, 0]);
-  output.hasRoom = true;
+  output.acceptsMore = true;
   if (client === "resumes") exchange.drained();
   else output.bufferedBytes = grpc.budget.limitBytes;
   seen.unary?.hold(1);

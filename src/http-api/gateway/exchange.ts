@@ -1,7 +1,7 @@
 /**
- * One request to the JSON gateway, from its headers to the end of its answer. It knows neither HTTP nor WebSocket: bytes
- * of the body come in, heads and text go out, so both serve it (gateway-handler.ts, websocket-bridge.ts). All meaning is in
- * the gRPC handlers, called here as they are.
+ * One request to the JSON gateway, from its headers to the end of its response. It is independent of the transport: it
+ * takes body bytes and produces headers and text, for HTTP (gateway-handler.ts) and WebSocket (websocket-bridge.ts). It
+ * calls the ordinary gRPC handlers.
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
@@ -26,13 +26,13 @@ import { type Envelope, jsonSliceBytes, ResponseWriter } from "./response-writer
 import { gatewayRoutes } from "./routes.ts";
 import { errorHeaders, httpStatus, statusText, type Status } from "./status.ts";
 
-/** JSON is longer than what it stands for: base64 by a third, escapes and names by more. */
+/** JSON is larger than the protobuf message: by a third for base64, and by more for escapes and field names. */
 const jsonPerMessageByte = 2;
 /** Bytes of the body scanned without a pause, and per work unit. */
 const scanBytes = 4096;
 const scanBytesPerUnit = 128;
-/** Size of the pieces requested from a chunked response. */
-const pieceBytes = 64 * 1024;
+/** Size of the chunks requested from a chunked response. */
+const chunkBytes = 64 * 1024;
 
 const unaryEnvelope: Envelope = ["", ""];
 const streamEnvelope: Envelope = ['{"result":', "}\n"];
@@ -58,11 +58,14 @@ export interface GatewayRequest {
   readonly pendingBytes?: () => number;
 }
 
-/** Where the answer goes: `whole`, or `open`, any number of `write` and `close`. Ignored once the client is gone. */
+/**
+ * The destination of the response: either `whole`, or `open`, any number of `write`s and `close`. Calls are ignored
+ * after the client disconnects.
+ */
 export interface GatewayOutput {
   whole(status: number, headers: Readonly<Record<string, string>>, text: string): void;
   open(status: number, headers: Readonly<Record<string, string>>): void;
-  /** @returns false when the client takes no more for now: `GatewayExchange.drained` is called when it does again. */
+  /** @returns false under backpressure; `GatewayExchange.drained` is called when it ends. */
   write(text: string): boolean;
   /** Makes the next writes, of this many bytes in total, one chunk. Only for an output that otherwise sends a chunk per write. */
   readonly beginChunk?: ((bytes: number) => void) | undefined;
@@ -100,7 +103,7 @@ export class GatewayExchange {
   readonly #decoding: JobQueue;
   /** Complete JSON values that wait for decoding. */
   readonly #values: Uint8Array[] = [];
-  /** Why the body cannot be read after those values. */
+  /** The error that follows those values in the body. */
   #bodyError: Status | undefined;
   readonly #writer: ResponseWriter;
   #source: ResponseSource | undefined;
@@ -157,8 +160,8 @@ export class GatewayExchange {
           kind: "unary",
           start: (message) => {
             const call = new LocalUnaryCall(context, {
-              answered: (answer) => this.#answer(answer),
-              chunked: (size, next, done) => this.#respondInPieces({ next, done, left: size }),
+              answered: (response) => this.#respond(response),
+              chunked: (size, next, done) => this.#respondInChunks({ next, done, left: size }),
               failed: (status) => this.#fail(status),
             });
             this.#running = call;
@@ -188,12 +191,12 @@ export class GatewayExchange {
 
   // ---- From the client -------------------------------------------------------------------------------------------
 
-  /** A piece of the body. @param bytes - kept until the JSON value in it is complete. */
+  /** Takes a chunk of the body. @param bytes - retained until the JSON value in it is complete. */
   push(bytes: Uint8Array): void {
     this.#decoding.add(this.read(bytes));
   }
 
-  /** As {@link push}, for a caller that runs the steps itself. */
+  /** Like {@link push}, for a caller that runs the steps itself. */
   *read(bytes: Uint8Array): Steps<void> {
     for (let start = 0; start < bytes.length && !this.#isDone; start += scanBytes) {
       const part = bytes.subarray(start, start + scanBytes);
@@ -213,7 +216,7 @@ export class GatewayExchange {
     this.#decoding.add(this.#readEnd());
   }
 
-  /** The client went away. */
+  /** The client disconnected. */
   gone(): void {
     this.#holder.close();
     this.#isDone = true;
@@ -223,7 +226,7 @@ export class GatewayExchange {
     this.#running?.cancel();
   }
 
-  /** The client takes more. */
+  /** The output has drained. */
   drained(): void {
     this.#writer.drained();
   }
@@ -250,14 +253,14 @@ export class GatewayExchange {
     } catch (error) {
       this.#bodyError = statusOf(error);
     }
-    if (this.#bodyError !== undefined) this.#refuse(this.#bodyError);
+    if (this.#bodyError !== undefined) this.#rejectBody(this.#bodyError);
   }
 
   *#decode(value: Uint8Array): Steps<void> {
     const type = this.#requestType;
     assert(type !== undefined, "bodies are read for known methods only");
     let message = yield* jsonToMessage(type, value, this.#meter);
-    if (message.length > this.#messageBytesMax) return this.#refuse(this.#tooLarge(message.length));
+    if (message.length > this.#messageBytesMax) return this.#rejectBody(this.#tooLarge(message.length));
     if (widthOf(type, message) === Infinity) message = yield* normalizeRequest(type, message, this.#meter);
     if (this.#call?.kind === "bidi") this.#call.call.receive(message);
     else if (!this.#isDone) this.#start(message);
@@ -276,8 +279,11 @@ export class GatewayExchange {
     this.#running = this.#call.start(message);
   }
 
-  /** A body that cannot be read: the answer of a method with one request; the end of the requests of a stream, as in Go. */
-  #refuse(status: Status): void {
+  /**
+   * Handles an invalid body. As in grpc-gateway, a method with one request fails, and a bidirectional stream is
+   * half-closed.
+   */
+  #rejectBody(status: Status): void {
     this.#stopReading();
     if (this.#call?.kind === "bidi" && status.code === Code.InvalidArgument) this.#call.call.halfClose();
     else if (this.#running !== undefined) this.#running.fail(status.code, status.message);
@@ -297,7 +303,7 @@ export class GatewayExchange {
     const call = new LocalStreamCall(context, {
       needsLength: output.beginChunk !== undefined,
       begin: (size, isMeasuring) => this.#beginMessage(size, streamEnvelope, isMeasuring),
-      piece: (piece) => this.#push(piece),
+      piece: (chunk) => this.#push(chunk),
       ended: (status) => this.#streamEnded(status),
       get bufferedBytes() {
         return output.bufferedBytes + writer.queuedBytes;
@@ -307,8 +313,8 @@ export class GatewayExchange {
     return call;
   }
 
-  #push(piece: Uint8Array): boolean {
-    const acceptsMore = this.#writer.push(piece);
+  #push(chunk: Uint8Array): boolean {
+    const acceptsMore = this.#writer.push(chunk);
     this.#holder.update();
     return acceptsMore;
   }
@@ -335,7 +341,7 @@ export class GatewayExchange {
 
   #closeStream(status: Status): void {
     if (status.code === Code.OK) {
-      // Without a message there was nobody to set the headers, in Go.
+      // grpc-gateway sets these headers with the first message, so an empty stream has none.
       if (!this.#isOpen) this.#output.open(200, {});
     } else {
       if (!this.#isOpen) this.#output.open(httpStatus(status.code), { "Content-Type": "application/json" });
@@ -344,7 +350,7 @@ export class GatewayExchange {
     this.#output.close();
   }
 
-  #answer(message: Uint8Array): void {
+  #respond(message: Uint8Array): void {
     if (this.#isDone) return;
     this.#isDone = true;
     if (message.length <= jsonSliceBytes) {
@@ -356,7 +362,7 @@ export class GatewayExchange {
     this.#writer.afterWrites(() => this.#output.close());
   }
 
-  #respondInPieces(source: ResponseSource): void {
+  #respondInChunks(source: ResponseSource): void {
     this.#isDone = true;
     this.#source = source;
     this.#beginMessage(source.left, unaryEnvelope);
@@ -372,14 +378,14 @@ export class GatewayExchange {
       this.#releaseSource();
       return this.#output.close();
     }
-    const piece = source.next(Math.min(pieceBytes, source.left), () => {
+    const chunk = source.next(Math.min(chunkBytes, source.left), () => {
       source.isWaiting = false;
       this.#produce();
     });
-    if (piece === "later") return void (source.isWaiting = true);
-    if (piece === undefined) return this.#abort();
-    source.left -= piece.length;
-    if (this.#push(piece)) this.#writer.drained();
+    if (chunk === "later") return void (source.isWaiting = true);
+    if (chunk === undefined) return this.#abort();
+    source.left -= chunk.length;
+    if (this.#push(chunk)) this.#writer.drained();
   }
 
   #releaseSource(): void {
@@ -400,7 +406,7 @@ export class GatewayExchange {
   }
 
   #textOf(message: Uint8Array): string {
-    assert(this.#responseType !== undefined, "an answer has a type");
+    assert(this.#responseType !== undefined, "a response has a type");
     return messageToJsonText(this.#responseType, message);
   }
 }

@@ -76,7 +76,7 @@ test("a watch that only receives keeps its connection active", async () => {
 test("a download does not count as stalled while its socket buffer can hide a steady reader", async () => {
   const { scheduler, grpc, client, call } = await openWatch();
   client.on("response", (response) => response.pause().on("error", () => undefined));
-  // More than the buffers of both sockets take.
+  // Larger than the buffers of both sockets together.
   call.send(eventOf(12 << 20));
   await scheduler.runFor(20_000);
   expect(grpc.budget.bytes).toBeGreaterThan(0);

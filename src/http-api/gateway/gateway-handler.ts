@@ -5,7 +5,7 @@ import type { Handler, HandlerRequest, HandlerResponse } from "../handler.ts";
 import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exchange.ts";
 
 /** Queued bytes above which a client counts as slow and backpressure applies. */
-const waitingBytesMax = 64 * 1024;
+const bufferedBytesMax = 64 * 1024;
 
 export function gatewayHandler(context: GatewayContext): Handler {
   return (request, response, url) => {
@@ -37,9 +37,9 @@ export function remoteOf({ socket }: Pick<HandlerRequest, "socket">): Address {
 class HttpOutput implements GatewayOutput {
   readonly #response: HandlerResponse;
   readonly #socket: HandlerRequest["socket"];
-  /** What remains of a chunk that takes several writes. */
+  /** Remaining bytes of a chunk that takes several writes. */
   #chunkBytesLeft = 0;
-  #chunkHead = "";
+  #chunkHeader = "";
   readonly beginChunk: ((bytes: number) => void) | undefined;
 
   constructor(response: HandlerResponse, socket: HandlerRequest["socket"]) {
@@ -48,7 +48,7 @@ class HttpOutput implements GatewayOutput {
     if (response.useChunkedEncodingByDefault !== true) return;
     this.beginChunk = (bytes) => {
       this.#chunkBytesLeft = bytes;
-      this.#chunkHead = `${bytes.toString(16)}\r\n`;
+      this.#chunkHeader = `${bytes.toString(16)}\r\n`;
     };
   }
 
@@ -66,8 +66,8 @@ class HttpOutput implements GatewayOutput {
     if (this.#chunkBytesLeft === 0 && this.#response.chunkedEncoding === true) {
       this.beginChunk?.(Buffer.byteLength(text));
     }
-    const hasRoom = this.#chunkBytesLeft > 0 ? this.#writeInChunk(text) : this.#response.write(text);
-    return hasRoom || this.#response.writableLength < waitingBytesMax;
+    const acceptsMore = this.#chunkBytesLeft > 0 ? this.#writeInChunk(text) : this.#response.write(text);
+    return acceptsMore || this.#response.writableLength < bufferedBytesMax;
   }
 
   /** node:http frames each write as a chunk, so its framing is suspended for this one. */
@@ -76,10 +76,10 @@ class HttpOutput implements GatewayOutput {
     this.#chunkBytesLeft -= Buffer.byteLength(text);
     assert(this.#chunkBytesLeft >= 0, "a message has the measured length");
     response.chunkedEncoding = false;
-    const hasRoom = response.write(this.#chunkHead + text + (this.#chunkBytesLeft === 0 ? "\r\n" : ""));
+    const acceptsMore = response.write(this.#chunkHeader + text + (this.#chunkBytesLeft === 0 ? "\r\n" : ""));
     response.chunkedEncoding = true;
-    this.#chunkHead = "";
-    return hasRoom;
+    this.#chunkHeader = "";
+    return acceptsMore;
   }
 
   close(): void {

@@ -1,7 +1,7 @@
 /**
- * JSON to protobuf bytes, by the rules of protobuf's JSON mapping as Go's protojson applies them with unknown fields
- * discarded: both names of a field, 64-bit numbers as number or text, base64 in both alphabets, enums by name or number.
- * Fields come out in the order of their numbers, whatever order they came in, as Go marshals them.
+ * Converts JSON to protobuf bytes by protobuf's JSON mapping, like Go's protojson with DiscardUnknown. It accepts both
+ * names of a field, 64-bit integers as numbers or strings, both base64 alphabets, and enums by name or number. As in
+ * Go, fields are encoded in field number order.
  *
  * The conversion runs in steps and keeps no object per value: it needs memory only for its result.
  */
@@ -11,14 +11,14 @@ import { MessageBuilder } from "../../wire/message-builder.ts";
 import type { Field, MessageType } from "../../wire/message-type.ts";
 import { JsonReader, type JsonValueError, type Token } from "./json-reader.ts";
 
-/** Messages inside one another; deeper than any transaction may be nested. */
+/** Maximum nesting of messages; deeper than any valid transaction. */
 const messageDepthMax = 1_000;
-/** A number with more digits or a larger exponent is none of ours, and would cost much to look at. */
+/** A number with a larger exponent fits no field, and would be expensive to expand. */
 const exponentMax = 64;
 
 /**
- * @param json - one JSON value whose syntax was checked.
- * @throws {JsonValueError} with protojson's text.
+ * @param json - one JSON value whose syntax has been validated.
+ * @throws {JsonValueError} with protojson's message.
  */
 export function* jsonToMessage(type: MessageType, json: Uint8Array, meter: WorkMeter): Steps<Uint8Array> {
   const output = new MessageBuilder();
@@ -26,7 +26,7 @@ export function* jsonToMessage(type: MessageType, json: Uint8Array, meter: WorkM
   return output.bytes;
 }
 
-/** Where the encoding of one member of a JSON object lies in the output. */
+/** The position of one JSON object member's encoding in the output. */
 interface Member {
   readonly field: Field;
   readonly isNull: boolean;
@@ -158,7 +158,7 @@ class MessageReader {
   }
 }
 
-/** The integer that a JSON number stands for, `1e2` and `2.0` included; undefined when it is none. */
+/** Parses a JSON number as an integer, including `1e2` and `2.0`. Returns undefined if it is not an integer. */
 function integer(text: string): bigint | undefined {
   const match = /^(-?)(0|[1-9]\d{0,64})(?:\.(\d{1,64}))?(?:[eE]([+-]?\d{1,4}))?$/.exec(text);
   if (match === null) return undefined;
@@ -182,7 +182,7 @@ function fits(kind: "int64" | "uint64" | "uint32", number: bigint): boolean {
   return BigInt.asUintN(kind === "uint64" ? 64 : 32, number) === number;
 }
 
-/** Base64 of the standard or the URL alphabet, with or without padding; undefined when it is neither. */
+/** Decodes standard or URL-safe base64, with or without padding. Returns undefined if the text is invalid. */
 function fromBase64(text: string): Uint8Array | undefined {
   const plain = /[\r\n]/.test(text) ? withoutLineBreaks(text) : text;
   const isUrl = /[-_]/.test(plain);

@@ -1,7 +1,7 @@
 /**
- * Protobuf bytes to JSON: the names of the .proto files, 64-bit numbers as text, bytes as base64, enums by name, zero
- * values left out. The member encodes the elements of a repeated field consecutively, so one pass suffices, and a large
- * response is converted piece by piece.
+ * Converts protobuf bytes to JSON, with the field names of the .proto files, 64-bit integers as strings, bytes as
+ * base64 and enums by name. Zero values are omitted. The member encodes the elements of a repeated field consecutively,
+ * so one pass suffices, and a large response is converted chunk by chunk.
  */
 import { assert } from "../../base/assert.ts";
 import { asBuffer, copyBytes, joinBytes } from "../../base/bytes.ts";
@@ -9,7 +9,7 @@ import { WireReader, WireType } from "../../wire/hot/wire-reader.ts";
 import type { Field, MessageType } from "../../wire/message-type.ts";
 
 /** A tag and a 64-bit varint. */
-const fieldHeadBytesMax = 15;
+const fieldHeaderBytesMax = 15;
 
 /** Compact, without a final newline. */
 export function messageToJsonText(type: MessageType, bytes: Uint8Array): string {
@@ -23,7 +23,10 @@ interface OpenMessage {
   lastField: Field | undefined;
 }
 
-/** Converts one message that arrives in arbitrary pieces. It buffers at most one string; keys and values are converted as they arrive. */
+/**
+ * Converts one message that arrives in arbitrary chunks. It buffers at most one string; keys and values are converted
+ * as they arrive.
+ */
 export class JsonEncoder {
   readonly #size: number;
   readonly #open: OpenMessage[];
@@ -45,14 +48,14 @@ export class JsonEncoder {
     return this.#open.length === 0;
   }
 
-  /** @param piece - borrowed. @returns the next part of the text, possibly empty. */
-  push(piece: Uint8Array): string {
-    this.#bufferedBytes += piece.length;
+  /** @param chunk - borrowed. @returns the next part of the text, possibly empty. */
+  push(chunk: Uint8Array): string {
+    this.#bufferedBytes += chunk.length;
     if (this.#bufferedBytes < this.#neededBytes) {
-      this.#buffered.push(copyBytes(piece));
+      this.#buffered.push(copyBytes(chunk));
       return "";
     }
-    const bytes = this.#buffered.length === 0 ? piece : joinBytes([...this.#buffered, piece], this.#bufferedBytes);
+    const bytes = this.#buffered.length === 0 ? chunk : joinBytes([...this.#buffered, chunk], this.#bufferedBytes);
     const rest = bytes.subarray(this.#convert(new WireReader(bytes)));
     this.#buffered = rest.length === 0 ? [] : [copyBytes(rest)];
     this.#bufferedBytes = rest.length;
@@ -94,7 +97,7 @@ export class JsonEncoder {
   /** Converts a scalar field or opens an embedded message. @returns false if more input is needed. */
   #field(reader: WireReader, message: OpenMessage): boolean {
     const start = reader.at;
-    this.#neededBytes = Math.min(fieldHeadBytesMax, this.#size - this.#offset);
+    this.#neededBytes = Math.min(fieldHeaderBytesMax, this.#size - this.#offset);
     if (reader.end - start < this.#neededBytes) return false;
     const tag = reader.tag();
     const field = message.type.byNumber.get(tag >>> 3);

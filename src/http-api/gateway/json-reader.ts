@@ -1,14 +1,14 @@
 /** Reads the tokens of a well-formed JSON text, and reports errors with protojson's positions. */
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 
-/** The value does not fit the message; the text is protojson's. */
+/** The JSON value does not match the message type. The error message is protojson's. */
 export class JsonValueError extends Error {
   override readonly name = "JsonValueError";
 }
 
 export interface Token {
   readonly kind: "{" | "}" | "[" | "]" | "," | ":" | "string" | "number" | "null" | "bool";
-  /** As it stands in the text. */
+  /** The token's source text. */
   readonly raw: string;
   readonly start: number;
 }
@@ -49,7 +49,7 @@ export class JsonReader {
     }
   }
 
-  /** The text of a string token. @throws {JsonValueError} when it is no valid Unicode. */
+  /** Unescapes a string token. @throws {JsonValueError} if it is not valid Unicode. */
   text(token: Token): string {
     const { raw } = token;
     if (raw.includes("\ufffd") && !isUtf8(this.#json.subarray(token.start))) {
@@ -92,14 +92,14 @@ export class JsonReader {
   }
 
   error({ start }: Token, text: string): JsonValueError {
-    return new JsonValueError(`proto: (${this.#place(start)}): ${text}`);
+    return new JsonValueError(`proto: (${this.#lineAndColumn(start)}): ${text}`);
   }
 
   syntaxError({ start }: Token, text: string): JsonValueError {
-    return new JsonValueError(`proto: syntax error (${this.#place(start)}): ${text}`);
+    return new JsonValueError(`proto: syntax error (${this.#lineAndColumn(start)}): ${text}`);
   }
 
-  #place(position: number): string {
+  #lineAndColumn(position: number): string {
     let line = 1;
     let column = 1;
     for (let index = 0; index < position; index++) {
@@ -136,7 +136,7 @@ function isDelimiter(byte: number): boolean {
   return byte <= 0x20 || byte === 0x2c || byte === 0x7d || byte === 0x5d;
 }
 
-/** Whether the string that begins here is UTF-8; its end is found by its closing quote. */
+/** Whether the JSON string at the start of `bytes` is valid UTF-8, up to its closing quote. */
 function isUtf8(bytes: Uint8Array): boolean {
   let end = 1;
   while (bytes[end] !== 0x22) end += bytes[end] === 0x5c ? 2 : 1;

@@ -1,9 +1,10 @@
 /**
- * Cuts a body into its JSON values (RFC 8259), one byte at a time, so that a body may arrive in any pieces and costs the
- * same. Error texts are those of Go's encoding/json, which clients of etcd's gateway see.
+ * Splits a body into its top-level JSON values (RFC 8259) and validates their syntax. It is a byte-wise state machine,
+ * so the cost does not depend on how the body is chunked. Error messages are those of Go's encoding/json, as in etcd's
+ * gateway.
  */
 
-/** Go's limit of arrays and objects inside one another. */
+/** Go's nesting limit for arrays and objects. */
 const depthMax = 10_000;
 
 /** The body is not JSON. */
@@ -40,25 +41,25 @@ export class JsonSplitter {
   readonly #onTooLarge: (size: number) => void;
   readonly #valueBytesMax: number;
   #state: State = State.value;
-  /** Of each open container: whether it is an object. */
+  /** For each open container, true if it is an object and false if it is an array. */
   readonly #containers: boolean[] = [];
   /** The string being read is a key. */
   #isKey = false;
   #hexLeft = 0;
   #literal = "";
   #literalAt = 0;
-  /** Earlier pieces of the value being read, and their bytes. */
+  /** Earlier chunks of the current value, and their total size. */
   #parts: Uint8Array[] = [];
   #partBytes = 0;
   #isInValue = false;
   #isStopped = false;
 
   constructor(options: {
-    /** Largest value collected, bytes. */
+    /** Maximum size of one value. */
     readonly valueBytesMax: number;
-    /** The bytes belong to the receiver. */
+    /** The callback owns the bytes. */
     onValue(value: Uint8Array): void;
-    /** The value is larger than that; nothing more is reported. */
+    /** A value exceeds `valueBytesMax`. No callback follows. */
     onTooLarge(size: number): void;
   }) {
     this.#onValue = (value) => options.onValue(value);
@@ -66,21 +67,21 @@ export class JsonSplitter {
     this.#valueBytesMax = options.valueBytesMax;
   }
 
-  /** Nothing more is wanted: what comes is not looked at. */
+  /** Discards the buffered bytes and ignores further input. */
   stop(): void {
     this.#isStopped = true;
     this.#parts = [];
     this.#partBytes = 0;
   }
 
-  /** Of a value that is not complete. */
+  /** Size of the buffered, incomplete value. */
   get heldBytes(): number {
     return this.#partBytes;
   }
 
   /**
-   * @param chunk - kept until the value it belongs to is complete.
-   * @throws {JsonSyntaxError} when what came is not JSON; the splitter is done then.
+   * @param chunk - retained until its value is complete.
+   * @throws {JsonSyntaxError} if the input is not JSON. The splitter cannot be used afterwards.
    */
   push(chunk: Uint8Array): void {
     let start = 0;
@@ -93,7 +94,7 @@ export class JsonSplitter {
       }
       const end = this.#step(byte);
       if (end === undefined) continue;
-      // A number ends before the byte that is no part of it; everything else ends with its last byte.
+      // A number ends before the first byte that is not part of it; any other value ends with its last byte.
       const last = end === "before" ? index : index + 1;
       this.#finish(chunk.subarray(start, last));
       if (end === "before") index--;
@@ -107,7 +108,7 @@ export class JsonSplitter {
     this.#onTooLarge(size);
   }
 
-  /** The body is over. @throws {JsonSyntaxError} when it ended inside a value. */
+  /** Signals the end of the body. @throws {JsonSyntaxError} if a value is incomplete. */
   end(): void {
     if (this.#isStopped || !this.#isInValue) return;
     const isNumber =
@@ -133,7 +134,7 @@ export class JsonSplitter {
     }
   }
 
-  /** Takes one byte. @returns how the value ended, when it did. */
+  /** Consumes one byte. @returns whether a top-level value ended with or before that byte; undefined if none ended. */
   #step(byte: number): "with" | "before" | undefined {
     switch (this.#state) {
       case State.value:
@@ -285,7 +286,7 @@ function unexpected(byte: number, where: string): JsonSyntaxError {
   return new JsonSyntaxError(`invalid character ${quoted(byte)} ${where}`);
 }
 
-/** As Go quotes it: each byte is taken for a character. */
+/** Quotes a byte as Go does, treating it as a Latin-1 character. */
 function quoted(byte: number): string {
   if (byte === 0x27) return String.raw`'\''`;
   if (byte === 0x22) return `'"'`;

@@ -31,7 +31,7 @@ const range = (json: string): string =>
 
 // ---- The splitter ---------------------------------------------------------------------------------------------------
 
-test("values come out one by one, however the body is cut", () => {
+test("a body is split into the same values however it is chunked", () => {
   const values = fc.array(
     fc.json().filter((text) => !/^-?\d/.test(text)),
     { maxLength: 4 },
@@ -50,11 +50,11 @@ test("values come out one by one, however the body is cut", () => {
   );
 });
 
-test("a number is a value too, and ends where it ends", () => {
+test("a top-level number is a value that ends at the first non-numeric byte", () => {
   expect(split([Buffer.from("1.5e+3{}0")]).values).toEqual(["1.5e+3", "{}", "0"]);
 });
 
-test("a value above the limit is not collected", () => {
+test("a value above the size limit is reported and not buffered", () => {
   expect(split([Buffer.from('{"a":"'), Buffer.alloc(100, "x")], 50)).toEqual({ values: [], tooLarge: 106 });
 });
 
@@ -76,25 +76,25 @@ test.each([
   ["[1ex]", "invalid character 'x' in exponent of numeric literal"],
   ['{"a":1,}', "invalid character '}' looking for beginning of object key string"],
   ["[".repeat(10_001), "exceeded max depth"],
-])("%j is refused in Go's words", (text, message) => {
+])("%j is rejected with Go's message", (text, message) => {
   expect(() => split([Buffer.from(text)])).toThrow(new JsonSyntaxError(message));
 });
 
 // ---- JSON to message ------------------------------------------------------------------------------------------------
 
-test("both names of a field, numbers as text, both alphabets of base64 and names of enums are taken", () => {
-  const wanted = '{"key":"+/8=","range_end":"+/8=","limit":"100","sort_order":"DESCEND","min_mod_revision":"7"}';
-  expect(range(wanted)).toBe(wanted);
-  expect(range('{"key":"-_8","rangeEnd":"+/8","limit":1e2,"sortOrder":2,"minModRevision":7.0}')).toBe(wanted);
+test("both field names, integers as strings, both base64 alphabets and enum names are accepted", () => {
+  const canonical = '{"key":"+/8=","range_end":"+/8=","limit":"100","sort_order":"DESCEND","min_mod_revision":"7"}';
+  expect(range(canonical)).toBe(canonical);
+  expect(range('{"key":"-_8","rangeEnd":"+/8","limit":1e2,"sortOrder":2,"minModRevision":7.0}')).toBe(canonical);
 });
 
-test("what is null, unknown or zero is left out; an unknown enum number stays", () => {
+test("null, unknown and zero fields are omitted, and an unknown enum number is kept", () => {
   expect(range('{"key":null,"x":[{"y":[1,{}]}],"limit":"-0","sort_order":"SIDEWAYS","sort_target":9}')).toBe(
     '{"sort_target":9}',
   );
 });
 
-test("a member of a oneof is there even when it is zero", () => {
+test("a oneof field is encoded even if it is zero", () => {
   expect(WatchRequest.decode(decode("etcdserverpb.WatchRequest", '{"progress_request":{}}'))).toEqual(
     WatchRequest.create({ progressRequest: {} }),
   );
@@ -103,7 +103,7 @@ test("a member of a oneof is there even when it is zero", () => {
   expect(compare.modRevision).toBeUndefined();
 });
 
-test("fields are encoded in the order of their numbers, whatever order they came in", () => {
+test("fields are encoded in field number order, regardless of their order in the JSON", () => {
   expect(decode("etcdserverpb.PutRequest", '{"prev_kv":true,"value":"Yg==","key":"YQ=="}')).toEqual(
     decode("etcdserverpb.PutRequest", '{"key":"YQ==","value":"Yg==","prev_kv":true}'),
   );
@@ -151,11 +151,11 @@ test.each([
     String.raw`{"name":"\ud800"}`,
     String.raw`proto: syntax error (line 1:9): invalid escape code "\ud800" in string`,
   ],
-])("%s: %s is refused in protojson's words", (name, json, message) => {
+])("%s: %s is rejected with protojson's message", (name, json, message) => {
   expect(() => decode(name, json)).toThrow(new JsonValueError(message));
 });
 
-test("transactions may be nested as deep as the server takes them, and not endlessly", () => {
+test("transactions can be nested as deeply as the server allows, but the depth is limited", () => {
   const nested = (depth: number): string => '{"success":[{"request_txn":'.repeat(depth) + "{}" + "}]}".repeat(depth);
   expect(decode("etcdserverpb.TxnRequest", nested(400)).length).toBeGreaterThan(800);
   expect(() => decode("etcdserverpb.TxnRequest", nested(600))).toThrow("exceeded max recursion depth");
@@ -182,7 +182,7 @@ const rangeResponse = fc.record({
   count: int64,
 });
 
-test("answers read as the generated codec would write them, and back", () => {
+test("responses convert to the same JSON as with the generated codec, and back to the same bytes", () => {
   const type = messageType("etcdserverpb.RangeResponse");
   fc.assert(
     fc.property(rangeResponse, (response) => {
@@ -194,17 +194,17 @@ test("answers read as the generated codec would write them, and back", () => {
   );
 });
 
-test("the text does not depend on how the response is split, and pieces are only borrowed", () => {
+test("the text does not depend on how the response is chunked, and chunks are not retained", () => {
   const type = messageType("etcdserverpb.RangeResponse");
   fc.assert(
-    fc.property(rangeResponse, fc.integer({ min: 1, max: 40 }), (response, pieceBytes) => {
+    fc.property(rangeResponse, fc.integer({ min: 1, max: 40 }), (response, chunkBytes) => {
       const encoded = RangeResponse.encode(response).finish();
       const encoder = new JsonEncoder(type, encoded.length);
       let text = "";
-      for (let start = 0; !encoder.isComplete; start += pieceBytes) {
-        const piece = encoded.slice(start, start + pieceBytes);
-        text += encoder.push(piece);
-        piece.fill(0xff);
+      for (let start = 0; !encoder.isComplete; start += chunkBytes) {
+        const chunk = encoded.slice(start, start + chunkBytes);
+        text += encoder.push(chunk);
+        chunk.fill(0xff);
       }
       expect(text).toBe(messageToJsonText(type, encoded));
     }),

@@ -1,6 +1,6 @@
 /**
- * Calls of gRPC handlers from within the process: what a handler sees of a call that came as HTTP. Settles exactly once,
- * like a call that came over a connection, and counts in the same counters.
+ * In-process calls of gRPC handlers, for requests that arrived over HTTP. Like a call on a gRPC connection, each
+ * settles exactly once and is counted in the same metrics.
  */
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -22,7 +22,7 @@ export interface LocalCallContext {
   readonly metadata: Metadata;
   readonly remote: Address;
   readonly holder: ExchangeHolder;
-  /** Milliseconds the call may take; 0 = any time. */
+  /** 0 = no deadline. */
   readonly timeoutMs: number;
 }
 
@@ -45,8 +45,8 @@ abstract class LocalCall implements HandledCall {
   response: unknown = undefined;
   cancelled = false;
   protected readonly context: LocalCallContext;
-  /** Answered, failed or cancelled. */
-  protected isOver = false;
+  /** The call has completed, failed or been cancelled. */
+  protected isSettled = false;
   readonly #startedMs: number;
   #timer: Timer | undefined;
 
@@ -83,16 +83,16 @@ abstract class LocalCall implements HandledCall {
     this.settle({ code, message });
   }
 
-  /** The client went away. */
+  /** The client disconnected. */
   cancel(): void {
-    if (this.isOver) return;
+    if (this.isSettled) return;
     this.cancelled = true;
     this.settle({ code: Code.Canceled, message: "context canceled" });
   }
 
   protected settle(status: Status): void {
-    if (this.isOver) return;
-    this.isOver = true;
+    if (this.isSettled) return;
+    this.isSettled = true;
     this.#timer?.cancel();
     const { handled, handlingSeconds } = this.method;
     handled[status.code] = (handled[status.code] ?? 0) + 1;
@@ -117,23 +117,23 @@ abstract class LocalCall implements HandledCall {
     this.context.server.countLocal(0, size);
   }
 
-  /** After the first end of the call; the answer of a unary call was handed over before. */
+  /** Called once, when the call ends. The response of a successful unary call is delivered separately. */
   protected abstract settled(status: Status): void;
 
   #expire(): void {
-    if (this.isOver) return;
+    if (this.isSettled) return;
     this.cancelled = true;
     this.settle({ code: Code.DeadlineExceeded, message: "context deadline exceeded" });
   }
 }
 
-/** What becomes of a unary call: one of the two, once. */
+/** Receives the result of a unary call. Exactly one callback is called, once. */
 export interface UnaryOutcome {
   /** @param message - owned by the receiver. */
   answered(message: Uint8Array): void;
   /** A large response: see `UnaryCall.respondChunked`. */
   chunked: UnaryCall["respondChunked"];
-  /** Also after cancellation and at the deadline. */
+  /** Also called on cancellation and at the deadline. */
   failed(status: Status): void;
 }
 
@@ -162,21 +162,21 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
   }
 
   respond(message: Uint8Array): void {
-    if (this.isOver) return;
+    if (this.isSettled) return;
     this.countSent(message.length);
     this.settle({ code: Code.OK, message: "" });
     this.#outcome.answered(message);
   }
 
   respondWith(size: number, write: (target: Uint8Array, offset: number) => number): void {
-    if (this.isOver) return;
+    if (this.isSettled) return;
     const message = new Uint8Array(size);
-    assert(write(message, 0) === size, "an answer is as long as it says");
+    assert(write(message, 0) === size, "a response has the declared size");
     this.respond(message);
   }
 
   respondChunked(size: number, next: PieceReader, done: () => void): void {
-    if (this.isOver) return done();
+    if (this.isSettled) return done();
     this.countSent(size);
     this.settle({ code: Code.OK, message: "" });
     this.#outcome.chunked(size, next, done);
@@ -188,17 +188,17 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
   }
 }
 
-/** Where the messages of a streaming call go. */
+/** Receives the messages of a streaming call. */
 export interface StreamOutput {
   /** A message that takes several writes must be measured first. */
   readonly needsLength: boolean;
   /** Starts a message of `size` bytes. @param isMeasuring - the same message follows again. */
   begin(size: number, isMeasuring: boolean): void;
-  /** @param piece - owned by the output until written. @returns false when the producer must wait for `drained`. */
-  piece(piece: Uint8Array): boolean;
-  /** After the last message; also after cancellation and at the deadline. */
+  /** @param chunk - owned by the output until written. @returns false if the producer must wait for `drained`. */
+  piece(chunk: Uint8Array): boolean;
+  /** Called after the last message, on cancellation, or at the deadline. */
   ended(status: Status): void;
-  /** Bytes that wait for the client. */
+  /** Bytes buffered for the client. */
   readonly bufferedBytes: number;
 }
 
@@ -218,28 +218,28 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
 
   // ---- From the client -------------------------------------------------------------------------------------------
 
-  /** A message of the client. */
+  /** Delivers a request message to the handler. */
   receive(message: Uint8Array): void {
-    if (this.isOver) return;
+    if (this.isSettled) return;
     this.countReceived(message.length);
     this.#onMessage?.(message);
   }
 
-  /** The client will send no more. */
+  /** The client has finished sending. */
   halfClose(): void {
-    if (this.isOver || this.#isHalfClosed) return;
+    if (this.isSettled || this.#isHalfClosed) return;
     this.#isHalfClosed = true;
     this.#onHalfClose?.();
   }
 
-  /** The client takes more, after `piece` returned false. */
+  /** The output has drained, after `writeChunk` returned false. */
   drained(): void {
-    if (!this.isOver) this.#onDrain?.();
+    if (!this.isSettled) this.#onDrain?.();
   }
 
-  // ---- What the handler sees -------------------------------------------------------------------------------------
+  // ---- Called by the handler -------------------------------------------------------------------------------------
 
-  /** Its client's connection carries nothing else. */
+  /** A gateway stream does not share its connection with other streams. */
   readonly isCrowded = false;
 
   get bufferedBytes(): number {
@@ -256,7 +256,7 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
   }
 
   onClose(callback: () => void): void {
-    if (this.isOver) callback();
+    if (this.isSettled) callback();
     else this.#onClose.push(callback);
   }
 
@@ -282,14 +282,14 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
   }
 
   #begin(size: number, isMeasuring: boolean): void {
-    if (this.isOver) return;
+    if (this.isSettled) return;
     this.#isMeasuring = isMeasuring;
     if (!isMeasuring) this.countSent(size);
     this.#output.begin(size, isMeasuring);
   }
 
-  sendPiece(piece: Uint8Array): boolean {
-    return this.isOver || this.#output.piece(piece);
+  sendPiece(chunk: Uint8Array): boolean {
+    return this.isSettled || this.#output.piece(chunk);
   }
 
   sendParts(parts: readonly Uint8Array[], size: number): boolean {
@@ -302,7 +302,7 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
 
   sendEach(next: () => Uint8Array | undefined): void {
     this.#onDrain = () => this.sendEach(next);
-    while (!this.isOver) {
+    while (!this.isSettled) {
       const message = next();
       if (message === undefined) break;
       if (!this.send(message)) return;

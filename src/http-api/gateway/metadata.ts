@@ -1,6 +1,6 @@
 /**
- * What a gRPC handler sees of an HTTP request's headers: `Grpc-Metadata-X` as `x`, `Authorization` as itself, permanent
- * headers as `grpcgateway-<name>`, and `Grpc-Timeout` as the deadline.
+ * Maps HTTP request headers to gRPC metadata: `Grpc-Metadata-X` to `x`, `Authorization` unchanged, permanent headers to
+ * `grpcgateway-<name>`, and `Grpc-Timeout` to the deadline.
  *
  * @see grpc-gateway v2, runtime/context.go
  */
@@ -10,7 +10,7 @@ import type { Status } from "./status.ts";
 /** Name in lower case → first value. */
 export type Metadata = ReadonlyMap<string, string>;
 
-/** The permanent headers of the IANA registry that grpc-gateway hands on. */
+/** The permanent headers of the IANA registry that grpc-gateway forwards. */
 const permanent = new Set(
   `accept accept-charset accept-language accept-ranges authorization cache-control content-type cookie date expect from
    host if-match if-modified-since if-none-match if-schedule-tag-match if-unmodified-since max-forwards origin pragma
@@ -19,7 +19,7 @@ const permanent = new Set(
 const metadataPrefix = "grpc-metadata-";
 const unitsMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 
-/** @param headers - as Node gives them: names in lower case. */
+/** @param headers - with lower-case names, as Node.js provides them. */
 export function readMetadata(
   headers: Readonly<Record<string, string | readonly string[] | undefined>>,
   remoteHost: string,
@@ -50,7 +50,7 @@ export function readMetadata(
   return metadata;
 }
 
-/** Milliseconds of a `Grpc-Timeout` header; 0 without one. */
+/** Parses a `Grpc-Timeout` header into milliseconds; 0 if it is absent. */
 export function readTimeout(text: string | undefined): number | Status {
   if (text === undefined || text === "") return 0;
   const unit = unitsMs[text.slice(-1)];

@@ -28,7 +28,7 @@ export type Envelope = readonly [before: string, after: string];
 export class ResponseWriter {
   readonly #slicer: Slicer;
   readonly #sink: ResponseSink;
-  /** Pieces of messages, and actions between them; consumed from `#head`. */
+  /** Chunks of messages, and actions between them; consumed from `#head`. */
   #queue: (Uint8Array | (() => void))[] = [];
   #head = 0;
   #queuedBytes = 0;
@@ -37,7 +37,7 @@ export class ResponseWriter {
   #after = "";
   /** The length of the text so far, during a measuring pass. */
   #measuredBytes: number | undefined;
-  /** The pieces that are pushed now belong to a measuring pass, and so do not count as queued. */
+  /** The chunks being pushed belong to a measuring pass, and so do not count as queued. */
   #queuesMeasuring = false;
   #isBlocked = false;
   #isRunning = false;
@@ -72,16 +72,16 @@ export class ResponseWriter {
     });
   }
 
-  /** @param piece - owned by the writer until written. @returns false if the producer must wait for `ready`. */
-  push(piece: Uint8Array): boolean {
+  /** @param chunk - owned by the writer until written. @returns false if the producer must wait for `ready`. */
+  push(chunk: Uint8Array): boolean {
     if (this.#isClosed) return false;
-    if (!this.#isRunning && !this.#isBlocked && piece.length <= jsonSliceBytes) {
-      this.#slicer.meter.charge(piece.length / bytesPerUnit);
-      this.#write(piece);
+    if (!this.#isRunning && !this.#isBlocked && chunk.length <= jsonSliceBytes) {
+      this.#slicer.meter.charge(chunk.length / bytesPerUnit);
+      this.#write(chunk);
       return !this.#isBlocked;
     }
-    this.#queue.push(piece);
-    if (!this.#queuesMeasuring) this.#queuedBytes += piece.length;
+    this.#queue.push(chunk);
+    if (!this.#queuesMeasuring) this.#queuedBytes += chunk.length;
     this.#schedule();
     return false;
   }
@@ -97,7 +97,7 @@ export class ResponseWriter {
     this.#schedule();
   }
 
-  /** Drops what is queued. */
+  /** Discards the queue. */
   close(): void {
     this.#isClosed = true;
     this.#queue = [];
@@ -134,9 +134,9 @@ export class ResponseWriter {
     return next;
   }
 
-  #write(piece: Uint8Array): void {
+  #write(chunk: Uint8Array): void {
     const encoder = this.#encoder!;
-    const text = this.#before + encoder.push(piece) + (encoder.isComplete ? this.#after : "");
+    const text = this.#before + encoder.push(chunk) + (encoder.isComplete ? this.#after : "");
     this.#before = "";
     if (this.#measuredBytes !== undefined) this.#measuredBytes += Buffer.byteLength(text);
     else if (text !== "") this.#isBlocked = !this.#sink.write(text);

@@ -1,4 +1,4 @@
-/** The paths of the JSON gateway and the methods behind them, as in etcd's HTTP rules. */
+/** Maps the JSON gateway's paths to gRPC methods, as in etcd's HTTP annotations. */
 
 const methodsByService: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "etcdserverpb.KV": {

@@ -1,4 +1,4 @@
-/** gRPC status codes as HTTP statuses, and the body that tells an error. @see grpc-gateway v2, runtime/errors.go */
+/** Maps gRPC statuses to HTTP statuses and error bodies. @see grpc-gateway v2, runtime/errors.go */
 import { Code } from "../../wire/errors.ts";
 
 /** By gRPC code. */
@@ -31,7 +31,7 @@ export function httpStatus(code: number): number {
   return httpStatuses[code] ?? 500;
 }
 
-/** `google.rpc.Status` in JSON; there are no details to tell. */
+/** `google.rpc.Status` as JSON, without `details`. */
 export function statusText({ code, message }: Status): string {
   return JSON.stringify(message === "" ? { code } : { code, message });
 }

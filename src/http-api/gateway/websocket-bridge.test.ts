@@ -41,7 +41,7 @@ test.each([
   [{ Cookie: 'a=b; token="abc.1"; c=d' }, "<Bearer abc.1>"],
   [{ Cookie: "my-token=abc.1" }, "<undefined>"],
   [{ Cookie: "token=abc.1", "Sec-WebSocket-Protocol": "Bearer, abc.2" }, "<Bearer abc.1>"],
-])("a WebSocket that is opened with %j asks as %s", async (headers, caller) => {
+])("a WebSocket that is opened with %j has the authorization metadata %s", async (headers, caller) => {
   const client = await WebSocketClient.open(await start(), "/v3/kv/put", headers);
   client.send("{}");
   const frame = await client.receive();

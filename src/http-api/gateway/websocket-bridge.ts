@@ -1,7 +1,7 @@
 /**
- * The JSON gateway over a WebSocket: each text frame of the client is a part of the request's body, each line of the
- * answer becomes a text frame. A token may come as the sub-protocol `Bearer, <token>` or in the cookie `token`, since browsers
- * set no headers.
+ * The JSON gateway over a WebSocket. Each message from the client is a part of the request body, and each line of the
+ * response becomes a text message. Browsers cannot set headers, so the token is passed as the subprotocol `Bearer,
+ * <token>` or in the cookie `token`.
  *
  * @see etcd server/embed/serve.go; tmc/grpc-websocket-proxy
  */
@@ -23,10 +23,10 @@ const frameLengthMax = 1024 * 1024;
 /** Received bytes parsed without a pause, and per work unit: a frame may be as short as six bytes. */
 const readBytes = 2048;
 const readBytesPerUnit = 16;
-/** Pings are ignored while this much waits for the client. */
+/** Pings are ignored while this many bytes are buffered for the client. */
 const unsentBytesMax = 8 * 1024 * 1024;
 const newline = Uint8Array.of(0x0a);
-/** Headers of the handshake that go with the request. */
+/** Handshake headers that are forwarded with the request. */
 const forwarded = ["origin", "referer"] as const;
 
 export function gatewayUpgrade(context: GatewayContext): Upgrade {
@@ -51,14 +51,14 @@ export function gatewayUpgrade(context: GatewayContext): Upgrade {
   };
 }
 
-interface Opened {
+interface UpgradedRequest {
   readonly request: IncomingMessage;
   readonly socket: Duplex;
   readonly head: Uint8Array;
   readonly path: string;
 }
 
-function serve(context: GatewayContext, { request, socket, head, path }: Opened): void {
+function serve(context: GatewayContext, { request, socket, head, path }: UpgradedRequest): void {
   const headers: Record<string, string> = {};
   for (const name of forwarded) {
     const value = request.headers[name];
@@ -74,8 +74,8 @@ function serve(context: GatewayContext, { request, socket, head, path }: Opened)
   );
   socket.on("data", read);
   socket.on("drain", () => exchange.drained());
-  socket.on("error", () => socket.destroy()); // a client that is gone; `close` follows
-  // A client that has closed its side cannot be relied on to read what waits.
+  socket.on("error", () => socket.destroy()); // the client disconnected; `close` follows
+  // A client that has closed its side may never read the buffered data.
   socket.on("end", () => (socket.writableLength > 0 ? socket.destroy() : socket.end()));
   socket.on("close", () => exchange.gone());
   if (head.length > 0) read(head);
@@ -136,7 +136,7 @@ class FrameOutput implements GatewayOutput {
   }
 
   open(): void {
-    // The handshake is the only head there is.
+    // The handshake was the response; a WebSocket has no further status or headers.
   }
 
   write(text: string): boolean {
@@ -174,7 +174,7 @@ class FrameOutput implements GatewayOutput {
   }
 }
 
-/** A sub-protocol that is no token stands for an empty one, which is refused where users are known, as in etcd. */
+/** As in etcd, a subprotocol that is not a token yields an empty token, which is rejected if authentication is enabled. */
 function authorizationOf({ headers }: IncomingMessage): string | undefined {
   const cookie = /(?:^|;)\s*token="?([^";]*)/.exec(headers.cookie ?? "")?.[1];
   if (cookie !== undefined) return `Bearer ${cookie.trimEnd()}`;

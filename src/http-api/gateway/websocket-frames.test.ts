@@ -30,7 +30,7 @@ test.each([0, 1, 125, 126, 65_535, 65_536])("a message of %d bytes arrives, whol
   expect(read(frame, { chunkSize: 7 })).toEqual([`message ${text}`]);
 });
 
-test("fragments are put together, with a ping between them", () => {
+test("fragments are reassembled, even with a ping between them", () => {
   const input = Buffer.concat([
     masked(Opcode.text, Buffer.from("a"), { final: false }),
     masked(Opcode.ping, Buffer.from("p")),
@@ -46,7 +46,7 @@ test.each([
   ["reserved bits", Buffer.from([0xc1, 0x80, 0, 0, 0, 0]), 1002],
   ["an unknown type", masked(3, Buffer.alloc(0)), 1002],
   ["a long ping", masked(Opcode.ping, Buffer.alloc(126)), 1002],
-  ["a continuation of nothing", masked(Opcode.continuation, Buffer.alloc(0)), 1002],
+  ["a continuation without a first frame", masked(Opcode.continuation, Buffer.alloc(0)), 1002],
   ["a message above the limit", masked(Opcode.text, Buffer.alloc(300)), 1009],
 ])("%s closes the connection", (_what, input, code) => {
   expect(() => read(input, { limit: 200 })).toThrow(WebSocketError);

@@ -1,18 +1,18 @@
 /**
- * WebSocket frames (RFC 6455 section 5) as a server reads and writes them: pure functions of bytes.
+ * Reads and writes WebSocket frames on the server side (RFC 6455 section 5), without any I/O.
  *
  *     0                   1                   2                   3
- *     |F|RSV|opcode |M| length (7)  | 16 or 64 bits more of it | mask (4 bytes) | payload
+ *     |F|RSV|opcode |M| length (7)  | extended length (16, 64) | mask (4 bytes) | payload
  *
- * Our own, as the package `ws` needs Node's sockets and these run on the simulator's, too.
+ * The `ws` package is not used because it needs Node's sockets, and this code must also run in the simulator.
  */
 
 export const Opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 
-/** Why a connection is closed (section 7.4.1). */
+/** Close status codes (section 7.4.1). */
 export const CloseCode = { normal: 1000, protocolError: 1002, tooLarge: 1009 } as const;
 
-/** The client broke the protocol, or a limit. */
+/** The client violated the protocol or exceeded a limit. */
 export class WebSocketError extends Error {
   override readonly name = "WebSocketError";
   readonly code: number;
@@ -24,7 +24,7 @@ export class WebSocketError extends Error {
 }
 
 export interface FrameSink {
-  /** A whole text or binary message, put together from its frames. @param payload - owned by the receiver. */
+  /** A complete text or binary message, reassembled from its frames. @param payload - owned by the receiver. */
   message(payload: Uint8Array): void;
   ping(payload: Uint8Array): void;
   close(): void;
@@ -33,9 +33,9 @@ export interface FrameSink {
 export class FrameReader {
   readonly #sink: FrameSink;
   readonly #messageBytesMax: number;
-  /** What came and is not read: joined when there is enough for the next step, so that a trickle costs no more. */
+  /** Unparsed input. It is concatenated only once `#neededBytes` have arrived, so tiny chunks cause no repeated copying. */
   #chunks: Uint8Array[] = [];
-  #waitingBytes = 0;
+  #bufferedBytes = 0;
   #neededBytes = 2;
   #input: Buffer = Buffer.alloc(0);
   /** The payload of an incomplete message, in one buffer however small its frames are. */
@@ -50,24 +50,24 @@ export class FrameReader {
 
   /** The memory of the incomplete frame and message. */
   get heldBytes(): number {
-    return this.#waitingBytes + this.#fragments.length;
+    return this.#bufferedBytes + this.#fragments.length;
   }
 
   /** @throws {WebSocketError} when the connection must be closed. */
   push(chunk: Uint8Array): void {
     this.#chunks.push(chunk);
-    this.#waitingBytes += chunk.length;
-    if (this.#waitingBytes < this.#neededBytes) return;
-    this.#input = Buffer.concat(this.#chunks, this.#waitingBytes);
-    while (this.#frame());
-    // A copy, so that a short rest does not keep the frames before it in memory.
-    if (this.#input.length < this.#waitingBytes) this.#input = Buffer.from(this.#input);
+    this.#bufferedBytes += chunk.length;
+    if (this.#bufferedBytes < this.#neededBytes) return;
+    this.#input = Buffer.concat(this.#chunks, this.#bufferedBytes);
+    while (this.#readFrame());
+    // Copy the remainder, so that it does not keep the parsed frames in memory.
+    if (this.#input.length < this.#bufferedBytes) this.#input = Buffer.from(this.#input);
     this.#chunks = [this.#input];
-    this.#waitingBytes = this.#input.length;
+    this.#bufferedBytes = this.#input.length;
   }
 
-  /** Takes one frame off the input; false, and it is known how much is needed, when it is not complete. */
-  #frame(): boolean {
+  /** Consumes one frame. If it is incomplete, sets `#neededBytes` and returns false. */
+  #readFrame(): boolean {
     const input = this.#input;
     if (!this.#has(2)) return false;
     const opcode = input[0] & 0x0f;
@@ -95,7 +95,7 @@ export class FrameReader {
     const payload = new Uint8Array(size);
     for (let index = 0; index < size; index++) payload[index] = input[start + 4 + index] ^ input[start + (index & 3)];
     this.#input = input.subarray(end);
-    this.#take(opcode, payload, isFinal);
+    this.#handleFrame(opcode, payload, isFinal);
     return true;
   }
 
@@ -104,7 +104,7 @@ export class FrameReader {
     return this.#input.length >= size;
   }
 
-  #take(opcode: number, payload: Uint8Array, isFinal: boolean): void {
+  #handleFrame(opcode: number, payload: Uint8Array, isFinal: boolean): void {
     switch (opcode) {
       case Opcode.ping:
         return this.#sink.ping(payload);
@@ -140,22 +140,22 @@ export class FrameReader {
   }
 }
 
-/** One frame of a server: not masked. @param isFinal - false: a continuation frame follows. */
+/** Encodes a server frame, which is not masked. @param isFinal - false if a continuation frame follows. */
 export function encodeFrame(opcode: number, payload: Uint8Array, isFinal = true): Uint8Array {
   const first = (isFinal ? 0x80 : 0) | opcode;
   const { length } = payload;
-  let head: Buffer;
+  let header: Buffer;
   if (length < 126) {
-    head = Buffer.from([first, length]);
+    header = Buffer.from([first, length]);
   } else if (length < 0x1_0000) {
-    head = Buffer.from([first, 126, length >> 8, length & 0xff]);
+    header = Buffer.from([first, 126, length >> 8, length & 0xff]);
   } else {
-    head = Buffer.alloc(10);
-    head[0] = first;
-    head[1] = 127;
-    head.writeBigUInt64BE(BigInt(length), 2);
+    header = Buffer.alloc(10);
+    header[0] = first;
+    header[1] = 127;
+    header.writeBigUInt64BE(BigInt(length), 2);
   }
-  return Buffer.concat([head, payload]);
+  return Buffer.concat([header, payload]);
 }
 
 export function encodeClose(code: number): Uint8Array {

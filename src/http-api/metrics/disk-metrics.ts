@@ -1,4 +1,4 @@
-/** The database, the WAL and Raft snapshots on disk, by the names of etcd 3.6. */
+/** Metrics of the database, the WAL and Raft snapshots, with the names of etcd 3.6. */
 import { exponentialBounds, Histogram } from "../../base/histogram.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { MetricsRegistry } from "./registry.ts";
@@ -63,7 +63,10 @@ export function registerDiskMetrics(registry: MetricsRegistry, member: Member): 
   );
 }
 
-/** A commit of ours has no phase of its own for this: pages are balanced as the writes are brought into the tree. */
+/**
+ * Always empty: quorate's commit has no rebalance phase, because pages are balanced as the writes are merged into the
+ * tree.
+ */
 const noRebalance = new Histogram(exponentialBounds(0.001, 2, 14));
 
 export function registerSnapshotMetrics(registry: MetricsRegistry, { snapMetrics, peerMetrics }: Member): void {

@@ -14,27 +14,27 @@ export interface GrpcCounters {
 }
 
 /**
- * @param isFilled - whether all methods and codes of a service are shown from the start, with zeros; of others those that
- *   were used.
+ * @param isPreinitialized - whether all methods and codes of a service are exported from the start, as zeros. Otherwise
+ * only those that have occurred are exported.
  */
 export function registerGrpcMetrics(
   registry: MetricsRegistry,
   server: GrpcCounters,
-  isFilled: (service: string) => boolean,
+  isPreinitialized: (service: string) => boolean,
 ): void {
-  // All methods are registered by now. Their labels are made once: they are most of the output.
+  // All methods are registered by now. Their labels make up most of the output, so they are built once.
   const labelled = server.methods.map((stats) => {
     const labels = methodLabels(stats);
     return {
       stats,
       labels,
       byCode: codeNames.map(([grpc_code, code]) => ({ code, labels: { grpc_code, ...labels } })),
-      isFilled: isFilled(stats.service),
+      isPreinitialized: isPreinitialized(stats.service),
     };
   });
   const perMethod = (read: (stats: MethodStats) => number) => (): Sample[] =>
     labelled
-      .filter(({ stats, isFilled: isShown }) => isShown || read(stats) > 0)
+      .filter(({ stats, isPreinitialized }) => isPreinitialized || read(stats) > 0)
       .map(({ stats, labels }) => ({ labels, value: read(stats) }));
   registry.counter(
     "grpc_server_started_total",
@@ -45,20 +45,20 @@ export function registerGrpcMetrics(
     "grpc_server_handled_total",
     "Total number of RPCs completed on the server, regardless of success or failure.",
     () =>
-      labelled.flatMap(({ stats, byCode, isFilled: isShown }) =>
+      labelled.flatMap(({ stats, byCode, isPreinitialized }) =>
         byCode
-          .filter(({ code }) => isShown || stats.handled[code] > 0)
+          .filter(({ code }) => isPreinitialized || stats.handled[code] > 0)
           .map(({ code, labels }) => ({ labels, value: stats.handled[code] })),
       ),
   );
-  const measured = labelled.flatMap(({ stats: { handlingSeconds }, labels, isFilled: isShown }) =>
-    handlingSeconds === undefined ? [] : [{ labels, histogram: handlingSeconds, isShown }],
+  const measured = labelled.flatMap(({ stats: { handlingSeconds }, labels, isPreinitialized }) =>
+    handlingSeconds === undefined ? [] : [{ labels, histogram: handlingSeconds, isPreinitialized }],
   );
   if (measured.length > 0) {
     registry.histogram(
       "grpc_server_handling_seconds",
       "Histogram of response latency (seconds) of gRPC that had been application-level handled by the server.",
-      () => measured.filter(({ histogram, isShown }) => isShown || histogram.count > 0),
+      () => measured.filter(({ histogram, isPreinitialized }) => isPreinitialized || histogram.count > 0),
     );
   }
   registry.counter(

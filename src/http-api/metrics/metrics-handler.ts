@@ -13,17 +13,22 @@ import { registerRuntimeMetrics } from "./runtime-metrics.ts";
 import { registerSpaceMetrics } from "./space-metrics.ts";
 import { registerUsageMetrics } from "./usage-metrics.ts";
 
-/** Text like this shrinks to a tenth at any level. */
+/** Metrics text compresses to about a tenth at any level. */
 const gzipLevel = 1;
 
-/** As in etcd, which adds them to its server after the metrics. */
-const shownWhenUsed = new Set(["v3lockpb.Lock", "v3electionpb.Election", "quoratepb.Space", "quoratepb.Statistics"]);
+/** Services whose metrics appear on first use. etcd registers Lock and Election after it initializes its metrics. */
+const exportedOnFirstUse = new Set([
+  "v3lockpb.Lock",
+  "v3electionpb.Election",
+  "quoratepb.Space",
+  "quoratepb.Statistics",
+]);
 
 export interface MetricsSources extends MemberMetricsSources {
   readonly grpc: GrpcCounters;
   /** Undefined on a member without a backup schedule. */
   readonly backups: BackupCounters | undefined;
-  /** Wall clock of the process' start, milliseconds. */
+  /** Process start time, in Unix milliseconds. */
   readonly startedAt: number;
 }
 
@@ -52,7 +57,7 @@ export class MetricsHandler {
       registerMemberMetrics(registry, sources);
       registerNetworkMetrics(registry, sources);
       registerLegacyMetrics(registry);
-      registerGrpcMetrics(registry, sources.grpc, (service) => !shownWhenUsed.has(service));
+      registerGrpcMetrics(registry, sources.grpc, (service) => !exportedOnFirstUse.has(service));
       registerSpaceMetrics(registry, sources.member);
       registerUsageMetrics(registry, sources.member);
       if (sources.backups !== undefined) registerBackupMetrics(registry, sources.backups);
@@ -83,11 +88,11 @@ export class MetricsHandler {
   };
 
   registry(): MetricsRegistry {
-    this.#registry ??= this.#registered();
+    this.#registry ??= this.#createRegistry();
     return this.#registry;
   }
 
-  #registered(): MetricsRegistry {
+  #createRegistry(): MetricsRegistry {
     const registry = new MetricsRegistry();
     this.#register(registry);
     registry.gauge(
@@ -104,7 +109,7 @@ export class MetricsHandler {
   }
 }
 
-/** Whether gzip is among what the client accepts, in the simple form that Prometheus and its Go client use. */
+/** Whether `Accept-Encoding` allows gzip. Handles only the simple forms that Prometheus and its Go client send. */
 function acceptsGzip(header: string | undefined): boolean {
   return (header ?? "").split(",").some((part) => {
     const [name, ...parameters] = part.split(";").map((text) => text.trim());

@@ -1,4 +1,4 @@
-/** `etcd_network_*`: the other members, as this one sees them, and failures of clients' streams. */
+/** `etcd_network_*`: peer connections and traffic, and failures of client streams. */
 import type { Histogram } from "../../base/histogram.ts";
 import { formatId } from "../../membership/member.ts";
 import type { Member } from "../../server/contract/member.ts";
@@ -37,25 +37,25 @@ export function registerNetworkMetrics(
     "The total number of stream failures from the local server.",
     () => [...services.metrics.streamFailures].map(([API, value]) => ({ labels: { API, Type: "receive" }, value })),
   );
-  /** One sample a peer, once there is something to count; @param isUsed - tells of what can fall to zero again. */
-  const counted =
+  /** One sample per peer for which `isUsed` is positive. Gauges that can return to zero pass their own `isUsed`. */
+  const samplesPerPeer =
     (label: "To" | "From", read: (counters: PeerCounters) => number, isUsed = read) =>
     (): Sample[] =>
       peers()
         .filter(([, counters]) => isUsed(counters) > 0)
         .map(([id, counters]) => ({ labels: { [label]: formatId(id) }, value: read(counters) }));
-  const timed = (label: "To" | "From", read: (counters: PeerCounters) => Histogram) => (): Distribution[] =>
+  const histogramsPerPeer = (label: "To" | "From", read: (counters: PeerCounters) => Histogram) => (): Distribution[] =>
     peers()
       .map(([id, counters]) => ({ labels: { [label]: formatId(id) }, histogram: read(counters) }))
       .filter(({ histogram }) => histogram.count > 0);
   const counter = (name: string, help: string, label: "To" | "From", read: (counters: PeerCounters) => number): void =>
-    registry.counter(`etcd_network_${name}`, help, counted(label, read));
+    registry.counter(`etcd_network_${name}`, help, samplesPerPeer(label, read));
   const histogram = (
     name: string,
     help: string,
     label: "To" | "From",
     read: (counters: PeerCounters) => Histogram,
-  ): void => registry.histogram(`etcd_network_${name}`, help, timed(label, read));
+  ): void => registry.histogram(`etcd_network_${name}`, help, histogramsPerPeer(label, read));
   counter("peer_sent_bytes_total", "The total number of bytes sent to peers.", "To", (peer) => peer.sentBytes);
   counter(
     "peer_received_bytes_total",
@@ -97,7 +97,7 @@ export function registerNetworkMetrics(
   registry.gauge(
     "etcd_network_snapshot_send_inflights_total",
     "Total number of inflight snapshot sends",
-    counted(
+    samplesPerPeer(
       "To",
       (peer) => peer.snapshotsSending,
       (peer) => peer.snapshotsSending + peer.snapshotsSent + peer.snapshotSendFailures,
@@ -106,7 +106,7 @@ export function registerNetworkMetrics(
   registry.gauge(
     "etcd_network_snapshot_receive_inflights_total",
     "Total number of inflight snapshot receives",
-    counted(
+    samplesPerPeer(
       "From",
       (peer) => peer.snapshotsReceiving,
       (peer) => peer.snapshotsReceiving + peer.snapshotsReceived + peer.snapshotReceiveFailures,

@@ -1,7 +1,7 @@
 /**
- * Prometheus text (format 0.0.4) out of plain numbers: every metric is a function that is asked when `/metrics` is
- * read, so that what counts on the hot path is a field and not a library call. As in Go, metrics come in the order of
- * their names, and a labelled metric is absent until it has a sample.
+ * Renders the Prometheus text format 0.0.4. Each metric is a function that is called at scrape time, so the hot path
+ * only increments a field. As in Go's client library, metrics are sorted by name, and a labelled metric is omitted
+ * until it has a sample.
  */
 import { assert } from "../../base/assert.ts";
 import type { Histogram } from "../../base/histogram.ts";
@@ -14,7 +14,7 @@ export interface Sample {
   readonly value: number;
 }
 
-/** What a histogram with labels gives: one distribution for each set of labels. */
+/** The histogram for one set of labels. */
 export interface Distribution {
   readonly labels?: Labels;
   readonly histogram: Histogram;
@@ -36,9 +36,9 @@ export interface MetricDefinition {
 }
 
 interface Metric extends MetricDefinition {
-  /** HELP and TYPE. */
+  /** The HELP and TYPE lines. */
   readonly head: string;
-  /** The lines below; empty when there is nothing to show. */
+  /** The sample lines; empty if there are no samples. */
   readonly lines: () => string;
 }
 
@@ -72,7 +72,7 @@ export class MetricsRegistry {
     });
   }
 
-  /** Everything, as text. */
+  /** Renders all metrics. */
   text(): string {
     if (!this.#isSorted) this.#metrics.sort((one, other) => (one.name < other.name ? -1 : 1));
     this.#isSorted = true;
@@ -107,11 +107,11 @@ function distribution(name: string, { labels, histogram }: Distribution): string
   const own = labelText(labels);
   const before = own === "" ? "" : `${own},`;
   let text = "";
-  let below = 0;
+  let cumulativeCount = 0;
   const bounds = boundTexts(histogram.bounds);
   for (let index = 0; index < bounds.length; index++) {
-    below += histogram.counts[index];
-    text += line(`${name}_bucket`, before + bounds[index], below);
+    cumulativeCount += histogram.counts[index];
+    text += line(`${name}_bucket`, before + bounds[index], cumulativeCount);
   }
   text += line(`${name}_bucket`, `${before}le="+Inf"`, histogram.count);
   return text + line(`${name}_sum`, own, histogram.sum) + line(`${name}_count`, own, histogram.count);
@@ -132,10 +132,13 @@ function line(name: string, labels: string, value: number): string {
   return labels === "" ? `${name} ${goNumber(value)}\n` : `${name}{${labels}} ${goNumber(value)}\n`;
 }
 
-/** Texts of labels that are given again at each reading: most lines are those of gRPC methods, which never change. */
+/**
+ * Caches the text of label objects that are reused across scrapes. Most lines are for gRPC methods, whose labels never
+ * change.
+ */
 const labelTexts = new WeakMap<Labels, string>();
 
-/** In the order of their names, as Go sorts them. */
+/** Labels are sorted by name, as in Go's client library. */
 function labelText(labels: Labels | undefined): string {
   if (labels === undefined) return "";
   const known = labelTexts.get(labels);
@@ -157,8 +160,8 @@ function escapeValue(value: string): string {
 }
 
 /**
- * A number as Go's `strconv.FormatFloat(value, 'g', -1, 64)` writes it: with an exponent from a million up and below
- * 0.0001. The bounds of histograms are labels, so their text must be the same.
+ * Formats a number like Go's `strconv.FormatFloat(value, 'g', -1, 64)`: with an exponent from a million up and below
+ * 0.0001. Histogram bounds are labels, so their text must match upstream's.
  */
 export function goNumber(value: number): string {
   if (Number.isNaN(value)) return "NaN";

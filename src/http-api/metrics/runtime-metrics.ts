@@ -9,7 +9,7 @@ import type { Disk } from "../../platform/disk.ts";
 import { processMetrics } from "../../platform/node/process-metrics.ts";
 import type { MetricsRegistry } from "./registry.ts";
 
-/** So many of the last pauses are remembered, as in Go. */
+/** Number of recent pauses to keep, as in Go. */
 const pausesMax = 256;
 
 /** Durations of garbage collections since the start. */
@@ -31,7 +31,7 @@ class CollectionTimes {
     this.#observer.observe({ entryTypes: ["gc"] });
   }
 
-  /** Of the last pauses, in seconds. */
+  /** Quantiles of the recent pauses, in seconds. */
   quantiles(): Map<string, number> {
     const sorted = [...this.#lastPauses].sort((one, other) => one - other);
     const at = (quantile: number): number => sorted[Math.floor((sorted.length - 1) * quantile)] ?? 0;
@@ -45,7 +45,7 @@ interface PerformanceEntryWithKind {
   readonly detail?: { readonly kind?: number };
 }
 
-/** @param startedAt - wall clock of the process' start, milliseconds. */
+/** @param startedAt - process start time, in Unix milliseconds. */
 export function registerRuntimeMetrics(registry: MetricsRegistry, disk: Disk, startedAt: number): void {
   registerProcessMetrics(registry, disk, startedAt);
   registerHeapMetrics(registry, startedAt);
@@ -143,12 +143,12 @@ function registerHeapMetrics(registry: MetricsRegistry, startedAt: number): void
       return allocated;
     },
   );
-  for (const name of notCounted) registry.gauge(name, "Not measured in Node.js.", () => 0);
-  for (const name of notCountedEver) registry.counter(name, "Not measured in Node.js.", () => 0);
+  for (const name of unmeasuredGauges) registry.gauge(name, "Not measured in Node.js.", () => 0);
+  for (const name of unmeasuredCounters) registry.counter(name, "Not measured in Node.js.", () => 0);
 }
 
-/** What only Go's allocator has a number for; here because tools ask for the names. */
-const notCounted = [
+/** Specific to Go's allocator. Exported as zero because tools query these names. */
+const unmeasuredGauges = [
   "go_memstats_buck_hash_sys_bytes",
   "go_memstats_gc_sys_bytes",
   "go_memstats_heap_objects",
@@ -160,17 +160,17 @@ const notCounted = [
   "go_memstats_stack_inuse_bytes",
   "go_memstats_stack_sys_bytes",
 ];
-const notCountedEver = ["go_memstats_frees_total", "go_memstats_mallocs_total"];
+const unmeasuredCounters = ["go_memstats_frees_total", "go_memstats_mallocs_total"];
 
-/** The loop, and libuv's pool of four. */
+/** The event loop and the four threads of libuv's pool. */
 const threadCount = 5;
 
-/** 0 where the system does not tell. */
+/** Number of open file descriptors; 0 without /proc. */
 export function openDescriptors(disk: Disk): number {
   try {
     return disk.list("/proc/self/fd").length;
   } catch {
-    return 0; // Not Linux: there is no such folder.
+    return 0; // Not Linux.
   }
 }
 

@@ -1,4 +1,4 @@
-/** What the gRPC services measure of their work. */
+/** Latency metrics of the gRPC services. */
 import type { Histogram } from "../../base/histogram.ts";
 import type { Services } from "../../server/services/register.ts";
 import type { MetricsRegistry } from "./registry.ts";

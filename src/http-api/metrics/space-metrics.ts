@@ -1,4 +1,4 @@
-/** `quorate_space_*`: what a member refused for want of space, and what it did to have more. */
+/** `quorate_space_*`: requests rejected for lack of space, and the actions that the member took to free space. */
 import type { Member } from "../../server/contract/member.ts";
 import type { SpaceCounters } from "../../server/contract/space.ts";
 import type { MetricsRegistry } from "./registry.ts";

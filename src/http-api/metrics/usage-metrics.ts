@@ -1,8 +1,8 @@
 /**
  * `quorate_usage_*`: database usage as of the last sample (see `SpaceUse`).
  *
- * The labels are prefixes of users' keys: 20 at most, of visible characters, and cut. `/metrics` is unauthenticated, so
- * they are omitted while authentication is enabled.
+ * The labels are up to 20 key prefixes, made printable and truncated. `/metrics` is unauthenticated, so they are
+ * omitted while authentication is enabled.
  */
 import { printableKey } from "../../base/printable-key.ts";
 import type { Member, SpaceUse } from "../../server/contract/member.ts";
@@ -26,26 +26,26 @@ export function registerUsageMetrics(
     "Database bytes used by older revisions and tombstones, which compaction removes.",
     () => member.store.usage.historyBytes,
   );
-  const ofPrefixes = (name: string, help: string, value: (usage: PrefixUsage) => number): void =>
+  const prefixGauge = (name: string, help: string, value: (usage: PrefixUsage) => number): void =>
     registry.gauge(`quorate_usage_prefix_${name}`, help, () => {
       const prefixes = member.auth.isEnabled ? [] : (member.spaceUse.latest?.prefixes ?? []);
       return samplesOf(prefixes, value);
     });
-  ofPrefixes("live_bytes", "quorate_usage_live_bytes for each of the largest prefixes.", ({ liveBytes }) => liveBytes);
-  ofPrefixes(
+  prefixGauge("live_bytes", "quorate_usage_live_bytes for each of the largest prefixes.", ({ liveBytes }) => liveBytes);
+  prefixGauge(
     "history_bytes",
     "quorate_usage_history_bytes for each of the largest prefixes.",
     ({ historyBytes }) => historyBytes,
   );
-  ofPrefixes("keys", "Number of keys in each of the largest prefixes.", ({ keys }) => keys);
+  prefixGauge("keys", "Number of keys in each of the largest prefixes.", ({ keys }) => keys);
 }
 
-/** Of two with the same text, as one was cut, the larger: a line must not come twice. */
+/** A series must be unique, so if two prefixes have the same truncated text, only the larger one is exported. */
 function samplesOf(prefixes: readonly PrefixUsage[], value: (usage: PrefixUsage) => number): Sample[] {
   const samples = new Map<string, Sample>();
-  for (const one of prefixes) {
-    const prefix = printableKey(one.prefix);
-    if (!samples.has(prefix)) samples.set(prefix, { labels: { prefix }, value: value(one) });
+  for (const entry of prefixes) {
+    const prefix = printableKey(entry.prefix);
+    if (!samples.has(prefix)) samples.set(prefix, { labels: { prefix }, value: value(entry) });
     if (samples.size === prefixesMax) break;
   }
   return [...samples.values()];

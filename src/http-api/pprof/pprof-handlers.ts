@@ -16,10 +16,10 @@ export const pprofPrefix = "/debug/pprof/";
 const defaultSeconds = 30;
 /** Default duration of an allocation profile. Go returns that profile immediately. */
 const defaultAllocationSeconds = 5;
-/** Longest CPU profile: its samples are held in memory. */
+/** Maximum duration of a profile, because its samples are held in memory. */
 const secondsMax = 600;
 
-/** Name → what it is. */
+/** Profile name → description. */
 const profiles: Readonly<Record<string, string>> = {
   allocs: "All allocations during ?seconds=5, including collected ones; resets the `heap` profile",
   block: "Blocking on locks; always empty in Node.js",
@@ -60,14 +60,14 @@ export async function pprofHandler(clock: Clock): Promise<Handler> {
         sendHeap(profiler, response);
         return;
       case "goroutine":
-        if (isText) sendText(response, waitingText(), noSniff);
-        else sendProfile(response, name, waitingProfile(clock));
+        if (isText) sendText(response, activeResourcesText(), noSniff);
+        else sendProfile(response, name, activeResourcesProfile(clock));
         return;
       case "block":
       case "mutex":
       case "threadcreate":
         if (isText) sendText(response, `${profiles[name]}\n`, noSniff);
-        else sendProfile(response, name, counted([], name, clock));
+        else sendProfile(response, name, countProfile([], name, clock));
         return;
       default:
         sendError(response, 404, "Unknown profile");
@@ -105,16 +105,17 @@ async function sendTimed(
   url: URL,
   take: TakeProfile,
 ): Promise<void> {
-  const asked = Number(url.searchParams.get("seconds") ?? 0);
-  const seconds = asked > 0 ? asked : name === "profile" ? defaultSeconds : defaultAllocationSeconds;
+  const requestedSeconds = Number(url.searchParams.get("seconds") ?? 0);
+  const seconds =
+    requestedSeconds > 0 ? requestedSeconds : name === "profile" ? defaultSeconds : defaultAllocationSeconds;
   if (seconds > secondsMax) {
     sendError(response, 400, `profile duration exceeds ${secondsMax} seconds`);
     return;
   }
-  const gone = new AbortController();
-  response.on("close", () => gone.abort());
+  const disconnect = new AbortController();
+  response.on("close", () => disconnect.abort());
   try {
-    sendProfile(response, name, await take(seconds * 1000, gone.signal));
+    sendProfile(response, name, await take(seconds * 1000, disconnect.signal));
   } catch (error) {
     sendBusy(response, name === "profile" ? "Could not enable CPU profiling" : "Could not sample allocations", error);
   }
@@ -143,25 +144,25 @@ function sendProfile(response: HandlerResponse, name: string, bytes: Uint8Array)
   response.end(bytes);
 }
 
-/** Kind of what the event loop waits for → how many. */
-function waiting(): [string, number][] {
+/** The event loop's active resources, counted by type. */
+function activeResources(): [string, number][] {
   const counts = new Map<string, number>();
   for (const kind of process.getActiveResourcesInfo()) counts.set(kind, (counts.get(kind) ?? 0) + 1);
   return [...counts].sort(([, a], [, b]) => b - a);
 }
 
-function waitingText(): string {
-  const kinds = waiting();
+function activeResourcesText(): string {
+  const kinds = activeResources();
   const total = kinds.reduce((sum, [, count]) => sum + count, 0);
   const lines = kinds.map(([kind, count]) => `${count} @ ${kind}\n`);
-  return `goroutine profile: total ${total} (no goroutines: what the event loop waits for)\n${lines.join("")}`;
+  return `goroutine profile: total ${total} (active event loop resources, in place of goroutines)\n${lines.join("")}`;
 }
 
-function waitingProfile(clock: Clock): Uint8Array {
-  return counted(waiting(), "goroutine", clock);
+function activeResourcesProfile(clock: Clock): Uint8Array {
+  return countProfile(activeResources(), "goroutine", clock);
 }
 
-function counted(counts: readonly (readonly [string, number])[], type: string, clock: Clock): Uint8Array {
+function countProfile(counts: readonly (readonly [string, number])[], type: string, clock: Clock): Uint8Array {
   const kind = { type, unit: "count" };
   const encoder = new ProfileEncoder({
     values: [kind],

@@ -1,6 +1,6 @@
 /**
- * Profiles as `go tool pprof` reads them: profile.proto, compressed by gzip. Strings, functions and places in the program
- * are tables that samples refer to by number.
+ * Encodes profiles for `go tool pprof`: gzip-compressed profile.proto. Strings, functions and locations are tables that
+ * samples refer to by ID.
  *
  *     Profile   1 sample_type*  2 sample*  3 mapping*  4 location*  5 function*  6 string_table*
  *               9 time_nanos  10 duration_nanos  11 period_type  12 period
@@ -9,30 +9,30 @@
  *     Function  1 id  2 name  3 system_name  4 filename  5 start_line
  *     Mapping   1 id  5 filename  7 has_functions  8 has_filenames  9 has_line_numbers
  *
- * Written as the samples come; the package `pprof-format` would need an object for each of them first.
+ * Samples are encoded as they are added; the `pprof-format` package would first need an object for each.
  * @see github.com/google/pprof, proto/profile.proto
  */
 import { gzipSync } from "node:zlib";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 
-/** What V8 says of a place in the program; lines count from 0, -1 where there is none. */
+/** A V8 call frame. Line numbers start at 0, and are -1 if unknown. */
 export interface CallFrame {
   readonly functionName: string;
   readonly url: string;
   readonly lineNumber: number;
 }
 
-/** `cpu` in `nanoseconds`. */
+/** A sample value's type and unit, such as `cpu` in `nanoseconds`. */
 export interface ValueKind {
   readonly type: string;
   readonly unit: string;
 }
 
 export interface ProfileOptions {
-  /** What the values of each sample are, in their order. */
+  /** The types of each sample's values, in order. */
   readonly values: readonly ValueKind[];
   readonly period: ValueKind & { readonly every: number };
-  /** Wall clock at the end, milliseconds. */
+  /** End of the profile, in Unix milliseconds. */
   readonly takenAt: number;
   readonly durationMs: number;
 }
@@ -62,7 +62,7 @@ export class ProfileEncoder {
     writer.join();
   }
 
-  /** The whole profile; nothing may be added afterwards. */
+  /** Returns the encoded profile. No sample may be added afterwards. */
   finish(): Uint8Array {
     const { takenAt, durationMs, period } = this.#options;
     const mapping = this.#string("etcd");

@@ -1,6 +1,6 @@
 /**
- * What V8 measures of this process, as profiles that `go tool pprof` reads. The heap is sampled from the start, as in Go:
- * one allocation in so many bytes is remembered with its stack until it is collected. The CPU is sampled on request.
+ * Converts V8's profiles of this process for `go tool pprof`. As in Go, the heap is sampled from the start, and each
+ * sampled allocation is kept with its stack until it is collected. The CPU is sampled on request.
  */
 import type { HeapProfiler, Profiler as V8Profiler, Session } from "node:inspector";
 import type { Clock, Timer } from "../../platform/clock.ts";
@@ -8,12 +8,12 @@ import { ProfileEncoder, type CallFrame } from "./profile-encoder.ts";
 
 /** Bytes between two sampled allocations: Go's `MemProfileRate`. */
 const heapSampleBytes = 512 * 1024;
-/** The same while allocations are watched, which is for seconds only. */
+/** The sampling interval of an allocation profile, which runs for only a few seconds. */
 const allocationSampleBytes = 16 * 1024;
-/** Microseconds between two looks at the stack; Go looks every ten milliseconds, V8 does it well at one. */
+/** CPU sampling interval. Go samples every 10 ms; V8 handles 1 ms well. */
 const cpuSampleMicros = 1000;
 
-/** A profile is being taken already. */
+/** Another profile is in progress. */
 export class ProfilerBusyError extends Error {
   override readonly name = "ProfilerBusyError";
 }
@@ -22,9 +22,9 @@ export class Profiler {
   readonly #session: Session;
   readonly #clock: Clock;
   readonly #startedAt: number;
-  #isBusy = false;
-  /** The sampler of the heap counts allocations now, and has no more to say of what lives. */
-  #watchesAllocations = false;
+  #isSamplingCpu = false;
+  /** The heap sampler is recording an allocation profile, so it has no data on live objects. */
+  #isSamplingAllocations = false;
 
   private constructor(session: Session, clock: Clock) {
     this.#session = session;
@@ -36,20 +36,20 @@ export class Profiler {
     session.post("Profiler.setSamplingInterval", { interval: cpuSampleMicros });
   }
 
-  /** Begins to sample the heap. */
+  /** Starts sampling the heap. */
   static async start(clock: Clock): Promise<Profiler> {
-    // Not loaded by members that do not want it.
+    // Imported lazily, because most members run without `--enable-pprof`.
     const inspector = await import("node:inspector");
     return new Profiler(new inspector.Session(), clock);
   }
 
   /**
-   * What lives on the heap, by where it was allocated.
+   * Live heap objects by allocation site.
    *
-   * @throws {ProfilerBusyError} while allocations are watched.
+   * @throws {ProfilerBusyError} during an allocation profile.
    */
   heap(): Uint8Array {
-    if (this.#watchesAllocations) throw new ProfilerBusyError("allocations are being sampled");
+    if (this.#isSamplingAllocations) throw new ProfilerBusyError("allocations are being sampled");
     const durationMs = this.#clock.monotonic() - this.#startedAt;
     return this.#heapProfile("inuse_space", heapSampleBytes, durationMs);
   }
@@ -61,16 +61,16 @@ export class Profiler {
    * @throws {ProfilerBusyError} by rejection, while another one is in progress.
    */
   async allocations(durationMs: number, signal: AbortSignal): Promise<Uint8Array> {
-    if (this.#watchesAllocations) throw new ProfilerBusyError("allocations are being sampled");
-    this.#watchesAllocations = true;
-    const begun = this.#clock.monotonic();
+    if (this.#isSamplingAllocations) throw new ProfilerBusyError("allocations are being sampled");
+    this.#isSamplingAllocations = true;
+    const startMs = this.#clock.monotonic();
     this.#session.post("HeapProfiler.stopSampling");
     this.#session.post("HeapProfiler.startSampling", { samplingInterval: allocationSampleBytes, ...withCollected });
-    await this.#passed(durationMs, signal);
-    const profile = this.#heapProfile("alloc_space", allocationSampleBytes, this.#clock.monotonic() - begun);
+    await this.#sleep(durationMs, signal);
+    const profile = this.#heapProfile("alloc_space", allocationSampleBytes, this.#clock.monotonic() - startMs);
     this.#session.post("HeapProfiler.stopSampling");
     this.#sampleHeap();
-    this.#watchesAllocations = false;
+    this.#isSamplingAllocations = false;
     return profile;
   }
 
@@ -80,17 +80,17 @@ export class Profiler {
    * @throws {ProfilerBusyError} by rejection, while another one is in progress.
    */
   async cpu(durationMs: number, signal: AbortSignal): Promise<Uint8Array> {
-    if (this.#isBusy) throw new ProfilerBusyError("cpu profiling already in use");
-    this.#isBusy = true;
-    const begun = this.#clock.monotonic();
+    if (this.#isSamplingCpu) throw new ProfilerBusyError("cpu profiling already in use");
+    this.#isSamplingCpu = true;
+    const startMs = this.#clock.monotonic();
     this.#session.post("Profiler.start");
-    await this.#passed(durationMs, signal);
+    await this.#sleep(durationMs, signal);
     let profile: V8Profiler.Profile | undefined;
-    this.#session.post("Profiler.stop", (error, answer) => {
+    this.#session.post("Profiler.stop", (error, result) => {
       if (error !== null) throw error;
-      profile = answer.profile;
+      profile = result.profile;
     });
-    this.#isBusy = false;
+    this.#isSamplingCpu = false;
     const encoder = new ProfileEncoder({
       values: [
         { type: "samples", unit: "count" },
@@ -98,7 +98,7 @@ export class Profiler {
       ],
       period: { type: "cpu", unit: "nanoseconds", every: cpuSampleMicros * 1000 },
       takenAt: this.#clock.now(),
-      durationMs: this.#clock.monotonic() - begun,
+      durationMs: this.#clock.monotonic() - startMs,
     });
     if (profile !== undefined) addCpu(encoder, profile);
     return encoder.finish();
@@ -114,9 +114,9 @@ export class Profiler {
 
   #heapProfile(type: "inuse_space" | "alloc_space", every: number, durationMs: number): Uint8Array {
     let profile: HeapProfile | undefined;
-    this.#session.post("HeapProfiler.getSamplingProfile", (error, answer) => {
+    this.#session.post("HeapProfiler.getSamplingProfile", (error, result) => {
       if (error !== null) throw error;
-      profile = answer.profile as HeapProfiler.SamplingHeapProfile & HeapProfile;
+      profile = result.profile as HeapProfiler.SamplingHeapProfile & HeapProfile;
     });
     const encoder = new ProfileEncoder({
       values: [
@@ -131,7 +131,7 @@ export class Profiler {
     return encoder.finish();
   }
 
-  #passed(durationMs: number, signal: AbortSignal): Promise<void> {
+  #sleep(durationMs: number, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const timer: Timer = this.#clock.setTimer(resolve, durationMs);
       signal.addEventListener("abort", () => {
@@ -142,10 +142,10 @@ export class Profiler {
   }
 }
 
-/** Objects that are gone when the profile is read count too. Node's types leave it out. */
+/** Includes objects that have already been collected. Node's types omit these options. */
 const withCollected = { includeObjectsCollectedByMajorGC: true, includeObjectsCollectedByMinorGC: true };
 
-/** The profile with what Node's types leave out. */
+/** The heap profile, including the fields that Node's types omit. */
 interface HeapProfile {
   readonly head: HeapNode;
   readonly samples: readonly { readonly nodeId: number; readonly size: number }[];
@@ -190,11 +190,11 @@ function addCpu(encoder: ProfileEncoder, { nodes, samples = [], timeDeltas = [] 
     const node = byId.get(id);
     if (node === undefined) continue;
     node.count++;
-    // The time until the next sample was spent where this one was found.
+    // The time until the next sample is attributed to this sample's node.
     node.micros += Math.max(0, timeDeltas[index + 1] ?? cpuSampleMicros);
   }
   for (const node of byId.values()) {
-    // Waiting for work costs no CPU.
+    // Idle time is not CPU time.
     if (node.count === 0 || node.frame.functionName === "(idle)") continue;
     const stack: CallFrame[] = [];
     for (

@@ -60,7 +60,7 @@ const headers = new HeaderEncoder(memberIds);
 const header = pb.ResponseHeader.create({ ...memberIds, revision: 300n, raftTerm: 2n });
 const encodedHeader = headers.encode(300, 2);
 
-/** Writes in the middle of other bytes, which must stay, and checks size and end. */
+/** Writes into the middle of a buffer, and checks the end offset and that the surrounding bytes are unchanged. */
 function written(size: number, write: (target: Uint8Array, offset: number) => number): Uint8Array {
   const target = new Uint8Array(size + 6).fill(0xee);
   expect(write(target, 3)).toBe(3 + size);
@@ -148,9 +148,9 @@ test("ResponseHeader", () => {
 test("RangeResponse", () => {
   fc.assert(
     fc.property(rangeResponse, (message) => {
-      const twin = rangeResponseTwin(message);
-      const bytes = written(sizeOfRangeResponse(twin, encodedHeader), (target, offset) =>
-        writeRangeResponse(twin, encodedHeader, target, offset),
+      const hot = rangeResponseTwin(message);
+      const bytes = written(sizeOfRangeResponse(hot, encodedHeader), (target, offset) =>
+        writeRangeResponse(hot, encodedHeader, target, offset),
       );
       expect(bytes).toEqual(pb.RangeResponse.encode({ ...message, header }).finish());
     }),
@@ -160,9 +160,9 @@ test("RangeResponse", () => {
 test("PutResponse", () => {
   fc.assert(
     fc.property(putResponse, (message) => {
-      const twin = putResponseTwin(message);
-      const bytes = written(sizeOfPutResponse(twin, encodedHeader), (target, offset) =>
-        writePutResponse(twin, encodedHeader, target, offset),
+      const hot = putResponseTwin(message);
+      const bytes = written(sizeOfPutResponse(hot, encodedHeader), (target, offset) =>
+        writePutResponse(hot, encodedHeader, target, offset),
       );
       expect(bytes).toEqual(pb.PutResponse.encode({ ...message, header }).finish());
     }),
@@ -172,9 +172,9 @@ test("PutResponse", () => {
 test("DeleteRangeResponse", () => {
   fc.assert(
     fc.property(deleteRangeResponse, (message) => {
-      const twin = deleteRangeResponseTwin(message);
-      const bytes = written(sizeOfDeleteRangeResponse(twin, encodedHeader), (target, offset) =>
-        writeDeleteRangeResponse(twin, encodedHeader, target, offset),
+      const hot = deleteRangeResponseTwin(message);
+      const bytes = written(sizeOfDeleteRangeResponse(hot, encodedHeader), (target, offset) =>
+        writeDeleteRangeResponse(hot, encodedHeader, target, offset),
       );
       expect(bytes).toEqual(pb.DeleteRangeResponse.encode({ ...message, header }).finish());
     }),
@@ -185,16 +185,16 @@ test("TxnResponse", () => {
   fc.assert(
     fc.property(txnResponse, (partial) => {
       const message = pb.TxnResponse.fromPartial(partial);
-      const twin = txnResponseTwin(message);
-      const bytes = written(sizeOfTxnResponse(twin, encodedHeader), (target, offset) =>
-        writeTxnResponse(twin, encodedHeader, target, offset),
+      const hot = txnResponseTwin(message);
+      const bytes = written(sizeOfTxnResponse(hot, encodedHeader), (target, offset) =>
+        writeTxnResponse(hot, encodedHeader, target, offset),
       );
       expect(bytes).toEqual(pb.TxnResponse.encode({ ...message, header }).finish());
     }),
   );
 });
 
-test("WatchResponse: head and shared events", () => {
+test("WatchResponse: per-watcher fields and shared events", () => {
   const event = fc.record({
     type: fc.constantFrom<EventType>(0, 1),
     kv: keyValue,

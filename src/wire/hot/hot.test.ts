@@ -4,7 +4,7 @@ import { EtcdError } from "../errors.ts";
 import * as raft from "../gen/etcdserverpb/raft_internal.ts";
 import * as rpc from "../gen/etcdserverpb/rpc.ts";
 import * as mvcc from "../gen/mvccpb/kv.ts";
-import { decodeRequest } from "../wire-error.ts";
+import { decodeRequest, WireError } from "../wire-error.ts";
 import { decodeKeyValue, encodeKeyValue } from "./key-value.ts";
 import {
   canonicalDeleteRangeRequest,
@@ -106,7 +106,7 @@ const { txn: txnMessage } = fc.letrec<{ txn: rpc.TxnRequest; op: rpc.RequestOp }
   }),
 }));
 
-test("RangeRequest: hot and generated codecs agree, client numbers saturate", () => {
+test("RangeRequest: the hot and generated codecs agree, and large int64 values saturate", () => {
   fc.assert(
     fc.property(rangeMessage, (message) => {
       const encoded = rpc.RangeRequest.encode(message).finish();
@@ -132,7 +132,7 @@ test("RangeRequest: hot and generated codecs agree, client numbers saturate", ()
   );
 });
 
-test("PutRequest and DeleteRangeRequest: hot and generated codecs agree, and their own bytes are canonical", () => {
+test("PutRequest and DeleteRangeRequest: the hot and generated codecs agree, and their output is canonical", () => {
   fc.assert(
     fc.property(putMessage, deleteMessage, (put, remove) => {
       const encoded = rpc.PutRequest.encode(put).finish();
@@ -168,10 +168,10 @@ function numbersAreSafe(message: unknown): boolean {
   ).includes("BIG");
 }
 
-test("an explicit empty range_end, an unknown field or an overlong varint never reaches the log", () => {
+test("an explicit empty range_end, an unknown field or an overlong varint never reaches the Raft log", () => {
   const plain = "0a0161";
-  for (const odd of ["0a01611200", "0a01619a0600", "0a01611800", "0a81000061".replace("0000", "00")]) {
-    const input = Buffer.from(odd, "hex");
+  for (const nonCanonical of ["0a01611200", "0a01619a0600", "0a01611800", "0a81000061".replace("0000", "00")]) {
+    const input = Buffer.from(nonCanonical, "hex");
     expect(hex(canonicalDeleteRangeRequest(input, decodeDeleteRangeRequest(input)))).toBe(plain);
   }
   const put = Buffer.from("0a0161120019", "hex").subarray(0, 5);
@@ -188,13 +188,13 @@ test.each([
   ["7b", "proto: illegal wireType 3"],
   ["04", "proto: illegal tag 0 (wire type 4)"],
   ["7d0102", "unexpected EOF"],
-])("malformed bytes %s are refused: %s", (input, text) => {
+])("malformed bytes %s are rejected: %s", (input, text) => {
   const run = (): unknown => decodeRequest(decodePutRequest, Buffer.from(input.replaceAll(" ", ""), "hex"));
   expect(run).toThrow(EtcdError);
   expect(run).toThrow(`grpc: error unmarshalling request: ${text}`);
 });
 
-test("random bytes are decoded or refused, never read beyond, never looping", () => {
+test("random bytes are decoded or rejected, without a hang or a stack overflow", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (input) => {
       for (const decode of [
@@ -208,7 +208,7 @@ test("random bytes are decoded or refused, never read beyond, never looping", ()
         try {
           decode(input);
         } catch (error) {
-          expect(error).toBeInstanceOf(Error);
+          expect(error).toBeInstanceOf(WireError);
           expect((error as Error).message).not.toContain("call stack");
         }
       }
@@ -217,7 +217,7 @@ test("random bytes are decoded or refused, never read beyond, never looping", ()
   );
 });
 
-test("nesting has a limit that the stack does not notice", () => {
+test("excessive nesting is rejected before the stack overflows", () => {
   let message: Uint8Array = new Uint8Array(0);
   for (let depth = 0; depth < txnDepthMax + 2; depth++) {
     const op = Buffer.concat([Buffer.from([0x22]), varint(message.length), message]);
@@ -232,7 +232,7 @@ test("an operation with several requests is proposed as the last one, which is t
   expect(hex(canonicalTxnRequest(request, decodeTxnRequest(request)))).toBe(`1205${range}`);
 });
 
-test("a negative enum in five bytes does not hide five superfluous bytes", () => {
+test("a negative enum encoded in five bytes does not mask five superfluous bytes", () => {
   const compare = "0a0908ffffffff0f1a016b";
   const request = Buffer.from(`${compare}120a1a080a016b1200188000`, "hex");
   const canonical = canonicalTxnRequest(request, decodeTxnRequest(request));
@@ -240,7 +240,7 @@ test("a negative enum in five bytes does not hide five superfluous bytes", () =>
   expect(hex(canonical)).toBe("0a0e08ffffffffffffffffff011a016b12051a030a016b");
 });
 
-test("a deep transaction with superfluous bytes is made canonical all the same", () => {
+test("a deeply nested transaction with superfluous bytes is canonicalized", () => {
   const nested = (innermost: Buffer, depth: number): Buffer => {
     let message = innermost;
     for (let level = 0; level < depth; level++) {
@@ -251,8 +251,10 @@ test("a deep transaction with superfluous bytes is made canonical all the same",
   };
   const unknownField = Buffer.from("9a0600", "hex");
   for (const depth of [1, 46, 47, 48, 49, 50, 128, txnDepthMax]) {
-    const odd = nested(unknownField, depth);
-    expect(hex(canonicalTxnRequest(odd, decodeTxnRequest(odd)))).toBe(hex(nested(Buffer.alloc(0), depth)));
+    const nonCanonical = nested(unknownField, depth);
+    expect(hex(canonicalTxnRequest(nonCanonical, decodeTxnRequest(nonCanonical)))).toBe(
+      hex(nested(Buffer.alloc(0), depth)),
+    );
   }
 });
 
@@ -311,7 +313,7 @@ function written(size: number, write: (target: Uint8Array, offset: number) => nu
   return target.subarray(1, size + 1);
 }
 
-test("answers decode to what was put in", () => {
+test("encoded responses decode to their original values", () => {
   const head = header.encode(9, 4);
   const range = { kvs: [kv, kv], more: true, count: 300 };
   const rangeBytes = written(sizeOfRangeResponse(range, head), (target, at) =>
@@ -335,15 +337,15 @@ test("answers decode to what was put in", () => {
   expect(rpc.DeleteRangeResponse.decode(removedBytes)).toMatchObject({ deleted: 1n, prevKvs: [{ modRevision: 3n }] });
 });
 
-test("a header is encoded anew only when revision or term change", () => {
+test("a header is re-encoded only when the revision or term changes", () => {
   const first = header.encode(5, 1);
   expect(header.encode(5, 1)).toBe(first);
   expect(rpc.PutResponse.decode(header.encode(6, 2)).header).toMatchObject({ revision: 6n, raftTerm: 2n });
-  // A longer one has memory of its own.
+  // A longer header needs a new buffer.
   expect(rpc.PutResponse.decode(header.encode(2 ** 40, 2)).header).toMatchObject({ revision: 2n ** 40n, raftTerm: 2n });
 });
 
-test("answers inside a transaction have the revision alone, a nested one an empty header", () => {
+test("a response inside a transaction has only the revision in its header, and a nested transaction has an empty header", () => {
   const nested: TxnResponse = {
     succeeded: true,
     responses: [{ kind: "put", revision: 8, put: { prevKv: undefined } }],
@@ -370,7 +372,7 @@ test("answers inside a transaction have the revision alone, a nested one an empt
   expect(decoded.responses[2].responseTxn?.responses[0].responsePut?.header?.revision).toBe(8n);
 });
 
-test("watch answers are a head and shared events", () => {
+test("a watch response is its per-watcher fields followed by shared events", () => {
   const event = encodeEvent(1, kv, kv);
   const head = encodeWatchResponseHead(
     {
@@ -399,19 +401,19 @@ test("watch answers are a head and shared events", () => {
   ]);
 });
 
-test("lease keep-alive messages are the generated ones", () => {
+test("the lease keep-alive codecs agree with the generated codecs", () => {
   const id = -5n;
   expect(decodeLeaseKeepAliveRequest(rpc.LeaseKeepAliveRequest.encode({ ID: id }).finish())).toBe(id);
   const head = header.encode(1, 1);
-  const answer = written(sizeOfLeaseKeepAliveResponse(id, 60, head), (target, at) =>
+  const response = written(sizeOfLeaseKeepAliveResponse(id, 60, head), (target, at) =>
     writeLeaseKeepAliveResponse(id, 60, head, target, at),
   );
-  expect(rpc.LeaseKeepAliveResponse.decode(answer)).toMatchObject({ ID: id, TTL: 60n });
+  expect(rpc.LeaseKeepAliveResponse.decode(response)).toMatchObject({ ID: id, TTL: 60n });
 });
 
 const id = 0x0e6a2a0341b52003n;
 
-test("log entries are byte for byte what etcd writes", () => {
+test("Raft entries are encoded byte for byte as etcd encodes them", () => {
   const entry = (kind: Parameters<typeof encodeRaftRequest>[0], request: Uint8Array): string =>
     hex(encodeRaftRequest(kind, request, { id, username: "", authRevision: 0n }));
   const head = "a2060a0883c0d48d b4c08ab50e".replace(" ", "");
@@ -433,7 +435,7 @@ test("log entries are byte for byte what etcd writes", () => {
   expect(entry("clusterVersionSet", Buffer.from("0a05332e362e30", "hex"))).toBe(`${head}a251070a05332e362e30`);
 });
 
-test("log entries decode as the generated codec's and name user and revision", () => {
+test("Raft entries decode with both codecs, including the user name and auth revision", () => {
   fc.assert(
     fc.property(
       txnMessage,
@@ -457,7 +459,7 @@ test("log entries decode as the generated codec's and name user and revision", (
   );
 });
 
-test("an entry of an unknown future kind is told apart", () => {
+test("an entry with an unknown request type decodes as kind none", () => {
   const entry = raft.InternalRaftRequest.encode({
     ...raft.InternalRaftRequest.create(),
     header: { ID: 5n, username: "", authRevision: 0n },

@@ -1,4 +1,4 @@
-/** `mvccpb.KeyValue`: what the store keeps for a revision, and pickers that read one field of stored bytes. */
+/** Codec for `mvccpb.KeyValue`, which the store saves for each revision of a key. */
 import { emptyBytes } from "../../base/bytes.ts";
 import type { KeyValue } from "./types.ts";
 import { WireReader } from "./wire-reader.ts";
@@ -13,7 +13,7 @@ import {
 
 const fields = [undefined, "Key", "CreateRevision", "ModRevision", "Version", "Value", "Lease"];
 
-/** Owned, exact size. */
+/** The result is owned and has exactly the encoded size. */
 export function encodeKeyValue(kv: KeyValue): Uint8Array {
   const target = new Uint8Array(
     sizeOfBytesField(kv.key) +

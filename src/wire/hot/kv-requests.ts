@@ -1,9 +1,10 @@
 /**
- * RangeRequest, PutRequest and DeleteRangeRequest by hand. Decoded bytes are views of the input.
+ * Hand-written codecs for RangeRequest, PutRequest and DeleteRangeRequest. Decoded bytes are views of the input.
  *
- * `canonicalX` gives the bytes for the log. The client's own are used unless they say more than a plain encoding would:
- * a field that holds its zero value (an explicit empty range_end means something else to Go than an absent one), an
- * unknown field, an overlong varint. All of those make the message longer than its plain encoding, so the length tells.
+ * `canonicalX` returns the bytes for the Raft entry. It reuses the client's bytes unless they are non-canonical: a
+ * field with its zero value (upstream etcd distinguishes an empty range_end from an absent one), an unknown field, or
+ * an overlong varint. Each of these makes the message longer than its canonical encoding, so comparing lengths detects
+ * them.
  */
 import { emptyBytes } from "../../base/bytes.ts";
 import * as rpc from "../gen/etcdserverpb/rpc.ts";
@@ -214,7 +215,7 @@ export function encodePutRequest(request: PutRequest): Uint8Array {
   return target;
 }
 
-/** @returns the input itself when it is canonical (borrowed), else an owned encoding. */
+/** @returns the input itself (borrowed) if it is canonical, and otherwise an owned re-encoding. */
 export function canonicalPutRequest(bytes: Uint8Array, decoded: PutRequest): Uint8Array {
   if (bytes.length === sizeOfPutRequest(decoded)) return bytes;
   return rpc.PutRequest.encode(rpc.PutRequest.decode(bytes)).finish();
@@ -261,7 +262,7 @@ export function encodeDeleteRangeRequest(request: DeleteRangeRequest): Uint8Arra
   return target;
 }
 
-/** As {@link canonicalPutRequest}. */
+/** See {@link canonicalPutRequest}. */
 export function canonicalDeleteRangeRequest(bytes: Uint8Array, decoded: DeleteRangeRequest): Uint8Array {
   return bytes.length === sizeOfDeleteRangeRequest(decoded) ? bytes : encodeDeleteRangeRequest(decoded);
 }

@@ -1,7 +1,7 @@
 /**
- * Answers of the key-value calls, written around stored bytes. `header` is the complete header field, made by
- * {@link HeaderEncoder} (or, inside a transaction, by txn-response.ts). `writeX` returns the end offset and fills exactly
- * `sizeOfX` bytes.
+ * Encodes KV responses around the stored bytes of their pairs. `header` is the complete header field, from {@link
+ * HeaderEncoder} or, inside a transaction, from txn-response.ts. `writeX` writes exactly `sizeOfX` bytes and returns
+ * the end offset.
  */
 import type { DeleteRangeResponse, PutResponse, RangeResponse } from "./types.ts";
 import {
@@ -31,7 +31,7 @@ export function writeRangeResponse(
   return writeRangeTail(response.more, response.count, target, at);
 }
 
-/** What stands behind the pairs. */
+/** Size of the fields that follow the pairs. */
 export function sizeOfRangeTail(more: boolean, count: number): number {
   return sizeOfBoolField(more) + sizeOfNumberField(count);
 }

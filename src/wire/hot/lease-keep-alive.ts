@@ -1,8 +1,11 @@
-/** LeaseKeepAliveRequest and LeaseKeepAliveResponse, which come once a lease and a third of its TTL. */
+/**
+ * Codecs for LeaseKeepAliveRequest and LeaseKeepAliveResponse. Clients send one request per lease every third of its
+ * TTL.
+ */
 import { WireReader } from "./wire-reader.ts";
 import { sizeOfBigField, sizeOfNumberField, writeBigField, writeNumberField } from "./wire-writer.ts";
 
-/** @returns the lease's id. @throws {WireError} */
+/** @returns the lease ID. @throws {WireError} */
 export function decodeLeaseKeepAliveRequest(bytes: Uint8Array): bigint {
   const reader = new WireReader(bytes);
   let id = 0n;

@@ -1,11 +1,13 @@
 /**
- * Wraps a transaction's top-level ranges that name a revision in transactions of their own, and unwraps their responses.
+ * Wraps each top-level range of a transaction that specifies a revision in a nested transaction, and unwraps the
+ * responses.
  *
  *     success: [Range at 5, Put]   ──►   success: [Txn{success: [Range at 5]}, Put]
  *
- * Such a range rejects the transaction if its revision is compacted or in the future. Up to etcd 3.6 only the proposer checks a
- * top-level range, so the proposer would write nothing while its peers write. Every version checks a nested range on every
- * member. The writes stay at the top level, because etcd before 3.5.33 does not count nested puts under the NOSPACE alarm.
+ * Such a range fails the transaction if its revision is compacted or in the future. Up to etcd 3.6 only the proposer
+ * checks a top-level range, so the proposer would write nothing while its peers write. Every version checks a nested
+ * range on every member. The writes stay at the top level, because etcd before 3.5.33 does not count nested puts under
+ * the NOSPACE alarm.
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
@@ -27,7 +29,7 @@ export interface NestedRanges {
 }
 
 export function hasRevisionRange({ success, failure }: TxnRequest): boolean {
-  return success.some(namesRevision) || failure.some(namesRevision);
+  return success.some(isRangeAtRevision) || failure.some(isRangeAtRevision);
 }
 
 /** @param bytes - the canonical encoding of `request`. */
@@ -40,7 +42,7 @@ export function* nestRanges(bytes: Uint8Array, request: TxnRequest, meter: WorkM
     const field = reader.tag() >>> 3;
     let value = reader.view();
     const branch = field === successField ? success : field === failureField ? failure : undefined;
-    if (branch !== undefined && namesRevision(branch.ops[branch.next++])) {
+    if (branch !== undefined && isRangeAtRevision(branch.ops[branch.next++])) {
       branch.wrapped.push(branch.next - 1);
       value = messageOf(txnField, messageOf(successField, value));
     }
@@ -61,7 +63,7 @@ export function unnestRanges({ succeeded, responses }: TxnResponse, nested: Nest
   return { succeeded, responses: unwrapped };
 }
 
-function namesRevision(op: RequestOp): boolean {
+function isRangeAtRevision(op: RequestOp): boolean {
   return op.kind === "range" && op.range.revision !== 0;
 }
 

@@ -1,7 +1,7 @@
 /**
- * InternalRaftRequest: the payload of a log entry. Exactly one request field is set, and the header with the id by which
- * the proposer is woken. The request's own bytes are embedded as the client sent them; field order is ascending, so the
- * header (100) stands behind the first requests and in front of those from 1000 on.
+ * Codec for InternalRaftRequest, the payload of a Raft entry. It has exactly one request field, and a header with the
+ * request ID on which the proposer waits. The request's bytes are embedded unchanged. Fields are in ascending order, so
+ * the header (100) follows the requests numbered below 100 and precedes those from 1000 up.
  */
 import { Slab } from "../../base/slab.ts";
 import { Request as OldRequest } from "../gen/etcdserverpb/etcdserver.ts";
@@ -53,7 +53,7 @@ const fields = {
 
 export type RequestKind = keyof typeof fields;
 
-/** The auth requests, whose payload is read by whoever applies them. */
+/** The auth requests, whose payload is decoded when they are applied. */
 type AuthKind = Extract<RequestKind, `auth${string}`>;
 
 export interface RaftRequestHeader {
@@ -63,15 +63,15 @@ export interface RaftRequestHeader {
   readonly authRevision: bigint;
 }
 
-interface Identified {
-  /** Wakes the proposer: the header's id, or that of a member from before there were headers. */
+interface RequestIdentity {
+  /** The request ID on which the proposer waits: the header's, or the top-level ID of etcd versions that wrote no header. */
   readonly id: bigint;
   readonly username: string;
   readonly authRevision: bigint;
 }
 
-/** Bytes are views of the entry. `none`: a request that this version does not know. */
-export type RaftRequest = Identified & Body;
+/** Bytes are views of the entry. The kind is `none` for a request type that is unknown to this version. */
+export type RaftRequest = RequestIdentity & Body;
 
 type Body =
   | { readonly kind: "none" }
@@ -92,7 +92,7 @@ type Body =
   | { readonly kind: AuthKind; readonly payload: Uint8Array };
 
 const headerFields = [undefined, "ID", "Username", "AuthRevision"];
-/** Those below the header; a later one with a wrong wire type passes as not known. */
+/** Only the fields before the header. A later field with a wrong wire type is skipped as unknown. */
 const requestFields = [
   undefined,
   "ID",
@@ -109,13 +109,13 @@ const requestFields = [
 ];
 
 const headerTag = (100 << 3) | WireType.Bytes;
-/** Entries leave the log in the order in which they came into it. */
+/** A slab suits entries, because they leave the Raft log in the order in which they were allocated. */
 const entries = new Slab();
 /** With client certificates every entry names a user, usually the same one. */
 const usernames = new NameCache();
 
 /**
- * Exactly as long as needed.
+ * Returns a buffer of exactly the encoded size.
  *
  * @param request - the request message's canonical bytes (see `canonicalPutRequest`); copied.
  */
@@ -155,20 +155,20 @@ export function isLeaseGrant(entry: Uint8Array): boolean {
 
 export type TxnReader = typeof readTxnRequest;
 
-/** @throws {WireError} when the bytes are no such message. */
+/** @throws {WireError} if the bytes are not an InternalRaftRequest. */
 export function decodeRaftRequest(bytes: Uint8Array, readTxn: TxnReader = readTxnRequest): RaftRequest {
   try {
     return readRaftRequest(bytes, readTxn);
   } catch (cause) {
     if (cause instanceof WireError || cause instanceof EtcdError || !(cause instanceof Error)) throw cause;
-    // Generated codecs throw errors of no kind of their own.
+    // The generated codecs throw plain errors.
     throw new WireError(cause.message, { cause });
   }
 }
 
 function readRaftRequest(bytes: Uint8Array, readTxn: TxnReader): RaftRequest {
   const reader = new WireReader(bytes);
-  let ownId = 0n;
+  let topLevelId = 0n;
   let headerId = 0n;
   let username = "";
   let authRevision = 0n;
@@ -176,7 +176,7 @@ function readRaftRequest(bytes: Uint8Array, readTxn: TxnReader): RaftRequest {
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x08) {
-      ownId = reader.bigUint64();
+      topLevelId = reader.bigUint64();
     } else if (tag === headerTag) {
       const outer = reader.enter();
       while (reader.hasMore) {
@@ -198,14 +198,14 @@ function readRaftRequest(bytes: Uint8Array, readTxn: TxnReader): RaftRequest {
       reader.unknown(tag, requestFields);
     }
   }
-  return { id: ownId === 0n ? headerId : ownId, username, authRevision, ...body };
+  return { id: topLevelId === 0n ? headerId : topLevelId, username, authRevision, ...body };
 }
 
 const kinds = new Map<number, RequestKind>(
   (Object.entries(fields) as [RequestKind, number][]).map(([kind, field]) => [field, kind]),
 );
 
-/** @returns undefined for a field that is not known. */
+/** @returns undefined for an unknown field. */
 function readBody(reader: WireReader, field: number, readTxn: TxnReader): Body | undefined {
   if (field === 2) return { kind: "v2", v2: OldRequest.decode(rest(reader)) };
   const kind = kinds.get(field);
@@ -256,7 +256,7 @@ function readMembershipBody(
   }
 }
 
-/** What is left of the embedded message, as a view. */
+/** Consumes the rest of the embedded message and returns it as a view. */
 function rest(reader: WireReader): Uint8Array {
   const view = reader.bytes.subarray(reader.at, reader.end);
   reader.at = reader.end;

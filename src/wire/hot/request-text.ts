@@ -1,10 +1,10 @@
 /**
- * Key-value requests as etcd writes them into its log: protobuf's text form on one line, values replaced by their sizes.
+ * Formats KV requests as etcd logs them: protobuf's text format on one line, with values replaced by their sizes.
  *
  *     key:"foo" range_end:"fop" limit:10
  *     compare:<target:VERSION key:"foo" version:1 > success:<request_put:<key:"foo" value_size:3 >> failure:<>
  *
- * @see etcd api/etcdserverpb/raft_internal_stringer.go; the text form is that of gogo/protobuf's CompactTextString.
+ * @see etcd api/etcdserverpb/raft_internal_stringer.go, and gogo/protobuf's CompactTextString
  */
 import type { Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from "./types.ts";
 
@@ -69,7 +69,7 @@ function opText(op: RequestOp): string {
   }
 }
 
-/** Names of the operands by field number, as far as they are numbers. */
+/** The numeric operands by field number. */
 const operandNames: Readonly<Record<number, keyof Compare & ("version" | "createRevision" | "modRevision" | "lease")>> =
   {
     4: "version",
@@ -87,7 +87,7 @@ const valueOperand = 7;
 
 function compareText(compare: Compare): string {
   const name = operandNames[compare.operand];
-  // An operand that is given is shown even when it is zero.
+  // An operand that is set is printed even if it is zero.
   const operand = name === undefined ? "" : `${operandTexts[name]}:${compare[name]} `;
   return (
     field("result", nameOf(compareResults, compare.result)) +
@@ -99,12 +99,12 @@ function compareText(compare: Compare): string {
   );
 }
 
-/** Empty for what is unset, as everywhere in this form. */
+/** The text format omits fields with a zero value. */
 function field(name: string, value: number | bigint | boolean | string): string {
   return value === 0 || value === 0n || value === false || value === "" ? "" : `${name}:${value} `;
 }
 
-/** The first name is the default, which is not shown; unknown numbers show themselves. */
+/** The name of an enum value. The default (0) is omitted, and an unknown value is printed as a number. */
 function nameOf(names: readonly string[], value: number): string {
   return value === 0 ? "" : (names[value] ?? String(value));
 }
@@ -115,20 +115,20 @@ function bytesField(name: string, bytes: Uint8Array): string {
 
 const escapes: Readonly<Record<number, string>> = { 0x0a: "\\n", 0x0d: "\\r", 0x09: "\\t", 0x22: '\\"', 0x5c: "\\\\" };
 
-/** Bytes that are no printable ASCII as three octal digits. */
-const spellings = Array.from({ length: 256 }, (_, byte) => {
+/** The escaped form of each byte. Non-printable bytes become three octal digits. */
+const escapedBytes = Array.from({ length: 256 }, (_, byte) => {
   const isPlain = byte >= 0x20 && byte < 0x7f;
   return escapes[byte] ?? (isPlain ? String.fromCharCode(byte) : `\\${byte.toString(8).padStart(3, "0")}`);
 });
-const spellingLengthMax = 4;
+const escapedLengthMax = 4;
 
-/** In a buffer: a key may have a megabyte, and a text that grows letter by letter would hold up the member. */
+/** Builds the text in a buffer: a key can be a megabyte, and concatenating that many strings would block the event loop. */
 function quoted(bytes: Uint8Array): string {
-  const text = Buffer.allocUnsafe(bytes.length * spellingLengthMax);
+  const text = Buffer.allocUnsafe(bytes.length * escapedLengthMax);
   let length = 0;
   for (let index = 0; index < bytes.length; index++) {
-    const spelling = spellings[bytes[index]];
-    for (let at = 0; at < spelling.length; at++) text[length++] = spelling.charCodeAt(at);
+    const escaped = escapedBytes[bytes[index]];
+    for (let at = 0; at < escaped.length; at++) text[length++] = escaped.charCodeAt(at);
   }
   return text.toString("latin1", 0, length);
 }

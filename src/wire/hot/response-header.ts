@@ -1,4 +1,4 @@
-/** ResponseHeader, encoded once for many answers: within a batch most have the same revision and term. */
+/** Encodes ResponseHeader and caches the result, because most responses in a batch have the same revision and term. */
 import {
   sizeOfBigField,
   sizeOfLength,
@@ -9,7 +9,7 @@ import {
 } from "./wire-writer.ts";
 
 export class HeaderEncoder {
-  /** The fields of the two ids. */
+  /** The encoded cluster ID and member ID fields. */
   readonly #ids: Uint8Array;
   #revision = -1;
   #raftTerm = -1;
@@ -20,7 +20,7 @@ export class HeaderEncoder {
     writeBigField(this.#ids, writeBigField(this.#ids, 0, 0x08, clusterId), 0x10, memberId);
   }
 
-  /** The complete header field (field 1 of every answer): good until the next one, which is mostly written over it. */
+  /** The complete header field (field 1 of every response). Valid until the next call, which may overwrite it. */
   encode(revision: number, raftTerm: number): Uint8Array {
     if (revision === this.#revision && raftTerm === this.#raftTerm) return this.#encoded;
     const ids = this.#ids;
@@ -30,7 +30,7 @@ export class HeaderEncoder {
     const target = this.#encoded;
     target[0] = 0x0a;
     let at = writeVarint(target, 1, size);
-    // A loop: so few bytes are copied before a call into native code has begun.
+    // For so few bytes, a loop is faster than the native `set`.
     for (let index = 0; index < ids.length; index++) target[at++] = ids[index];
     at = writeNumberField(target, at, 0x18, revision);
     writeNumberField(target, at, 0x20, raftTerm);

@@ -24,7 +24,7 @@ const slab = new Slab();
 /** The `header` arguments are complete header fields, and are copied immediately. */
 export class ResponseParts {
   size = 0;
-  /** The memory that the parts take until they are sent. */
+  /** The memory that the parts hold until they are sent. */
   heldBytes = 0;
   readonly #parts: (Uint8Array | Iterable<Uint8Array | Wait>)[] = [];
 
@@ -94,7 +94,7 @@ export class ResponseParts {
   }
 }
 
-/** The tags and lengths of a ResponseOp and of the `size` bytes in it. */
+/** The tags and lengths of a ResponseOp and of its `size`-byte response. */
 function opPrefix(tag: number, size: number): Uint8Array {
   const prefix = slab.allocate(sizeOfLength(sizeOfLength(size)) - size);
   prefix[0] = 0x1a;

@@ -1,4 +1,7 @@
-/** Bytes recorded from a real etcd: requests, answers, watch events and refusals (test/fixtures/transcripts/grpc). */
+/**
+ * Checks the codecs against requests, responses, watch events and errors recorded from upstream etcd
+ * (test/fixtures/transcripts/grpc).
+ */
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
@@ -55,7 +58,7 @@ interface Step {
   readonly messages?: readonly { readonly res_b64?: unknown }[];
 }
 
-const scenes = [
+const scenarios = [
   "kv-put",
   "kv-range",
   "kv-delete",
@@ -67,22 +70,22 @@ const scenes = [
   "wire",
 ];
 
-function stepsOf(scene: string): Step[] {
-  const file = new URL(`../../../test/fixtures/transcripts/grpc/${scene}.jsonl.gz`, import.meta.url);
+function stepsOf(scenario: string): Step[] {
+  const file = new URL(`../../../test/fixtures/transcripts/grpc/${scenario}.jsonl.gz`, import.meta.url);
   const lines = gunzipSync(readFileSync(file)).toString().trimEnd().split("\n");
   return lines.map((line) => JSON.parse(line) as Step);
 }
 
-/** Recorded base64; undefined for bytes that are only described. */
+/** Decodes recorded base64. Returns undefined if the transcript has only a description of the bytes. */
 function recorded(text: unknown): Uint8Array | undefined {
   return typeof text === "string" ? Buffer.from(text, "base64") : undefined;
 }
 
-/** All requests to and answers of one method over all scenes. */
+/** All requests and responses of one method, from all scenarios. */
 function messagesOf(method: string): { requests: Uint8Array[]; responses: Uint8Array[] } {
   const requests: Uint8Array[] = [];
   const responses: Uint8Array[] = [];
-  for (const step of scenes.flatMap(stepsOf)) {
+  for (const step of scenarios.flatMap(stepsOf)) {
     if (step.method !== method) continue;
     const request = step.vars === true ? undefined : recorded(step.req_b64);
     if (request !== undefined) requests.push(bytesOf(request));
@@ -105,7 +108,7 @@ function write(size: number, writer: (target: Uint8Array, offset: number) => num
   return target;
 }
 
-test("requests decode as by the generated codecs and become what a Go member would log", () => {
+test("requests decode as with the generated codecs, and canonicalize to the bytes that upstream etcd would propose", () => {
   const range = messagesOf("/etcdserverpb.KV/Range").requests;
   const put = messagesOf("/etcdserverpb.KV/Put").requests;
   const deleteRange = messagesOf("/etcdserverpb.KV/DeleteRange").requests;
@@ -136,36 +139,36 @@ test("requests decode as by the generated codecs and become what a Go member wou
   }
 });
 
-test("answers are written as etcd wrote them, byte for byte", () => {
+test("responses are encoded byte for byte as etcd encoded them", () => {
   let count = 0;
   for (const bytes of messagesOf("/etcdserverpb.KV/Range").responses) {
     const message = pb.RangeResponse.decode(bytes);
-    const [twin, header] = [rangeResponseTwin(message), headerOf(message.header)];
-    expect(write(sizeOfRangeResponse(twin, header), (to, at) => writeRangeResponse(twin, header, to, at))).toEqual(
+    const [hot, header] = [rangeResponseTwin(message), headerOf(message.header)];
+    expect(write(sizeOfRangeResponse(hot, header), (to, at) => writeRangeResponse(hot, header, to, at))).toEqual(
       bytesOf(bytes),
     );
     count++;
   }
   for (const bytes of messagesOf("/etcdserverpb.KV/Put").responses) {
     const message = pb.PutResponse.decode(bytes);
-    const [twin, header] = [putResponseTwin(message), headerOf(message.header)];
-    expect(write(sizeOfPutResponse(twin, header), (to, at) => writePutResponse(twin, header, to, at))).toEqual(
+    const [hot, header] = [putResponseTwin(message), headerOf(message.header)];
+    expect(write(sizeOfPutResponse(hot, header), (to, at) => writePutResponse(hot, header, to, at))).toEqual(
       bytesOf(bytes),
     );
     count++;
   }
   for (const bytes of messagesOf("/etcdserverpb.KV/DeleteRange").responses) {
     const message = pb.DeleteRangeResponse.decode(bytes);
-    const [twin, header] = [deleteRangeResponseTwin(message), headerOf(message.header)];
+    const [hot, header] = [deleteRangeResponseTwin(message), headerOf(message.header)];
     expect(
-      write(sizeOfDeleteRangeResponse(twin, header), (to, at) => writeDeleteRangeResponse(twin, header, to, at)),
+      write(sizeOfDeleteRangeResponse(hot, header), (to, at) => writeDeleteRangeResponse(hot, header, to, at)),
     ).toEqual(bytesOf(bytes));
     count++;
   }
   for (const bytes of messagesOf("/etcdserverpb.KV/Txn").responses) {
     const message = pb.TxnResponse.decode(bytes);
-    const [twin, header] = [txnResponseTwin(message), headerOf(message.header)];
-    expect(write(sizeOfTxnResponse(twin, header), (to, at) => writeTxnResponse(twin, header, to, at))).toEqual(
+    const [hot, header] = [txnResponseTwin(message), headerOf(message.header)];
+    expect(write(sizeOfTxnResponse(hot, header), (to, at) => writeTxnResponse(hot, header, to, at))).toEqual(
       bytesOf(bytes),
     );
     count++;
@@ -173,7 +176,7 @@ test("answers are written as etcd wrote them, byte for byte", () => {
   expect(count).toBeGreaterThan(200);
 });
 
-test("watch responses are a head and shared events, byte for byte", () => {
+test("watch responses built from shared events match etcd's byte for byte", () => {
   const { responses } = messagesOf("/etcdserverpb.Watch/Watch");
   expect(responses.length).toBeGreaterThan(50);
   for (const bytes of responses) {
@@ -191,7 +194,7 @@ test("watch responses are a head and shared events, byte for byte", () => {
   }
 });
 
-test("keepalives are read and answered, byte for byte", () => {
+test("keep-alive requests and responses match etcd's byte for byte", () => {
   const { requests, responses } = messagesOf("/etcdserverpb.Lease/LeaseKeepAlive");
   expect(Math.min(requests.length, responses.length)).toBeGreaterThan(0);
   for (const bytes of requests) {
@@ -205,20 +208,20 @@ test("keepalives are read and answered, byte for byte", () => {
   }
 });
 
-test("malformed requests are refused in etcd's words", () => {
-  const refused = stepsOf("wire").filter(
+test("malformed requests are rejected with etcd's messages", () => {
+  const rejected = stepsOf("wire").filter(
     ({ method, req_raw, status }) =>
       method === "/etcdserverpb.KV/Range" && req_raw !== undefined && status !== undefined,
   );
-  expect(refused.length).toBeGreaterThanOrEqual(4);
-  for (const { req_raw, status } of refused) {
+  expect(rejected.length).toBeGreaterThanOrEqual(4);
+  for (const { req_raw, status } of rejected) {
     expect(() => decodeRequest(decodeRangeRequest, recorded(req_raw)!)).toThrow(
       expect.objectContaining({ code: status?.code, message: status?.message }),
     );
   }
 });
 
-test("a message of a generated codec that is cut short is refused in the same words", () => {
+test("a generated codec rejects a truncated message with the same error", () => {
   expect(() => decodeRequest((bytes) => pb.LeaseGrantRequest.decode(bytes), Buffer.from([0x08]))).toThrow(
     "grpc: error unmarshalling request: unexpected EOF",
   );

@@ -1,4 +1,4 @@
-/** TxnRequest by hand, nested transactions included. Views and canonical form as in kv-requests.ts. */
+/** Hand-written codec for TxnRequest, including nested transactions. See kv-requests.ts for views and the canonical form. */
 import { emptyBytes } from "../../base/bytes.ts";
 import { withItem } from "../../base/short-list.ts";
 import { EtcdError } from "../errors.ts";
@@ -29,8 +29,8 @@ import {
 } from "./wire-writer.ts";
 
 /**
- * Nesting beyond this is refused before the stack is. Each level takes at least one from what `--max-txn-ops` (128)
- * allows, so that etcd refuses it as well, with the same error.
+ * Deeper nesting is rejected before it can overflow the stack. Each level uses at least one of the operations that
+ * `--max-txn-ops` (default 128) allows, so etcd also rejects it, with the same error.
  */
 export const txnDepthMax = 512;
 /** With a larger `--max-txn-ops`, an upstream member can propose a deeper one. The stack suffices for this depth. */
@@ -53,7 +53,7 @@ compareFields[64] = "RangeEnd";
 
 const none: RequestOp = { kind: "none" };
 
-/** @throws {WireError}; {EtcdError} `tooManyOps` for absurd nesting. */
+/** @throws {WireError}; {EtcdError} `tooManyOps` if nested deeper than {@link txnDepthMax}. */
 export function decodeTxnRequest(bytes: Uint8Array): TxnRequest {
   return readTxnRequest(new WireReader(bytes), txnDepthMax);
 }
@@ -149,7 +149,7 @@ export function readCompare(reader: WireReader): Compare {
   return compare;
 }
 
-/** The last member of the oneof counts; an earlier one is forgotten. */
+/** The last member of the oneof wins, so an earlier one is cleared. */
 function setOperand(compare: Compare, operand: CompareOperand): void {
   if (compare.operand !== 0) {
     compare.version = compare.createRevision = compare.modRevision = 0;
@@ -184,15 +184,15 @@ export function encodeTxnRequest(request: TxnRequest): Uint8Array {
   return target;
 }
 
-/** As `canonicalPutRequest`. */
+/** See `canonicalPutRequest`. */
 export function canonicalTxnRequest(bytes: Uint8Array, decoded: TxnRequest): Uint8Array {
   if (bytes.length === sizeOfTxnRequest(decoded) && !hasNegativeEnum(decoded)) return bytes;
   // The entry must hold what was validated. The generated codec would keep every member of a oneof, not only the last.
-  // Numbers beyond 2^53 come out saturated, which compares the same.
+  // Numbers beyond 2^53 are saturated, which does not change any comparison.
   return encodeTxnRequest(decoded);
 }
 
-/** The only value with an encoding that is shorter than the canonical one, which could hide superfluous bytes. */
+/** A negative enum is the only value that can be encoded shorter than canonically, which could mask superfluous bytes. */
 function hasNegativeEnum({ compare, success, failure }: TxnRequest): boolean {
   return compare.some(isNegative) || success.some(nestsNegativeEnum) || failure.some(nestsNegativeEnum);
 }
@@ -252,7 +252,7 @@ function sizeOfCompare(compare: Compare): number {
   );
 }
 
-/** A member of a oneof that was given is written even when it is zero. */
+/** A oneof member that is set is encoded even if it is zero. */
 function sizeOfOperand(compare: Compare): number {
   switch (compare.operand) {
     case 4:

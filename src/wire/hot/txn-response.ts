@@ -1,4 +1,4 @@
-/** TxnResponse. Answers inside it have a header with the revision alone; that of a nested transaction is there and empty. */
+/** Encodes TxnResponse. The header of an inner response has only the revision; a nested transaction has an empty header. */
 import {
   sizeOfDeleteRangeResponse,
   sizeOfPutResponse,
@@ -73,7 +73,10 @@ function writeInner(op: ResponseOp, target: Uint8Array, offset: number): number 
 let lastRevision = -1;
 let lastHeader = new Uint8Array(0);
 
-/** Header field with a revision alone, good until the next one. Answers of one transaction mostly share it. */
+/**
+ * A header field with only the revision, valid until the next call. Cached, because a transaction's responses mostly
+ * share it.
+ */
 export function revisionHeader(revision: number): Uint8Array {
   if (revision === lastRevision) return lastHeader;
   const size = sizeOfNumberField(revision);

@@ -1,13 +1,13 @@
 /**
- * Shapes of the messages on the hot path: what the store, the apply loop and the watch hub work with.
+ * The messages of the hot path, as used by the store, the apply loop and the watch hub.
  *
  * They follow etcd's rpc.proto field by field, with these conventions:
  * - Absent and zero are the same. Absent bytes are the shared `emptyBytes`; an absent `rangeEnd` is empty.
- * - An int64 that counts something (revision, limit, version) is a `number`. One that a client picked may be anything up
- *   to 2^63 - 1; it is saturated at ±(2^53 - 1), which no counter reaches, so comparisons keep their meaning.
+ * - An int64 counter (revision, limit, version) is a `number`. A client may send any value up to 2^63 - 1; it is
+ *   saturated at ±(2^53 - 1), which no counter reaches, so comparisons keep their meaning.
  * - Identifiers (lease, watch, member, cluster, request) are `bigint`.
- * - Enums are plain numbers: a client may send values that no version knows, and etcd looks at them late.
- * - Decoded bytes are views of the input and live as long as it does.
+ * - Enums are plain numbers: a client may send undefined values, and etcd does not validate them while decoding.
+ * - Decoded bytes are views of the input and are valid as long as the input is.
  */
 import type { Steps } from "../../base/steps.ts";
 import type { Wait } from "../../base/waits.ts";
@@ -19,13 +19,13 @@ export interface RangeRequest {
   key: Uint8Array;
   /** Empty: just `key`. One zero byte: every key from `key` on. */
   rangeEnd: Uint8Array;
-  /** Most keys to return; 0 or less means all. */
+  /** Maximum number of keys to return; 0 or less means no limit. */
   limit: number;
   /** Revision to read at; 0 or less means current. */
   revision: number;
-  /** One of {@link SortOrder}, or an unknown number to be refused. */
+  /** One of {@link SortOrder}, or an unknown number, which validation rejects. */
   sortOrder: number;
-  /** One of {@link SortTarget}, or an unknown number to be refused. */
+  /** One of {@link SortTarget}, or an unknown number, which validation rejects. */
   sortTarget: number;
   serializable: boolean;
   keysOnly: boolean;
@@ -55,17 +55,17 @@ export interface DeleteRangeRequest {
 export const CompareResult = { Equal: 0, Greater: 1, Less: 2, NotEqual: 3 } as const;
 export const CompareTarget = { Version: 0, Create: 1, Mod: 2, Value: 3, Lease: 4 } as const;
 
-/** Field number of the `target_union` member that was given; 0 when none was. */
+/** Field number of the `target_union` member that is set; 0 if none is. */
 export type CompareOperand = 0 | 4 | 5 | 6 | 7 | 8;
 
 /**
- * One condition of a transaction. Only the member named by `operand` was given; the others hold zero or empty, which is
- * also what etcd compares with when `target` and `operand` do not fit together.
+ * One condition of a transaction. Only the field selected by `operand` is set. The other operands are zero or empty,
+ * which is also the value that etcd compares with if `target` and `operand` do not match.
  */
 export interface Compare {
-  /** One of {@link CompareResult}; unknown numbers hold always. */
+  /** One of {@link CompareResult}. With an unknown number, the comparison is always true. */
   result: number;
-  /** One of {@link CompareTarget}; for unknown numbers both sides are equal. */
+  /** One of {@link CompareTarget}. With an unknown number, both sides compare as equal. */
   target: number;
   key: Uint8Array;
   rangeEnd: Uint8Array;
@@ -101,7 +101,7 @@ export interface KeyValue {
   lease: bigint;
 }
 
-/** `kvs` are encoded {@link KeyValue}s, as the store keeps them (borrowed until the answer is written). */
+/** `kvs` are encoded {@link KeyValue}s as stored, borrowed until the response is written. */
 export interface RangeResponse {
   kvs: readonly Uint8Array[];
   more: boolean;
@@ -109,7 +109,10 @@ export interface RangeResponse {
   deferred?: DeferredPairs | undefined;
 }
 
-/** Replaces the pairs of a response if they are too large to keep in memory, or an entry would have to wait for them. Only response-parts.ts encodes them. */
+/**
+ * Stands in for the pairs of a response if they are too large to keep in memory, or if reading them would delay
+ * applying an entry. Only response-parts.ts encodes them.
+ */
 export interface DeferredPairs {
   /** Encoded size, including tags and lengths. */
   readonly bytes: number;
@@ -132,7 +135,7 @@ export interface DeleteRangeResponse {
   deferred?: DeferredPairs | undefined;
 }
 
-/** `revision` is all that the header of an answer inside a transaction says; that of a nested transaction is empty. */
+/** The header of an inner response has only `revision`; the header of a nested transaction is empty. */
 export type ResponseOp =
   | { readonly kind: "range"; readonly revision: number; readonly range: RangeResponse }
   | { readonly kind: "put"; readonly revision: number; readonly put: PutResponse }
@@ -147,13 +150,13 @@ export interface TxnResponse {
 export const EventType = { Put: 0, Delete: 1 } as const;
 export type EventType = (typeof EventType)[keyof typeof EventType];
 
-/** `events` are made by `encodeEvent` (watch.ts): complete fields, shared between all watchers that get the event. */
+/** `events` are complete fields from `encodeEvent` (watch.ts), shared by all watchers that receive the event. */
 export interface WatchResponse {
-  /** -1n answers a progress request and a refused create. */
+  /** -1n in the response to a progress request or to a rejected create request. */
   watchId: bigint;
   created: boolean;
   canceled: boolean;
-  /** Set when the watch was cancelled because its start was compacted, else 0. */
+  /** Set if the watch was cancelled because its start revision is compacted; otherwise 0. */
   compactRevision: number;
   cancelReason: string;
   fragment: boolean;

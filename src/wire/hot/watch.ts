@@ -1,6 +1,6 @@
 /**
- * Watch events and answers. An event is encoded once, as a complete field of WatchResponse, and shared by every watcher
- * that sees it; an answer is a head of its own followed by shared events.
+ * Encodes watch events and responses. An event is encoded once, as a complete field of WatchResponse, and shared by all
+ * watchers that receive it. A response consists of its per-watcher fields followed by shared events.
  */
 import type { EventType, WatchResponse } from "./types.ts";
 import {
@@ -17,10 +17,11 @@ import {
   writeVarint,
 } from "./wire-writer.ts";
 
-/** Field 11 of WatchResponse: Event {type, kv, prev_kv} around encoded pairs. */
+/** Field 11 of WatchResponse: an Event {type, kv, prev_kv} built from encoded pairs. */
 export function encodeEvent(type: EventType, kv: Uint8Array, prevKv?: Uint8Array): Uint8Array {
   const inner = sizeOfEventBody(type, kv.length, prevKv?.length);
-  // From Node's pool, completely written. A slow watcher keeps single events for long, and a slab would stay with each.
+  // Every byte is overwritten. Not from a slab, because a slow watcher that retains one event would retain the whole
+  // slab.
   const target = Buffer.allocUnsafe(sizeOfLength(inner));
   target[0] = 0x5a;
   let at = writeVarint(target, 1, inner);
@@ -30,7 +31,7 @@ export function encodeEvent(type: EventType, kv: Uint8Array, prevKv?: Uint8Array
   return target;
 }
 
-/** The length of what {@link encodeEvent} returns for pairs of these sizes. */
+/** The length of {@link encodeEvent}'s result for pairs of these sizes. */
 export function sizeOfEvent(type: EventType, kvBytes: number, prevKvBytes: number | undefined): number {
   return sizeOfLength(sizeOfEventBody(type, kvBytes, prevKvBytes));
 }
@@ -39,7 +40,7 @@ function sizeOfEventBody(type: EventType, kvBytes: number, prevKvBytes: number |
   return sizeOfNumberField(type) + sizeOfLength(kvBytes) + (prevKvBytes === undefined ? 0 : sizeOfLength(prevKvBytes));
 }
 
-/** Everything of an answer but its events, which follow. `header` as in kv-responses.ts. */
+/** Encodes all fields of a response except the events, which follow. `header` is as in kv-responses.ts. */
 export function encodeWatchResponseHead(response: WatchResponse, header: Uint8Array): Uint8Array {
   const reason = response.cancelReason === "" ? undefined : Buffer.from(response.cancelReason);
   const target = new Uint8Array(

@@ -1,17 +1,18 @@
 /**
- * Reads protobuf fields from bytes without allocating: a 64-bit varint lands in two 32-bit halves, from which the caller
- * takes what the field's type needs. Bytes come out as views of the input.
+ * Reads protobuf fields without allocating. A 64-bit varint is read into two 32-bit halves, which the caller converts
+ * to the field's type. Bytes are returned as views of the input.
  *
- * Malformed input (cut off, overlong, field number 0, groups) throws {@link WireError}; nothing is read beyond `end`.
+ * Malformed input (truncated, overlong, field number 0, groups) throws {@link WireError}; nothing is read beyond `end`.
  *
- * A *lenient* reader is for log entries and database rows. Upstream copies the unknown fields of a client's request into them
- * verbatim, so it skips everything that some upstream version takes for an unknown field:
+ * A *lenient* reader is for Raft entries and database rows. Upstream copies the unknown fields of a client's request
+ * into them verbatim, so it skips everything that some upstream version treats as an unknown field:
  *
  * - groups, at any depth and with any field numbers inside;
- * - up to 3.6, varints and tags whose excess bits are set, and field numbers from 2^29 on;
+ * - up to 3.6, varints and tags whose excess bits are set, and field numbers from 2^29 up;
  * - in 3.7, a known field number with another wire type.
  *
- * A client's request is read strictly, because its bytes can enter the log and no upstream version accepts all of these.
+ * A client's request is read strictly, because its bytes can enter the Raft log and no upstream version accepts all of
+ * these.
  */
 import { WireError } from "../wire-error.ts";
 import { emptyBytes } from "../../base/bytes.ts";
@@ -20,19 +21,19 @@ import { toInt64, toUint64 } from "./words.ts";
 export const WireType = { Varint: 0, Fixed64: 1, Bytes: 2, StartGroup: 3, EndGroup: 4, Fixed32: 5 } as const;
 
 const two32 = 0x1_0000_0000;
-/** The upper half of 2^53. */
+/** The upper 32 bits of 2^53. */
 const highOf53 = 0x20_0000;
 /** The largest valid field number, which no message uses, as a tag without a wire type. */
 const unknownFieldTag = 0xffff_fff8;
 
 export class WireReader {
   readonly bytes: Uint8Array;
-  /** Kept apart for {@link view}, from the first one on: making a view this way costs half of `subarray`. */
+  /** Cached by the first {@link view}: constructing a view from the buffer costs half as much as `subarray`. */
   #buffer: ArrayBufferLike | undefined = undefined;
   #base = 0;
   at: number;
   end: number;
-  /** Halves of the last varint, as unsigned numbers. */
+  /** The lower and upper 32 bits of the last varint, unsigned. */
   low = 0;
   high = 0;
   isLenient = false;
@@ -141,7 +142,7 @@ export class WireReader {
     return this.low !== 0 || this.high !== 0;
   }
 
-  /** Length of a field that follows, checked against the end. */
+  /** Reads a length prefix, and checks that the field ends within the message. */
   length(): number {
     this.varint();
     if (this.high !== 0 || this.low > 0x7fff_ffff)
@@ -163,7 +164,7 @@ export class WireReader {
     return new Uint8Array(this.#buffer, this.#base + start, length);
   }
 
-  /** Enters an embedded message; give the result to {@link leave}. */
+  /** Enters an embedded message. Pass the result to {@link leave}. */
   enter(): number {
     const length = this.length();
     const outer = this.end;
@@ -176,7 +177,7 @@ export class WireReader {
     this.end = outer;
   }
 
-  /** Passes over a field that is not known. */
+  /** Skips a field's value. */
   skip(tag: number): void {
     switch (tag & 7) {
       case WireType.Varint:
@@ -208,9 +209,10 @@ export class WireReader {
   }
 
   /**
-   * A field that no case took: one that is not known, or a known one with another wire type than its own.
+   * Handles a tag that the decoder did not match: skips an unknown field, and rejects a known field with the wrong wire
+   * type.
    *
-   * @param names - the known fields by number, in Go's spelling, which clients see in the error.
+   * @param names - the Go names of the known fields by number, which clients see in the error.
    */
   unknown(tag: number, names: readonly (string | undefined)[]): void {
     const name = names[tag >>> 3];

@@ -1,10 +1,10 @@
-/** Sizes and bytes of protobuf fields, written into a target that is large enough. Each writer returns the new offset. */
+/** Computes the sizes of protobuf fields, and writes them into a preallocated buffer. Each writer returns the new offset. */
 import { highOf, lowOf } from "./words.ts";
 
 /** Bytes of a negative int64 varint. */
 const negativeSize = 10;
 
-/** @param value - whole, |value| < 2^53; negative ones are int64 varints. */
+/** @param value - a safe integer. Negative values are encoded as int64. */
 export function sizeOfVarint(value: number): number {
   if (value < 0) return negativeSize;
   if (value < 0x80) return 1;
@@ -55,7 +55,7 @@ export function writeVarint64(target: Uint8Array, offset: number, value: bigint)
   return offset;
 }
 
-/** Size of a field with a one-byte tag (field number up to 15); 0 for a value that proto3 leaves out. */
+/** Size of a field with a one-byte tag (field number up to 15); 0 for a value that proto3 omits. */
 export function sizeOfNumberField(value: number): number {
   return value === 0 ? 0 : 1 + sizeOfVarint(value);
 }
@@ -76,7 +76,7 @@ export function writeBigField(target: Uint8Array, offset: number, tag: number, v
   return writeVarint64(target, offset + 1, value);
 }
 
-/** Size of an embedded message or bytes that are written even when empty. */
+/** Size of a length-delimited field that is written even if it is empty, including its one-byte tag. */
 export function sizeOfLength(length: number): number {
   return 1 + sizeOfVarint(length) + length;
 }
@@ -89,7 +89,7 @@ export function writeBytesField(target: Uint8Array, offset: number, tag: number,
   return bytes.length === 0 ? offset : writeBytes(target, offset, tag, bytes);
 }
 
-/** Writes bytes even when there are none. */
+/** Writes a bytes field even if it is empty. */
 export function writeBytes(target: Uint8Array, offset: number, tag: number, bytes: Uint8Array): number {
   target[offset] = tag;
   const start = writeVarint(target, offset + 1, bytes.length);

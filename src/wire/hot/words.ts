@@ -1,12 +1,12 @@
 /**
- * The two halves of a 64-bit identifier, without BigInt arithmetic: that costs an allocation a step, while storing a
- * bigint and reading two 32-bit words of the same memory costs none.
+ * Converts between a 64-bit integer and its 32-bit halves through aliased typed arrays. Unlike BigInt arithmetic, this
+ * allocates no intermediate values.
  */
 
 const uint64 = new BigUint64Array(1);
 const int64 = new BigInt64Array(uint64.buffer);
 const words = new Uint32Array(uint64.buffer);
-/** Which of the words is the lower half on this machine. */
+/** Index of the lower half, which depends on the machine's endianness. */
 const LOW = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 0 : 1;
 const HIGH = 1 - LOW;
 
@@ -34,7 +34,7 @@ export function toUint64(low: number, high: number): bigint {
   return uint64[0];
 }
 
-/** An int64 as the codecs hold it: saturated at ±(2^53 - 1). They cannot encode a larger number. */
+/** Converts an int64 to the codecs' representation, a number saturated at ±(2^53 - 1). */
 export function saturate(value: bigint): number {
   const limit = BigInt(Number.MAX_SAFE_INTEGER);
   if (value > limit) return Number.MAX_SAFE_INTEGER;

@@ -31,7 +31,7 @@ const snapshot: Snapshot = { data: ascii("state"), metadata: { confState, index:
 const snapshotHex = "0a05737461746512220a17080108cdd2918bd2b881cf8e0110031804180520052801108080808080011807";
 
 // Bytes written by the Go code of etcd-io/raft v3.6.0 for the same values.
-describe("bytes are those of Go", () => {
+describe("encodings match etcd-io/raft byte for byte", () => {
   test("entries", () => {
     const bytes = encodeEntry(entry({ type: 1, term: 300, index: Number.MAX_SAFE_INTEGER, data: ascii("hi") }));
     expect(toHex(bytes)).toBe("080110ac0218ffffffffffffff0f22026869");
@@ -138,7 +138,7 @@ const messages: fc.Arbitrary<Message> = fc.record({
   responses: fc.constant([createMessage(MessageType.AppResp, 5n)]),
 });
 
-test("what was encoded decodes to the same value", () => {
+test("decoding reverses encoding", () => {
   fc.assert(
     fc.property(messages, ids, (value, vote) => {
       expect(decodeMessage(encodeMessage(value))).toEqual(value);
@@ -158,7 +158,7 @@ test("what was encoded decodes to the same value", () => {
   );
 });
 
-test("an entry is written at an offset into exactly the size that was computed", () => {
+test("an entry written at an offset takes exactly its computed size", () => {
   fc.assert(
     fc.property(entries, fc.nat({ max: 20 }), (value, offset) => {
       const target = new Uint8Array(offset + sizeOfEntry(value) + 1).fill(0xee);
@@ -169,7 +169,7 @@ test("an entry is written at an offset into exactly the size that was computed",
   );
 });
 
-test("a message that is cut short is refused or is another whole message, never read beyond its end", () => {
+test("a truncated message is rejected or decodes as a shorter message, and is never read beyond its end", () => {
   fc.assert(
     fc.property(messages, fc.nat(), (value, cut) => {
       const whole = encodeMessage(value);
@@ -186,7 +186,7 @@ test("a message that is cut short is refused or is another whole message, never 
   );
 });
 
-test("random bytes are refused or decode, and nothing else happens", () => {
+test("random bytes decode or throw RaftDecodeError", () => {
   fc.assert(
     fc.property(bytes, (garbage) => {
       try {
@@ -201,18 +201,18 @@ test("random bytes are refused or decode, and nothing else happens", () => {
 
 // ------------------------------------------------------------------------------------------- other encoders' bytes
 
-test("unknown fields are passed over and missing ones are zero", () => {
+test("unknown fields are skipped and missing fields are zero", () => {
   // Field 100 as varint, 64-bit, bytes and 32-bit, around term 5.
-  const odd = fromHex("a006 ff01 a106 0102030405060708 10 05 a206 02 aaaa a506 01020304");
-  expect(decodeEntry(odd)).toEqual(entry({ term: 5 }));
+  const withUnknownFields = fromHex("a006 ff01 a106 0102030405060708 10 05 a206 02 aaaa a506 01020304");
+  expect(decodeEntry(withUnknownFields)).toEqual(entry({ term: 5 }));
   expect(decodeMessage(new Uint8Array())).toEqual(createMessage(MessageType.Hup, NONE));
 });
 
-test("packed ids are read like unpacked ones", () => {
+test("packed IDs decode like unpacked IDs", () => {
   expect(decodeConfState(fromHex("0a 03 01 ac02 08 07"))).toEqual({ ...createConfState(), voters: [1n, 300n, 7n] });
 });
 
-test("a message of 3.5, with an empty snapshot and no vote, is understood", () => {
+test("a message from etcd 3.5, with an empty snapshot and no vote, decodes", () => {
   const heartbeat = decodeMessage(fromHex("0808 1000 1800 2000 2800 3000 4000 4a0a12080a022800 10001800 5000 5800"));
   expect(heartbeat.type).toBe(MessageType.Heartbeat);
   expect(heartbeat.snapshot).toEqual(createSnapshot());
@@ -225,11 +225,11 @@ test.each([
   ["a length beyond the end", "22 05 61"],
   ["field number zero", "00 01"],
   ["a group", "0b 0c"],
-])("%s is refused", (_name, hex) => {
+])("%s is rejected", (_name, hex) => {
   expect(() => decodeEntry(fromHex(hex))).toThrow(RaftDecodeError);
 });
 
-test("responses nested without end are refused", () => {
+test("deeply nested responses are rejected", () => {
   let nested = encodeMessage(createMessage(MessageType.Hup, NONE));
   for (let depth = 0; depth < 40; depth++) {
     const length = nested.length < 0x80 ? [nested.length] : [(nested.length & 0x7f) | 0x80, nested.length >> 7];

@@ -1,6 +1,6 @@
 /**
- * Changes of membership, which are the data of an entry, byte for byte as the gogoproto code of etcd-io/raft v3.6.0 writes them.
- * Rules are those of `entry-codec.ts`.
+ * Codecs for configuration changes, byte-compatible with the gogoproto code of etcd-io/raft v3.6.0. The conventions of
+ * `entry-codec.ts` apply.
  *
  * ```text
  * ConfChange        1 id  2 type  3 nodeId  [4 context]

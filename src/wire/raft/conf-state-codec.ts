@@ -1,11 +1,12 @@
 /**
- * Who votes, byte for byte as the gogoproto code of etcd-io/raft v3.6.0 writes it: ids unpacked, `autoLeave` always there.
+ * Codec for ConfState, byte-compatible with the gogoproto code of etcd-io/raft v3.6.0: IDs are unpacked, and
+ * `autoLeave` is always written.
  *
  * ```text
  * ConfState  1 voters*  2 learners*  3 votersOutgoing*  4 learnersNext*  5 autoLeave
  * ```
  *
- * The decoder takes packed ids too. For the rest see `entry-codec.ts`.
+ * The decoder also accepts packed IDs. The conventions of `entry-codec.ts` apply.
  */
 import { sizeOfVarint64, writeVarint64 } from "../hot/wire-writer.ts";
 import { encode, varint } from "./fields.ts";

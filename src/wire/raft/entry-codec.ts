@@ -1,15 +1,15 @@
 /**
- * Entries and hard states, byte for byte as the gogoproto code of etcd-io/raft v3.6.0 writes them: fields in the order of their
- * numbers, scalars always written even when zero, `bytes` left out when empty.
+ * Codecs for Entry and HardState, byte-compatible with the gogoproto code of etcd-io/raft v3.6.0: fields are in field
+ * number order, scalars are written even if zero, and empty `bytes` are omitted.
  *
  * ```text
  * Entry      1 type  2 term  3 index  [4 data]
  * HardState  1 term  2 vote  3 commit
  * ```
  *
- * Decoders accept any valid encoding: missing scalars are zero, unknown fields are passed over, a repeated scalar's last value
- * wins. They throw {@link RaftDecodeError}. Bytes in what they return are views of the input. `writeX` returns the offset
- * behind what it wrote and needs `sizeOfX` bytes of room.
+ * Decoders accept any valid encoding: missing scalars are zero, unknown fields are skipped, and the last value of a
+ * repeated scalar wins. They throw {@link RaftDecodeError}, and return bytes as views of the input. `writeX` needs
+ * `sizeOfX` bytes of space and returns the end offset.
  */
 import { emptyBytes } from "../../base/bytes.ts";
 import {
@@ -42,7 +42,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
   return encode(sizeOfEntry(entry), (target) => writeEntry(entry, target, 0));
 }
 
-/** Decodes `[start, end)` of `bytes`. `data` is a view: copy it if it must outlive the buffer it came in. */
+/** Decodes `[start, end)` of `bytes`. `data` is a view: copy it if it must outlive `bytes`. */
 export function decodeEntry(bytes: Uint8Array, start = 0, end: number = bytes.length): Entry {
   return readEntry(new Reader(bytes, start, end));
 }

@@ -1,6 +1,6 @@
 /**
- * What members say to each other, byte for byte as the gogoproto code of etcd-io/raft v3.6.0 writes it. Rules are those of
- * `entry-codec.ts`.
+ * Codec for Raft messages, byte-compatible with the gogoproto code of etcd-io/raft v3.6.0. The conventions of
+ * `entry-codec.ts` apply.
  *
  * ```text
  * Message  1 type  2 to  3 from  4 term  5 logTerm  6 index  7 entries*  8 commit  [9 snapshot]  10 reject
@@ -155,7 +155,7 @@ function readMessage(reader: Reader): Message {
   return message;
 }
 
-/** Types that we do not know go on to the core, which ignores them, as long as one byte can hold them. */
+/** An unknown type that fits in one byte is passed to the Raft core, which ignores it. */
 function messageType(value: number): MessageType {
   if (value > 0x7f) throw new RaftDecodeError(`message type ${value}`);
   return value as MessageType;

@@ -1,23 +1,23 @@
 /**
- * Reads protobuf fields of raft's messages out of a range of bytes: varints that are `number` (terms, indexes, lengths) or `bigint`
- * (ids). BigInt is touched only for ids that are read, never per entry.
+ * Reads the protobuf fields of Raft messages. Terms, indexes and lengths are read as `number`, and IDs as `bigint`, so
+ * decoding an entry needs no BigInt.
  */
 import { assert } from "../../base/assert.ts";
 
-/** The bytes are not a raft message, or carry a counter above 2^53 - 1, which no counter can reach. */
+/** The bytes are not a valid Raft message, or contain a term or index above 2^53 - 1. */
 export class RaftDecodeError extends Error {
   override readonly name = "RaftDecodeError";
 }
 
-/** Deepest nesting of messages: Message → responses → … is never on the wire, so few levels are enough. */
+/** Maximum nesting depth. Only `responses` nests recursively, and it is never sent on the wire. */
 const DEPTH_MAX = 16;
 
 const TWO_32 = 0x1_0000_0000;
-const HIGH_MAX = 0x1f_ffff; // upper half of 2^53 - 1
+const HIGH_MAX = 0x1f_ffff; // upper 32 bits of 2^53 - 1
 
 /**
- * Walks the fields of one message in `[position, end)` of `bytes`. Byte fields come out as views.
- * Every method throws {@link RaftDecodeError} when the bytes end early or make no sense.
+ * Iterates over the fields of one message in `[position, end)` of `bytes`. Bytes fields are returned as views. Every
+ * method throws {@link RaftDecodeError} if the input is truncated or malformed.
  */
 export class Reader {
   readonly bytes: Uint8Array;
@@ -52,19 +52,19 @@ export class Reader {
     const first = this.#byte();
     if (first < 0x80) return first;
     this.position--;
-    this.#halves();
+    this.#readVarint();
     if (this.#high > HIGH_MAX) throw new RaftDecodeError("counter above 2^53 - 1");
     return this.#high * TWO_32 + this.#low;
   }
 
   /** A varint of up to 64 bits. */
   id(): bigint {
-    this.#halves();
+    this.#readVarint();
     return this.#high === 0 ? BigInt(this.#low) : (BigInt(this.#high) << 32n) | BigInt(this.#low);
   }
 
   bool(): boolean {
-    this.#halves();
+    this.#readVarint();
     return this.#low !== 0 || this.#high !== 0;
   }
 
@@ -74,7 +74,7 @@ export class Reader {
     return this.bytes.subarray(start, this.position);
   }
 
-  /** Enters a nested message; give the returned value to {@link leave} when its fields are read. */
+  /** Enters a nested message. Pass the result to {@link leave} after reading its fields. */
   enter(): number {
     if (++this.#depth > DEPTH_MAX) throw new RaftDecodeError("nested too deeply");
     const start = this.#length();
@@ -90,11 +90,11 @@ export class Reader {
     this.end = outerEnd;
   }
 
-  /** Passes over a field that this version does not know. */
+  /** Skips an unknown field. */
   skip(key: number): void {
     switch (key & 7) {
       case 0:
-        this.#halves();
+        this.#readVarint();
         return;
       case 1:
         this.#advance(8);
@@ -110,7 +110,7 @@ export class Reader {
     }
   }
 
-  /** Moves behind a length-delimited field and returns where its bytes start. */
+  /** Advances past a length-delimited field and returns the offset of its bytes. */
   #length(): number {
     const size = this.counter();
     const start = this.position;
@@ -128,8 +128,8 @@ export class Reader {
     return this.bytes[this.position++];
   }
 
-  /** Reads a varint into two 32-bit halves: bits 0-27 | 28-55 | 56-63, put together at the end. */
-  #halves(): void {
+  /** Reads a varint as bits 0-27, 28-55 and 56-63, and stores it as two 32-bit halves. */
+  #readVarint(): void {
     let low = 0;
     for (let shift = 0; shift < 28; shift += 7) {
       const byte = this.#byte();

@@ -1,5 +1,6 @@
 /**
- * Snapshots, byte for byte as the gogoproto code of etcd-io/raft v3.6.0 writes them. Rules are those of `entry-codec.ts`.
+ * Codec for Raft snapshots, byte-compatible with the gogoproto code of etcd-io/raft v3.6.0. The conventions of
+ * `entry-codec.ts` apply.
  *
  * ```text
  * SnapshotMetadata  1 confState  2 index  3 term

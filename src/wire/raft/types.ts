@@ -1,38 +1,38 @@
 /**
- * The messages of package `raftpb` (etcd-io/raft v3.6.0, raftpb/raft.proto): what the raft core exchanges with its
- * peers, its log and its storage threads. Encodings are in the `*-codec.ts` files.
+ * The messages of package `raftpb` (etcd-io/raft v3.6.0, raftpb/raft.proto), which the Raft core exchanges with its
+ * peers and its storage threads. Encodings are in the `*-codec.ts` files.
  *
- * Node ids fill all 64 bits and are `bigint`; terms and indexes only grow by events, stay below 2^53 and are `number`
- * (the codec checks that where bytes become numbers).
+ * Node IDs use all 64 bits and are `bigint`. Terms and indexes are counters that stay below 2^53 and are `number`; the
+ * decoders check that limit.
  *
- * Bytes: an empty `Uint8Array` stands for an absent field (`data`, `context`). Go can tell a nil slice from an empty
- * one and writes two bytes for the latter; nothing in etcd ever writes such a field.
+ * An empty `Uint8Array` represents an absent field (`data`, `context`). Go distinguishes a nil slice from an empty one
+ * and writes two bytes for the latter, but etcd never writes such a field.
  */
 import { emptyBytes } from "../../base/bytes.ts";
 
-/** No node: no leader known, no vote cast. Never the id of a node. */
+/** No node: no known leader, or no vote cast. Never a valid node ID. */
 export const NONE = 0n;
-/** Addressee of `StorageAppend`: whoever writes entries, hard state and snapshots to stable storage. */
+/** The recipient of `StorageAppend`, which writes entries, hard state and snapshots to stable storage. */
 export const LOCAL_APPEND_THREAD = 0xffff_ffff_ffff_ffffn;
-/** Addressee of `StorageApply`: whoever applies committed entries to the state machine. */
+/** The recipient of `StorageApply`, which applies committed entries to the state machine. */
 export const LOCAL_APPLY_THREAD = 0xffff_ffff_ffff_fffen;
 
 export const EntryType = { Normal: 0, ConfChange: 1, ConfChangeV2: 2 } as const;
 export type EntryType = (typeof EntryType)[keyof typeof EntryType];
 
 /**
- * One position of the replicated log. Immutable once it is in a log: the core, the storage and messages in flight share
- * the object and its bytes.
+ * An entry of the Raft log. Immutable once appended: the core, the storage and messages in flight share the object and
+ * its bytes.
  */
 export interface Entry {
   type: EntryType;
   term: number;
   index: number;
-  /** A proposal's payload, or an encoded `ConfChange`/`ConfChangeV2`. Empty in the entry a new leader begins with. */
+  /** A proposal's payload, or an encoded `ConfChange`/`ConfChangeV2`. Empty in a new leader's first entry. */
   data: Uint8Array;
 }
 
-/** What must be durable before a node answers anybody. */
+/** The state that must be durable before a node responds to any message. */
 export interface HardState {
   term: number;
   /** The candidate voted for in `term`, or {@link NONE}. */
@@ -40,15 +40,15 @@ export interface HardState {
   commit: number;
 }
 
-/** Who belongs to the group. In a joint configuration `votersOutgoing` is not empty. */
+/** The members of the Raft group. `votersOutgoing` is non-empty in a joint configuration. */
 export interface ConfState {
   voters: bigint[];
   learners: bigint[];
-  /** The other half of a joint quorum; empty otherwise. */
+  /** The voters of the outgoing configuration in a joint configuration; otherwise empty. */
   votersOutgoing: bigint[];
-  /** Voters of the outgoing half that become learners when it is dropped. */
+  /** Outgoing voters that become learners when the joint configuration is left. */
   learnersNext: bigint[];
-  /** The joint configuration is left without the application's asking. */
+  /** Whether Raft leaves the joint configuration automatically. */
   autoLeave: boolean;
 }
 
@@ -58,7 +58,7 @@ export interface SnapshotMetadata {
   term: number;
 }
 
-/** The state machine after the entry at `metadata.index`. One with index 0 is empty and means "none". */
+/** The state machine's state after the entry at `metadata.index`. Index 0 marks an empty snapshot. */
 export interface Snapshot {
   data: Uint8Array;
   metadata: SnapshotMetadata;
@@ -90,33 +90,36 @@ export const MessageType = {
   StorageApplyResp: 22,
   ForgetLeader: 23,
 } as const;
-/** A decoded message may carry a number that is not listed, from a newer peer; the core ignores it. */
+/** A message from a newer peer may have an unlisted type, which the core ignores. */
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 
 /**
- * One input of a raft core, or one of its outputs. All fields are always there, so that every message has one shape.
- * What a field means depends on the type; see the step functions in `src/raft`.
+ * An input or output of the Raft core. All fields are always present, so that every message has the same hidden class.
+ * Their meaning depends on the type; see the step functions in `src/raft`.
  */
 export interface Message {
   type: MessageType;
   to: bigint;
   from: bigint;
-  /** 0 in local messages and in those that are forwarded to the leader (`Prop`, `ReadIndex`). */
+  /** 0 in local messages and in messages that are forwarded to the leader (`Prop`, `ReadIndex`). */
   term: number;
   /** Term of the entry at `index`. */
   logTerm: number;
   index: number;
   entries: readonly Entry[];
   commit: number;
-  /** Only in `StorageAppend`: together with `term` and `commit` the hard state to save; all zero when unchanged. */
+  /**
+   * Only in `StorageAppend`, where `term`, `vote` and `commit` are the hard state to save, or all zero if it is
+   * unchanged.
+   */
   vote: bigint;
-  /** Set in `Snap`, `StorageAppend` and `StorageAppendResp`; peers before 3.6 send an empty one with everything. */
+  /** Set in `Snap`, `StorageAppend` and `StorageAppendResp`. Peers before 3.6 send an empty snapshot in every message. */
   snapshot: Snapshot | undefined;
   reject: boolean;
   rejectHint: number;
-  /** Read request id in heartbeats, `CampaignTransfer` in votes. */
+  /** The ReadIndex request ID in heartbeats, or `CampaignTransfer` in vote requests. */
   context: Uint8Array;
-  /** What to deliver once a storage thread has done the work; never on the wire. */
+  /** Messages to deliver when a storage thread has completed this one. Never sent on the wire. */
   responses: readonly Message[];
 }
 
@@ -125,21 +128,21 @@ export type ConfChangeType = (typeof ConfChangeType)[keyof typeof ConfChangeType
 
 /** How a {@link ConfChangeV2} reaches its configuration. */
 export const ConfChangeTransition = {
-  /** Directly if one change, else as `JointImplicit`. */
+  /** Directly for a single change; otherwise like `JointImplicit`. */
   Auto: 0,
-  /** Through a joint configuration that is left by itself. */
+  /** Through a joint configuration that Raft leaves automatically. */
   JointImplicit: 1,
   /** Through a joint configuration that the application leaves by proposing an empty change. */
   JointExplicit: 2,
 } as const;
 export type ConfChangeTransition = (typeof ConfChangeTransition)[keyof typeof ConfChangeTransition];
 
-/** The one-at-a-time change; the only kind that etcd writes. */
+/** A single-node change, the only kind that etcd writes. */
 export interface ConfChange {
-  /** The request id by which etcd finds the waiting proposer. */
+  /** The request ID on which the proposer waits. */
   id: bigint;
   type: ConfChangeType;
-  /** 0n: the application refused the change when applying it; no effect. */
+  /** 0n if the application rejected the change while applying it; the change then has no effect. */
   nodeId: bigint;
   /** etcd: the member as JSON. */
   context: Uint8Array;
@@ -150,7 +153,7 @@ export interface ConfChangeSingle {
   nodeId: bigint;
 }
 
-/** Any number of changes at once. Without changes, and with transition `Auto`, it leaves a joint configuration. */
+/** An atomic change of any number of nodes. With no changes and transition `Auto`, it leaves a joint configuration. */
 export interface ConfChangeV2 {
   transition: ConfChangeTransition;
   changes: ConfChangeSingle[];
@@ -161,7 +164,7 @@ export interface ConfChangeV2 {
 const noEntries: readonly Entry[] = [];
 const noMessages: readonly Message[] = [];
 
-/** A message with everything else zero. Callers fill in what the type needs; the shape stays the same. */
+/** Creates a message whose other fields are zero. Callers set the fields that the type needs. */
 export function createMessage(type: MessageType, to: bigint): Message {
   return {
     type,
@@ -194,7 +197,7 @@ export function isEmptySnapshot(snapshot: Snapshot | undefined): boolean {
   return snapshot === undefined || snapshot.metadata.index === 0;
 }
 
-/** True for the two addressees that stand for local storage work. */
+/** Whether `id` is one of the two local storage threads. */
 export function isLocalThread(id: bigint): boolean {
   return id === LOCAL_APPEND_THREAD || id === LOCAL_APPLY_THREAD;
 }
