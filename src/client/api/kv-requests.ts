@@ -32,21 +32,23 @@ const compareResults = new Map<unknown, number>([
 const compareTargets = ["value", "version", "createRevision", "modRevision", "lease"];
 const comparisonFields = ["key", "is", ...compareTargets];
 
-export function rangeRequest({ key, rangeEnd }: KeyRange, fields: Partial<RangeRequest> = {}): RangeRequest {
+type RangeFields = Partial<Pick<RangeRequest, "limit" | "revision" | "serializable" | "keysOnly" | "countOnly">>;
+
+export function rangeRequest({ key, rangeEnd }: KeyRange, fields: RangeFields = {}): RangeRequest {
   return {
     key,
     rangeEnd,
     limit: fields.limit ?? 0,
     revision: fields.revision ?? 0,
-    sortOrder: fields.sortOrder ?? 0,
-    sortTarget: fields.sortTarget ?? 0,
+    sortOrder: 0,
+    sortTarget: 0,
     serializable: fields.serializable ?? false,
     keysOnly: fields.keysOnly ?? false,
     countOnly: fields.countOnly ?? false,
     minModRevision: 0,
     maxModRevision: 0,
     minCreateRevision: 0,
-    maxCreateRevision: fields.maxCreateRevision ?? 0,
+    maxCreateRevision: 0,
   };
 }
 

@@ -6,12 +6,12 @@
  */
 import type { Timer } from "../../platform/clock.ts";
 import { reasons } from "../../wire/errors.ts";
-import { encodeFields, type Fields } from "../message-stream.ts";
+import type { Fields } from "../message-stream.ts";
 import { type Method, methods } from "../methods.ts";
 import { onAbort } from "./abort-listeners.ts";
 import { checkOptions, integerOf } from "./arguments.ts";
 import { EtcdError, LeaseLostError } from "./errors.ts";
-import type { Rpc } from "./request.ts";
+import { repeatableRpc, type Rpc } from "./request.ts";
 import type { Transport } from "./transport.ts";
 import type { CallOptions, Lease } from "./types.ts";
 
@@ -135,11 +135,6 @@ function leaseRpc<Request, Response>(
   method: Method<Request, Response>,
   fields: Fields<Request>,
 ): Rpc<{ response: Response; sentMs: number }> {
-  return {
-    path: method.path,
-    body: encodeFields(method.request, fields),
-    isRepeatable: true,
-    mode: "leader",
-    decode: (bytes, sentMs) => ({ response: method.response.decode(bytes), sentMs }),
-  };
+  const rpc = repeatableRpc(method, fields);
+  return { ...rpc, decode: (bytes, sentMs) => ({ response: rpc.decode(bytes, sentMs), sentMs }) };
 }

@@ -1,15 +1,28 @@
 /**
- * Locks and elections, with the keys of etcd's `concurrency` package: each contender creates `NAME/LEASE-ID` with its own lease,
- * and the key with the lowest creation revision holds the lock. That revision is the fencing token.
+ * Locks and elections, by the recipe in lock-recipe.ts. Each contender has its own lease, and the creation revision of its key
+ * is the fencing token.
  */
-import { copyBytes } from "../../base/bytes.ts";
-import { SortOrder, SortTarget } from "../../wire/hot/types.ts";
+import { copyBytes, emptyBytes } from "../../base/bytes.ts";
+import {
+  contenderKey,
+  enqueuedRevision,
+  enqueueTxn,
+  ifStillQueued,
+  type LockQueue,
+  lockQueue,
+  predecessorQuery,
+  type QueuePosition,
+  queuePosition,
+  waitUntilFirst,
+} from "../lock-recipe.ts";
+import { methods } from "../methods.ts";
 import { forwardAbort, onAbort } from "./abort-listeners.ts";
-import { bytesOf, checkOptions, type KeyRange, optionNames, rangeOf, textOf } from "./arguments.ts";
+import { bytesOf, checkOptions, optionNames, rangeOf, textOf } from "./arguments.ts";
 import { EtcdError } from "./errors.ts";
 import { rangeRequest, rangeRpc, txnRequest, txnRpc } from "./kv-requests.ts";
 import { grantLease, type RenewedLease } from "./lease.ts";
-import { asBytes } from "./responses.ts";
+import { repeatableRpc } from "./request.ts";
+import { asBytes, asText } from "./responses.ts";
 import type { Transport } from "./transport.ts";
 import type { CallOptions, Comparison, Data, Leadership, Lock, LockOptions } from "./types.ts";
 import { waitForChange } from "./wait-for-change.ts";
@@ -27,16 +40,16 @@ interface Contender {
   readonly token: number;
 }
 
-export function contendersOf(name: string): KeyRange {
-  return rangeOf({ prefix: `${textOf(name, "name")}/` });
+export function queueOf(name: string): LockQueue {
+  return lockQueue(bytesOf(textOf(name, "name"), "prefix"));
 }
 
 export async function lock(transport: Transport, name: string, options: LockOptions): Promise<Lock> {
-  return new HeldLock(await acquire(transport, name, "", options, true));
+  return new HeldLock(await acquire(transport, name, emptyBytes, options, true));
 }
 
 export async function tryLock(transport: Transport, name: string, options: LockOptions): Promise<Lock | undefined> {
-  const holder = await acquire(transport, name, "", options, false);
+  const holder = await acquire(transport, name, emptyBytes, options, false);
   return holder === undefined ? undefined : new HeldLock(holder);
 }
 
@@ -52,26 +65,26 @@ export async function campaign(
 function acquire(
   transport: Transport,
   name: string,
-  value: Data,
+  value: Uint8Array,
   options: LockOptions,
   waits: true,
 ): Promise<Contender>;
 function acquire(
   transport: Transport,
   name: string,
-  value: Data,
+  value: Uint8Array,
   options: LockOptions,
   waits: false,
 ): Promise<Contender | undefined>;
 async function acquire(
   transport: Transport,
   name: string,
-  value: Data,
+  value: Uint8Array,
   options: LockOptions,
   waits: boolean,
 ): Promise<Contender | undefined> {
   checkOptions(options, lockOptions);
-  const contenders = contendersOf(name);
+  const queue = queueOf(name);
   const { ttlSeconds = defaultTtlSeconds, timeoutMs = waits ? Infinity : transport.timeoutMs } = options;
   const controller = new AbortController();
   const { signal } = controller;
@@ -85,18 +98,18 @@ async function acquire(
   try {
     lease = await grantLease(transport, ttlSeconds, { signal, timeoutMs: Infinity });
     links.push(forwardAbort(lease.signal, controller));
-    const key = `${name}/${lease.id.toString(16)}`;
-    const contender = { transport, lease, key, token: await enqueue(transport, { key, value, lease }, signal) };
-    for (;;) {
-      const { predecessor, revision } = await findPredecessor(contender, contenders, signal);
-      lease.signal.throwIfAborted();
-      if (predecessor === undefined) {
-        const monitor = transport.clock.setTimer(() => void monitorKey(contender, revision), monitorDelayMs);
-        onAbort(lease.signal, () => monitor.cancel());
-        return contender;
-      }
-      if (!waits) break;
-      await waitForChange(transport, rangeOf(predecessor), revision, signal);
+    const contender = await enqueue(transport, queue, { value, lease }, signal);
+    const readPosition = (): Promise<QueuePosition> => findPredecessor(contender, queue, signal);
+    const waitFor = (key: Uint8Array, revision: bigint): Promise<unknown> => {
+      contender.lease.signal.throwIfAborted();
+      return waitForChange(transport, rangeOf(key), Number(revision), signal);
+    };
+    const { predecessor, revision } = await (waits ? waitUntilFirst(readPosition, waitFor) : readPosition());
+    lease.signal.throwIfAborted();
+    if (predecessor === undefined) {
+      const monitor = transport.clock.setTimer(() => void monitorKey(contender, Number(revision)), monitorDelayMs);
+      onAbort(lease.signal, () => monitor.cancel());
+      return contender;
     }
     await lease[Symbol.asyncDispose]();
     return undefined;
@@ -110,40 +123,29 @@ async function acquire(
   }
 }
 
-/** Creates the contender's key, and returns its creation revision. A repeated attempt finds the key and changes nothing. */
 async function enqueue(
   transport: Transport,
-  { key, value, lease }: { key: string; value: Data; lease: RenewedLease },
+  queue: LockQueue,
+  { value, lease }: { value: Uint8Array; lease: RenewedLease },
   signal: AbortSignal,
-): Promise<number> {
-  const request = txnRequest({
-    compare: [{ key, createRevision: 0 }],
-    success: [{ put: key, value, lease }],
-    failure: [{ get: key }],
-  });
-  const rpc = { ...txnRpc(request, asBytes), isRepeatable: true };
-  const { succeeded, revision, results } = await transport.call(rpc, { signal, timeoutMs: Infinity });
-  return succeeded ? revision : results[0].entries[0].createRevision;
+): Promise<Contender> {
+  const key = contenderKey(queue, lease.id);
+  const rpc = repeatableRpc(methods.txn, enqueueTxn({ key, value, lease: lease.id }));
+  const response = await transport.call(rpc, { signal, timeoutMs: Infinity });
+  return { transport, lease, key: asText(key), token: Number(enqueuedRevision(response)) };
 }
 
-/** Atomically checks that the contender's key exists, and finds the newest of the older keys. */
+/** Atomically checks that the contender's key exists and finds its predecessor. Ends the lease if the key was deleted. */
 async function findPredecessor(
   { transport, lease, key, token }: Contender,
-  contenders: KeyRange,
+  queue: LockQueue,
   signal: AbortSignal,
-): Promise<{ predecessor: Uint8Array | undefined; revision: number }> {
-  const range = rangeRequest(contenders, {
-    sortTarget: SortTarget.Create,
-    sortOrder: SortOrder.Descend,
-    maxCreateRevision: token - 1,
-    limit: 1,
-    keysOnly: true,
-  });
-  const request = txnRequest({ compare: [{ key, createRevision: token }] });
-  request.success.push({ kind: "range", range });
-  const result = await transport.call(txnRpc(request, asBytes), { signal, timeoutMs: Infinity });
-  if (!result.succeeded) lease.end(keyDeleted);
-  return { predecessor: result.results[0]?.entries[0]?.key, revision: result.revision };
+): Promise<QueuePosition> {
+  const requestRange = { ...predecessorQuery(queue, BigInt(token)), keysOnly: true };
+  const rpc = repeatableRpc(methods.txn, ifStillQueued(Buffer.from(key), BigInt(token), { requestRange }));
+  const { succeeded, header, responses } = await transport.call(rpc, { signal, timeoutMs: Infinity });
+  if (!succeeded) lease.end(keyDeleted);
+  return queuePosition({ header, kvs: responses[0]?.responseRange?.kvs ?? [] });
 }
 
 /** Ends the lock when another client deletes its key or revokes its lease. */

@@ -11,6 +11,8 @@ import { messageOf } from "../../base/errors.ts";
 import type { GrpcClient, Metadata, StartedCall } from "../../grpc/client.ts";
 import type { GrpcError } from "../../grpc/status.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
+import { encodeFields, type Fields } from "../message-stream.ts";
+import type { Method } from "../methods.ts";
 import { onAbort } from "./abort-listeners.ts";
 import { EtcdError, UnknownOutcomeError } from "./errors.ts";
 import { classify, publicError } from "./failures.ts";
@@ -34,6 +36,21 @@ export interface Rpc<Result> {
   readonly mode?: "leader" | "serializable" | "anonymous";
   /** @param sentMs - monotonic time at which the successful attempt was sent. */
   decode(response: Uint8Array, sentMs: number): Result;
+}
+
+/** An idempotent request that uses the generated codecs. */
+export function repeatableRpc<Message, Response>(
+  method: Method<Message, Response>,
+  fields: Fields<Message>,
+): Rpc<Response> {
+  const body = encodeFields(method.request, fields);
+  return {
+    path: method.path,
+    body,
+    isRepeatable: true,
+    mode: "leader",
+    decode: (bytes) => method.response.decode(bytes),
+  };
 }
 
 export interface RequestContext {

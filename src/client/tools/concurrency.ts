@@ -1,25 +1,20 @@
-/**
- * Locks and elections for etcdctl, built from leases, transactions and watches with the same keys as clientv3's
- * `concurrency` package, so that they exclude Go programs. Each contender creates the key `<name>/<lease ID in hex>`
- * with its session's lease, and the key with the lowest creation revision holds the lock.
- */
-import { prefixEnd } from "../../base/bytes.ts";
-import {
-  Compare_CompareResult,
-  Compare_CompareTarget,
-  RangeRequest_SortOrder,
-  RangeRequest_SortTarget,
-  RangeRequest,
-  PutRequest,
-  DeleteRangeRequest,
-  type Compare,
-  type RangeResponse,
-  type RequestOp,
-  type ResponseHeader,
-  type TxnResponse,
-} from "../../wire/gen/etcdserverpb/rpc.ts";
+/** Sessions, locks and elections for etcdctl. They follow clientv3's `concurrency` package; see lock-recipe.ts. */
+import { emptyBytes } from "../../base/bytes.ts";
+import { DeleteRangeRequest, type RangeResponse, type ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
-import type { Client, Fields } from "./client.ts";
+import {
+  contenderKey,
+  enqueuedRevision,
+  enqueueTxn,
+  holderQuery,
+  ifStillQueued,
+  type LockQueue,
+  lockQueue,
+  predecessorQuery,
+  queuePosition,
+  waitUntilFirst,
+} from "../lock-recipe.ts";
+import type { Client } from "./client.ts";
 import { LeaseKeeper } from "./lease-keeper.ts";
 import { methods } from "../methods.ts";
 import { Watches } from "./watches.ts";
@@ -65,17 +60,17 @@ interface Claim {
 
 export class Mutex {
   readonly #session: Session;
-  readonly #prefix: Uint8Array;
+  readonly #queue: LockQueue;
   #claim: Claim | undefined;
 
   constructor(session: Session, name: Uint8Array) {
     this.#session = session;
-    this.#prefix = Buffer.concat([name, Buffer.from("/")]);
+    this.#queue = lockQueue(name);
   }
 
   /** This contender's key, after {@link lock} has been called. */
   get key(): Uint8Array {
-    return this.#claim?.key ?? this.#prefix;
+    return this.#claim?.key ?? this.#queue.key;
   }
 
   /** The store revision at which the lock was acquired. */
@@ -86,22 +81,15 @@ export class Mutex {
   /** Waits until the lock is acquired. @throws {ClientError}, or the reason of `signal` if it is aborted. */
   async lock(signal: AbortSignal): Promise<void> {
     const { client, leaseId } = this.#session;
-    const key = contenderKey(this.#prefix, leaseId);
-    const response = await client.call(
-      methods.txn,
-      {
-        compare: [createRevisionIs(key, 0n)],
-        success: [putOp(key, new Uint8Array(0), leaseId), rangeOp(firstCreated(this.#prefix))],
-        failure: [rangeOp({ key }), rangeOp(firstCreated(this.#prefix))],
-      },
-      { signal, isRepeatable: true },
-    );
-    const createRevision = claimedRevision(response);
+    const key = contenderKey(this.#queue, leaseId);
+    const enqueue = enqueueTxn({ key, value: emptyBytes, lease: leaseId }, holderQuery(this.#queue));
+    const response = await client.call(methods.txn, enqueue, { signal, isRepeatable: true });
+    const createRevision = enqueuedRevision(response);
     this.#claim = { key, createRevision, header: response.header };
     const owner = response.responses[1]?.responseRange?.kvs[0];
     if (owner === undefined || owner.createRevision === createRevision) return;
     try {
-      await waitUntilFirst(client, this.#prefix, createRevision, signal);
+      await waitForPredecessors(client, this.#queue, createRevision, signal);
       const own = await client.call(methods.range, { key }, { signal });
       if (own.kvs.length === 0) throw new Error("mutex: session is expired");
       this.#claim = { key, createRevision, header: own.header };
@@ -120,36 +108,29 @@ export class Mutex {
 
 export class Election {
   readonly #session: Session;
-  readonly #prefix: Uint8Array;
+  readonly #queue: LockQueue;
   #claim: Claim | undefined;
 
   constructor(session: Session, name: Uint8Array) {
     this.#session = session;
-    this.#prefix = Buffer.concat([name, Buffer.from("/")]);
+    this.#queue = lockQueue(name);
   }
 
   /** This contender's key, after {@link campaign} has been called. */
   get key(): Uint8Array {
-    return this.#claim?.key ?? this.#prefix;
+    return this.#claim?.key ?? this.#queue.key;
   }
 
   /** Waits until this contender is the leader. Observers see `proposal` as the leader's value. */
   async campaign(proposal: Uint8Array, signal: AbortSignal): Promise<void> {
     const { client, leaseId } = this.#session;
-    const key = contenderKey(this.#prefix, leaseId);
-    const response = await client.call(
-      methods.txn,
-      {
-        compare: [createRevisionIs(key, 0n)],
-        success: [putOp(key, proposal, leaseId)],
-        failure: [rangeOp({ key })],
-      },
-      { signal, isRepeatable: true },
-    );
-    const createRevision = claimedRevision(response);
+    const key = contenderKey(this.#queue, leaseId);
+    const enqueue = enqueueTxn({ key, value: proposal, lease: leaseId });
+    const response = await client.call(methods.txn, enqueue, { signal, isRepeatable: true });
+    const createRevision = enqueuedRevision(response);
     this.#claim = { key, createRevision, header: response.header };
     try {
-      await waitUntilFirst(client, this.#prefix, createRevision, signal);
+      await waitForPredecessors(client, this.#queue, createRevision, signal);
     } catch (error) {
       if (signal.aborted) await this.resign();
       throw error;
@@ -160,10 +141,8 @@ export class Election {
     const claim = this.#claim;
     if (claim === undefined) return;
     this.#claim = undefined;
-    const deleteIfOwned = {
-      compare: [createRevisionIs(claim.key, claim.createRevision)],
-      success: [{ requestDeleteRange: { ...DeleteRangeRequest.create(), key: claim.key } }],
-    };
+    const requestDeleteRange = { ...DeleteRangeRequest.create(), key: claim.key };
+    const deleteIfOwned = ifStillQueued(claim.key, claim.createRevision, { requestDeleteRange });
     await this.#session.client.call(methods.txn, deleteIfOwned, { isRepeatable: true });
   }
 
@@ -173,13 +152,12 @@ export class Election {
     const watches = new Watches(client);
     signal.addEventListener("abort", () => watches.close());
     while (!signal.aborted) {
-      const found = await client.call(methods.range, firstCreated(this.#prefix), { signal });
+      const found = await client.call(methods.range, holderQuery(this.#queue), { signal });
       const header = found.header ?? { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
       let leader = found.kvs[0];
       let revision = header.revision;
       if (leader === undefined) {
-        const range = { key: this.#prefix, rangeEnd: prefixEnd(this.#prefix) };
-        const put = await firstEvent(watches, { ...range, startRevision: revision }, Event_EventType.PUT, signal);
+        const put = await firstEvent(watches, { ...this.#queue, startRevision: revision }, Event_EventType.PUT, signal);
         if (put === undefined) return;
         leader = put;
         revision = put.modRevision;
@@ -194,20 +172,9 @@ export class Election {
   }
 }
 
-function contenderKey(prefix: Uint8Array, leaseId: bigint): Uint8Array {
-  return Buffer.concat([prefix, Buffer.from(leaseId.toString(16))]);
-}
-
-/** Revision that created our key: this transaction's, or an earlier one's of the same session. */
-function claimedRevision(response: TxnResponse): bigint {
-  if (response.succeeded) return response.header?.revision ?? 0n;
-  return response.responses[0]?.responseRange?.kvs[0]?.createRevision ?? 0n;
-}
-
-/** Waits until no contender older than `createRevision` is left: for each the youngest of them, until it is gone. */
-async function waitUntilFirst(
+async function waitForPredecessors(
   client: Client,
-  prefix: Uint8Array,
+  queue: LockQueue,
   createRevision: bigint,
   signal: AbortSignal,
 ): Promise<void> {
@@ -215,25 +182,13 @@ async function waitUntilFirst(
   const close = (): void => watches.close();
   signal.addEventListener("abort", close);
   try {
-    for (;;) {
-      const older = await client.call(
-        methods.range,
-        {
-          key: prefix,
-          rangeEnd: prefixEnd(prefix),
-          sortTarget: RangeRequest_SortTarget.CREATE,
-          sortOrder: RangeRequest_SortOrder.DESCEND,
-          limit: 1n,
-          maxCreateRevision: createRevision - 1n,
-        },
-        { signal },
-      );
-      const [last] = older.kvs;
-      if (last === undefined) return;
-      const request = { key: last.key, startRevision: older.header?.revision ?? 0n };
-      const deleted = await firstEvent(watches, request, Event_EventType.DELETE, signal);
-      if (deleted === undefined) throw new Error("lost watcher waiting for delete");
-    }
+    await waitUntilFirst(
+      async () => queuePosition(await client.call(methods.range, predecessorQuery(queue, createRevision), { signal })),
+      async (key, startRevision) => {
+        const deleted = await firstEvent(watches, { key, startRevision }, Event_EventType.DELETE, signal);
+        if (deleted === undefined) throw new Error("lost watcher waiting for delete");
+      },
+    );
   } finally {
     signal.removeEventListener("abort", close);
     watches.close();
@@ -273,32 +228,4 @@ function firstEvent(
       closed: () => settle(undefined),
     });
   });
-}
-
-function firstCreated(prefix: Uint8Array): Fields<RangeRequest> {
-  return {
-    key: prefix,
-    rangeEnd: prefixEnd(prefix),
-    sortTarget: RangeRequest_SortTarget.CREATE,
-    sortOrder: RangeRequest_SortOrder.ASCEND,
-    limit: 1n,
-  };
-}
-
-function createRevisionIs(key: Uint8Array, revision: bigint): Compare {
-  return {
-    result: Compare_CompareResult.EQUAL,
-    target: Compare_CompareTarget.CREATE,
-    key,
-    createRevision: revision,
-    rangeEnd: new Uint8Array(0),
-  };
-}
-
-function putOp(key: Uint8Array, value: Uint8Array, lease: bigint): RequestOp {
-  return { requestPut: { ...PutRequest.create(), key, value, lease } };
-}
-
-function rangeOp(fields: Fields<RangeRequest>): RequestOp {
-  return { requestRange: { ...RangeRequest.create(), ...fields } };
 }
