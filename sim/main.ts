@@ -1,4 +1,4 @@
-/** `npm run sim`: one seed with its story, many seeds on all cores, or the report on planted bugs. */
+/** `npm run sim`: runs one seed with a full report, many seeds in parallel, or the mutation tests. */
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { messageOf } from "../src/base/errors.ts";
@@ -10,7 +10,7 @@ import { runSwarm } from "./cli/swarm.ts";
 import { type MutationName, mutations } from "./mutations/mutations.ts";
 import { readPlan, saveFailingPlan } from "./plan/plan-file.ts";
 
-/** Seeds after which a planted bug counts as not caught. */
+/** A mutation counts as not caught after this many seeds. */
 const seedsPerMutation = 12;
 const program = fileURLToPath(import.meta.url);
 
@@ -75,15 +75,15 @@ async function runOne(options: Options): Promise<number> {
   const deadline = performance.now() + options.shrinkMs;
   const shortest = await shrink(plan, result, (candidate) => runPlan(candidate, mutation, { verbose }), deadline);
   print(
-    `FAILED, and still with ${shortest.plan.faults.length} of ${plan.faults.length} faults (${shortest.runs} runs to shrink):`,
+    `FAILED; minimized to ${shortest.plan.faults.length} of ${plan.faults.length} faults (${shortest.runs} runs to shrink):`,
   );
   print(tellStory(shortest.plan, shortest.result, verbose));
   const planFile = saveFailingPlan(shortest.plan);
-  const planted = mutation === undefined ? "" : ` --mutation ${mutation}`;
+  const mutationFlag = mutation === undefined ? "" : ` --mutation ${mutation}`;
   print(
-    `\nto run the whole again:  npm run sim -- --seed ${seed} --minutes ${minutes}${members === undefined ? "" : ` --members ${members}`}${planted}`,
+    `\nto repeat the full run:    npm run sim -- --seed ${seed} --minutes ${minutes}${members === undefined ? "" : ` --members ${members}`}${mutationFlag}`,
   );
-  print(`to run the short one:    npm run sim -- --plan ${planFile}${planted}`);
+  print(`to run the minimized plan: npm run sim -- --plan ${planFile}${mutationFlag}`);
   return 1;
 }
 
@@ -93,14 +93,14 @@ async function runMany(options: Options): Promise<number> {
   const summaries: Summary[] = [];
   const failures: Summary[] = [];
   const lost: Task[] = [];
-  let given = 0;
+  let scheduled = 0;
   print(`seeds ${first} to ${first + seeds - 1}, on Node.js ${process.versions.node}`);
   await runSwarm({
     program,
     workers,
     next: () => {
-      if (given >= seeds || performance.now() - started > timeLimitMs) return undefined;
-      return { seed: first + given++, minutes, members, mutation };
+      if (scheduled >= seeds || performance.now() - started > timeLimitMs) return undefined;
+      return { seed: first + scheduled++, minutes, members, mutation };
     },
     onSummary: (summary) => {
       summaries.push(summary);
@@ -174,7 +174,7 @@ async function reportMutations(options: Options): Promise<number> {
   for (const name of names) {
     const summary = caught.get(name);
     const tried = tries.get(name) ?? 0;
-    // One that was not tried long enough for lack of time says nothing.
+    // A mutation that had too few runs because of the time limit does not count as missed.
     if (summary === undefined && tried >= seedsPerMutation) missed += 1;
     const verdict =
       summary === undefined
@@ -182,9 +182,7 @@ async function reportMutations(options: Options): Promise<number> {
         : `caught by seed ${summary.seed} in ${options.minutes} min: ${summary.violations[0]}`;
     print(`${name.padEnd(24)} ${verdict}`);
   }
-  print(
-    `${caught.size} of ${names.length} planted bugs caught in ${((performance.now() - started) / 1000).toFixed(0)} s`,
-  );
+  print(`${caught.size} of ${names.length} mutations caught in ${((performance.now() - started) / 1000).toFixed(0)} s`);
   return missed > 0 || caught.size === 0 ? 1 : 0;
 }
 

@@ -1,4 +1,4 @@
-/** All checks of what clients did and saw; the same for simulated clusters and for real processes. */
+/** Runs every checker on a client history, from a simulated cluster or from real processes. */
 import type { History, Violation } from "../history/history.ts";
 import { checkDurability } from "./durability.ts";
 import { checkLeases, type LeaseRules } from "./leases.ts";
@@ -8,30 +8,31 @@ import { checkStaleReads } from "./stale-reads.ts";
 import { checkWatches } from "./watch.ts";
 
 export interface HistoryRules {
-  /** Without it leases are not checked. */
+  /** If omitted, leases are not checked. */
   readonly leases?: LeaseRules | undefined;
-  /** What the members applied. It only guides the search: an order must still explain every response. */
+  /** The events that the members applied. They only guide the search: an order must still explain every response. */
   readonly hints?: Revisions | undefined;
   readonly searchSteps?: number | undefined;
 }
 
 export interface HistoryReport {
   readonly violations: readonly Violation[];
-  /** The search gave up: nothing is proven, nothing is found. */
+  /** The search reached its step limit without finding a linearization or a violation. */
   readonly isUndecided: boolean;
-  /** Where the search came furthest before it gave up. */
+  /** Describes the deepest point of an undecided search. */
   readonly undecided?: readonly string[];
 }
 
 export function checkHistory({ operations, watches }: History, rules: HistoryRules = {}): HistoryReport {
   const seen = collectSeen(operations, watches);
   const steps = rules.searchSteps ?? searchStepsMax;
-  // If watchers or stale reads are wrong, no order may agree with them; then find one without, and let their checks tell.
+  // If watch events or stale reads are wrong, no order may agree with them. Search again with fewer constraints, and
+  // let their own checkers report the violation.
   let result = checkLinearizability(operations, { ...seen, complete: rules.hints }, steps);
   if (result.kind !== "linearizable")
     result = checkLinearizability(operations, { ...nothingSeen, events: seen.events }, steps);
   if (result.kind === "undecided") {
-    return { violations: checkDurability(operations, Infinity), isUndecided: true, undecided: result.story };
+    return { violations: checkDurability(operations, Infinity), isUndecided: true, undecided: result.details };
   }
   if (result.kind === "violated") {
     return { violations: [result.violation, ...checkDurability(operations, Infinity)], isUndecided: false };

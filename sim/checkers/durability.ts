@@ -1,6 +1,6 @@
 /**
- * Nothing acknowledged is lost, asked directly: every acknowledged change has a revision of its own, no later than the last,
- * and what it wrote is what the history holds there. The linearizability search finds the same and more; this names it.
+ * Checks that no acknowledged write is lost: each has a unique revision, which is at most the final revision. The
+ * linearizability search finds these violations too, but this checker gives a clearer message.
  */
 import { describeOperation } from "../history/describe.ts";
 import type { Operation, Result, Violation } from "../history/history.ts";
@@ -12,21 +12,21 @@ export function checkDurability(operations: readonly Operation[], finalRevision:
     const revision = changedRevision(operation);
     if (revision === undefined) continue;
     const other = owners.get(revision);
-    const story = [describeOperation(operation)];
+    const details = [describeOperation(operation)];
     if (revision > finalRevision) {
-      const message = `an acknowledged change is gone: in the end the revision is ${finalRevision}`;
-      violations.push({ checker: "durability", message, story });
+      const message = `an acknowledged write is lost: the final revision is ${finalRevision}`;
+      violations.push({ checker: "durability", message, details });
     }
     if (other !== undefined) {
-      const message = `revision ${revision} was given to two acknowledged changes`;
-      violations.push({ checker: "durability", message, story: [describeOperation(other), ...story] });
+      const message = `revision ${revision} was assigned to two acknowledged writes`;
+      violations.push({ checker: "durability", message, details: [describeOperation(other), ...details] });
     }
     owners.set(revision, operation);
   }
   return violations;
 }
 
-/** The revision that an acknowledged operation made; undefined when it made none. */
+/** The revision that an acknowledged operation created; undefined if it changed nothing. */
 export function changedRevision({ outcome }: Operation): number | undefined {
   return outcome.kind === "ok" && hasChanges(outcome.result) ? outcome.result.revision : undefined;
 }

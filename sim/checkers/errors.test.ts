@@ -45,11 +45,11 @@ test.each<[string, Request, Outcome, Request, FailureReason, string]>([
 
 test("a lease may be missing after its TTL, but a keep-alive must find it earlier", () => {
   const keepAlive: Request = { kind: "leaseKeepAlive", lease: "7" };
-  const gone = ok({ kind: "leaseKeepAlive", revision: 0, ttlSeconds: 0 });
+  const expired = ok({ kind: "leaseKeepAlive", revision: 0, ttlSeconds: 0 });
   const first = during(0, 10, grant, done);
   expect(checkersOf(first, during(5_000, 5_001, put("1", "7"), failed("leaseNotFound")))).toEqual([]);
-  expect(checkersOf(first, during(5_000, 5_001, keepAlive, gone))).toEqual([]);
-  expect(checkersOf(first, during(4_000, 4_001, keepAlive, gone))).toEqual(["leases"]);
+  expect(checkersOf(first, during(5_000, 5_001, keepAlive, expired))).toEqual([]);
+  expect(checkersOf(first, during(4_000, 4_001, keepAlive, expired))).toEqual(["leases"]);
 });
 
 test('"lease already exists" needs a grant that may have happened, and no later revocation', () => {
@@ -97,10 +97,10 @@ test("every history of the model is linearizable, however its errors overlap oth
   fc.assert(
     fc.property(fc.array(fc.tuple(request, margin, margin, fc.nat(4)), { maxLength: 20, size: "max" }), (steps) => {
       const model = new EtcdModel();
-      const operations = steps.map(([each, before, after, luck], at) => {
+      const operations = steps.map(([each, before, after, roll], at) => {
         const step = model.step(each);
-        const outcome = "refused" in step ? failed(step.refused[0]) : ok(step.result);
-        return during(at - before, at + after, each, luck === 0 ? unknown : outcome);
+        const outcome = "rejected" in step ? failed(step.rejected[0]) : ok(step.result);
+        return during(at - before, at + after, each, roll === 0 ? unknown : outcome);
       });
       expect(checkLinearizability(operations).kind).toBe("linearizable");
     }),

@@ -1,6 +1,6 @@
 /**
- * What etcd is, as a sequential machine: one request after the other, with its revisions. Slow, small and obviously
- * right, it is the yardstick for the real store. Every step can be taken back, so that a search may try orders.
+ * A sequential reference model of etcd, with revisions. It favours simplicity over speed. Every step can be undone, so
+ * that the linearizability search can backtrack.
  */
 import {
   type Compare,
@@ -18,16 +18,16 @@ import {
 } from "../history/history.ts";
 import { type Hash, hashText, toggle } from "./hash.ts";
 
-/** A step that was taken. */
+/** An executed request. */
 export interface Step {
   readonly result: Result;
-  /** What watchers see of it, in order; empty when the revision did not move. */
+  /** The resulting watch events, in order; empty if the revision did not change. */
   readonly events: readonly WatchEvent[];
   undo(): void;
 }
 
 /** A transaction may fail for several reasons. Which one is reported depends on the etcd version. */
-export type StepOrRefusal = Step | { readonly refused: readonly FailureReason[] };
+export type StepOrRefusal = Step | { readonly rejected: readonly FailureReason[] };
 
 /** The result of a range at a given revision. The model has no history; `stale-reads.ts` checks the pairs. */
 const historicalRange: RangeResult = { kind: "range", revision: 0, pairs: [], count: -1 };
@@ -37,7 +37,7 @@ export class EtcdModel {
   compactRevision = 0;
   readonly pairs = new Map<string, Pair>();
   readonly leases = new Set<string>();
-  /** Of all that is above but the revisions. */
+  /** Hash of `pairs` and `leases`. */
   readonly #hash: Hash = { high: 0, low: 0 };
 
   /** Equal for equal states. */
@@ -59,14 +59,14 @@ export class EtcdModel {
       case "leaseRevoke":
         return this.#revoke(request.lease);
       case "leaseKeepAlive": {
-        const isThere = this.leases.has(request.lease);
-        const result: Result = { kind: "leaseKeepAlive", revision: this.revision, ttlSeconds: isThere ? 1 : 0 };
+        const exists = this.leases.has(request.lease);
+        const result: Result = { kind: "leaseKeepAlive", revision: this.revision, ttlSeconds: exists ? 1 : 0 };
         return { result, events: [], undo: () => undefined };
       }
     }
   }
 
-  /** The pairs of a range as they are now. */
+  /** The current pairs in a range. */
   range(request: Pick<RangeRequest, "key" | "end" | "limit">): Pick<RangeResult, "pairs" | "count"> {
     return rangeOf(this.pairs, request);
   }
@@ -74,8 +74,8 @@ export class EtcdModel {
   #kv(request: KvRequest): StepOrRefusal {
     // All comparisons and checks, nested ones included, see the state before the transaction.
     const branches = new Map<TxnRequest, boolean>();
-    const refused = this.#check(request, branches);
-    if (refused.length > 0) return { refused };
+    const rejected = this.#check(request, branches);
+    if (rejected.length > 0) return { rejected };
     const changes = new Changes(this);
     const result = this.#execute(request, branches, changes);
     if (changes.events.length > 0) this.revision += 1;
@@ -107,7 +107,7 @@ export class EtcdModel {
       case "delete":
         return [];
       case "txn": {
-        const succeeded = request.compare.every((one) => holds(one, this.pairs.get(one.key)));
+        const succeeded = request.compare.every((one) => evaluateCompare(one, this.pairs.get(one.key)));
         branches.set(request, succeeded);
         return (succeeded ? request.success : request.failure).flatMap((inner) => this.#check(inner, branches));
       }
@@ -119,14 +119,14 @@ export class EtcdModel {
       case "range":
         return request.revision ? historicalRange : { kind: "range", revision: 0, ...this.range(request) };
       case "put": {
-        const kept = request.ignoresValue === true ? this.pairs.get(request.key)?.value : undefined;
-        const previous = changes.put(request.key, kept ?? request.value, request.lease ?? "0");
+        const currentValue = request.ignoresValue === true ? this.pairs.get(request.key)?.value : undefined;
+        const previous = changes.put(request.key, currentValue ?? request.value, request.lease ?? "0");
         return { kind: "put", revision: 0, previous };
       }
       case "delete": {
-        const doomed = rangeOf(this.pairs, request).pairs;
-        for (const { key } of doomed) changes.delete(key);
-        return { kind: "delete", revision: 0, deleted: doomed.length };
+        const deleted = rangeOf(this.pairs, request).pairs;
+        for (const { key } of deleted) changes.delete(key);
+        return { kind: "delete", revision: 0, deleted: deleted.length };
       }
       case "txn": {
         const succeeded = branches.get(request) === true;
@@ -138,8 +138,8 @@ export class EtcdModel {
   }
 
   #compact(revision: number): StepOrRefusal {
-    if (revision <= this.compactRevision) return { refused: ["compacted"] };
-    if (revision > this.revision) return { refused: ["futureRevision"] };
+    if (revision <= this.compactRevision) return { rejected: ["compacted"] };
+    if (revision > this.revision) return { rejected: ["futureRevision"] };
     const before = this.compactRevision;
     this.compactRevision = revision;
     return {
@@ -150,7 +150,7 @@ export class EtcdModel {
   }
 
   #setLease(lease: string, isGranted: boolean): StepOrRefusal {
-    if (this.leases.has(lease) === isGranted) return { refused: [isGranted ? "leaseExists" : "leaseNotFound"] };
+    if (this.leases.has(lease) === isGranted) return { rejected: [isGranted ? "leaseExists" : "leaseNotFound"] };
     this.#toggleLease(lease);
     return {
       result: { kind: "leaseGrant", revision: this.revision },
@@ -160,19 +160,19 @@ export class EtcdModel {
   }
 
   #revoke(lease: string): StepOrRefusal {
-    if (!this.leases.has(lease)) return { refused: ["leaseNotFound"] };
+    if (!this.leases.has(lease)) return { rejected: ["leaseNotFound"] };
     const changes = new Changes(this);
-    const doomed = [...this.pairs.values()].filter((pair) => pair.lease === lease).map(({ key }) => key);
-    // Sorted, as etcd does it, so that all members delete in one order.
-    for (const key of doomed.sort()) changes.delete(key);
-    if (doomed.length > 0) this.revision += 1;
+    const deleted = [...this.pairs.values()].filter((pair) => pair.lease === lease).map(({ key }) => key);
+    // Sorted, as in etcd, so that all members delete the keys in the same order.
+    for (const key of deleted.sort()) changes.delete(key);
+    if (deleted.length > 0) this.revision += 1;
     this.#toggleLease(lease);
     return {
       result: { kind: "leaseRevoke", revision: this.revision },
       events: changes.events,
       undo: () => {
         this.#toggleLease(lease);
-        if (doomed.length > 0) this.revision -= 1;
+        if (deleted.length > 0) this.revision -= 1;
         changes.undo();
       },
     };
@@ -195,7 +195,7 @@ export class EtcdModel {
   }
 }
 
-/** The changes of one revision, which can be taken back. */
+/** The changes of one revision, with an undo log. */
 class Changes {
   readonly events: WatchEvent[] = [];
   readonly #model: EtcdModel;
@@ -256,7 +256,7 @@ function byKey(a: Pair, b: Pair): number {
   return a.key < b.key ? -1 : a.key > b.key ? 1 : 0;
 }
 
-function holds({ target, is, to }: Compare, pair: Pair | undefined): boolean {
+function evaluateCompare({ target, is, to }: Compare, pair: Pair | undefined): boolean {
   if (target === "value" && pair === undefined) return false;
   const found = target === "value" ? pair?.value : (pair?.[target] ?? 0);
   if (found === undefined) return false;
@@ -272,13 +272,13 @@ function holds({ target, is, to }: Compare, pair: Pair | undefined): boolean {
   }
 }
 
-/** Whether an answer is the one that the model gives. `previous` and lease times count only when they were answered. */
+/** Whether an observed response matches the model's. `previous` is compared only if the response includes it. */
 export function sameResult(model: Result, seen: Result, { ignoresRevision = false } = {}): boolean {
   if (model.kind !== seen.kind) {
-    // Answers without content have one shape in the model.
+    // The model does not distinguish responses that have no content.
     return seen.kind === "compact" || seen.kind === "leaseGrant" || seen.kind === "leaseRevoke";
   }
-  if (!ignoresRevision && model.revision !== seen.revision && !isVague(seen)) return false;
+  if (!ignoresRevision && model.revision !== seen.revision && !hasImpreciseRevision(seen)) return false;
   switch (seen.kind) {
     case "range":
       if (model.kind !== "range") return false;
@@ -306,8 +306,8 @@ export function sameResult(model: Result, seen: Result, { ignoresRevision = fals
   }
 }
 
-/** The header of these answers is made when they are sent, not when they happen. */
-function isVague({ kind }: Result): boolean {
+/** The header of these responses is filled in when they are sent, not when the request is applied. */
+function hasImpreciseRevision({ kind }: Result): boolean {
   return kind === "compact" || kind === "leaseGrant" || kind === "leaseRevoke" || kind === "leaseKeepAlive";
 }
 

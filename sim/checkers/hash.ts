@@ -1,11 +1,11 @@
-/** Hashes of 64 bits in two halves, for sets and states that a search remembers: added and taken away by xor. */
+/** 64-bit hashes, in two halves, of the sets and states that the search memoizes. Elements are added and removed by xor. */
 
 export interface Hash {
   high: number;
   low: number;
 }
 
-/** FNV-1a in two lanes with different primes, then mixed: no cryptography, but equal by chance about once in 2^64. */
+/** Two FNV-1a lanes with different primes, then mixed. Not cryptographic; the collision probability is about 2^-64. */
 export function hashText(text: string): Hash {
   let high = 0x811c_9dc5;
   let low = 0x0135_79bd;
@@ -17,7 +17,7 @@ export function hashText(text: string): Hash {
   return { high: mix(high), low: mix(low ^ text.length) };
 }
 
-/** A number that looks like chance, the same for the same `value`. */
+/** A deterministic pseudo-random function of `value`. */
 export function mix(value: number): number {
   let mixed = value | 0;
   mixed = Math.imul(mixed ^ (mixed >>> 16), 0x7feb_352d);
@@ -25,7 +25,7 @@ export function mix(value: number): number {
   return (mixed ^ (mixed >>> 16)) >>> 0;
 }
 
-/** Adds `other` to `hash`, or takes it away. */
+/** Adds `other` to `hash`, or removes it if it is already included. */
 export function toggle(hash: Hash, other: Hash): void {
   hash.high = (hash.high ^ other.high) >>> 0;
   hash.low = (hash.low ^ other.low) >>> 0;

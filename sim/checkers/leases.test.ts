@@ -12,8 +12,8 @@ function operation(call: number, end: number, request: Request, outcome: Outcome
   return { client: 1, call, return: end, request, outcome };
 }
 
-function read(at: number, revision: number, isThere: boolean): Operation {
-  const pairs = isThere ? [{ key: "a", value: "1", createRevision: 2, modRevision: 2, version: 1, lease: "7" }] : [];
+function read(at: number, revision: number, exists: boolean): Operation {
+  const pairs = exists ? [{ key: "a", value: "1", createRevision: 2, modRevision: 2, version: 1, lease: "7" }] : [];
   return operation(
     at,
     at + 1,
@@ -47,11 +47,11 @@ const keptAlive = (at: number): Operation =>
     },
   );
 
-test("a key goes when its lease's time is over", () => {
+test("a key may be deleted after its lease's TTL", () => {
   expect(problems(read(4_000, 2, true), read(6_000, 3, false))).toEqual([]);
 });
 
-test("a key that goes before its time", () => {
+test("a key that is deleted before its lease's TTL is a violation", () => {
   expect(problems(read(4_000, 3, false))[0]).toContain("should live until 5000.0");
   expect(problems(keptAlive(4_000), read(6_000, 3, false))[0]).toContain("should live until 9000.0");
 });
@@ -69,7 +69,7 @@ test("a revoked lease may end at any time", () => {
   expect(problems(revoke, read(4_000, 3, false))).toEqual([]);
 });
 
-test("a key that stays after its time, unless its lease was kept alive", () => {
-  expect(problems(read(7_500, 2, true))[0]).toContain("is still there");
+test("a key that outlives its lease's TTL is a violation, unless the lease was renewed", () => {
+  expect(problems(read(7_500, 2, true))[0]).toContain("still exists");
   expect(problems(keptAlive(4_000), read(7_500, 2, true))).toEqual([]);
 });

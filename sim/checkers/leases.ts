@@ -1,11 +1,13 @@
 /**
- * Leases: not before their time, and not for ever.
+ * Checks that leases expire neither too early nor too late.
  *
- * A lease that was granted or kept alive by a call begun at `t` lives at least until `t + TTL`. When it really ended nobody sees;
- * but in the linearization the revocation stands before some operation that had returned by `u`, so it was before `u`.
- * `u < t + TTL` is too early. A pair that is still read long after its lease's time, in quiet times, is too late.
+ * A lease that was granted or renewed by a call that started at `t` lives at least until `t + TTL`. Clients cannot
+ * observe the moment of expiry. But in the linearization the revocation precedes some operation that had returned by
+ * `u`, so it happened before `u`. `u < t + TTL` is too early. A key that is still read long after both the TTL and the
+ * last fault is too late.
  *
- * In the linearization an expiry can explain any "lease not found". Such a response before `t + TTL` is too early as well.
+ * In the linearization an expiry can explain any "lease not found". Such a response before `t + TTL` is too early as
+ * well.
  */
 import { describeOperation } from "../history/describe.ts";
 import {
@@ -20,17 +22,17 @@ import {
 import { expiryClient, type Linearization } from "./linearizability.ts";
 
 export interface LeaseRules {
-  /** How much faster than ours a member's clock may run, such as 0.01. */
+  /** How much faster than the clients' clock a member's clock may run, such as 0.01. */
   readonly clockDrift: number;
-  /** Faults were over at this time. */
+  /** The time at which the last fault ended. */
   readonly quietSince: number;
-  /** After TTL and the end of the faults a key may stay for this long. */
+  /** How long a key may remain after its TTL, counted from `quietSince` at the earliest. */
   readonly slackMs: number;
 }
 
 interface Lifetime {
   readonly ttlSeconds: number;
-  /** Renewals by the time at which their call began; grant first. */
+  /** The grants, then the successful renewals. */
   readonly renewals: { readonly call: number; readonly return: number; readonly ttlSeconds: number }[];
 }
 
@@ -53,7 +55,7 @@ function lifetimesOf(operations: readonly Operation[]): Map<string, Lifetime> {
   for (const { request, outcome, call, return: end } of operations) {
     if (request.kind === "leaseGrant" && outcome.kind !== "failed") {
       const { ttlSeconds } = request;
-      // An unknown grant may have happened at once or late; only what is certain is used below.
+      // A grant with an unknown outcome has no upper bound on its time, so it never counts as completed.
       const grant = { call, return: end ?? Infinity, ttlSeconds };
       const earlier = lifetimes.get(request.lease)?.renewals ?? [];
       lifetimes.set(request.lease, { ttlSeconds, renewals: [...earlier, grant] });
@@ -90,7 +92,8 @@ function tooEarly(
   { clockDrift }: LeaseRules,
 ): Violation[] {
   const violations: Violation[] = [];
-  // Backwards, with the earliest return of all that comes behind: whatever stands before had happened by then.
+  // Scan backwards, tracking the earliest return time of all later operations: each earlier operation had happened by
+  // then.
   let endedBy = Infinity;
   let witness: Operation | undefined;
   for (const { operation, revision, events } of order.toReversed()) {
@@ -101,8 +104,12 @@ function tooEarly(
       witness = operation;
       continue;
     }
-    // One without keys may stand anywhere: nothing tells when it happened.
-    if (request.kind !== "leaseRevoke" || events.length === 0 || mayBeAnothers(operations, request.lease, events))
+    // The expiry of a lease without keys can be placed anywhere in the order, so its time is unknown.
+    if (
+      request.kind !== "leaseRevoke" ||
+      events.length === 0 ||
+      mayBeDeletedByClient(operations, request.lease, events)
+    )
       continue;
     const seenBy = Math.min(endedBy, sightings.get(revision) ?? Infinity);
     const renewals = (lifetimes.get(request.lease)?.renewals ?? []).filter((renewal) => renewal.return < seenBy);
@@ -111,7 +118,7 @@ function tooEarly(
     violations.push({
       checker: "leases",
       message: `lease ${request.lease} had expired by ${seenBy.toFixed(1)}, but should live until ${livesUntil.toFixed(1)}`,
-      story: [
+      details: [
         ...renewals
           .slice(-2)
           .map(
@@ -119,7 +126,7 @@ function tooEarly(
               `renewed for ${ttlSeconds} s in [${call.toFixed(1)}..${end.toFixed(1)}]`,
           ),
         ...events.map(({ key }) => `${key} was deleted at revision ${revision}`),
-        ...(witness === undefined ? [] : [`an operation behind it: ${describeOperation(witness)}`]),
+        ...(witness === undefined ? [] : [`a later operation: ${describeOperation(witness)}`]),
       ],
     });
   }
@@ -148,7 +155,7 @@ function falselyMissing(
     };
     if (!leasesOf(operation.request).every(isAlive)) return [];
     const message = "a lease is reported as not found before its TTL has elapsed";
-    return [{ checker: "leases", message, story: [describeOperation(operation)] }];
+    return [{ checker: "leases", message, details: [describeOperation(operation)] }];
   });
 }
 
@@ -157,8 +164,8 @@ function reportsMissingLease({ outcome }: Operation): boolean {
   return outcome.kind === "ok" && outcome.result.kind === "leaseKeepAlive" && outcome.result.ttlSeconds === 0;
 }
 
-/** Whether a client's own request, of unknown outcome perhaps, may have deleted the keys. */
-function mayBeAnothers(operations: readonly Operation[], lease: string, events: readonly WatchEvent[]): boolean {
+/** Whether a client's request, possibly with an unknown outcome, may have deleted the keys. */
+function mayBeDeletedByClient(operations: readonly Operation[], lease: string, events: readonly WatchEvent[]): boolean {
   return operations.some(({ request, outcome }) => {
     if (outcome.kind === "failed") return false;
     if (request.kind === "leaseRevoke") return request.lease === lease;
@@ -187,15 +194,15 @@ function tooLate(
       if (lifetime === undefined || reported.has(lease)) continue;
       const renewed = Math.max(
         quietSince,
-        ...lifetime.renewals.map(({ call: begun, return: end }) => (end === Infinity ? begun : end)),
+        ...lifetime.renewals.map(({ call: started, return: end }) => (end === Infinity ? started : end)),
       );
-      const goneBy = renewed + lifetime.ttlSeconds * 1000 + slackMs;
-      if (call <= goneBy) continue;
+      const expiredBy = renewed + lifetime.ttlSeconds * 1000 + slackMs;
+      if (call <= expiredBy) continue;
       reported.add(lease);
       violations.push({
         checker: "leases",
-        message: `${key} is still there, although its lease ${lease} of ${lifetime.ttlSeconds} s should be gone since ${goneBy.toFixed(1)}`,
-        story: [describeOperation(operation)],
+        message: `${key} still exists, although its lease ${lease} of ${lifetime.ttlSeconds} s should have expired by ${expiredBy.toFixed(1)}`,
+        details: [describeOperation(operation)],
       });
     }
   }

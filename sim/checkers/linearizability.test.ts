@@ -34,7 +34,7 @@ function operation(client: number, call: number, end: number | null, request: Re
 
 const verdict = (...operations: Operation[]): string => checkLinearizability(operations).kind;
 
-test("a write and the read after it", () => {
+test("a write followed by a read that sees it is linearizable", () => {
   expect(
     verdict(operation(1, 0, 1, put("a", "1"), done(2)), operation(2, 2, 3, get("a"), found(2, ["a", "1", 2, 1]))),
   ).toBe("linearizable");
@@ -47,10 +47,10 @@ test("a read that misses a write acknowledged before it began is stale", () => {
     operation(2, 4, 5, get("a"), found(2, ["a", "1", 2, 1])),
   ]);
   expect(result.kind).toBe("violated");
-  if (result.kind === "violated") expect(result.violation.story.join("\n")).toContain("get a -> {a=1@2v1}");
+  if (result.kind === "violated") expect(result.violation.details.join("\n")).toContain("get a -> {a=1@2v1}");
 });
 
-test("a read while the write runs may see it or not, but two reads may not go back", () => {
+test("a read concurrent with a write may see it or not, but a later read may not go back", () => {
   const write = operation(1, 0, 10, put("a", "1"), done(2));
   const sees = operation(2, 2, 3, get("a"), found(2, ["a", "1", 2, 1]));
   const missesLater = operation(2, 4, 5, get("a"), found(1));
@@ -70,13 +70,13 @@ test("a write with unknown outcome may happen late, or never, but not be undone"
   ).toBe("violated");
 });
 
-test("an acknowledged write that was lost: its revision is given to another", () => {
+test("two acknowledged writes with the same revision are a violation", () => {
   expect(verdict(operation(1, 0, 1, put("a", "1"), done(2)), operation(1, 2, 3, put("b", "2"), done(2)))).toBe(
     "violated",
   );
 });
 
-test("a write that was applied twice shows in the version and in the next revision", () => {
+test("a write that was applied twice is detected by its version and revision", () => {
   expect(
     verdict(operation(1, 0, 1, put("a", "1"), done(2)), operation(1, 2, 3, get("a"), found(3, ["a", "1", 3, 2]))),
   ).toBe("violated");
@@ -100,7 +100,7 @@ test("two compare-and-swaps from one value cannot both succeed", () => {
   ).toBe("violated");
 });
 
-test("what watchers saw tells which of many unknown writes happened", () => {
+test("watch events determine which of many writes with unknown outcome took effect", () => {
   const operations = Array.from({ length: 40 }, (_, index) =>
     operation(index, 0, null, put("a", `v${index}`), unknown),
   );
@@ -123,7 +123,7 @@ test("what watchers saw tells which of many unknown writes happened", () => {
   expect(result.kind).toBe("linearizable");
 });
 
-test("a write without an answer may take effect behind all others, where only a watcher sees it", () => {
+test("a write without a response may take effect after all others, where only a watcher sees it", () => {
   const events = [1, 2].map((value) => {
     return { type: "put" as const, key: "a", value: `${value}`, modRevision: value + 1 };
   });
@@ -135,7 +135,7 @@ test("a write without an answer may take effect behind all others, where only a 
   expect(checkHistory({ operations: [first], watches }).violations).toMatchObject([{ checker: "watch" }]);
 });
 
-test("a lease may expire by itself, taking its keys in one revision", () => {
+test("a lease may expire, which deletes its keys in one revision", () => {
   const grant = operation(
     1,
     0,
@@ -150,27 +150,31 @@ test("a lease may expire by itself, taking its keys in one revision", () => {
   expect(verdict(grant, attach, operation(1, 9, 10, get("a"), found(3)), late)).toBe("linearizable");
 });
 
-test("a grant whose answer was lost may happen late, after its lease was once not there", () => {
+test('a grant whose response was lost may take effect after a "lease not found" error', () => {
   const grant = operation(1, 0, null, { kind: "leaseGrant", lease: "7", ttlSeconds: 5 }, unknown);
-  const refused = operation(1, 2, 3, put("a", "1", "7"), { kind: "failed", reason: "leaseNotFound", message: "" });
+  const rejected = operation(1, 2, 3, put("a", "1", "7"), { kind: "failed", reason: "leaseNotFound", message: "" });
   const works = operation(1, 4, 5, put("a", "2", "7"), done(2));
-  expect(verdict(grant, refused, works)).toBe("linearizable");
+  expect(verdict(grant, rejected, works)).toBe("linearizable");
 });
 
-/** Clients that run requests on the model with the times that `ticks` give: linearizable by construction. */
+/** Runs the requests on the model at consecutive times, so the history is linearizable by construction. */
 function simulate(
-  requests: readonly (readonly [client: number, request: Request, losesAnswer: boolean])[],
+  requests: readonly (readonly [client: number, request: Request, losesResponse: boolean])[],
 ): Operation[] {
   const model = new EtcdModel();
   let now = 0;
-  return requests.map(([client, request, losesAnswer]) => {
+  return requests.map(([client, request, losesResponse]) => {
     now += 1;
     const step = model.step(request);
-    if ("refused" in step) {
-      return operation(client, now - 0.9, now + 0.9, request, { kind: "failed", reason: step.refused[0], message: "" });
+    if ("rejected" in step) {
+      return operation(client, now - 0.9, now + 0.9, request, {
+        kind: "failed",
+        reason: step.rejected[0],
+        message: "",
+      });
     }
-    if (losesAnswer) return operation(client, now - 0.9, null, request, unknown);
-    // They overlap with their neighbours.
+    if (losesResponse) return operation(client, now - 0.9, null, request, unknown);
+    // Each operation overlaps its neighbours.
     return operation(client, now - 0.9, now + 0.9, request, { kind: "ok", result: step.result });
   });
 }
@@ -196,7 +200,7 @@ const request: fc.Arbitrary<Request> = fc.oneof(
   }),
 );
 
-test("whatever clients do, a history of the model itself is linearizable", () => {
+test("every history generated from the model is linearizable", () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(3), request, fc.boolean()), { maxLength: 40 }), (requests) => {
       expect(checkLinearizability(simulate(requests)).kind).toBe("linearizable");
@@ -205,16 +209,16 @@ test("whatever clients do, a history of the model itself is linearizable", () =>
   );
 });
 
-test("a history in which one answer is changed is not linearizable", () => {
+test("a history in which one response is changed is not linearizable", () => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.nat(3), request, fc.constant(false)), { minLength: 2, maxLength: 25 }),
       fc.nat(),
       (requests, pick) => {
         const history = simulate(requests);
-        const answered = history.filter(({ outcome }) => outcome.kind === "ok");
-        fc.pre(answered.length > 0);
-        const victim = answered[pick % answered.length];
+        const acknowledged = history.filter(({ outcome }) => outcome.kind === "ok");
+        fc.pre(acknowledged.length > 0);
+        const victim = acknowledged[pick % acknowledged.length];
         const { outcome } = victim;
         if (outcome.kind !== "ok") return;
         const changed = {
@@ -222,7 +226,7 @@ test("a history in which one answer is changed is not linearizable", () => {
           outcome: { kind: "ok", result: { ...outcome.result, revision: outcome.result.revision + 7 } },
         };
         const broken = history.map((one) => (one === victim ? (changed as Operation) : one));
-        // A revision seven ahead is never reached in the few operations around it.
+        // The few operations that overlap it cannot advance the revision by seven.
         expect(checkLinearizability(broken).kind).toBe("violated");
       },
     ),
@@ -230,7 +234,7 @@ test("a history in which one answer is changed is not linearizable", () => {
   );
 });
 
-test("of writes of unknown outcome those happened that leave the key as old as a reader saw it", () => {
+test("the version that a reader saw determines which writes with unknown outcome took effect", () => {
   const old = operation(1, 0, 1, put("a", "1"), done(2));
   const deletion = operation(2, 2, null, { kind: "delete", key: "a" }, unknown);
   const other = operation(3, 2, null, put("b", "1"), unknown);

@@ -1,18 +1,21 @@
 /**
- * Is there an order of all operations, each between its call and its return, that a single etcd could have answered so?
+ * Searches for an order of all operations, each between its call and its return, in which a sequential etcd gives the
+ * observed responses.
  *
- * The search is Wing and Gong's with Lowe's memory of what was tried: take any operation that could be next (its call is
- * before every return still to come), let the model answer it, go on; when the answer differs, try another; when none
- * is left, take back the last. A set of operations taken, with the state it led to, is searched once.
+ * The algorithm is Wing and Gong's with Lowe's memoization. Take any operation that could be next (its call precedes
+ * every remaining return), run it on the model, and continue. If the response differs, try another operation; if none
+ * is left, backtrack. Each combination of linearized operations and model state is searched once.
  *
- * What makes it fast here is that etcd numbers its changes. An answered write can only be next when the model's
- * revision is one below its own, so it never has a rival; a read that fits may always be taken at once. Real choices
- * remain for operations with unknown outcome, and for them {@link Seen} helps: what watchers and readers saw at a
- * revision. An unknown operation fits there only if it does all of that.
+ * etcd's revisions make the search fast. An acknowledged write can be next only when the model's revision is one below
+ * its own, so it has no alternative, and a read that matches can always be taken immediately. Only operations with an
+ * unknown outcome cause branching. {@link Seen} limits it: such an operation can create a revision only if it produces
+ * everything that watchers and readers observed at that revision.
  *
- * Leases expire by themselves: for each lease there is a revocation that may happen at any time after the grant.
- * An error such as "compacted" or "key not found" is a read: it has no effect, and the state at its position must explain it.
- * Serializable reads are not in the order. `stale-reads.ts` checks their pairs, and the pairs of reads at a given revision.
+ * Lease expiry is modelled as one revocation per lease, which may happen at any time after the grant.
+ * An error such as "compacted" or "key not found" is a read: it has no effect, and the state at its position must
+ * explain it.
+ * Serializable reads are not in the order. `stale-reads.ts` checks their pairs, and the pairs of reads at a given
+ * revision.
  */
 import { covers, leasesOf, type Operation, type Request, type Violation, type WatchEvent } from "../history/history.ts";
 import { describeOperation } from "../history/describe.ts";
@@ -23,20 +26,20 @@ import { isSamePut, lasted, nothingSeen, type Seen } from "./seen.ts";
 
 /** The client of the revocations that the cluster makes itself when a lease expires. */
 export const expiryClient = -1;
-/** Operations that the search tries before it gives up undecided. */
+/** The number of operations that the search tries before it reports "undecided". */
 export const searchStepsMax = 5_000_000;
-/** Remembered dead ends: about 100 bytes each. */
-const memorySize = 2_000_000;
+/** Maximum number of memoized states; each takes about 100 bytes. */
+const memoSize = 2_000_000;
 
 export interface OrderedOperation {
   readonly operation: Operation;
-  /** Of the store after it. */
+  /** The store's revision after the operation. */
   readonly revision: number;
   readonly events: readonly WatchEvent[];
 }
 
 export interface Linearization {
-  /** An order that explains all answers, with what was done by nobody: see {@link expiryClient}. */
+  /** An order that explains all responses. It includes lease expiries: see {@link expiryClient}. */
   readonly order: readonly OrderedOperation[];
   /** The events of every revision from 2 on. */
   readonly effects: ReadonlyMap<number, readonly WatchEvent[]>;
@@ -46,10 +49,10 @@ export interface Linearization {
 export type LinearizabilityResult =
   | { readonly kind: "linearizable"; readonly linearization: Linearization }
   | { readonly kind: "violated"; readonly violation: Violation }
-  /** The search gave up; `story` is where it came furthest. */
-  | { readonly kind: "undecided"; readonly story: readonly string[] };
+  /** The search reached its step limit; `details` describes its deepest point. */
+  | { readonly kind: "undecided"; readonly details: readonly string[] };
 
-/** An operation as the search sees it. */
+/** An operation with its search state. */
 interface Candidate {
   readonly operation: Operation;
   readonly call: number;
@@ -67,7 +70,7 @@ interface Frame {
   step: Step | undefined;
 }
 
-const nothing: Step = {
+const noOpStep: Step = {
   result: { kind: "compact", revision: 0 },
   events: [],
   undo: () => undefined,
@@ -81,10 +84,10 @@ export function checkLinearizability(
   return new Search(operations, seen).run(stepsMax);
 }
 
-/** Whether an operation takes part in the one order that all agree on. */
+/** Whether an operation must have a position in the linearization. */
 function isOrdered({ request, outcome }: Operation): boolean {
   if (request.kind === "leaseKeepAlive") return false;
-  // A read whose answer never came says nothing.
+  // A read without a response constrains nothing.
   if (request.kind === "range" && (outcome.kind === "unknown" || request.isSerializable === true)) return false;
   return !(outcome.kind === "failed" && outcome.reason === "other");
 }
@@ -92,22 +95,22 @@ function isOrdered({ request, outcome }: Operation): boolean {
 class Search {
   readonly #model = new EtcdModel();
   readonly #seen: Seen;
-  /** By call. */
+  /** Sorted by call time. */
   readonly #known: readonly Candidate[];
   readonly #unknown: readonly Candidate[];
   readonly #total: number;
-  /** Revisions that answered writes made. */
-  readonly #madeRevisions: ReadonlySet<number>;
-  /** Known answers by the revision they name, those that are not taken: the store cannot go past it before. */
-  readonly #answersAt = new Map<number, number>();
+  /** The revisions that acknowledged writes created. */
+  readonly #createdRevisions: ReadonlySet<number>;
+  /** Number of responses not yet linearized, by header revision. The model cannot advance past a revision that has any. */
+  readonly #responsesAt = new Map<number, number>();
   readonly #frames: Frame[] = [];
   readonly #takenHash: Hash = { high: 0, low: 0 };
-  readonly #memory = new Set<string>();
+  readonly #memo = new Set<string>();
   #steps = 0;
   #firstOpen = 0;
   #knownTaken = 0;
   #deepest = -1;
-  #deepestStory: string[] = [];
+  #deepestDetails: string[] = [];
 
   constructor(operations: readonly Operation[], seen: Seen) {
     this.#seen = seen;
@@ -116,8 +119,8 @@ class Search {
     this.#known = all.filter(({ isKnown }) => isKnown).sort(byCall);
     this.#unknown = all.filter(({ isKnown }) => !isKnown).sort(byCall);
     this.#total = this.#known.length;
-    for (const candidate of this.#known) this.#countAnswer(candidate, 1);
-    this.#madeRevisions = new Set(this.#known.flatMap(({ operation }) => changedRevision(operation) ?? []));
+    for (const candidate of this.#known) this.#countResponse(candidate, 1);
+    this.#createdRevisions = new Set(this.#known.flatMap(({ operation }) => changedRevision(operation) ?? []));
   }
 
   run(stepsMax: number): LinearizabilityResult {
@@ -126,13 +129,13 @@ class Search {
     while (this.#steps < stepsMax) {
       const frame = this.#frames[this.#frames.length - 1];
       if (frame === undefined) return { kind: "violated", violation: this.#violation() };
-      if (frame.taken !== undefined) this.#takeBack(frame);
+      if (frame.taken !== undefined) this.#backtrack(frame);
       const candidate = frame.candidates[frame.next++];
       if (candidate === undefined) {
         this.#frames.pop();
         continue;
       }
-      const step = this.#fits(candidate);
+      const step = this.#tryStep(candidate);
       if (step === undefined) continue;
       this.#take(frame, candidate, step);
       if (this.#knownTaken === this.#total) {
@@ -141,10 +144,10 @@ class Search {
       }
       if (this.#isNew()) this.#frames.push(this.#frame());
     }
-    return { kind: "undecided", story: this.#violation().story };
+    return { kind: "undecided", details: this.#violation().details };
   }
 
-  /** A write of unknown outcome may take effect behind everything that was answered: then only watchers know of it. */
+  /** A write with an unknown outcome may take effect after all acknowledged operations. Only watchers observe it then. */
   #takeLateWrites(): void {
     while (this.#seen.events.has(this.#model.revision + 1)) {
       if (!this.#unknown.some((candidate) => !candidate.isTaken && this.#takeIfItWrites(candidate))) return;
@@ -152,7 +155,7 @@ class Search {
   }
 
   #takeIfItWrites(candidate: Candidate): boolean {
-    const step = this.#fits(candidate);
+    const step = this.#tryStep(candidate);
     if (step === undefined || step.events.length === 0) {
       step?.undo();
       return false;
@@ -163,7 +166,7 @@ class Search {
     return true;
   }
 
-  /** The operations that may be next: known ones first, a certain one alone. */
+  /** The operations that may be next, those with a known outcome first. A forced choice is returned alone. */
   #frame(): Frame {
     while (this.#known[this.#firstOpen]?.isTaken) this.#firstOpen++;
     let firstEnd = Infinity;
@@ -176,8 +179,8 @@ class Search {
       candidates.push(candidate);
     }
     const open = candidates.filter(({ call }) => call <= firstEnd);
-    const certain = this.#certain(open);
-    if (certain !== undefined) return { candidates: [certain], next: 0, taken: undefined, step: undefined };
+    const forced = this.#forcedChoice(open);
+    if (forced !== undefined) return { candidates: [forced], next: 0, taken: undefined, step: undefined };
     const mightHaveHappened: Candidate[] = [];
     for (const candidate of this.#unknown) {
       if (candidate.call > firstEnd) break;
@@ -188,11 +191,11 @@ class Search {
   }
 
   /**
-   * Whether it makes a difference that an operation of unknown outcome happens now. One that changes no key can as well
-   * happen later, unless it is what an open operation was refused for.
+   * Whether an operation with an unknown outcome is worth trying now. If it changes no key, it can be deferred, unless
+   * it explains the outcome of an open operation.
    */
   #matters(candidate: Candidate, open: readonly Candidate[]): boolean {
-    const step = this.#fits(candidate);
+    const step = this.#tryStep(candidate);
     if (step === undefined) return false;
     step.undo();
     if (step.events.length > 0) return true;
@@ -206,36 +209,37 @@ class Search {
     });
   }
 
-  /** Whether an operation could use this lease now: one that did, or one of unknown outcome. */
+  /** Whether an open operation, or an operation with an unknown outcome, needs this lease to exist now. */
   #needsLease(lease: string, open: readonly Candidate[]): boolean {
     const uses = ({ operation: { request, client } }: Candidate): boolean =>
       request.kind !== "leaseGrant" && client !== expiryClient && refersTo(request, lease);
-    const foundIt = ({ operation: { request, outcome } }: Candidate): boolean =>
+    const sawItExist = ({ operation: { request, outcome } }: Candidate): boolean =>
       outcome.kind === "failed" && outcome.reason === "leaseExists" && refersTo(request, lease);
     return (
-      open.some((candidate) => foundIt(candidate) || (candidate.operation.outcome.kind === "ok" && uses(candidate))) ||
-      this.#unknown.some((candidate) => !candidate.isTaken && uses(candidate))
+      open.some(
+        (candidate) => sawItExist(candidate) || (candidate.operation.outcome.kind === "ok" && uses(candidate)),
+      ) || this.#unknown.some((candidate) => !candidate.isTaken && uses(candidate))
     );
   }
 
   /**
-   * One that need not be tried against others: what has no effect and fits now can be taken now; and when nothing of that
-   * kind is left, a write whose answer has the next revision is the only one that can make it.
+   * An operation that needs no backtracking. An operation without effect that matches now can be taken now. If there is
+   * none, the write whose response has the next revision is the only one that can create that revision.
    */
-  #certain(open: readonly Candidate[]): Candidate | undefined {
+  #forcedChoice(open: readonly Candidate[]): Candidate | undefined {
     let write: Candidate | undefined;
     for (const candidate of open) {
       const { request } = candidate.operation;
-      const step = this.#fits(candidate);
+      const step = this.#tryStep(candidate);
       if (step === undefined) continue;
       step.undo();
-      if (step === nothing) return candidate;
+      if (step === noOpStep) return candidate;
       if (!isKv(request)) continue;
       if (step.events.length === 0) return candidate;
       write ??= candidate;
     }
-    // Not while somebody who saw this revision has not been taken: he may stand behind an operation that says nothing of it.
-    if (write === undefined || (this.#answersAt.get(this.#model.revision) ?? 0) > 0) return undefined;
+    // Not while a response at this revision remains: it may have to follow an operation that names no revision.
+    if (write === undefined || (this.#responsesAt.get(this.#model.revision) ?? 0) > 0) return undefined;
     return this.#mayHavePredecessor(write) ? undefined : write;
   }
 
@@ -248,34 +252,37 @@ class Search {
     return false;
   }
 
-  /** Lets the model answer. @returns the step if the answer is the one seen; nothing has happened otherwise. */
-  #fits({ operation }: Candidate): Step | undefined {
+  /** Runs the operation on the model. @returns the step if the response matches; otherwise the model is unchanged. */
+  #tryStep({ operation }: Candidate): Step | undefined {
     this.#steps += 1;
     const { request, outcome } = operation;
     if (outcome.kind === "ok" && cannotFitAt(outcome.result.revision, request, this.#model.revision)) return undefined;
     const step = this.#model.step(request);
-    if ("refused" in step) {
-      return outcome.kind === "failed" && step.refused.includes(outcome.reason) ? nothing : undefined;
+    if ("rejected" in step) {
+      return outcome.kind === "failed" && step.rejected.includes(outcome.reason) ? noOpStep : undefined;
     }
     const fits =
       outcome.kind === "unknown"
-        ? step.events.length === 0 || this.#mayHaveMade(this.#model.revision, step.events)
+        ? step.events.length === 0 || this.#mayHaveCreated(this.#model.revision, step.events)
         : outcome.kind === "ok" && sameResult(step.result, outcome.result);
     if (fits) return step;
     step.undo();
     return undefined;
   }
 
-  /** Whether an operation of unknown outcome can be what made a revision: nobody else did, and all who saw the one before are taken. */
-  #mayHaveMade(revision: number, events: readonly WatchEvent[]): boolean {
-    if (this.#madeRevisions.has(revision) || (this.#answersAt.get(revision - 1) ?? 0) > 0) return false;
+  /**
+   * Whether an operation with an unknown outcome can have created this revision: no acknowledged write did, and all
+   * responses at the previous revision are linearized.
+   */
+  #mayHaveCreated(revision: number, events: readonly WatchEvent[]): boolean {
+    if (this.#createdRevisions.has(revision) || (this.#responsesAt.get(revision - 1) ?? 0) > 0) return false;
     return this.#agreesWithSeen(events);
   }
 
-  #countAnswer({ operation: { request, outcome } }: Candidate, by: number): void {
+  #countResponse({ operation: { request, outcome } }: Candidate, by: number): void {
     if (outcome.kind !== "ok" || !isKv(request)) return;
     const { revision } = outcome.result;
-    this.#answersAt.set(revision, (this.#answersAt.get(revision) ?? 0) + by);
+    this.#responsesAt.set(revision, (this.#responsesAt.get(revision) ?? 0) + by);
   }
 
   #agreesWithSeen(events: readonly WatchEvent[]): boolean {
@@ -287,19 +294,19 @@ class Search {
       return events.length === complete.length && events.every(isSame);
     }
     const seen = this.#seen.events.get(revision);
-    for (const [key, what] of seen ?? []) {
+    for (const [key, observed] of seen ?? []) {
       const event = events.find((one) => one.key === key);
-      if (event === undefined || event.type !== what.type) return false;
-      if (what.type === "put" && !isSamePut(event, what)) return false;
+      if (event === undefined || event.type !== observed.type) return false;
+      if (observed.type === "put" && !isSamePut(event, observed)) return false;
     }
     for (const { type, key } of events) {
       if (type === "delete" && lasted(this.#seen.alive, key, revision)) return false;
     }
-    return events.every(({ key }) => seen?.has(key) === true || !this.#sawNothing(revision, key));
+    return events.every(({ key }) => seen?.has(key) === true || !this.#wasSeenUnchanged(revision, key));
   }
 
-  /** Whether somebody would have seen a change of this key. */
-  #sawNothing(revision: number, key: string): boolean {
+  /** Whether a reader or watcher observed that this key did not change at this revision. */
+  #wasSeenUnchanged(revision: number, key: string): boolean {
     if (lasted(this.#seen.unchanged, key, revision)) return true;
     return this.#seen.silences.some(
       (silence) => revision >= silence.from && revision < silence.to && covers(silence, key),
@@ -313,24 +320,25 @@ class Search {
     toggle(this.#takenHash, candidate.hash);
     if (candidate.isKnown) {
       this.#knownTaken += 1;
-      this.#countAnswer(candidate, -1);
+      this.#countResponse(candidate, -1);
     }
     if (this.#knownTaken > this.#deepest) {
       this.#deepest = this.#knownTaken;
-      this.#deepestStory = [];
+      this.#deepestDetails = [];
     }
   }
 
-  #takeBack(frame: Frame): void {
+  #backtrack(frame: Frame): void {
     const candidate = frame.taken!;
-    if (this.#knownTaken === this.#deepest && this.#deepestStory.length === 0) this.#deepestStory = this.#tellStory();
+    if (this.#knownTaken === this.#deepest && this.#deepestDetails.length === 0)
+      this.#deepestDetails = this.#describeState();
     frame.step?.undo();
     frame.taken = undefined;
     candidate.isTaken = false;
     toggle(this.#takenHash, candidate.hash);
     if (candidate.isKnown) {
       this.#knownTaken -= 1;
-      this.#countAnswer(candidate, 1);
+      this.#countResponse(candidate, 1);
       const index = this.#known.indexOf(candidate, Math.max(0, this.#firstOpen - 64));
       this.#firstOpen = Math.min(this.#firstOpen, index < 0 ? 0 : index);
       while (this.#firstOpen > 0 && !this.#known[this.#firstOpen - 1].isTaken) this.#firstOpen--;
@@ -339,8 +347,8 @@ class Search {
 
   #isNew(): boolean {
     const name = `${this.#takenHash.high}.${this.#takenHash.low}.${this.#model.fingerprint}`;
-    if (this.#memory.has(name)) return false;
-    if (this.#memory.size < memorySize) this.#memory.add(name);
+    if (this.#memo.has(name)) return false;
+    if (this.#memo.size < memoSize) this.#memo.add(name);
     return true;
   }
 
@@ -360,36 +368,36 @@ class Search {
     return { order, effects, finalRevision: this.#model.revision };
   }
 
-  /** The last operations that fit, the state they lead to, and what could be next and does not fit. */
-  #tellStory(): string[] {
-    const story: string[] = [];
+  /** Describes the last linearized operations, the resulting state, and the candidates that do not match. */
+  #describeState(): string[] {
+    const details: string[] = [];
     const order = this.#frames.flatMap(({ taken }) => (taken === undefined ? [] : [taken.operation]));
-    story.push(`${order.length} operations can be ordered; the last of them:`);
-    for (const operation of order.slice(-6)) story.push(`  ${describeOperation(operation)}`);
-    story.push(`then the revision is ${this.#model.revision}, and none of these fits:`);
+    details.push(`${order.length} operations can be ordered; the last of them:`);
+    for (const operation of order.slice(-6)) details.push(`  ${describeOperation(operation)}`);
+    details.push(`then the revision is ${this.#model.revision}, and none of these fits:`);
     const open = this.#frame().candidates.slice(0, 12);
     const late = this.#known.filter(
-      (candidate) => !candidate.isTaken && !open.includes(candidate) && names(candidate, this.#model.revision),
+      (candidate) => !candidate.isTaken && !open.includes(candidate) && hasRevision(candidate, this.#model.revision),
     );
     for (const { operation } of [...open, ...late.slice(0, 4)]) {
-      story.push(`  ${describeOperation(operation)}`);
+      details.push(`  ${describeOperation(operation)}`);
       const { request } = operation;
       if (request.kind === "range" && !request.revision) {
         const { pairs } = this.#model.range(request);
         const expected = pairs.map(({ key, value, modRevision }) => `${key}=${value}@${modRevision}`).join(", ");
-        story.push(`    expected {${expected}} (revision ${this.#model.revision})`);
+        details.push(`    expected {${expected}} (revision ${this.#model.revision})`);
       }
     }
-    return story;
+    return details;
   }
 
   #violation(): Violation {
-    const story = this.#deepestStory.length > 0 ? this.#deepestStory : this.#tellStory();
-    return { checker: "linearizability", message: "no order of the operations explains their answers", story };
+    const details = this.#deepestDetails.length > 0 ? this.#deepestDetails : this.#describeState();
+    return { checker: "linearizability", message: "no order of the operations explains their responses", details };
   }
 }
 
-function names({ operation: { outcome } }: Candidate, revision: number): boolean {
+function hasRevision({ operation: { outcome } }: Candidate, revision: number): boolean {
   return outcome.kind === "ok" && outcome.result.revision === revision;
 }
 
@@ -401,7 +409,7 @@ function refersTo(request: Request, lease: string): boolean {
   return leasesOf(request).includes(lease);
 }
 
-/** Whether an answer names a revision that this state, or the next one, does not have. */
+/** Whether a response's revision is neither the current revision nor the next. */
 function cannotFitAt(seenRevision: number, request: Request, revision: number): boolean {
   if (!isKv(request)) return false;
   return seenRevision < revision || seenRevision > revision + 1;
@@ -419,7 +427,10 @@ function toCandidate(operation: Operation, index: number): Candidate {
   };
 }
 
-/** The leader may revoke a lease at any time after it may have been granted. Whether it was too early is not asked here. */
+/**
+ * The leader may revoke a lease at any time after it may have been granted. `leases.ts` checks whether that was too
+ * early.
+ */
 function expirations(operations: readonly Operation[]): Operation[] {
   const expirations: Operation[] = [];
   for (const { request, outcome, call } of operations) {

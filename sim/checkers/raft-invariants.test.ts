@@ -14,7 +14,7 @@ function messages(act: (invariants: RaftInvariants) => void): string[] {
   return invariants.violations.map(({ message }) => message);
 }
 
-test("an ordinary life has no violations", () => {
+test("a normal sequence of elections and commits has no violations", () => {
   expect(
     messages((raft) => {
       raft.voted(1n, 2, 1n);
@@ -30,7 +30,7 @@ test("an ordinary life has no violations", () => {
   ).toEqual([]);
 });
 
-test("two leaders in a term", () => {
+test("two leaders in one term are a violation", () => {
   expect(
     messages((raft) => {
       raft.elected(1n, 2, logOf());
@@ -39,7 +39,7 @@ test("two leaders in a term", () => {
   ).toContain("both lead in term 2");
 });
 
-test("a vote that was forgotten", () => {
+test("two votes of a node in one term are a violation", () => {
   expect(
     messages((raft) => {
       raft.voted(1n, 2, 2n);
@@ -48,14 +48,14 @@ test("a vote that was forgotten", () => {
   ).toContain("votes for 2 and for 3");
 });
 
-test("entries that differ where they must not", () => {
+test("entries that break log matching are a violation", () => {
   expect(messages((raft) => [1, 2].map((digest) => raft.appended([entry(1, 2, digest)], 0)))[0]).toContain("differ");
   expect(messages((raft) => [1, 2].map((before) => raft.appended([entry(5, 3)], before)))[0]).toContain(
     "follows entries",
   );
 });
 
-test("a leader that lacks a committed entry, or has another in its place", () => {
+test("a leader that lacks a committed entry, or has another in its place, is a violation", () => {
   const committed = (raft: RaftInvariants): void => raft.committed(1n, [entry(1, 2), entry(2, 2)], 0);
   expect(
     messages((raft) => {
@@ -68,10 +68,10 @@ test("a leader that lacks a committed entry, or has another in its place", () =>
       committed(raft);
       raft.elected(2n, 4, logOf(2, 3));
     })[0],
-  ).toContain("has one of term 3");
+  ).toContain("has an entry of term 3");
 });
 
-test("another entry applied at an index, one left out, one applied twice", () => {
+test("applying a different entry at an index, skipping an index or repeating an index is a violation", () => {
   expect(
     messages((raft) => {
       raft.committed(1n, [entry(1, 2)], 0);
@@ -82,19 +82,19 @@ test("another entry applied at an index, one left out, one applied twice", () =>
   expect(messages((raft) => raft.committed(1n, [entry(1, 2)], 1))[0]).toContain("entry 2 is next");
 });
 
-test("a leader that commits what is of an older term, or what no majority has", () => {
+test("committing an entry of an older term, or without a quorum, is a violation", () => {
   const commit = { term: 3, index: 5, entryTerm: 3, matches: [5, 5, 1] };
   expect(messages((raft) => raft.counted(1n, commit))).toEqual([]);
   expect(messages((raft) => raft.counted(1n, { ...commit, entryTerm: 2 }))[0]).toContain("entry 5 of term 2");
   expect(messages((raft) => raft.counted(1n, { ...commit, matches: [5, 4, 5, 1] }))[0]).toContain("2 of 4 voters");
 });
 
-test("configurations that differ behind one entry", () => {
+test("different configurations after the same entry are a violation", () => {
   const configurations = (second: string): string[] =>
     messages((raft) => {
       raft.configured(1n, 7, "voters 1 2");
       raft.configured(2n, 7, second);
     });
   expect(configurations("voters 1 2")).toEqual([]);
-  expect(configurations("voters 1 2 3")[0]).toContain("behind entry 7");
+  expect(configurations("voters 1 2 3")[0]).toContain("after entry 7");
 });

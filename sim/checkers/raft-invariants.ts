@@ -1,34 +1,33 @@
 /**
- * What must hold of a raft group at every step, whatever happens (Ongaro's thesis, figure 3.2), told by what is seen of all
- * nodes together:
+ * Raft's safety properties (Ongaro's thesis, figure 3.2), checked at every step across all nodes:
  *
  * ```text
- *   election safety       one leader in a term; one vote of a node in a term
- *   log matching          entries with one index and term are equal, and so are those before them
+ *   election safety       at most one leader per term, and one vote per node and term
+ *   log matching          entries with the same index and term are equal, and so are the entries before them
  *   leader completeness   a leader has every entry that was committed before its term
- *   state machine safety  nobody applies another entry at an index; no index is left out or applied twice
- *   commit rule           a leader takes for committed what a majority of the voters has, and of its own term
- *   one configuration     all have the same voters and learners behind the same entry
+ *   state machine safety  all nodes apply the same entry at an index; no index is skipped or applied twice
+ *   commit rule           a leader commits only entries of its own term that a quorum of the voters has
+ *   one configuration     all nodes have the same voters and learners after the same entry
  * ```
  *
- * Only the newest `memory` indexes are kept.
+ * Only the newest `retainedIndexes` indexes are kept.
  */
 import type { Violation } from "../history/history.ts";
 
-const memory = 50_000;
+const retainedIndexes = 50_000;
 
 export interface SeenEntry {
   readonly index: number;
   readonly term: number;
-  /** Of type and data. */
+  /** Checksum of the type and data. */
   readonly digest: number;
 }
 
-/** A node's log, as far as it goes back. */
+/** The part of a node's log that has not been compacted. */
 export interface SeenLog {
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** Undefined when it is not there. */
+  /** Undefined if the log has no such entry. */
   term(index: number): number | undefined;
 }
 
@@ -55,25 +54,25 @@ export class RaftInvariants {
     }
     this.#leaders.set(term, id);
     for (
-      let index = Math.max(log.firstIndex, this.#newestCommitted - memory);
+      let index = Math.max(log.firstIndex, this.#newestCommitted - retainedIndexes);
       index <= this.#newestCommitted;
       index++
     ) {
       const committed = this.#committed.get(index);
-      // One that was committed in this very term or later says nothing about this leader's election.
+      // An entry of this term or a later term does not constrain this election.
       if (committed === undefined || committed.term >= term) continue;
       const own = log.term(index);
       if (own === committed.term) continue;
-      const has = own === undefined ? "does not have it" : `has one of term ${own} there`;
+      const has = own === undefined ? "does not have it" : `has an entry of term ${own} there`;
       this.#report(
         "leader completeness",
-        `entry ${index} of term ${committed.term} is committed (${hex(committed.by)} said so), but ${hex(id)}, leader of term ${term}, ${has}`,
+        `entry ${index} of term ${committed.term} is committed (applied by ${hex(committed.by)}), but ${hex(id)}, leader of term ${term}, ${has}`,
       );
       return;
     }
   }
 
-  /** A granted vote leaves a node. */
+  /** A node sends a granted vote. */
   voted(from: bigint, term: number, to: bigint): void {
     const name = `${from} ${term}`;
     const other = this.#votes.get(name);
@@ -83,7 +82,7 @@ export class RaftInvariants {
     this.#votes.set(name, to);
   }
 
-  /** Entries come into a log behind one of `previousTerm` (undefined: not known). */
+  /** A node appends entries after an entry of `previousTerm` (undefined if unknown). */
   appended(entries: readonly SeenEntry[], previousTerm: number | undefined): void {
     let before = previousTerm;
     for (const { index, term, digest } of entries) {
@@ -92,7 +91,7 @@ export class RaftInvariants {
       const known = atIndex.get(term);
       if (known === undefined) {
         atIndex.set(term, { digest, previousTerm: before });
-        this.#entries.delete(index - memory);
+        this.#entries.delete(index - retainedIndexes);
       } else if (known.digest !== digest) {
         this.#report("log matching", `two entries at index ${index} in term ${term} differ`);
       } else if (before !== undefined && known.previousTerm !== undefined && known.previousTerm !== before) {
@@ -104,9 +103,9 @@ export class RaftInvariants {
   }
 
   /**
-   * A node takes entries as committed.
+   * A node receives committed entries to apply.
    *
-   * @param after - the index before the first of them, as this node has it; undefined when it just began.
+   * @param after - the last index that this node applied; undefined if it has just started.
    */
   committed(id: bigint, entries: readonly SeenEntry[], after: number | undefined): void {
     let expected = after === undefined ? entries[0]?.index : after + 1;
@@ -118,7 +117,7 @@ export class RaftInvariants {
       const known = this.#committed.get(index);
       if (known === undefined) {
         this.#committed.set(index, { term, digest, by: id });
-        this.#committed.delete(index - memory);
+        this.#committed.delete(index - retainedIndexes);
         this.#newestCommitted = Math.max(this.#newestCommitted, index);
       } else if (known.term !== term || known.digest !== digest) {
         this.#report(
@@ -130,34 +129,34 @@ export class RaftInvariants {
   }
 
   /**
-   * A leader of `term` moves its commit index to an entry of `entryTerm`.
+   * A leader of `term` advances its commit index to an entry of `entryTerm`.
    *
-   * @param matches - up to where each voter is known to have the leader's log.
+   * @param matches - the match index of each voter.
    */
   counted(id: bigint, { term, index, entryTerm, matches }: SeenCommit): void {
     if (entryTerm !== term) {
       const own = `${hex(id)}, leader of term ${term},`;
-      this.#report("commit rule", `${own} commits entry ${index} of term ${entryTerm ?? "nobody knows"} by counting`);
+      this.#report("commit rule", `${own} commits entry ${index} of term ${entryTerm ?? "unknown"} by counting`);
     }
     const holders = matches.filter((match) => match >= index).length;
     if (holders * 2 > matches.length) return;
     this.#report("commit rule", `${hex(id)} commits entry ${index}, which ${holders} of ${matches.length} voters have`);
   }
 
-  /** Behind the entry at `index`, a change of the configuration, this is what a node goes by. */
+  /** A node has applied the ConfChange at `index`; `text` describes its new configuration. */
   configured(id: bigint, index: number, text: string): void {
     const known = this.#configurations.get(index);
     if (known === undefined) this.#configurations.set(index, { text, by: id });
     else if (known.text !== text) {
       const both = `${hex(known.by)} has ${known.text}, ${hex(id)} has ${text}`;
-      this.#report("one configuration", `behind entry ${index} ${both}`);
+      this.#report("one configuration", `after entry ${index} ${both}`);
     }
   }
 
   #report(invariant: string, message: string): void {
-    // One is enough to stop; what follows from it only hides it.
+    // The first violation ends the run; its consequences would only obscure it.
     if (this.violations.length < 10)
-      this.violations.push({ checker: "raft", message: `${invariant}: ${message}`, story: [] });
+      this.violations.push({ checker: "raft", message: `${invariant}: ${message}`, details: [] });
   }
 }
 

@@ -1,19 +1,18 @@
-/** What watchers and readers saw of each revision: it leaves the search for an order fewer ways to try. */
+/** Collects what watchers and readers observed at each revision, to prune the linearizability search. */
 import type { KeyRange, Operation, Pair, Request, Result, WatchEvent, WatchRecord } from "../history/history.ts";
 import { changedRevision } from "./durability.ts";
 import { snapshotReadsOf } from "./snapshot-reads.ts";
 
-/** What watchers and readers saw. */
 export interface Seen {
-  /** What is known of a revision, by key; it may have more. */
+  /** The observed events of each revision, by key. A revision may have more events. */
   readonly events: ReadonlyMap<number, ReadonlyMap<string, SeenEvent>>;
   /** Revisions whose events are all known. */
   readonly complete?: Revisions | undefined;
-  /** Revisions `[from, to)` in which a watcher was told of everything in a range that it saw, if watchers can be trusted. */
+  /** Revisions `[from, to)` for which a watcher received every event in a key range, assuming that watches are correct. */
   readonly silences: readonly (KeyRange & { readonly from: number; readonly to: number })[];
-  /** By key and modification revision: up to which revision (exclusive) readers still saw that. */
+  /** By key and mod revision: the revision (exclusive) up to which readers saw that version. */
   readonly unchanged: ReadonlyMap<string, ReadonlyMap<number, number>>;
-  /** By key and revision of its creation: up to which revision (exclusive) it was not deleted. */
+  /** By key and create revision: the revision (exclusive) up to which the key was not deleted. */
   readonly alive: ReadonlyMap<string, ReadonlyMap<number, number>>;
 }
 
@@ -29,13 +28,12 @@ export type Revisions = ReadonlyMap<number, readonly WatchEvent[]>;
 
 export const nothingSeen: Seen = { events: new Map(), silences: [], unchanged: new Map(), alive: new Map() };
 
-/** Collects what watchers and readers saw of each revision. */
 export function collectSeen(operations: readonly Operation[], watches: readonly WatchRecord[]): Seen {
   const events = new Map<number, Map<string, SeenEvent>>();
-  const add = (revision: number, key: string, what: SeenEvent): void => {
+  const add = (revision: number, key: string, observed: SeenEvent): void => {
     const known = events.get(revision);
-    if (known === undefined) events.set(revision, new Map([[key, what]]));
-    else known.set(key, what);
+    if (known === undefined) events.set(revision, new Map([[key, observed]]));
+    else known.set(key, observed);
   };
   const unchanged = new Map<string, Map<number, number>>();
   const alive = new Map<string, Map<number, number>>();
@@ -61,7 +59,7 @@ export function collectSeen(operations: readonly Operation[], watches: readonly 
     if (outcome.kind === "ok" && request.kind !== "range")
       addPairs(currentPairs(request, outcome.result), changedRevision(operation) ?? outcome.result.revision + 1);
   }
-  return { events, silences: watches.flatMap(silenceOf), unchanged, alive };
+  return { events, silences: watches.flatMap(watchedSpanOf), unchanged, alive };
 }
 
 /** The pairs that a write replaced, and those that a transaction read without naming a revision. */
@@ -73,14 +71,14 @@ function currentPairs(request: Request, result: Result): readonly Pair[] {
   return branch.slice(0, result.responses.length).flatMap((inner, at) => currentPairs(inner, result.responses[at]));
 }
 
-/** Remembers that what began at `from` lasted to `end` at least. */
+/** Records that a state that began at `from` lasted at least until `end`. */
 function extend(known: Map<string, Map<number, number>>, key: string, from: number, end: number): void {
   let ends = known.get(key);
   if (ends === undefined) known.set(key, (ends = new Map()));
   ends.set(from, Math.max(end, ends.get(from) ?? 0));
 }
 
-/** Whether something that began before `revision` still held at it. */
+/** Whether a state of `key` that began before `revision` still held at `revision`. */
 export function lasted(
   known: ReadonlyMap<string, ReadonlyMap<number, number>>,
   key: string,
@@ -98,7 +96,7 @@ export function isSamePut(event: WatchEvent, { value, createRevision, version }:
   );
 }
 
-function silenceOf({ key, end, startRevision, messages }: WatchRecord): Seen["silences"] {
+function watchedSpanOf({ key, end, startRevision, messages }: WatchRecord): Seen["silences"] {
   let from = startRevision > 0 ? startRevision : undefined;
   let to = 0;
   for (const message of messages) {

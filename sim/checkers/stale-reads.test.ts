@@ -34,20 +34,20 @@ function read(request: Partial<RangeRequest>, revision: number, modRevision?: nu
 const problems = (...reads: Operation[]): string[] =>
   checkStaleReads(reads, { effects, finalRevision: 4 }).map(({ message }) => message);
 
-test("reads of old states that really were", () => {
+test("reads that match a past state are valid", () => {
   expect(problems(read({ revision: 2 }, 4, 2), read({ revision: 3 }, 4, 3), read({ isSerializable: true }, 4))).toEqual(
     [],
   );
   expect(problems(read({ isSerializable: true }, 2, 2))).toEqual([]);
 });
 
-test("a read at an old revision that shows another state, and one of a future that never came", () => {
+test("a read that does not match its revision, or reports a nonexistent revision, is a violation", () => {
   expect(problems(read({ revision: 2 }, 4, 3))[0]).toContain("at revision 2");
   expect(problems(read({ isSerializable: true }, 4, 3))[0]).toContain("at revision 4");
-  expect(problems(read({ isSerializable: true }, 9, 3))[0]).toContain("never was");
+  expect(problems(read({ isSerializable: true }, 9, 3))[0]).toContain("never existed");
 });
 
-test("history is refused only when it was compacted", () => {
+test("a read may fail as compacted only if its revision was compacted", () => {
   const compact: Operation = {
     client: 1,
     call: 0,
@@ -55,18 +55,18 @@ test("history is refused only when it was compacted", () => {
     request: { kind: "compact", revision: 3 },
     outcome: { kind: "ok", result: { kind: "compact", revision: 0 } },
   };
-  const refused = (revision: number): Operation => ({
+  const rejected = (revision: number): Operation => ({
     client: 1,
     call: 2,
     return: 3,
     request: { kind: "range", key: "a", revision },
     outcome: { kind: "failed", reason: "compacted", message: "" },
   });
-  expect(problems(compact, refused(2))).toEqual([]);
-  expect(problems(compact, refused(3))[0]).toContain("nobody compacted that far");
+  expect(problems(compact, rejected(2))).toEqual([]);
+  expect(problems(compact, rejected(3))[0]).toContain("no compaction reached it");
 });
 
-test("an acknowledged change beyond the end, and a revision given twice, are losses", () => {
+test("an acknowledged write after the final revision, or a revision assigned twice, is a lost write", () => {
   const write = (revision: number): Operation => ({
     client: 1,
     call: 0,
@@ -75,6 +75,6 @@ test("an acknowledged change beyond the end, and a revision given twice, are los
     outcome: { kind: "ok", result: { kind: "put", revision } },
   });
   expect(checkDurability([write(2), write(3)], 3)).toEqual([]);
-  expect(checkDurability([write(2), write(4)], 3)[0].message).toContain("is gone");
-  expect(checkDurability([write(2), write(2)], 3)[0].message).toContain("given to two");
+  expect(checkDurability([write(2), write(4)], 3)[0].message).toContain("is lost");
+  expect(checkDurability([write(2), write(2)], 3)[0].message).toContain("assigned to two");
 });

@@ -1,6 +1,7 @@
 /**
- * Reads that need not see the newest state, but must see a state that really was: those at an old revision, and serializable
- * ones, whose header says at which revision the member stood. And history may be refused only when somebody had it compacted.
+ * Checks reads that may be stale but must match a state that existed: reads at a given revision, and serializable
+ * reads, whose header gives the member's revision. A read may fail as compacted only if such a compaction was
+ * requested.
  */
 import { describeOperation, describePair } from "../history/describe.ts";
 import type { Operation, Pair, RangeRequest, RangeResult, Violation } from "../history/history.ts";
@@ -16,13 +17,13 @@ export function checkStaleReads(
     .flatMap(snapshotReadsOf)
     .filter(({ request }) => request.isSerializable === true || (request.revision ?? 0) > 0);
   reads.sort((a, b) => a.at - b.at);
-  const violations = wrongRefusals(operations);
-  // Walks through the revisions once, as all reads are in their order.
+  const violations = falselyCompacted(operations);
+  // The reads are sorted by revision, so one pass over the revisions suffices.
   const pairs = new Map<string, Omit<Pair, "lease">>();
   let revision = 1;
   for (const { operation, request, result, at } of reads) {
     if (at > finalRevision) {
-      violations.push(violationOf(operation, `revision ${at} never was`, []));
+      violations.push(violationOf(operation, `revision ${at} never existed`, []));
       continue;
     }
     for (; revision < at; revision++) {
@@ -34,15 +35,17 @@ export function checkStaleReads(
     }
     const expected = [...pairs.values()].filter(({ key }) => covers(request, key)).sort(byKey);
     if (!agrees(request, result, expected)) {
-      const truth = expected.map((pair) => describePair({ ...pair, lease: "0" })).join(", ");
-      violations.push(violationOf(operation, `not what the store held at revision ${at}`, [`it held {${truth}}`]));
+      const expectedText = expected.map((pair) => describePair({ ...pair, lease: "0" })).join(", ");
+      violations.push(
+        violationOf(operation, `the read does not match the store at revision ${at}`, [`expected {${expectedText}}`]),
+      );
     }
   }
   return violations;
 }
 
-/** Reads that were told that their revision is compacted, although nobody had asked for that. */
-function wrongRefusals(operations: readonly Operation[]): Violation[] {
+/** Reads that failed as compacted although no such compaction was requested. */
+function falselyCompacted(operations: readonly Operation[]): Violation[] {
   const compactions = operations.flatMap(({ request, outcome, call }) =>
     request.kind === "compact" && outcome.kind !== "failed" ? [{ revision: request.revision, call }] : [],
   );
@@ -50,15 +53,15 @@ function wrongRefusals(operations: readonly Operation[]): Violation[] {
     const { request, outcome, return: end } = operation;
     if (request.kind !== "range" || outcome.kind !== "failed" || outcome.reason !== "compacted") return [];
     const at = request.revision ?? 0;
-    const isDue = compactions.some(({ revision, call }) => revision > at && call < (end ?? Infinity));
-    return isDue
+    const isCompacted = compactions.some(({ revision, call }) => revision > at && call < (end ?? Infinity));
+    return isCompacted
       ? []
-      : [violationOf(operation, `revision ${at} is refused as compacted, but nobody compacted that far`, [])];
+      : [violationOf(operation, `revision ${at} is rejected as compacted, but no compaction reached it`, [])];
   });
 }
 
 function violationOf(operation: Operation, message: string, more: readonly string[]): Violation {
-  return { checker: "stale reads", message, story: [describeOperation(operation), ...more] };
+  return { checker: "stale reads", message, details: [describeOperation(operation), ...more] };
 }
 
 function agrees(

@@ -34,7 +34,7 @@ function problems(messages: WatchMessage[], changes: Partial<WatchRecord> = {}):
   return checkWatches([watch], { effects, finalRevision: 5 }).map(({ message }) => message);
 }
 
-test("a watch that gets everything, in one message or in several, with true bookmarks", () => {
+test("a watch that receives every event, in one or several messages, with correct bookmarks is valid", () => {
   expect(
     problems([
       created,
@@ -49,37 +49,39 @@ test("a watch that gets everything, in one message or in several, with true book
   expect(problems([created, events(put("b", 4), put("a", 5))], { startRevision: 4 })).toEqual([]);
 });
 
-test("a lost event", () => {
-  expect(problems([created, events(put("a", 2)), events(put("b", 4))])[0]).toContain("at revision 3 did not come");
+test("a lost event is a violation", () => {
+  expect(problems([created, events(put("a", 2)), events(put("b", 4))])[0]).toContain("at revision 3 was not delivered");
   expect(problems([created, events(put("a", 3), put("b", 3))], { startRevision: 2 })[0]).toContain(
-    "at revision 2 did not come",
+    "at revision 2 was not delivered",
   );
 });
 
-test("an event that comes twice, or out of order", () => {
+test("a duplicated or reordered event is a violation", () => {
   expect(problems([created, events(put("a", 2)), events(put("a", 2))])[0]).toContain("twice");
   expect(problems([created, events(put("a", 2), put("a", 2))])[0]).toContain("twice");
-  expect(problems([created, events(put("a", 2), put("b", 4), put("a", 3), put("b", 3))])[0]).toContain("did not come");
+  expect(problems([created, events(put("a", 2), put("b", 4), put("a", 3), put("b", 3))])[0]).toContain(
+    "was not delivered",
+  );
 });
 
-test("a revision that is split over two messages is not atomic, unless it comes in fragments", () => {
+test("a revision that is split over two messages is not atomic, unless they are fragments", () => {
   const first = { ...events(put("a", 2), put("a", 3)), isFragment: true } as WatchMessage;
-  expect(problems([created, events(put("a", 2), put("a", 3)), events(put("b", 3))])[0]).toContain("1 came together");
+  expect(problems([created, events(put("a", 2), put("a", 3)), events(put("b", 3))])[0]).toContain("1 arrived together");
   expect(problems([created, first, events(put("b", 3), put("b", 4))])).toEqual([]);
 });
 
-test("a bookmark that runs ahead of the events", () => {
-  expect(problems([created, events(put("a", 2)), bookmark(4)])[0]).toContain("bookmark at 4 is not true");
-  expect(problems([created, bookmark(8)])[0]).toContain("which never was");
+test("a bookmark ahead of the events is a violation", () => {
+  expect(problems([created, events(put("a", 2)), bookmark(4)])[0]).toContain("bookmark at 4 is premature");
+  expect(problems([created, bookmark(8)])[0]).toContain("which never existed");
 });
 
-test("an event with a value that was never written, and a wrong previous value", () => {
+test("an event with a wrong value or a wrong previous value is a violation", () => {
   expect(problems([created, events({ ...put("a", 2), value: "x" })])[0]).toContain("value x instead of v2");
   const wrong = { ...put("a", 2), previous: { value: "y", modRevision: 1 } };
-  expect(problems([created, events(wrong)], { withPrevious: true })[0]).toContain("not the previous one");
+  expect(problems([created, events(wrong)], { withPrevious: true })[0]).toContain("not the key's previous version");
 });
 
-test("a watch is cancelled only when what it needs is compacted", () => {
+test("a watch may be cancelled only if its next revision is compacted", () => {
   expect(problems([{ kind: "cancelled", at: 0, compactRevision: 4 }], { startRevision: 2 })).toEqual([]);
   expect(problems([created, events(put("a", 2)), { kind: "cancelled", at: 0, compactRevision: 2 }])[0]).toContain(
     "needs only",

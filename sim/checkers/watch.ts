@@ -1,11 +1,13 @@
 /**
- * What etcd promises of a watch, checked against the events that really happened (from the linearization):
+ * etcd's watch guarantees, checked against the events of the linearization:
  *
  * ```text
- *   ordered      revisions never fall                unique     no event comes twice
- *   complete     no event of the range is missing    atomic     all events of a revision come in one message (or its fragments)
- *   resumable    a watch that starts at an old revision gets everything from there
- *   bookmarks    a progress message at R comes behind everything up to R
+ *   ordered      revisions never decrease
+ *   unique       no event is delivered twice
+ *   complete     no event of the range is missing
+ *   atomic       all events of a revision arrive in one message (or its fragments)
+ *   resumable    a watch that starts at a past revision receives every event from there
+ *   bookmarks    a progress notification at R follows every event up to R
  * ```
  */
 import { describeMessage, describeRange } from "../history/describe.ts";
@@ -30,9 +32,9 @@ export function checkWatches(watches: readonly WatchRecord[], context: WatchCont
 class WatchCheck {
   readonly #watch: WatchRecord;
   readonly #context: WatchContext;
-  /** Everything below was delivered; undefined until it is known where the watch begins. */
+  /** All earlier revisions have been delivered. Undefined until the start revision is known. */
   #next: number | undefined;
-  /** Of the last message, when more of the same revision may follow. */
+  /** The last revision of the previous message, if that was a fragment. */
   #openFragment: number | undefined;
 
   constructor(watch: WatchRecord, context: WatchContext) {
@@ -44,13 +46,13 @@ class WatchCheck {
   problem(): Violation | undefined {
     const { messages } = this.#watch;
     for (const [index, message] of messages.entries()) {
-      const problem = this.#take(message);
+      const problem = this.#check(message);
       if (problem === undefined) continue;
       const { client, startRevision, endpoint = "?" } = this.#watch;
       return {
         checker: "watch",
         message: problem,
-        story: [
+        details: [
           `client ${client} at ${endpoint} watches ${describeRange(this.#watch)} from revision ${startRevision}`,
           ...messages.slice(Math.max(0, index - 4), index + 1).map((one) => `  ${describeMessage(one)}`),
         ],
@@ -59,24 +61,24 @@ class WatchCheck {
     return undefined;
   }
 
-  #take(message: WatchMessage): string | undefined {
+  #check(message: WatchMessage): string | undefined {
     switch (message.kind) {
       case "created":
         this.#next ??= message.revision + 1;
         return undefined;
       case "events":
-        return this.#takeEvents(message);
+        return this.#checkEvents(message);
       case "progress":
-        return this.#takeProgress(message.revision);
+        return this.#checkProgress(message.revision);
       case "cancelled":
         if (message.compactRevision > 0 && this.#next !== undefined && message.compactRevision <= this.#next - 1) {
-          return `cancelled for a compaction at ${message.compactRevision}, but it needs only what comes from ${this.#next}`;
+          return `cancelled for a compaction at ${message.compactRevision}, but it needs only the revisions from ${this.#next}`;
         }
         return undefined;
     }
   }
 
-  #takeEvents({ events, revision, isFragment = false }: WatchMessage & { kind: "events" }): string | undefined {
+  #checkEvents({ events, revision, isFragment = false }: WatchMessage & { kind: "events" }): string | undefined {
     if (this.#next === undefined) return "events before the watch was created";
     const runs = runsOfRevision(events);
     for (const [index, run] of runs.entries()) {
@@ -95,24 +97,24 @@ class WatchCheck {
     return undefined;
   }
 
-  #takeProgress(revision: number): string | undefined {
+  #checkProgress(revision: number): string | undefined {
     if (this.#next === undefined) return "a progress message before the watch was created";
-    if (revision > this.#context.finalRevision) return `a bookmark at revision ${revision}, which never was`;
+    if (revision > this.#context.finalRevision) return `a bookmark at revision ${revision}, which never existed`;
     const missed = this.#missing(this.#next, revision + 1);
-    if (missed !== undefined) return `bookmark at ${revision} is not true: ${missed}`;
+    if (missed !== undefined) return `bookmark at ${revision} is premature: ${missed}`;
     this.#next = Math.max(this.#next, revision + 1);
     return undefined;
   }
 
   #tooOld(revision: number): string {
-    return `an event of revision ${revision} came when everything below ${this.#next} was delivered: twice, out of order, or split`;
+    return `an event of revision ${revision} arrived after all revisions before ${this.#next} were delivered: twice, out of order, or split`;
   }
 
-  /** @returns what should have come in `[from, to)`. */
+  /** @returns a description of the first undelivered event in `[from, to)`. */
   #missing(from: number, to: number): string | undefined {
     for (let revision = from; revision < to; revision++) {
       const event = this.#expected(revision)[0];
-      if (event !== undefined) return `the ${event.type} of ${event.key} at revision ${revision} did not come`;
+      if (event !== undefined) return `the ${event.type} of ${event.key} at revision ${revision} was not delivered`;
     }
     return undefined;
   }
@@ -124,32 +126,33 @@ class WatchCheck {
   #compare(run: readonly WatchEvent[], revision: number, isPart: boolean): string | undefined {
     const expected = this.#expected(revision);
     for (const event of run) {
-      const truth = expected.find(({ key, type }) => key === event.key && type === event.type);
-      if (truth === undefined) return `${event.type} of ${event.key} at revision ${revision} never happened`;
-      const difference = differenceOf(event, truth, this.#watch.withPrevious === true);
+      const expectedEvent = expected.find(({ key, type }) => key === event.key && type === event.type);
+      if (expectedEvent === undefined) return `${event.type} of ${event.key} at revision ${revision} never happened`;
+      const difference = differenceOf(event, expectedEvent, this.#watch.withPrevious === true);
       if (difference !== undefined) return `${event.type} of ${event.key} at revision ${revision}: ${difference}`;
     }
-    if (new Set(run.map(({ key }) => key)).size < run.length) return `an event of revision ${revision} comes twice`;
+    if (new Set(run.map(({ key }) => key)).size < run.length) return `an event of revision ${revision} arrives twice`;
     if (isPart || run.length === expected.length) return undefined;
-    return `revision ${revision} has ${expected.length} events in the range, but ${run.length} came together`;
+    return `revision ${revision} has ${expected.length} events in the range, but ${run.length} arrived together`;
   }
 }
 
-function differenceOf(event: WatchEvent, truth: WatchEvent, withPrevious: boolean): string | undefined {
+function differenceOf(event: WatchEvent, expectedEvent: WatchEvent, withPrevious: boolean): string | undefined {
   if (event.type === "put") {
-    if (event.value !== truth.value) return `value ${event.value} instead of ${truth.value}`;
+    if (event.value !== expectedEvent.value) return `value ${event.value} instead of ${expectedEvent.value}`;
     for (const field of ["createRevision", "version"] as const) {
-      if (event[field] !== undefined && event[field] !== truth[field]) {
-        return `${field} ${event[field]} instead of ${truth[field]}`;
+      if (event[field] !== undefined && event[field] !== expectedEvent[field]) {
+        return `${field} ${event[field]} instead of ${expectedEvent[field]}`;
       }
     }
   }
   if (!withPrevious) return undefined;
-  // It may be gone by compaction; when there is one it must be right.
+  // Compaction may have removed the previous version, but if it is present it must be correct.
   const { previous } = event;
   if (previous === undefined) return undefined;
-  if (truth.previous?.modRevision === previous.modRevision && truth.previous.value === previous.value) return undefined;
-  return `previous value ${previous.value}@${previous.modRevision}, which was not the previous one`;
+  if (expectedEvent.previous?.modRevision === previous.modRevision && expectedEvent.previous.value === previous.value)
+    return undefined;
+  return `previous value ${previous.value}@${previous.modRevision}, which is not the key's previous version`;
 }
 
 function runsOfRevision(events: readonly WatchEvent[]): WatchEvent[][] {

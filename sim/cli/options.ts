@@ -7,7 +7,7 @@ import { isMutation, type MutationName } from "../mutations/mutations.ts";
 export const usage = `Usage: npm run sim -- [OPTIONS]
 
 Runs clusters of real members in simulated time, with faults drawn from a seed, and checks everything that clients and
-observers saw. Exit code 0: nothing found; 1: something found; 2: wrong options.
+observers saw. Exit code 0: no violation; 1: a violation; 2: invalid options.
 
   --seed N            the first (or only) seed, or "random"; default 1
   --seeds COUNT       how many seeds, from --seed on; default 1. More than one run in worker processes,
@@ -15,15 +15,15 @@ observers saw. Exit code 0: nothing found; 1: something found; 2: wrong options.
   --minutes M         simulated minutes of faults in each run; default 1
   --members N         initial size of the cluster; default: 1 to 5, drawn from the seed
   --workers K         worker processes; default: one per core
-  --time-limit S      start no run after so many real seconds
-  --mutation NAME     plant this bug
-  --mutations         plant every bug in turn and report which are caught
+  --time-limit S      start no run after S seconds of real time
+  --mutation NAME     install this mutation (a deliberate bug)
+  --mutations         try every mutation and report which are caught
   --only NAME,...     with --mutations: only these
   --twice             run the seed twice and compare the traces
-  --plan FILE         run exactly this plan, as printed of a failure
-  --shrink-seconds S  how long to look for a shorter story of a failure; default 60, 0 none
-  --history FILE      write what clients did and saw, as JSON
-  --verbose           what happened, and the logs of the members
+  --plan FILE         run this plan, such as one saved after a failure
+  --shrink-seconds S  time limit for minimizing a failing plan; default 60, 0 disables it
+  --history FILE      write the client history as JSON
+  --verbose           print the event log and the logs of the members
 `;
 
 export interface Options {
@@ -44,7 +44,7 @@ export interface Options {
   readonly isWorker: boolean;
 }
 
-/** @throws {Error} that says what is wrong. */
+/** @throws {Error} if an option is invalid. */
 export function parseOptions(args: readonly string[]): Options {
   const { values } = parseArgs({
     args: [...args],

@@ -1,4 +1,4 @@
-/** One seed, from its plan to a summary that can be sent between processes. */
+/** Runs one seed, and returns a summary that can be sent between processes. */
 import type { Mutation } from "../mutations/mutation.ts";
 import { mutations, type MutationName } from "../mutations/mutations.ts";
 import { drawPlan } from "../plan/draw.ts";
@@ -20,18 +20,18 @@ export interface Summary extends Task {
   readonly unknown: number;
   readonly boots: number;
   readonly isUndecided: boolean;
-  /** `checker: message` of each. */
+  /** Each violation as `checker: message`. */
   readonly violations: readonly string[];
 }
 
 export function planOf({ seed, minutes, members, mutation }: Task): Plan {
-  const planted: Mutation | undefined = mutation === undefined ? undefined : mutations[mutation];
-  // Most mutations only show where a minority can fail.
-  const hinted = planted === undefined ? undefined : (planted.hints?.members ?? (seed % 4 === 0 ? 5 : 3));
+  const definition: Mutation | undefined = mutation === undefined ? undefined : mutations[mutation];
+  // Most mutations are detectable only in a cluster that tolerates a failed member.
+  const hinted = definition === undefined ? undefined : (definition.hints?.members ?? (seed % 4 === 0 ? 5 : 3));
   return drawPlan({
-    backup: planted && false,
-    scarceMemory: planted && false,
-    ...planted?.hints,
+    backup: definition && false,
+    scarceMemory: definition && false,
+    ...definition?.hints,
     seed,
     minutes,
     members: members ?? hinted,
@@ -43,7 +43,7 @@ export async function runPlan(
   mutation: MutationName | undefined,
   options: SimulationOptions = {},
 ): Promise<SimulationResult> {
-  const undo = mutation === undefined ? undefined : mutations[mutation].plant();
+  const undo = mutation === undefined ? undefined : mutations[mutation].install();
   try {
     return await simulate(plan, options);
   } finally {

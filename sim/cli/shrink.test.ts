@@ -7,14 +7,14 @@ import { shrink } from "./shrink.ts";
 const plan = drawPlan({ seed: 3, minutes: 2, members: 3 });
 const culprits = [plan.faults[3], plan.faults[9]];
 
-/** Fails when both culprits are there, with somebody at work. */
+/** Fails if the plan has both culprits and at least one client. */
 function outcomeOf({ faults, clients }: Plan, checker = "watch"): SimulationResult {
   const fails = culprits.every((culprit) => faults.includes(culprit)) && clients.length > 0;
-  const violations = fails ? [{ checker, message: "", story: [] }] : [];
+  const violations = fails ? [{ checker, message: "", details: [] }] : [];
   return { violations, failedAtMs: undefined } as unknown as SimulationResult;
 }
 
-test("what has nothing to do with the failure is left out", async () => {
+test("shrinking removes everything that the failure does not depend on", async () => {
   const { plan: short, runs } = await shrink(plan, outcomeOf(plan), (one) => Promise.resolve(outcomeOf(one)), Infinity);
   expect(short.faults).toEqual(culprits);
   expect(short.clients).toHaveLength(1);
@@ -22,7 +22,7 @@ test("what has nothing to do with the failure is left out", async () => {
   expect(runs).toBeLessThan(150);
 });
 
-test("another failure is not taken for the one looked for, and no run begins behind the deadline", async () => {
+test("shrinking ignores a different failure, and starts no run after the deadline", async () => {
   const other = await shrink(plan, outcomeOf(plan), (one) => Promise.resolve(outcomeOf(one, "lease")), Infinity);
   expect(other.plan).toEqual(plan);
   const late = await shrink(plan, outcomeOf(plan), (one) => Promise.resolve(outcomeOf(one)), 0);

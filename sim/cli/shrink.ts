@@ -1,7 +1,4 @@
-/**
- * Makes the plan of a failure shorter while it still fails in the same way: less time, fewer faults, fewer clients. What is
- * left is the story to read.
- */
+/** Minimizes a failing plan (less time, fewer faults, fewer clients) while the same checker still fails. */
 import type { Plan } from "../plan/plan.ts";
 import type { SimulationResult } from "../run/simulation-result.ts";
 
@@ -11,24 +8,21 @@ export interface Shrinking {
   readonly runs: number;
 }
 
-/**
- * @param run - runs a plan.
- * @param deadline - `performance.now()` after which no run begins.
- */
+/** @param deadline - the `performance.now()` after which no run starts. */
 export async function shrink(
   plan: Plan,
   result: SimulationResult,
   run: (plan: Plan) => Promise<SimulationResult>,
   deadline: number,
 ): Promise<Shrinking> {
-  const wanted = result.violations[0]?.checker;
+  const failingChecker = result.violations[0]?.checker;
   let best: Shrinking = { plan, result, runs: 0 };
   let runs = 0;
   const attempt = async (candidate: Plan): Promise<boolean> => {
     if (performance.now() >= deadline) return false;
     runs += 1;
     const outcome = await run(candidate);
-    if (!outcome.violations.some(({ checker }) => checker === wanted)) return false;
+    if (!outcome.violations.some(({ checker }) => checker === failingChecker)) return false;
     best = { plan: candidate, result: outcome, runs };
     return true;
   };

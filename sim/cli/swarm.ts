@@ -1,32 +1,32 @@
-/** Many seeds on all cores: worker processes that take one task after the other, and are replaced now and then. */
+/** Runs tasks on a pool of worker processes. */
 import { fork, type ChildProcess } from "node:child_process";
 import type { Summary, Task } from "./run-seed.ts";
 
-/** A worker that has run so many seeds makes room for a fresh one. */
+/** A worker is replaced after this many tasks. */
 const tasksPerWorker = 20;
 
 export interface SwarmOptions {
-  /** The program of a worker: this very bundle. */
+  /** The path of the simulator's bundle, which the workers run. */
   readonly program: string;
   readonly workers: number;
-  /** The next task; undefined when there is no more. */
+  /** The next task; undefined if none is left. */
   readonly next: () => Task | undefined;
   readonly onSummary: (summary: Summary) => void;
-  /** A worker ended in the middle of a task. */
+  /** Called if a worker exits during a task. */
   readonly onLost: (task: Task) => void;
 }
 
 /** Resolves when all tasks are done. */
 export async function runSwarm(options: SwarmOptions): Promise<void> {
-  await Promise.all(Array.from({ length: options.workers }, () => serve(options)));
+  await Promise.all(Array.from({ length: options.workers }, () => runWorker(options)));
 }
 
-async function serve(options: SwarmOptions): Promise<void> {
+async function runWorker(options: SwarmOptions): Promise<void> {
   for (let task = options.next(); task !== undefined; task = options.next()) {
     const worker = fork(options.program, ["--worker"], { execArgv: ["--enable-source-maps"] });
     let current: Task | undefined = task;
     for (let count = 1; current !== undefined; count++) {
-      const summary = await ask(worker, current);
+      const summary = await runOnWorker(worker, current);
       if (summary === undefined) {
         options.onLost(current);
         break;
@@ -38,8 +38,8 @@ async function serve(options: SwarmOptions): Promise<void> {
   }
 }
 
-/** @returns undefined when the worker ended without an answer. */
-function ask(worker: ChildProcess, task: Task): Promise<Summary | undefined> {
+/** @returns undefined if the worker exits without a result. */
+function runOnWorker(worker: ChildProcess, task: Task): Promise<Summary | undefined> {
   return new Promise((resolve) => {
     const lost = (): void => resolve(undefined);
     worker.once("exit", lost);

@@ -1,4 +1,4 @@
-/** Operations in one line each, for the stories that checkers tell. */
+/** One-line descriptions of operations, for violation reports. */
 import type { KeyRange, KvRequest, Operation, Pair, Request, Result, WatchMessage } from "./history.ts";
 
 export function describeOperation({ client, request, call, return: end, outcome, endpoint }: Operation): string {

@@ -1,18 +1,19 @@
 /**
- * What clients did and saw, as plain data: the one input of all checkers. The simulator records it in virtual time, the
- * torture of real processes in real time; both write the same.
+ * The client history, as plain data: the only input of the checkers. The simulator records it in virtual time, and the
+ * torture test of real processes in real time.
  *
- * An operation lasts from `call` to `return` on a clock that all clients share (milliseconds with fraction; virtual, or
- * monotonic of the one process that runs all clients). Its outcome is one of three:
+ * An operation lasts from `call` to `return` on a clock that all clients share (fractional milliseconds; virtual, or
+ * the monotonic clock of the process that runs the clients). It has one of three outcomes:
  *
  * ```text
- *   ok        the answer came: it happened between call and return
- *   failed    it certainly did not happen (refused with a reason that says so)
- *   unknown   timed out, cut off, no leader: it may have happened at any time after call, or may still, or never
+ *   ok        a response arrived: it took effect between call and return
+ *   failed    it certainly had no effect, as its error guarantees
+ *   unknown   timeout, lost connection or no leader: it may take effect at any time after call, or never
  * ```
  *
- * Keys and values are strings (of bytes, latin-1 or ASCII), revisions numbers, leases decimal strings, so that a history is JSON
- * lines. Workloads should never write the same value twice: an unknown write is then recognised by its value.
+ * Keys and values are Latin-1 strings, revisions are numbers and leases are decimal strings, so that a history is valid
+ * JSON. Workloads should never write the same value twice, so that the value identifies a write with an unknown
+ * outcome.
  */
 
 /** A half-open range when `end` is given; `"\0"` as `end` means everything from `key` on, as in etcd. */
@@ -23,10 +24,10 @@ export interface KeyRange {
 
 export interface RangeRequest extends KeyRange {
   readonly kind: "range";
-  /** Read at this revision; 0 or left out: the newest. */
+  /** The revision to read; 0 or omitted for the latest. */
   readonly revision?: number | undefined;
   readonly limit?: number | undefined;
-  /** Served by the asked member from what it has: may be stale. */
+  /** Served from the member's local state, which may be stale. */
   readonly isSerializable?: boolean | undefined;
 }
 
@@ -92,46 +93,46 @@ export interface Pair {
   readonly lease: string;
 }
 
-/** Of the answer's header; 0 inside a transaction's responses. */
-interface Answer {
+/** `revision` is the response header's; it is 0 in the nested responses of a transaction. */
+interface ResultBase {
   readonly revision: number;
 }
 
-export interface RangeResult extends Answer {
+export interface RangeResult extends ResultBase {
   readonly kind: "range";
   readonly pairs: readonly Pair[];
-  /** All that are in the range, whatever the limit. */
+  /** The number of keys in the range, ignoring the limit. */
   readonly count: number;
 }
 
-export interface PutResult extends Answer {
+export interface PutResult extends ResultBase {
   readonly kind: "put";
-  /** `null`: the key did not exist; left out: not asked for. */
+  /** `null` if the key did not exist; omitted if not requested. */
   readonly previous?: Pair | null | undefined;
 }
 
-export interface DeleteResult extends Answer {
+export interface DeleteResult extends ResultBase {
   readonly kind: "delete";
   readonly deleted: number;
 }
 
-export interface TxnResult extends Answer {
+export interface TxnResult extends ResultBase {
   readonly kind: "txn";
   readonly succeeded: boolean;
   readonly responses: readonly KvResult[];
 }
 
-/** Answers whose revision says nothing certain. */
-export interface OtherResult extends Answer {
+/** Responses whose revision is not checked. */
+export interface OtherResult extends ResultBase {
   readonly kind: "compact" | "leaseGrant" | "leaseRevoke" | "leaseKeepAlive";
-  /** Of a keep-alive: what is left; 0 when the lease is gone. */
+  /** Keep-alive only: the remaining TTL; 0 if the lease does not exist. */
   readonly ttlSeconds?: number | undefined;
 }
 
 export type KvResult = RangeResult | PutResult | DeleteResult | TxnResult;
 export type Result = KvResult | OtherResult;
 
-/** Why it certainly did not happen, as far as a model can check it. */
+/** Why a request was rejected. The model can check every reason except `other`. */
 export type FailureReason = "compacted" | "futureRevision" | "leaseNotFound" | "leaseExists" | "keyNotFound" | "other";
 
 export type Outcome =
@@ -146,19 +147,19 @@ export interface Operation {
   /** `null` when the outcome is unknown. */
   readonly return: number | null;
   readonly outcome: Outcome;
-  /** Who was asked, for the reader. */
+  /** The member that received the request, for reports. */
   readonly endpoint?: string | undefined;
 }
 
 export interface WatchEvent {
   readonly type: "put" | "delete";
   readonly key: string;
-  /** Of a put. */
+  /** Put only. */
   readonly value?: string | undefined;
   readonly modRevision: number;
   readonly createRevision?: number | undefined;
   readonly version?: number | undefined;
-  /** The pair before, when asked for and there was one. */
+  /** The previous pair, if it was requested and existed. */
   readonly previous?: { readonly value: string; readonly modRevision: number } | undefined;
 }
 
@@ -173,20 +174,23 @@ export type WatchMessage =
       readonly events: readonly WatchEvent[];
       readonly isFragment?: boolean | undefined;
     }
-  /** A bookmark: everything up to `revision` was delivered. */
+  /** A progress notification (bookmark): every event up to `revision` has been delivered. */
   | { readonly kind: "progress"; readonly at: number; readonly revision: number }
-  /** Cancelled by the server, since history before `compactRevision` is gone; 0: for another reason. */
+  /**
+   * Cancelled by the server because the revisions before `compactRevision` are compacted, or for another reason if it
+   * is 0.
+   */
   | { readonly kind: "cancelled"; readonly at: number; readonly compactRevision: number };
 
-/** One watch on one stream. A watcher that resumes opens another with `startRevision` behind what it has. */
+/** One watch on one stream. A watcher resumes by opening another watch after the last revision that it received. */
 export interface WatchRecord extends KeyRange {
   readonly client: number;
-  /** Watches of one logical watcher, which resumes, share it. */
+  /** Shared by all watches of one resuming watcher. */
   readonly watcher: number;
-  /** 0: from now on. */
+  /** 0 starts after the current revision. */
   readonly startRevision: number;
   readonly withPrevious?: boolean | undefined;
-  /** Sent. */
+  /** When the create request was sent. */
   readonly call: number;
   readonly messages: readonly WatchMessage[];
   readonly endpoint?: string | undefined;
@@ -197,11 +201,11 @@ export interface History {
   readonly watches: readonly WatchRecord[];
 }
 
-/** What a checker found wrong. `story` is for the reader: the few facts that contradict each other. */
+/** A checker's finding. `details` lists the facts that contradict each other. */
 export interface Violation {
   readonly checker: string;
   readonly message: string;
-  readonly story: readonly string[];
+  readonly details: readonly string[];
 }
 
 /** The leases that a request names, in any branch. */

@@ -1,4 +1,4 @@
-/** Between requests of a history and messages of etcd's API. */
+/** Converts between a history's requests and results and etcd's API messages. */
 import { messageOf } from "../../src/base/errors.ts";
 import { Code, reasons } from "../../src/wire/errors.ts";
 import { ClientError } from "../../src/client/client-error.ts";
@@ -37,7 +37,7 @@ export function toRangeMessage(request: RangeRequest): rpc.RangeRequest {
   });
 }
 
-/** Puts ask for the pair before, as it tells much about the order. */
+/** Puts request the previous pair, which constrains the order of operations. */
 export function toPutMessage({ key, value, lease, ignoresValue }: PutRequest): rpc.PutRequest {
   return rpc.PutRequest.fromPartial({
     key: toBytes(key),
@@ -106,7 +106,7 @@ function fromOperation({ responseRange, responsePut, responseDeleteRange, respon
   if (responsePut !== undefined) return fromPut(responsePut);
   if (responseDeleteRange !== undefined) return fromDelete(responseDeleteRange);
   if (responseTxn !== undefined) return fromTxn(responseTxn);
-  throw new Error("an answer of a transaction is empty");
+  throw new Error("a nested response of a transaction is empty");
 }
 
 export function toPair({ key, value, createRevision, modRevision, version, lease }: KeyValue): Pair {
@@ -140,7 +140,7 @@ function pick({ value, modRevision }: Pair): { value: string; modRevision: numbe
 }
 
 /** Errors that depend on the replicated state, so that a model can check them. */
-const checked: ReadonlyMap<string, FailureReason> = new Map([
+const checkedErrors: ReadonlyMap<string, FailureReason> = new Map([
   [reasons.compacted.message, "compacted"],
   [reasons.futureRevision.message, "futureRevision"],
   [reasons.leaseNotFound.message, "leaseNotFound"],
@@ -148,8 +148,8 @@ const checked: ReadonlyMap<string, FailureReason> = new Map([
   [reasons.keyNotFound.message, "keyNotFound"],
 ]);
 
-/** Refusals before anything was proposed, or by all members alike. */
-const certain: ReadonlySet<string> = new Set([
+/** Errors that guarantee no effect: the request is rejected before it is proposed, or identically by all members. */
+const definiteErrors: ReadonlySet<string> = new Set([
   reasons.noSpace.message,
   reasons.tooManyRequests.message,
   reasons.notSupportedForLearner.message,
@@ -163,10 +163,10 @@ export function outcomeOfError(error: unknown): Outcome {
   const message = messageOf(error);
   if (!(error instanceof ClientError)) return { kind: "unknown", message };
   const { description, code } = error;
-  const reason = checked.get(description);
+  const reason = checkedErrors.get(description);
   if (reason !== undefined) return { kind: "failed", reason, message };
-  // No connection in all the time: nothing was sent.
+  // The client never had a connection, so it sent nothing.
   const neverSent = code === Code.DeadlineExceeded && description.startsWith("latest balancer error");
-  if (neverSent || certain.has(description)) return { kind: "failed", reason: "other", message };
+  if (neverSent || definiteErrors.has(description)) return { kind: "failed", reason: "other", message };
   return { kind: "unknown", message };
 }

@@ -1,6 +1,6 @@
 /**
- * A client that writes down what it does: carries out requests of a history over etcd's API and records call, return and
- * outcome. It works on any {@link Client}: on the virtual network, or on sockets to real processes.
+ * A client that executes requests over etcd's API and records their call time, return time and outcome. It works with
+ * any {@link Client}, on the virtual network or on real sockets.
  */
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -24,11 +24,11 @@ import {
 const grantOnce = { ...methods.leaseGrant, repeatable: false };
 const revokeOnce = { ...methods.leaseRevoke, repeatable: false };
 
-/** Where all clients of a run write. */
+/** The history that all clients of a run append to. */
 export class Recording {
   readonly operations: Operation[] = [];
   readonly watches: WatchRecord[] = [];
-  /** Told of every operation when it is over; for traces. */
+  /** Called when an operation completes; used for tracing. */
   onOperation: ((operation: Operation) => void) | undefined;
   onWatchMessage: ((watch: WatchRecord, message: WatchMessage) => void) | undefined;
 }
@@ -53,7 +53,7 @@ export class RecordingClient {
     this.#options = options;
   }
 
-  /** Carries `request` out. Never rejects: what goes wrong is an outcome. */
+  /** Executes and records `request`. Never rejects: an error becomes the outcome. */
   async perform(request: Request): Promise<Outcome> {
     const { now, recording } = this.#options;
     const call = now();
@@ -62,10 +62,10 @@ export class RecordingClient {
       request,
       call,
       return: null,
-      outcome: { kind: "unknown", message: "no answer to the end" },
+      outcome: { kind: "unknown", message: "no response before the run ended" },
       endpoint: this.client.endpoints[0],
     };
-    // Recorded at once: a run may end before the answer.
+    // Recorded immediately, because the run may end before the response.
     recording.operations.push(pending);
     try {
       pending.outcome = { kind: "ok", result: await this.#execute(request) };
@@ -110,13 +110,12 @@ export class RecordingClient {
     await stream.send({ ID: id });
     stream.halfClose();
     for await (const { TTL } of stream) return Number(TTL);
-    throw new Error("the stream ended without an answer");
+    throw new Error("the stream ended without a response");
   }
 
   /**
-   * Opens one watch on a stream of its own and records what comes until the stream ends, for whatever reason.
-   *
-   * @returns the record, which grows as messages come, what ends it, and its end.
+   * Opens a watch on its own stream, and records its messages until the stream ends for any reason. The returned record
+   * grows as messages arrive.
    */
   watch(range: KeyRange, options: WatchOptions): RunningWatch {
     const { record, add } = this.#watchRecord(range, options);
@@ -150,7 +149,7 @@ export class RecordingClient {
     };
   }
 
-  /** One watch of the client library, which brings it over lost streams. @param options - with a `startRevision`. */
+  /** Records a watch of the client library, which resumes after a lost stream. `options.startRevision` must not be 0. */
   watchWith(watcher: Watches, range: KeyRange, options: WatchOptions): Watch {
     const { add } = this.#watchRecord(range, options);
     const request = {
@@ -183,7 +182,7 @@ export class RecordingClient {
   }
 }
 
-/** Of one watch. `startRevision` 0: from now on. */
+/** A `startRevision` of 0 starts after the current revision. */
 interface WatchOptions {
   readonly watcher: number;
   readonly startRevision: number;
@@ -194,11 +193,11 @@ export interface RunningWatch {
   readonly record: WatchRecord;
   cancel(): void;
   requestProgress(): void;
-  /** The stream is over. */
+  /** Resolves when the stream has ended. */
   readonly ended: Promise<void>;
 }
 
-/** Where a watch goes on that ended: behind the last event or bookmark it was given. */
+/** The revision at which an ended watch resumes: after its last event or bookmark. */
 export function resumeRevision(record: WatchRecord): number {
   let next = record.startRevision;
   for (const message of record.messages) {

@@ -7,9 +7,9 @@ import type { Mutation } from "./mutation.ts";
 
 export const backupMutations = {
   "replay-skips-revocations": {
-    what: "a restore does not replay the revocation of leases",
+    description: "a restore does not replay the revocation of leases",
     hints: { faults: ["compareHashes"], backup: true },
-    plant: () =>
+    install: () =>
       wrap(OfflineApplier.prototype, "apply", function (this: OfflineApplier, apply, entry) {
         const isRequest = entry.type === EntryType.Normal && entry.data.length > 0;
         const isSkipped = isRequest && decodeEntryRequest(entry.data).kind === "leaseRevoke";

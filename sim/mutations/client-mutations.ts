@@ -1,4 +1,4 @@
-/** Bugs of the client library: what it asks members for, and whom it gives the answers. */
+/** Bugs in the client library's streams and in how it routes their responses. */
 import type { ClientError } from "../../src/client/client-error.ts";
 import { ReopenedStream } from "../../src/client/tools/reopened-stream.ts";
 import { type StreamWatch, WatchStream } from "../../src/client/tools/watch-stream.ts";
@@ -8,32 +8,32 @@ import type { Mutation } from "./mutation.ts";
 
 export const clientMutations = {
   "given-up-in-vain": {
-    what: "a client's stream that is given up before it is open goes on for ever, and keeps its lease alive",
+    description: "a client stream that is closed before it has opened keeps running, and keeps its lease alive",
     hints: { faults: ["moveLeader"] },
-    plant: () =>
+    install: () =>
       wrap(ReopenedStream.prototype, "close", function (this: ReopenedStream<unknown, unknown>, close) {
         if (this.isOpen) close.call(this);
       }),
   },
   "answer-to-another-watch": {
-    what: "the answer to a watch that a client has given up meanwhile is taken for that to its next one",
+    description: "the responses for a cancelled watch are delivered to the client's next watch",
     hints: { faults: ["moveLeader"] },
-    plant: () => {
-      const places = new WeakMap<StreamWatch, Place>();
-      /** Of the watch that was given up last on a stream. */
-      const left = new WeakMap<WatchStream, Place>();
+    install: () => {
+      const slots = new WeakMap<StreamWatch, WatchSlot>();
+      /** The slot of the watch that was last cancelled on each stream. */
+      const abandoned = new WeakMap<WatchStream, WatchSlot>();
       const undos = [
         wrap(WatchStream.prototype, "add", function (this: WatchStream, add, watch) {
-          const place = left.get(this) ?? new Place();
-          places.set(watch, place);
-          place.watch = watch;
-          if (!left.delete(this)) add.call(this, place);
+          const slot = abandoned.get(this) ?? new WatchSlot();
+          slots.set(watch, slot);
+          slot.watch = watch;
+          if (!abandoned.delete(this)) add.call(this, slot);
         }),
         wrap(WatchStream.prototype, "cancel", function (this: WatchStream, cancel, watch) {
-          const place = places.get(watch);
-          if (place === undefined) return;
-          if (place.isCreated) cancel.call(this, place);
-          else left.set(this, place);
+          const slot = slots.get(watch);
+          if (slot === undefined) return;
+          if (slot.isCreated) cancel.call(this, slot);
+          else abandoned.set(this, slot);
         }),
       ];
       return () => undos.forEach((undo) => undo());
@@ -41,8 +41,8 @@ export const clientMutations = {
   },
 } as const satisfies Record<string, Mutation>;
 
-/** What the stream takes for a watch, whoever is behind it. */
-class Place implements StreamWatch {
+/** Stands in for a watch in the stream, so that the mutation can swap the real watch. */
+class WatchSlot implements StreamWatch {
   watch: StreamWatch | undefined;
   isCreated = false;
 

@@ -1,4 +1,4 @@
-/** Bugs of raft and of what members tell each other, beyond votes and syncs. */
+/** Bugs in Raft and in the peer protocol. Those in voting and fsync are in `mutations.ts`. */
 import { PeerClient } from "../../src/peer/client.ts";
 import { PeerTransport } from "../../src/peer/transport.ts";
 import { Raft } from "../../src/raft/raft.ts";
@@ -14,25 +14,25 @@ import { every, type Mutation, partitions } from "./mutation.ts";
 
 export const consensusMutations = {
   "learner-counts": {
-    what: "what a learner has counts for the commit as if it had a vote",
+    description: "a learner's match index counts toward the quorum",
     hints: { faults: ["grow", "replace", "cut", "isolate"], pace: { meanMs: 700, longestMs: 6_000 } },
-    plant: () =>
+    install: () =>
       wrap(Tracker.prototype, "committedIndex", function (this: Tracker) {
         const matches = this.ordered.map(({ match }) => match).sort((one, other) => other - one);
         return matches[this.config.voters.incoming.size >> 1] ?? 0;
       }),
   },
   "commit-of-older-term": {
-    what: "a leader commits entries of earlier terms by counting who has them",
+    description: "a leader commits entries of earlier terms by counting replicas",
     hints: { faults: ["isolate", "cut", "kill", "moveLeader"], pace: { meanMs: 900, longestMs: 3_000 } },
-    plant: () => {
+    install: () => {
       const undos = [
         wrap(RaftLog.prototype, "maybeCommit", function (this: RaftLog, _maybeCommit, _term, index) {
           if (index <= this.committed) return false;
           this.commitTo(index);
           return true;
         }),
-        // With an entry in each message, answers come for those of earlier terms alone.
+        // With one entry per message, followers acknowledge entries of earlier terms separately.
         wrap(RaftLog.prototype, "entries", function (this: RaftLog, entries, index) {
           return entries.call(this, index, 0);
         }),
@@ -41,61 +41,62 @@ export const consensusMutations = {
     },
   },
   "heartbeat-commits-all": {
-    what: "heartbeats tell followers to commit what they are not known to have",
+    description: "heartbeats carry a commit index beyond the follower's match index",
     hints: { faults: partitions },
-    plant: () =>
+    install: () =>
       wrap(Raft.prototype, "send", function (this: Raft, send, message) {
         if (message.type === MessageType.Heartbeat) message.commit = this.log.committed;
         send.call(this, message);
       }),
   },
   "append-without-match": {
-    what: "followers append behind an entry that is not the leader's",
+    description: "followers append without checking the term of the previous entry",
     hints: {
       faults: ["isolate", "moveLeader", "pause"],
       flags: ["--pre-vote=false"],
       pace: { meanMs: 250, longestMs: 2_500 },
     },
-    plant: () =>
+    install: () =>
       wrap(RaftLog.prototype, "maybeAppend", function (this: RaftLog, maybeAppend, term, index, entries, committed) {
         return maybeAppend.call(this, this.term(index) ?? term, index, entries, committed);
       }),
   },
   "missed-removal": {
-    what: "now and then a member does not hear that another was removed, and goes on counting it",
+    description: "a member occasionally ignores the removal of a peer, and still counts it in the quorum",
     hints: { faults: ["replace", "grow", "shrink", "kill"] },
-    plant: () => {
-      const isTime = every(4);
+    install: () => {
+      const shouldTrigger = every(4);
       return wrap(RawNode.prototype, "applyConfChange", function (this: RawNode, applyConfChange, change) {
         const isRemoval = "nodeId" in change && change.type === ConfChangeType.RemoveNode;
-        const isForgotten = isRemoval && change.nodeId !== this.id && isTime();
+        const isForgotten = isRemoval && change.nodeId !== this.id && shouldTrigger();
         return applyConfChange.call(this, isForgotten ? { ...change, nodeId: NONE } : change);
       });
     },
   },
   "snapshot-of-wrong-index": {
-    what: "a database is sent as that of the entry behind the one it ends with",
+    description: "a snapshot is sent with an index that is one too high",
     hints: {
       faults: ["isolate", "powerFailure", "kill"],
       flags: ["--snapshot-count=20", "--snapshot-catchup-entries=5"],
     },
-    plant: () =>
+    install: () =>
       wrap(PeerTransport.prototype, "sendSnapshot", function (this: PeerTransport, sendSnapshot, message, image) {
         sendSnapshot.call(this, withNextIndex(message), image);
       }),
   },
   "read-before-applied": {
-    what: "a linearizable read does not wait until what was committed before it is applied here",
+    description: "a linearizable read does not wait until the member has applied the read index",
     hints: { faults: ["slow", "slowDisk", "isolate", "badNetwork"] },
-    plant: () =>
+    install: () =>
       wrap(ReadIndex.prototype, "confirm", function (this: ReadIndex, confirm, context) {
         confirm.call(this, context, 0);
       }),
   },
   "removed-leader-reads": {
-    what: "the removed leader of two members serves reads without a quorum, and the other member campaigns immediately",
+    description:
+      "the removed leader of two members serves reads without a quorum, and the other member campaigns immediately",
     hints: { members: 2, faults: ["shrink", "grow"], fills: false },
-    plant: () => {
+    install: () => {
       const undos = [
         wrap(Tracker.prototype, "isSoleVoter", function (this: Tracker) {
           return this.config.voters.incoming.size === 1;
@@ -106,9 +107,9 @@ export const consensusMutations = {
     },
   },
   "empty-member-votes": {
-    what: "a member with an empty volume does not learn from its peers that its ID has been used",
+    description: "a member with an empty volume does not learn from its peers that its ID has been used",
     hints: { faults: ["lostVolume"], fills: false, pace: { meanMs: 2_000, longestMs: 1_000 } },
-    plant: () => {
+    install: () => {
       const undos = [
         wrap(PeerClient.prototype, "members", async function (this: PeerClient, members, ...request) {
           const cluster = await members.call(this, ...request);

@@ -1,4 +1,4 @@
-/** What a planted bug is, and what several of them use. */
+/** The type of a mutation, which is a deliberate bug that the checkers must catch, and shared helpers. */
 import type { DiskFile } from "../../src/platform/disk.ts";
 import { VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
@@ -10,9 +10,9 @@ import { type Undo, wrap } from "../world/wrap.ts";
 export type PlanHints = Partial<Omit<DrawOptions, "seed" | "minutes">>;
 
 export interface Mutation {
-  readonly what: string;
-  plant(): Undo;
-  /** How plans are drawn that bring it out often enough. */
+  readonly description: string;
+  install(): Undo;
+  /** Plan options that trigger the bug often enough. */
   readonly hints?: PlanHints;
 }
 
@@ -25,7 +25,7 @@ export function every(period: number): () => boolean {
   return () => ++count % period === 0;
 }
 
-/** Changes files that members open, by their path. */
+/** Calls `change` on every file that is opened for writing and matches `path`. */
 export function onFiles(path: RegExp, change: (file: DiskFile) => void): Undo {
   return wrap(VirtualDisk.prototype, "open", function (this: VirtualDisk, open, name, mode, permissions) {
     const file = open.call(this, name, mode, permissions);
@@ -34,7 +34,7 @@ export function onFiles(path: RegExp, change: (file: DiskFile) => void): Undo {
   });
 }
 
-/** The database claims to hold the entries up to another one than it does. */
+/** Changes the consistent index that is written to the database. */
 export function onConsistentIndex(change: (index: bigint) => bigint): Undo {
   return wrap(Backend.prototype, "put", function (this: Backend, put, bucket, key, value) {
     if (bucket !== buckets.meta || Buffer.compare(key, metaKeys.consistentIndex) !== 0) {

@@ -6,11 +6,11 @@ import type { Mutation } from "./mutation.ts";
 
 export const repairMutations = {
   "unverified-copy": {
-    what: "repair and recovery use the first database without comparing it",
-    plant: () => wrap(CopyVote.prototype, "add", () => undefined),
+    description: "repair and recovery use the first database without comparing it",
+    install: () => wrap(CopyVote.prototype, "add", () => undefined),
   },
   "unverified-snapshot": {
-    what: "a follower installs a snapshot without comparing it with a third member",
-    plant: () => wrap(SnapshotVerifier.prototype, "verifyReceived", () => Promise.resolve()),
+    description: "a follower installs a snapshot without comparing it with a third member",
+    install: () => wrap(SnapshotVerifier.prototype, "verifyReceived", () => Promise.resolve()),
   },
 } as const satisfies Record<string, Mutation>;

@@ -17,9 +17,10 @@ const recentEntriesMax = 16;
 
 export const requestMutations = {
   "applies-local-request": {
-    what: "a member applies its own pending transaction instead of another member's entry with the same request ID",
+    description:
+      "a member applies its own pending transaction instead of another member's entry with the same request ID",
     hints: colliding,
-    plant: () => {
+    install: () => {
       let local: Uint8Array | undefined;
       const unmatch = matchByIdAlone((entry) => (local = entry));
       const unwrap = wrap(Applier.prototype, "apply", function (this: Applier, apply, request, ...rest) {
@@ -31,19 +32,20 @@ export const requestMutations = {
     },
   },
   "result-of-another-request": {
-    what: "a caller gets the result of another member's entry with the same request ID",
+    description: "a caller gets the result of another member's entry with the same request ID",
     hints: colliding,
-    plant: () => matchByIdAlone(() => undefined),
+    install: () => matchByIdAlone(() => undefined),
   },
   "predictable-request-ids": {
-    what: "request counters do not start at random, so identical requests on two members become identical entries",
+    description:
+      "request counters do not start at random, so identical requests on two members become identical entries",
     hints: { ...colliding, collisions: "clocks" },
-    plant: () => repeatRequestIds(true),
+    install: () => repeatRequestIds(true),
   },
   "txn-checked-on-stale-state": {
-    what: "a member rejects a transaction as a future revision by its local state, without a ReadIndex",
+    description: "a member rejects a transaction as a future revision by its local state, without a ReadIndex",
     hints: { faults: ["badNetwork"], fills: false, pace: { meanMs: 1_000, longestMs: 3_000 } },
-    plant: () =>
+    install: () =>
       wrap(EtcdMember.prototype, "propose", function (this: EtcdMember, propose, kind, request, callback, caller) {
         const isFuture = (op: RequestOp): boolean =>
           op.kind === "txn"
@@ -55,9 +57,9 @@ export const requestMutations = {
       }),
   },
   "former-leader-revokes": {
-    what: "the revocation of an expired lease outlives the leader's term and is forwarded to the next leader",
+    description: "the revocation of an expired lease outlives the leader's term and is forwarded to the next leader",
     hints: { faults: ["fullWriteBuffer"], fills: false, pace: { meanMs: 2_000, longestMs: 3_000 } },
-    plant: () =>
+    install: () =>
       wrap(
         Consensus.prototype,
         "proposeAsLeader",

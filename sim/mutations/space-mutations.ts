@@ -5,9 +5,10 @@ import type { Mutation } from "./mutation.ts";
 
 export const spaceMutations = {
   "reserve-credits-free-pages": {
-    what: "ordinary writes are admitted beyond their limit, as if the pages that each commit frees could hold them",
+    description:
+      "ordinary writes are admitted beyond their limit, as if the pages that each commit frees could hold them",
     hints: { faults: ["compareHashes"], fills: "reserve" },
-    plant: () =>
+    install: () =>
       wrap(Headroom.prototype, "excessBytes", function (this: Headroom, excessBytes, demand) {
         const isCredited = demand.writeClass === "ordinary" && !this.isFileAtQuota(demand.costBytes);
         return isCredited ? -Infinity : excessBytes.call(this, demand);

@@ -8,12 +8,12 @@ import { describeFault, type Fault } from "./plan.ts";
 const plans = Array.from({ length: 60 }, (_, seed) => drawPlan({ seed, minutes: 2, members: undefined }));
 const faults: readonly Fault[] = plans.flatMap((plan) => plan.faults);
 
-test("a seed gives one plan, and other seeds give others", () => {
+test("the same seed gives the same plan, and different seeds give different plans", () => {
   expect(drawPlan({ seed: 7, minutes: 2, members: undefined })).toEqual(plans[7]);
   expect(new Set(plans.map((plan) => JSON.stringify(plan))).size).toBe(plans.length);
 });
 
-test("every kind of fault comes up, in the order of time and within the run", () => {
+test("every kind of fault occurs, and faults are sorted by time and within the run", () => {
   const kinds = new Set(faults.map(({ kind }) => kind));
   const expected =
     "badNetwork badReads bitFlip blackout clockJump compact compareHashes cut defragment downgrade drift failedSync failpoint fullDisk fullWriteBuffer grow " +
@@ -27,7 +27,7 @@ test("every kind of fault comes up, in the order of time and within the run", ()
   }
 });
 
-test("failpoints are those that members have, and lines about faults are readable", () => {
+test("plans use only existing failpoints, and every fault has a readable description", () => {
   for (const fault of faults) {
     if (fault.kind === "failpoint") expect(failpointNames).toContain(fault.name);
     expect(describeFault(fault)).not.toMatch(/undefined|NaN|\[object/);

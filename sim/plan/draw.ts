@@ -1,10 +1,10 @@
-/** Draws a plan from a seed. */
+/** Generates a random plan from a seed. */
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { FailpointName } from "../../src/base/failpoints.ts";
 import { collidingToken } from "../world/colliding-ids.ts";
 import type { Collisions, Fault, FaultKind, Plan, Target } from "./plan.ts";
 
-/** Faults of the backup store have their own draw. */
+/** Backup store faults and read faults are drawn from separate random streams. */
 export type ClusterFaultKind = Exclude<FaultKind, "storeFault" | "badReads">;
 
 export interface DrawOptions {
@@ -13,9 +13,9 @@ export interface DrawOptions {
   readonly members: number | undefined;
   /** Only these kinds of faults. */
   readonly faults?: readonly ClusterFaultKind[] | undefined;
-  /** Only these failpoints, and each ends the process. */
+  /** Only these failpoints, each of which crashes the process. */
   readonly failpoints?: readonly FailpointName[] | undefined;
-  /** Mean time between faults, and the longest that one lasts. */
+  /** The mean time between faults, and their maximum duration. */
   readonly pace?: { readonly meanMs: number; readonly longestMs: number } | undefined;
   /** Whether the database fills, or fills with live data up to a reserve; drawn when left out. */
   readonly fills?: boolean | "reserve" | undefined;
@@ -25,16 +25,16 @@ export interface DrawOptions {
   readonly scarceMemory?: boolean | undefined;
   /** What collides besides two member IDs; drawn when left out. */
   readonly collisions?: Collisions | "none" | undefined;
-  /** Win over those that are drawn. */
+  /** Member flags that override the generated flags. */
   readonly flags?: readonly string[] | undefined;
 }
 
-/** Between two comparisons of all data by the leader. */
+/** The interval of the leader's corruption check. */
 export const corruptCheckMs = 5_000;
 
 export const version37Flag = "--quorate-etcd-version=3.7";
 
-/** How often each kind comes, against the others. */
+/** The relative frequency of each kind of fault. */
 const weights: Readonly<Record<ClusterFaultKind, number>> = {
   powerFailure: 6,
   powerFailureAtWrite: 12,
@@ -72,7 +72,7 @@ const weights: Readonly<Record<ClusterFaultKind, number>> = {
   fullWriteBuffer: 3,
 };
 
-/** Points where a member may die, and where it may be held, in any state. */
+/** Failpoints at which a member may crash in any state. At `slowPoints` it may sleep. */
 const fatalPoints: readonly FailpointName[] = [
   "afterCommit",
   "afterStartDBTxn",
@@ -128,12 +128,12 @@ const slowPoints: readonly FailpointName[] = [
   "walBeforeSync",
 ];
 
-/** Mean time between two faults while the storm lasts: of one run this, of another that. */
+/** The mean time between faults within a burst. Each run picks one value. */
 const faultMeansMs = [700, 1_500, 2_500];
 /** A small cluster may grow, and faults should reach its new members too. */
 const targetsMin = 3;
-/** Before it nothing goes wrong. */
-const calmStartMs = 1_500;
+/** No fault starts before this time. */
+const firstFaultMs = 1_500;
 
 export function drawPlan(options: DrawOptions): Plan {
   const { seed, minutes, members, flags = [] } = options;
@@ -170,11 +170,11 @@ export function drawPlan(options: DrawOptions): Plan {
 }
 
 /** One run in four has colliding member IDs, and one in three has cluster version 3.7. */
-function drawIdentity(seed: number, wanted: DrawOptions["collisions"]): Pick<Plan, "collisions" | "flags"> {
+function drawIdentity(seed: number, requested: DrawOptions["collisions"]): Pick<Plan, "collisions" | "flags"> {
   const random = new SeededRandom(seed ^ 0x1d5);
   const flags = random.below(3) === 0 ? [version37Flag] : [];
   const drawn = random.below(4) === 0 ? pick(random, ["clocks", "counters", "counters"] as const) : "none";
-  const kind = wanted ?? drawn;
+  const kind = requested ?? drawn;
   if (kind === "none") return { flags };
   return {
     collisions: { seed: random.uint32(), kind },
@@ -182,17 +182,17 @@ function drawIdentity(seed: number, wanted: DrawOptions["collisions"]): Pick<Pla
   };
 }
 
-/** One run in three has continuous backup. It has its own draw, so that the rest of a seed's plan does not depend on it. */
+/** One run in three has continuous backup. It uses a separate random stream, so the rest of the plan is unaffected. */
 function drawBackup(
   seed: number,
   durationMs: number,
-  wanted: boolean | undefined,
+  requested: boolean | undefined,
 ): Pick<Plan, "hasBackup" | "faults" | "flags"> {
   const random = new SeededRandom(seed ^ 0xbac4);
   const isDrawn = random.below(3) === 0;
-  if (!(wanted ?? isDrawn)) return { hasBackup: false, faults: [], flags: [] };
+  if (!(requested ?? isDrawn)) return { hasBackup: false, faults: [], flags: [] };
   const faults: Fault[] = [];
-  for (let now = wait(random, 4_000); now < durationMs; now += wait(random, 6_000)) {
+  for (let now = exponentialDelay(random, 4_000); now < durationMs; now += exponentialDelay(random, 6_000)) {
     const fault = pick(random, ["down", "hung", "slow", "lostResponses", "staleListing"] as const);
     faults.push({ kind: "storeFault", atMs: Math.floor(now), fault, forMs: 500 + random.below(10_000) });
   }
@@ -205,18 +205,26 @@ function drawBackup(
   return { hasBackup: true, faults, flags };
 }
 
-/** Every second run has scarce memory. It has its own draw, so that the rest of a seed's plan does not depend on it. */
-function drawScarcity(seed: number, durationMs: number, wanted: boolean | undefined): Pick<Plan, "memory" | "faults"> {
+/** One run in two has scarce memory. It uses a separate random stream, so the rest of the plan is unaffected. */
+function drawScarcity(
+  seed: number,
+  durationMs: number,
+  requested: boolean | undefined,
+): Pick<Plan, "memory" | "faults"> {
   const random = new SeededRandom(seed ^ 0x4ead);
   const isDrawn = random.below(2) === 0;
-  if (!(wanted ?? isDrawn)) return { faults: [] };
+  if (!(requested ?? isDrawn)) return { faults: [] };
   const memory = {
     pageCacheBytes: pick(random, [0, 16 << 10, 128 << 10]),
     writeBufferBytes: pick(random, [4 << 10, 64 << 10, 4 << 20]),
     raftLogBytes: pick(random, [16 << 10, 4 << 20]),
   };
   const faults: Fault[] = [];
-  for (let now = calmStartMs + wait(random, 2_000); now < durationMs; now += wait(random, 2_000)) {
+  for (
+    let now = firstFaultMs + exponentialDelay(random, 2_000);
+    now < durationMs;
+    now += exponentialDelay(random, 2_000)
+  ) {
     faults.push({
       kind: "badReads",
       atMs: Math.floor(now),
@@ -247,8 +255,8 @@ function drawFlags(random: SeededRandom): string[] {
 }
 
 /**
- * In one run of five the quota is enough for what lives, and full of history within half a minute. A draw of its own, so that
- * the rest of a seed's plan does not hang on it.
+ * In one run in five the quota suffices for the live data, but history fills it within half a minute. It uses a
+ * separate random stream, so the rest of the plan is unaffected.
  */
 function drawFilling(seed: number, fills: DrawOptions["fills"]): Pick<Plan, "fillers" | "reserveUser" | "flags"> {
   const random = new SeededRandom(seed ^ 0x5bace);
@@ -267,7 +275,10 @@ function drawFilling(seed: number, fills: DrawOptions["fills"]): Pick<Plan, "fil
   return { fillers: seeds(random, fills === "reserve" ? 0 : random.below(2)), reserveUser, flags };
 }
 
-/** Storms of faults with calm between them, in which the cluster may catch up; few kinds in each run, so that runs differ. */
+/**
+ * Bursts of faults, with pauses in which the cluster can catch up. Each run uses a subset of the kinds, so that runs
+ * differ.
+ */
 function drawFaults(random: SeededRandom, durationMs: number, members: number, options: DrawOptions): Fault[] {
   const drawn = (Object.keys(weights) as ClusterFaultKind[]).filter(() => random.float() < 0.6);
   const kinds = options.faults === undefined ? drawn : [...options.faults];
@@ -275,20 +286,24 @@ function drawFaults(random: SeededRandom, durationMs: number, members: number, o
   if (kinds.length === 0) kinds.push("powerFailure");
   const total = kinds.reduce((sum, kind) => sum + weights[kind], 0);
   const faults: Fault[] = [];
-  let now = calmStartMs;
+  let now = firstFaultMs;
   while (now < durationMs) {
-    const stormEnd = now + 5_000 + random.float() * 25_000;
-    for (now += wait(random, meanMs); now < stormEnd && now < durationMs; now += wait(random, meanMs)) {
+    const burstEnd = now + 5_000 + random.float() * 25_000;
+    for (
+      now += exponentialDelay(random, meanMs);
+      now < burstEnd && now < durationMs;
+      now += exponentialDelay(random, meanMs)
+    ) {
       let draw = random.float() * total;
       const kind = kinds.find((one) => (draw -= weights[one]) < 0) ?? kinds[0];
       faults.push(drawFault(random, kind, { atMs: Math.round(now), members, options }));
     }
-    now = stormEnd + random.float() * 15_000;
+    now = burstEnd + random.float() * 15_000;
   }
   return faults;
 }
 
-function wait(random: SeededRandom, meanMs: number): number {
+function exponentialDelay(random: SeededRandom, meanMs: number): number {
   return -Math.log(1 - random.float()) * meanMs;
 }
 

@@ -1,4 +1,4 @@
-/** Plans as JSON files. A saved plan stays valid when the draw changes, unlike a seed. */
+/** Plans as JSON files. Unlike a seed, a saved plan stays valid when the generator changes. */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Plan } from "./plan.ts";
 

@@ -1,34 +1,37 @@
 /**
- * What will happen in a run, written down before it begins: who works, and what goes wrong when. It is plain data, drawn
- * from one seed, so that a run can be repeated, and made shorter by leaving things out.
+ * The plan of a run: its clients and its fault schedule. It is plain data, generated from one seed, so that a run can
+ * be repeated, and minimized by removing parts.
  */
 import type { FailpointName } from "../../src/base/failpoints.ts";
 import type { MemoryBudget } from "../../src/server/contract/memory-budget.ts";
 import type { StoreFault } from "../world/backup-store.ts";
 
-/** Whom a fault meets: a machine by its place (modulo how many there are), or who leads at that moment. */
+/** The machine that a fault affects: an index (modulo the number of machines), or the current leader. */
 export type Target = number | "leader";
 
 export type Collisions = "clocks" | "counters";
 
 export type LostFile = "database" | "snapshot";
 
-/** Everything that takes `forMs` ends by itself. Machines that are down come up again after `forMs`. */
+/** A fault with `forMs` ends after that time. A machine that it took down then restarts. */
 export type Fault = { readonly atMs: number } & (
   | { readonly kind: "powerFailure"; readonly target: Target; readonly forMs: number }
-  /** At the disk operation number `operation` from then on. */
+  /** The power fails at the `operation`-th disk operation from then on. */
   | {
       readonly kind: "powerFailureAtWrite";
       readonly target: Target;
       readonly operation: number;
       readonly forMs: number;
     }
-  /** All machines at once. */
+  /** All machines lose power simultaneously. */
   | { readonly kind: "blackout"; readonly forMs: number }
   | { readonly kind: "kill"; readonly target: Target; readonly forMs: number }
   | { readonly kind: "stop"; readonly target: Target; readonly forMs: number }
   | { readonly kind: "pause"; readonly target: Target; readonly forMs: number }
-  /** Held for `forMs`, and cut off from all other members, not from clients, for `aloneMs` more: it wakes up with old news. */
+  /**
+   * Paused for `forMs`, and partitioned from its peers, but not from clients, for `aloneMs` longer, so it resumes with
+   * stale state.
+   */
   | { readonly kind: "sleepAlone"; readonly target: Target; readonly forMs: number; readonly aloneMs: number }
   /** Steps of `unitsPerStep`, `pauseMs` apart inside an entry. The power fails before step `crashAtStep`, unless that is 0. */
   | {
@@ -39,7 +42,7 @@ export type Fault = { readonly atMs: number } & (
       readonly crashAtStep: number;
       readonly forMs: number;
     }
-  /** Every turn of its loop, and every look at the clock in it, takes time. */
+  /** Every event loop iteration, and every clock read in it, takes time. */
   | {
       readonly kind: "slow";
       readonly target: Target;
@@ -47,10 +50,10 @@ export type Fault = { readonly atMs: number } & (
       readonly lookCostMs: number;
       readonly forMs: number;
     }
-  /** `rate`: its clocks run so much faster, for good. */
+  /** Its clocks permanently run at `rate` times the normal speed. */
   | { readonly kind: "drift"; readonly target: Target; readonly rate: number }
   | { readonly kind: "clockJump"; readonly target: Target; readonly byMs: number }
-  /** From all other members, and from clients or not. */
+  /** Partitions it from all peers, and optionally from clients. */
   | {
       readonly kind: "isolate";
       readonly target: Target;
@@ -86,13 +89,13 @@ export type Fault = { readonly atMs: number } & (
       readonly forMs: number;
     }
   | { readonly kind: "fullDisk"; readonly target: Target; readonly spareBytes: number; readonly forMs: number }
-  /** The sync number `count` from then on fails, and then works again. */
+  /** The `count`-th fsync from then on fails; later ones succeed. */
   | { readonly kind: "failedSync"; readonly target: Target; readonly count: number; readonly forMs: number }
-  /** A flipped bit in a log or snapshot file of a machine that is killed for it. */
+  /** Kills the machine and flips a bit in a WAL record. */
   | { readonly kind: "bitFlip"; readonly target: Target; readonly where: number; readonly forMs: number }
-  /** A file of a machine that is killed for it is gone: its database, or its newest raft snapshot. */
+  /** Kills the machine and deletes its database or its newest Raft snapshot. */
   | { readonly kind: "lostFile"; readonly target: Target; readonly file: LostFile; readonly forMs: number }
-  /** Its disk is gone with all on it; the operator puts a new member in its place. */
+  /** The whole disk is lost, and the operator replaces the member. */
   | { readonly kind: "lostDisk"; readonly target: Target }
   /**
    * It restarts with an empty data directory and its old flags, or with them and the state `existing`. Then the operator
@@ -114,16 +117,16 @@ export type Fault = { readonly atMs: number } & (
       readonly terms: string;
       readonly forMs: number;
     }
-  /** Of the object store that continuous backup writes to. */
+  /** A fault of the object store that continuous backup writes to. */
   | { readonly kind: "storeFault"; readonly fault: StoreFault; readonly forMs: number }
-  // What an operator does.
+  // Operator actions.
   | { readonly kind: "moveLeader"; readonly to: number }
-  /** With the power failing at the disk operation of this number from its beginning; 0: it does not. */
+  /** The power fails at the `failsAt`-th disk operation after it starts, unless that is 0. */
   | { readonly kind: "defragment"; readonly target: Target; readonly failsAt: number; readonly forMs: number }
-  /** Of all history but the newest revisions; the power fails as above. */
+  /** Compacts all but the newest revisions; `failsAt` as above. */
   | { readonly kind: "compact"; readonly target: Target; readonly failsAt: number; readonly forMs: number }
   | { readonly kind: "snapshot"; readonly target: Target }
-  /** Stays a learner, which clients read from too, for so long. */
+  /** Adds a member, which stays a learner for `learnsForMs`. Clients read from the learner too. */
   | { readonly kind: "grow"; readonly learnsForMs: number }
   | { readonly kind: "shrink"; readonly target: Target }
   | { readonly kind: "replace"; readonly target: Target }
@@ -136,9 +139,9 @@ export type FaultKind = Fault["kind"];
 export interface Plan {
   readonly seed: number;
   readonly members: number;
-  /** Of virtual time, before the quiet end. */
+  /** The virtual duration of the fault phase. */
   readonly durationMs: number;
-  /** Clients that read and write, each with a seed of its own. */
+  /** The seeds of the key-value clients. */
   readonly clients: readonly number[];
   readonly watchers: readonly number[];
   /** Clients that keep leases alive. */
@@ -161,7 +164,7 @@ export interface Plan {
   /** Whether the members back up continuously, and restores are checked at the end. */
   readonly hasBackup?: boolean | undefined;
   readonly faults: readonly Fault[];
-  /** Limits of the members, made small so that they are met. */
+  /** Member flags, with limits so small that the run reaches them. */
   readonly flags: readonly string[];
   /** Parts of the memory budget that are so small that pages are read from disk and backpressure applies. */
   readonly memory?: Partial<MemoryBudget> | undefined;
@@ -169,7 +172,7 @@ export interface Plan {
   readonly segmentSize: number;
 }
 
-/** One line for the reader. */
+/** A one-line description, for reports. */
 export function describeFault({ atMs, kind, ...rest }: Fault): string {
   const details = Object.entries(rest).map(
     ([name, value]) => `${name} ${typeof value === "number" ? round(value) : value}`,

@@ -16,6 +16,6 @@ test.each([
   ["unverified-copy", 4],
   ["unverified-snapshot", 3],
 ] as const)("the mutation %s is caught by seed %i", async (name, seed) => {
-  onTestFinished(repairMutations[name].plant());
+  onTestFinished(repairMutations[name].install());
   expect(await simulateBitFlip(seed)).toContainEqual(expect.stringContaining("serves a wrong value"));
 });

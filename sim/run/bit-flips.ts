@@ -64,7 +64,7 @@ class BitFlipRun {
 
   async #repair(incident: Incident, victim: Machine, corrupt: Machine, intact: Machine): Promise<void> {
     const { scheduler, machines } = this.#world;
-    this.#damage(victim, incident);
+    this.#corrupt(victim, incident);
     void victim.boot();
     await scheduler.runFor(3_000);
     // The operator responds to rejected snapshots.
@@ -84,7 +84,7 @@ class BitFlipRun {
     this.#check(machines);
   }
 
-  #damage(machine: Machine, incident: Incident): void {
+  #corrupt(machine: Machine, incident: Incident): void {
     const disk = this.#disk(machine);
     if (incident === "corrupt WAL") flipBit(disk, wal, this.#values[0]);
     if (incident === "lost database") disk.remove(database);
@@ -97,8 +97,8 @@ class BitFlipRun {
   async #recover(survivors: readonly Machine[]): Promise<void> {
     const { machines } = this.#world;
     for (const machine of machines) machine.powerFail();
-    const refusal = await recoverMachines(this.#world, survivors);
-    if (refusal !== undefined) this.#violations.push(refusal);
+    const rejection = await recoverMachines(this.#world, survivors);
+    if (rejection !== undefined) this.#violations.push(rejection);
     await this.#boot(machines);
     this.#check(machines);
   }

@@ -1,4 +1,4 @@
-/** Continuous backup of three members in virtual time: who uploads, and what happens while the store is away. */
+/** Continuous backup of three members in virtual time: which member uploads, and what happens during a store outage. */
 import { expect, test } from "vitest";
 import { listStartedTimelines } from "../../src/backup/repository/timeline.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -16,10 +16,10 @@ type Boot = (world: World, machines: readonly Machine[]) => Promise<unknown>;
 const bootTogether: Boot = ({ scheduler }, machines) => scheduler.run(Promise.all(machines.map((each) => each.boot())));
 
 const bootOnSlowStore: Boot = async (world, machines) => {
-  const cure = world.backupStore.inject("slow");
+  const endFault = world.backupStore.inject("slow");
   await bootTogether(world, machines);
   await world.scheduler.runFor(8_000);
-  cure();
+  endFault();
 };
 
 async function startCluster(flags: readonly string[] = [], { seed = 1, boot = bootTogether } = {}) {
@@ -99,7 +99,7 @@ test("members that start on a slow store agree on one timeline", async () => {
 test("after an outage the members catch up from the WAL, with the times of the writes", async () => {
   const cluster = await startCluster(["--snapshot-count=10", "--snapshot-catchup-entries=2"]);
   const { scheduler, backupStore } = cluster.world;
-  const cure = backupStore.inject("down");
+  const endFault = backupStore.inject("down");
   await cluster.write(40, 100);
   const timeMs = cluster.machines[0].platform!.clock.now();
   await scheduler.runFor(100);
@@ -108,7 +108,7 @@ test("after an outage the members catch up from the WAL, with the times of the w
     expect(backup?.lagMs).toBeGreaterThan(8_000);
     expect(member?.committedLog.firstIndexInMemory).toBeGreaterThan(60);
   }
-  cure();
+  endFault();
   await cluster.settle();
   expect(await cluster.timelines()).toHaveLength(1);
   expect(await cluster.restoredCount({ kind: "time", timeMs })).toBe(40);

@@ -1,10 +1,10 @@
-/** With what a member may end in a simulation, as the plan or the cluster has brought it about. */
+/** The errors with which a simulated member may legitimately exit. */
 
 export function describeError(error: unknown): string {
   return error instanceof Error ? `${error.name}: ${error.message}` : String(error);
 }
 
-/** What a plan does to a disk: full, or a sync that fails. The member may end of it. */
+/** Whether the error comes from an injected disk fault: a full disk or a failed fsync. */
 export function isDiskTrouble(error: unknown): boolean {
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
     if (/ENOSPC|EIO|no space left/.test(cause.message)) return true;
@@ -12,7 +12,7 @@ export function isDiskTrouble(error: unknown): boolean {
   return false;
 }
 
-/** A member that joins needs the others, and may have been removed meanwhile. */
+/** A joining member may refuse to start: it needs its peers, and may have been removed in the meantime. */
 export function mayRefuse(error: Error): boolean {
   return /could not (retrieve|fetch) cluster|cannot fetch cluster info|error validating peerURLs|removed|unmatched member|mismatched/i.test(
     error.message,

@@ -11,12 +11,12 @@ const retryMs = 1_000;
 
 interface LastMemberParts {
   readonly world: World;
-  readonly tell: (line: string) => void;
+  readonly logEvent: (line: string) => void;
   readonly recorderOf: (machine: Machine) => RecordingClient;
 }
 
 /** Resolves when the last member has committed an entry on its own, which also makes its commit index durable. */
-export async function ensureQuorum({ world, tell, recorderOf }: LastMemberParts, last: Machine): Promise<void> {
+export async function ensureQuorum({ world, logEvent, recorderOf }: LastMemberParts, last: Machine): Promise<void> {
   const deadlineMs = world.nowMs + quorumTimeoutMs;
   while (world.nowMs < deadlineMs) {
     const { kind } = await recorderOf(last).perform({ kind: "delete", key: "never-written" });
@@ -24,8 +24,8 @@ export async function ensureQuorum({ world, tell, recorderOf }: LastMemberParts,
     await world.sleep(retryMs);
   }
   // It has applied the removal, so it must elect itself once the faults end.
-  if (last.member?.membership.voters().length === 1) return ensureQuorum({ world, tell, recorderOf }, last);
-  tell(`[${world.nowMs.toFixed(1)}] operator: ${last.name} has no quorum and restarts with --force-new-cluster`);
+  if (last.member?.membership.voters().length === 1) return ensureQuorum({ world, logEvent, recorderOf }, last);
+  logEvent(`[${world.nowMs.toFixed(1)}] operator: ${last.name} has no quorum and restarts with --force-new-cluster`);
   const { flags } = last;
   last.flags = [...flags, "--force-new-cluster"];
   last.kill();

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { loseCluster } from "./lost-cluster.ts";
 
-/** Their disks have had all five fates. */
+/** Together these seeds cover all five disk fates. */
 const seeds = [3, 7];
 
-test("what a sound disk holds is in the recovered cluster, whatever became of the others", async () => {
+test("the recovered cluster has every write on an intact disk, whatever happened to the other disks", async () => {
   let survived = 0;
   for (const seed of seeds) {
     const lost = await loseCluster(seed);

@@ -1,9 +1,9 @@
 /**
- * The worst day: a cluster lives through crashes, then all of it stands still, and of its disks some are gone, some damaged, some
- * older copies. `quorate recover` makes a new cluster of the rest.
+ * Total cluster loss. After a series of crashes, all members lose power, and some disks are destroyed, corrupted or
+ * replaced by older copies. `quorate recover` builds a new cluster from the remaining disks.
  *
- * What must be there afterwards is found in another way: each disk that is not damaged is started alone, with
- * `--force-new-cluster`, and what it holds of the answered writes has to be in the new cluster too.
+ * The expected data is determined independently: each intact disk is started alone with `--force-new-cluster`, and
+ * every acknowledged write that it holds must be in the new cluster too.
  */
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
@@ -13,35 +13,35 @@ import { dataDir, type Machine } from "../world/machine.ts";
 import { World } from "../world/world.ts";
 import { flagsOf, initialClusterOf, recoverMachines } from "./recover-machines.ts";
 
-const callMs = 2_000;
+const callTimeoutMs = 2_000;
 const writers = 3;
-/** Between two events of the cluster's life: a crash, or a copy of a disk. */
+/** The mean time between two events: a crash, or a copy of a disk. */
 const eventsMeanMs = 600;
-const patienceMs = 60_000;
+const readTimeoutMs = 60_000;
 
 export interface LostCluster {
   readonly problems: readonly string[];
-  /** What became of each disk. */
+  /** What happened to each disk. */
   readonly fates: readonly Fate[];
-  /** Answered writes that a sound disk still held. */
+  /** The number of acknowledged writes that an intact disk still held. */
   readonly survived: number;
-  /** False when nothing was left to begin with. */
+  /** False if no disk was usable. */
   readonly isRecovered: boolean;
 }
 
-const fates = ["kept", "kept", "set back", "destroyed", "database damaged", "log damaged"] as const;
+const fates = ["intact", "intact", "rolled back", "destroyed", "database corrupt", "WAL corrupt"] as const;
 export type Fate = (typeof fates)[number];
 
 export async function loseCluster(seed: number): Promise<LostCluster> {
-  return new WorstDay(seed).run();
+  return new ClusterLoss(seed).run();
 }
 
-class WorstDay {
+class ClusterLoss {
   readonly #random: SeededRandom;
   readonly #world: World;
   readonly #machines: readonly Machine[];
-  /** Key → revision, of the writes that were answered. */
-  readonly #answered = new Map<string, number>();
+  /** Key → revision, for each acknowledged write. */
+  readonly #acknowledged = new Map<string, number>();
   readonly #olderCopies = new Map<Machine, VirtualDrive>();
   readonly #problems: string[] = [];
   #isOver = false;
@@ -53,20 +53,20 @@ class WorstDay {
   }
 
   async run(): Promise<LostCluster> {
-    await this.#live();
-    const drawn = this.#machines.map((machine) => this.#strike(machine));
-    const survived = await this.#heldBySoundDisks(drawn);
+    await this.#runUntilBlackout();
+    const drawn = this.#machines.map((machine) => this.#applyFate(machine));
+    const survived = await this.#keysOnIntactDisks(drawn);
     const old = copyOf(this.#machines[2].drive);
     const isRecovered = await this.#recover(drawn);
-    // An empty disk would found a cluster of its own.
+    // A member with an empty disk would bootstrap its own cluster.
     if (isRecovered) await this.#check(survived, old.find(`${dataDir}/member/wal`) === undefined ? undefined : old);
-    else if (drawn.some((fate) => fate === "kept" || fate === "set back"))
-      this.#problems.push("a sound disk was no use");
+    else if (drawn.some((fate) => fate === "intact" || fate === "rolled back"))
+      this.#problems.push("recovery failed although a disk was intact");
     return { problems: this.#problems, fates: drawn, survived: survived.size, isRecovered };
   }
 
-  /** Clients write, members crash and come back; then all of them lose their power at once. */
-  async #live(): Promise<void> {
+  /** Clients write while members crash and restart. Then all members lose power simultaneously. */
+  async #runUntilBlackout(): Promise<void> {
     const world = this.#world;
     for (const machine of this.#machines) {
       machine.flags = flagsOf(machine, [
@@ -90,7 +90,7 @@ class WorstDay {
     }
     this.#isOver = true;
     for (const machine of this.#machines) machine.powerFail();
-    await world.scheduler.runFor(callMs);
+    await world.scheduler.runFor(callTimeoutMs);
   }
 
   async #write(writer: number): Promise<void> {
@@ -99,33 +99,33 @@ class WorstDay {
       const key = `${writer}-${number}`;
       try {
         const client = clients[number % clients.length];
-        const { header } = await client.call(methods.put, { key: Buffer.from(key) }, { timeoutMs: callMs });
-        this.#answered.set(key, Number(header?.revision));
+        const { header } = await client.call(methods.put, { key: Buffer.from(key) }, { timeoutMs: callTimeoutMs });
+        this.#acknowledged.set(key, Number(header?.revision));
       } catch {
-        // Nobody knows whether it was written.
+        // The outcome is unknown.
       }
       await this.#world.sleep(30);
     }
     for (const client of clients) client.close();
   }
 
-  #strike(machine: Machine): Fate {
+  #applyFate(machine: Machine): Fate {
     const fate = fates[this.#random.below(fates.length)];
     const older = this.#olderCopies.get(machine);
-    if (fate === "set back" && older === undefined) return "kept";
-    if (fate === "set back" && older !== undefined) machine.drive = older;
+    if (fate === "rolled back" && older === undefined) return "intact";
+    if (fate === "rolled back" && older !== undefined) machine.drive = older;
     else if (fate === "destroyed") machine.drive = new VirtualDrive({ seed: 1 });
-    else if (fate === "database damaged") this.#damage(machine.drive, `${dataDir}/member/snap/db`);
-    else if (fate === "log damaged") {
+    else if (fate === "database corrupt") this.#corrupt(machine.drive, `${dataDir}/member/snap/db`);
+    else if (fate === "WAL corrupt") {
       const directory = machine.drive.find(`${dataDir}/member/wal`);
       const names = directory?.kind === "directory" ? [...directory.current.keys()] : [];
-      this.#damage(machine.drive, `${dataDir}/member/wal/${names[this.#random.below(names.length)]}`);
+      this.#corrupt(machine.drive, `${dataDir}/member/wal/${names[this.#random.below(names.length)]}`);
     }
     return fate;
   }
 
-  /** The device has lost a few stretches of the file. */
-  #damage(drive: VirtualDrive, path: string): void {
+  /** Overwrites a few parts of the file with random bytes. */
+  #corrupt(drive: VirtualDrive, path: string): void {
     const file = drive.find(path);
     if (file?.kind !== "file") return;
     const pages = file.current.written();
@@ -136,29 +136,29 @@ class WorstDay {
     file.commitTo(Infinity);
   }
 
-  async #heldBySoundDisks(drawn: readonly Fate[]): Promise<ReadonlySet<string>> {
+  async #keysOnIntactDisks(drawn: readonly Fate[]): Promise<ReadonlySet<string>> {
     const held = new Set<string>();
     for (const [at, { drive }] of this.#machines.entries()) {
-      if (drawn[at] !== "kept" && drawn[at] !== "set back") continue;
+      if (drawn[at] !== "intact" && drawn[at] !== "rolled back") continue;
       const alone = new World({ seed: at, onEnd: () => undefined });
       const machine = alone.addMachine("alone");
       machine.drive = copyOf(drive);
       machine.flags = flagsOf(machine, ["--force-new-cluster"]);
       void machine.boot();
       const { keys } = await this.#read(alone, machine);
-      for (const key of keys) if (this.#answered.has(key)) held.add(key);
+      for (const key of keys) if (this.#acknowledged.has(key)) held.add(key);
       machine.kill();
     }
     return held;
   }
 
-  /** All disks are brought to one machine, and the new ones back. @returns false when it was refused. */
+  /** Runs the recovery on the surviving disks and installs the new disks. @returns false if recovery was refused. */
   async #recover(drawn: readonly Fate[]): Promise<boolean> {
     const survivors = this.#machines.filter((_, at) => drawn[at] !== "destroyed");
     if (survivors.length === 0) return false;
     const refusal = await recoverMachines(this.#world, survivors);
     if (refusal === undefined) return true;
-    const isDisputed = drawn.includes("database damaged") && refusal.includes("no version has a majority");
+    const isDisputed = drawn.includes("database corrupt") && refusal.includes("no version has a majority");
     if (!isDisputed && !refusal.includes("no source is usable")) this.#problems.push(refusal);
     return false;
   }
@@ -166,14 +166,15 @@ class WorstDay {
   async #check(survived: ReadonlySet<string>, old: VirtualDrive | undefined): Promise<void> {
     const [first, second, third] = this.#machines;
     for (const machine of [first, second]) void machine.boot();
-    // The third one is still the old member: nobody may take it in.
+    // The third machine still runs the old member, which the new cluster must not accept.
     const own = third.drive;
     third.drive = old ?? own;
     void third.boot();
     const { keys, revision } = await this.#read(this.#world, first);
     const lost = [...survived].filter((key) => !keys.has(key));
-    if (lost.length > 0) this.#problems.push(`answered writes are lost, although a disk held them: ${lost.join(", ")}`);
-    const newest = Math.max(0, ...this.#answered.values());
+    if (lost.length > 0)
+      this.#problems.push(`acknowledged writes are lost, although a disk held them: ${lost.join(", ")}`);
+    const newest = Math.max(0, ...this.#acknowledged.values());
     if (revision <= newest) this.#problems.push(`revision ${newest} was seen, and the new cluster is at ${revision}`);
     await this.#world.scheduler.runFor(3_000);
     if (old !== undefined && (third.member?.raft.leaderId ?? 0n) !== 0n)
@@ -189,7 +190,7 @@ class WorstDay {
   async #read(world: World, machine: Machine): Promise<{ keys: ReadonlySet<string>; revision: number }> {
     const { client } = world.connect([machine.clientUrl]);
     try {
-      return await world.scheduler.run(this.#ask(world, client, world.nowMs + patienceMs));
+      return await world.scheduler.run(this.#readWithRetries(world, client, world.nowMs + readTimeoutMs));
     } catch (error) {
       this.#problems.push(
         `${machine.name} does not serve: ${String(error)}; ${machine.log.lines(0).slice(-3).join("; ")}`,
@@ -200,14 +201,18 @@ class WorstDay {
     }
   }
 
-  async #ask(world: World, client: Client, giveUpMs: number): Promise<{ keys: ReadonlySet<string>; revision: number }> {
+  async #readWithRetries(
+    world: World,
+    client: Client,
+    deadlineMs: number,
+  ): Promise<{ keys: ReadonlySet<string>; revision: number }> {
     const request = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), keysOnly: true };
     for (;;) {
       try {
-        const { kvs, header } = await client.call(methods.range, request, { timeoutMs: callMs });
+        const { kvs, header } = await client.call(methods.range, request, { timeoutMs: callTimeoutMs });
         return { keys: new Set(kvs.map(({ key }) => Buffer.from(key).toString())), revision: Number(header?.revision) };
       } catch (error) {
-        if (world.nowMs > giveUpMs) throw error;
+        if (world.nowMs > deadlineMs) throw error;
         await world.sleep(200);
       }
     }

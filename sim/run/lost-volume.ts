@@ -16,7 +16,7 @@ const electionMs = 3_000;
 export interface LostVolumeParts {
   readonly world: World;
   readonly operator: Operator;
-  readonly tell: (line: string) => void;
+  readonly logEvent: (line: string) => void;
   readonly report: (violation: Violation) => void;
   /** Partitions a member from its peers. */
   readonly isolate: (machine: Machine, forMs: number) => void;
@@ -24,7 +24,7 @@ export interface LostVolumeParts {
 
 /** Call it as a job of the operator, while the loss of one member's data is survivable. */
 export async function loseVolume(
-  { world, operator, tell, report, isolate }: LostVolumeParts,
+  { world, operator, logEvent, report, isolate }: LostVolumeParts,
   machine: Machine,
   { state, peers, forMs }: Fault & { kind: "lostVolume" },
 ): Promise<void> {
@@ -45,13 +45,19 @@ export async function loseVolume(
   // The only initial member of a cluster has no peer to ask, so nothing can stop it from bootstrapping again.
   const isAlone = machine.flags.includes(`--initial-cluster=${machine.name}=${machine.peerUrl}`);
   if (state === "existing" || isAlone) machine.flags = [...machine.flags, "--initial-cluster-state=existing"];
-  tell(`[${world.nowMs.toFixed(1)}] ${machine.name} loses its volume; down: ${down.map(({ name }) => name).join()}`);
+  logEvent(
+    `[${world.nowMs.toFixed(1)}] ${machine.name} loses its volume; down: ${down.map(({ name }) => name).join()}`,
+  );
   void machine.boot();
   await world.sleep(electionMs + forMs);
   for (const one of down) void one.boot();
   await world.sleep(electionMs);
   if (machine.isServing)
-    report({ checker: "identity", message: `${machine.name} serves under its old ID with an empty volume`, story: [] });
+    report({
+      checker: "identity",
+      message: `${machine.name} serves under its old ID with an empty volume`,
+      details: [],
+    });
   operator.replaceLost(machine);
 }
 

@@ -1,4 +1,4 @@
-/** Carries out the faults of a plan, and takes each back when its time is over. */
+/** Injects the faults of a plan, and reverts each one after its duration. */
 import { join } from "node:path";
 import { disturbReads } from "./disk-reads.ts";
 import { fillWriteBuffer } from "./full-write-buffer.ts";
@@ -15,22 +15,22 @@ import { dataDir, type Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import type { Operator } from "./operator.ts";
 
-/** What takes a fault back. */
-type Cure = () => void;
+/** Reverts a fault. */
+type Revert = () => void;
 
 type Isolation = Pick<Fault & { kind: "isolate" }, "way" | "fromClients" | "forMs">;
 
 export interface NemesisParts {
   readonly world: World;
   readonly operator: Operator;
-  /** What really happened, for the story. */
-  readonly tell: (line: string) => void;
+  /** Appends a line to the event log. */
+  readonly logEvent: (line: string) => void;
   readonly report: (violation: Violation) => void;
 }
 
 export class Nemesis {
   readonly #parts: NemesisParts;
-  readonly #cures = new Set<Cure>();
+  readonly #reverts = new Set<Revert>();
   #isOver = false;
 
   constructor(parts: NemesisParts) {
@@ -38,25 +38,25 @@ export class Nemesis {
   }
 
   schedule(faults: readonly Fault[]): void {
-    const { world, tell } = this.#parts;
+    const { world, logEvent } = this.#parts;
     for (const fault of faults) {
       world.scheduler.at(fault.atMs, () => {
         if (this.#isOver) return;
         const machine = this.#target("target" in fault ? fault.target : 0);
-        tell(`${describeFault(fault)}${"target" in fault ? ` (${machine.name})` : ""}`);
+        logEvent(`${describeFault(fault)}${"target" in fault ? ` (${machine.name})` : ""}`);
         world.note(fault.kind);
-        this.#strike(fault, machine);
+        this.#inject(fault, machine);
       });
     }
   }
 
-  /** No fault goes on; machines that are down come up. */
+  /** Reverts all faults and restarts the machines that they took down. */
   end(): void {
     this.#isOver = true;
-    for (const cure of this.#cures) cure();
-    this.#cures.clear();
+    for (const revert of this.#reverts) revert();
+    this.#reverts.clear();
     const { world } = this.#parts;
-    // Power failures that waited for a write do not come any more.
+    // Cancel the power failures that are waiting for a disk operation.
     for (const { drive } of world.machines) drive.crashAt(Infinity, () => undefined);
     world.internet.healAll();
   }
@@ -67,21 +67,21 @@ export class Nemesis {
     return target === "leader" ? (leader ?? machines[0]) : machines[target % machines.length];
   }
 
-  #cureAfter(forMs: number, cure: Cure): void {
+  #revertAfter(forMs: number, revert: Revert): void {
     const once = (): void => {
-      if (this.#cures.delete(once)) cure();
+      if (this.#reverts.delete(once)) revert();
     };
-    this.#cures.add(once);
+    this.#reverts.add(once);
     this.#parts.world.scheduler.after(forMs, once);
   }
 
   #bootAfter(forMs: number, machine: Machine): void {
-    this.#cureAfter(forMs, () => {
+    this.#revertAfter(forMs, () => {
       if (this.#parts.operator.machines.includes(machine)) void machine.boot();
     });
   }
 
-  #strike(fault: Fault, machine: Machine): void {
+  #inject(fault: Fault, machine: Machine): void {
     const { operator, world } = this.#parts;
     switch (fault.kind) {
       case "powerFailure":
@@ -107,15 +107,15 @@ export class Nemesis {
         this.#isolate(machine, { way: "both", fromClients: false, forMs: fault.forMs + fault.aloneMs });
         return this.#pause(machine, fault.forMs);
       case "slicedApply":
-        return this.#cureAfter(
+        return this.#revertAfter(
           fault.forMs,
-          sliceApplies(machine, fault, () => this.#strike({ ...fault, kind: "powerFailure" }, machine)),
+          sliceApplies(machine, fault, () => this.#inject({ ...fault, kind: "powerFailure" }, machine)),
         );
       case "slow": {
         const clock = machine.platform?.clock;
         if (clock === undefined) return;
         Object.assign(clock, { turnCostMs: fault.turnCostMs, lookCostMs: fault.lookCostMs });
-        return this.#cureAfter(fault.forMs, () => Object.assign(clock, { turnCostMs: 0, lookCostMs: 0 }));
+        return this.#revertAfter(fault.forMs, () => Object.assign(clock, { turnCostMs: 0, lookCostMs: 0 }));
       }
       case "drift":
         machine.rate = fault.rate;
@@ -130,7 +130,7 @@ export class Nemesis {
       case "cut":
         return this.#cut(fault);
       case "badNetwork":
-        return this.#spoilNetwork(machine, fault, fault.forMs);
+        return this.#degradeNetwork(machine, fault, fault.forMs);
       case "reset":
         return world.internet.reset(machine.host);
       case "slowDisk": {
@@ -138,20 +138,20 @@ export class Nemesis {
         if (times === undefined) return;
         const before = times.syncMs;
         times.syncMs = fault.syncMs;
-        return this.#cureAfter(fault.forMs, () => (times.syncMs = before));
+        return this.#revertAfter(fault.forMs, () => (times.syncMs = before));
       }
       case "badReads":
-        return this.#cureAfter(fault.forMs, disturbReads(machine, fault));
+        return this.#revertAfter(fault.forMs, disturbReads(machine, fault));
       case "stalledDisk": {
         const disk = machine.platform?.disk;
         if (disk === undefined) return;
         disk.times.isSyncStalled = true;
-        return this.#cureAfter(fault.forMs, () => disk.resumeSyncs());
+        return this.#revertAfter(fault.forMs, () => disk.resumeSyncs());
       }
       case "fullDisk": {
         const { drive } = machine;
         drive.capacity = drive.allocated + fault.spareBytes;
-        return this.#cureAfter(fault.forMs, () => (drive.capacity = Infinity));
+        return this.#revertAfter(fault.forMs, () => (drive.capacity = Infinity));
       }
       case "failedSync":
         return this.#failSync(machine.drive, fault.count, fault.forMs);
@@ -159,7 +159,7 @@ export class Nemesis {
         return this.#flipBit(machine, fault.where, fault.forMs);
       case "lostDisk":
         return operator.enqueue(fault.kind, async () => {
-          if (!this.#othersAreWell(machine)) return;
+          if (!this.#arePeersHealthy(machine)) return;
           machine.kill();
           machine.replaceDrive(world.machines.length * 7 + machine.boots);
           operator.markDamaged(machine);
@@ -168,21 +168,21 @@ export class Nemesis {
         });
       case "lostVolume":
         return operator.enqueue(fault.kind, async () => {
-          if (this.#isOver || !operator.machines.includes(machine) || !this.#othersAreWell(machine)) return;
+          if (this.#isOver || !operator.machines.includes(machine) || !this.#arePeersHealthy(machine)) return;
           const isolate = (one: Machine, forMs: number): void =>
             this.#isolate(one, { way: "both", fromClients: false, forMs });
           await loseVolume({ ...this.#parts, isolate }, machine, fault);
         });
       case "fullWriteBuffer":
-        this.#cureAfter(fault.forMs + 1_000, fillWriteBuffer(machine));
+        this.#revertAfter(fault.forMs + 1_000, fillWriteBuffer(machine));
         world.scheduler.after(fault.forMs, () => {
-          if (!this.#isOver) this.#strike({ ...fault, kind: "moveLeader" }, machine);
+          if (!this.#isOver) this.#inject({ ...fault, kind: "moveLeader" }, machine);
         });
         return;
       case "failpoint": {
         const { failpoints } = machine;
         failpoints?.set(fault.name, fault.terms);
-        return this.#cureAfter(fault.forMs, () => failpoints?.clear(fault.name));
+        return this.#revertAfter(fault.forMs, () => failpoints?.clear(fault.name));
       }
       case "moveLeader":
         return operator.enqueue(fault.kind, () => operator.moveLeader(this.#target(fault.to)));
@@ -209,24 +209,24 @@ export class Nemesis {
       case "compareHashes":
         return operator.enqueue(fault.kind, () => operator.compareHashes());
       case "storeFault":
-        return this.#cureAfter(fault.forMs, world.backupStore.inject(fault.fault));
+        return this.#revertAfter(fault.forMs, world.backupStore.inject(fault.fault));
       case "downgrade":
         return operator.enqueue(fault.kind, () => operator.downgrade(fault.forMs));
     }
   }
 
-  /** @param operation - from now; 0 for never. */
+  /** @param operation - counted from now; 0 for never. */
   #failPowerAt(machine: Machine, operation: number, forMs: number): void {
     if (operation === 0 || this.#isOver) return;
     machine.powerFailAtOperation(operation, () => {
-      this.#parts.tell(`[${this.#parts.world.nowMs.toFixed(1)}] ${machine.name} loses power at a disk operation`);
+      this.#parts.logEvent(`[${this.#parts.world.nowMs.toFixed(1)}] ${machine.name} loses power at a disk operation`);
       this.#bootAfter(forMs, machine);
     });
   }
 
-  /** It starts without, from what the log still has, or refuses and is replaced. */
+  /** The member then recovers from its WAL, or refuses to start and is replaced. */
   #loseFile(machine: Machine, file: LostFile, forMs: number): void {
-    if (!this.#othersAreWell(machine) || !machine.isServing) return;
+    if (!this.#arePeersHealthy(machine) || !machine.isServing) return;
     machine.kill();
     this.#parts.operator.markDamaged(machine);
     const directory = machine.drive.find(join(dataDir, "member", "snap"));
@@ -242,7 +242,7 @@ export class Nemesis {
   }
 
   /** Whether all other members serve, so that losing this one's data is survivable. */
-  #othersAreWell(machine: Machine): boolean {
+  #arePeersHealthy(machine: Machine): boolean {
     const { operator } = this.#parts;
     return operator.isWhole && operator.machines.every((one) => one === machine || one.isServing);
   }
@@ -250,7 +250,7 @@ export class Nemesis {
   #pause(machine: Machine, forMs: number): void {
     const clock = machine.platform?.clock;
     clock?.pause();
-    this.#cureAfter(forMs, () => clock?.resume());
+    this.#revertAfter(forMs, () => clock?.resume());
   }
 
   #isolate(machine: Machine, { way, fromClients, forMs }: Isolation): void {
@@ -261,7 +261,7 @@ export class Nemesis {
       if (way !== "out") internet.cutOneWay(host, machine.host);
       if (way !== "in") internet.cutOneWay(machine.host, host);
     }
-    this.#cureAfter(forMs, () => hosts.forEach((host) => internet.heal(host, machine.host)));
+    this.#revertAfter(forMs, () => hosts.forEach((host) => internet.heal(host, machine.host)));
   }
 
   #cut({ from, to, isOneWay, forMs }: Fault & { kind: "cut" }): void {
@@ -270,16 +270,16 @@ export class Nemesis {
     if (a === b) return;
     if (isOneWay) internet.cutOneWay(a, b);
     else internet.cut(a, b);
-    this.#cureAfter(forMs, () => internet.heal(a, b));
+    this.#revertAfter(forMs, () => internet.heal(a, b));
   }
 
-  #spoilNetwork(machine: Machine, { delayMs, jitterMs, lossRate }: Omit<Link, "isCut">, forMs: number): void {
+  #degradeNetwork(machine: Machine, { delayMs, jitterMs, lossRate }: Omit<Link, "isCut">, forMs: number): void {
     const { internet, machines } = this.#parts.world;
     const links = machines.flatMap(({ host }) =>
       host === machine.host ? [] : [internet.link(host, machine.host), internet.link(machine.host, host)],
     );
     for (const link of links) Object.assign(link, { delayMs, jitterMs, lossRate });
-    this.#cureAfter(forMs, () => {
+    this.#revertAfter(forMs, () => {
       for (const link of links) Object.assign(link, { delayMs: undefined, jitterMs: 0, lossRate: 0 });
     });
   }
@@ -291,12 +291,12 @@ export class Nemesis {
       drive.fault = undefined;
       throw new DiskError("EIO", path, `EIO: i/o error, fdatasync '${path}'`);
     };
-    this.#cureAfter(forMs, () => (drive.fault = undefined));
+    this.#revertAfter(forMs, () => (drive.fault = undefined));
   }
 
-  /** One bit of the data of a record in the log: that is what its checksum covers. */
+  /** Flips one bit in the data of a WAL record, which is the part that its checksum covers. */
   #flipBit(machine: Machine, where: number, forMs: number): void {
-    if (!this.#othersAreWell(machine) || !machine.isServing) return;
+    if (!this.#arePeersHealthy(machine) || !machine.isServing) return;
     machine.kill();
     this.#parts.operator.markDamaged(machine);
     const walDir = join(dataDir, "member", "wal");
@@ -310,24 +310,24 @@ export class Nemesis {
   }
 }
 
-/** Walks over the records to one that has data. */
+/** Flips a bit in one of the records that have data. */
 function flipInRecord(file: FileInode, where: number): void {
   const bytes = new Uint8Array(file.current.allocated);
   file.current.read(bytes, 0);
-  const places: { start: number; size: number }[] = [];
+  const spans: { start: number; size: number }[] = [];
   const record = { type: 0, crc: 0, dataStart: 0, dataEnd: 0 };
   for (let offset = 0; offset + FRAME_SIZE <= bytes.length && !isEndMark(bytes, offset);) {
     const { size, padding } = readFrame(bytes, offset);
     const start = offset + FRAME_SIZE;
     parseRecord(bytes, start, start + size, record);
     if (record.dataEnd > record.dataStart) {
-      places.push({ start: record.dataStart, size: record.dataEnd - record.dataStart });
+      spans.push({ start: record.dataStart, size: record.dataEnd - record.dataStart });
     }
     offset = start + size + padding;
   }
-  const place = places[Math.floor(where * 7919) % Math.max(1, places.length)];
-  if (place === undefined) return;
-  const at = place.start + (Math.floor(where * 104_729) % place.size);
+  const span = spans[Math.floor(where * 7919) % Math.max(1, spans.length)];
+  if (span === undefined) return;
+  const at = span.start + (Math.floor(where * 104_729) % span.size);
   const byte = Uint8Array.of(bytes[at] ^ (1 << (Math.floor(where * 1_299_709) % 8)));
   file.write(byte, at);
   file.commitTo(file.committed + file.pending.length);

@@ -1,6 +1,6 @@
 /**
- * The person at the console: starts machines that are down, adds, promotes, removes and replaces members, moves the
- * leader, compares hashes. One thing at a time and patiently, as the procedures in the operating guide say.
+ * The simulated operator: adds, promotes, removes and replaces members, transfers leadership, takes backups and
+ * compares hashes. It runs one job at a time, with retries, following the procedures in the manual.
  */
 import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -21,24 +21,24 @@ import { restoreBackup } from "./restored-backup.ts";
 import { goOnAlone } from "./survivor.ts";
 import { checkImage } from "./storage-checks.ts";
 
-const callMs = 4_000;
-/** A step that does not work for so long is given up. */
-const patienceMs = 40_000;
-/** Keeps a majority within reach. */
+const callTimeoutMs = 4_000;
+/** A step is abandoned after failing for this long. */
+const retryTimeoutMs = 40_000;
+/** Limits the size of a quorum. */
 const membersMax = 7;
 /** The fewest voters that survive the loss of one. */
 const tolerantVoters = 3;
-/** By a compaction of the operator. */
+/** The number of revisions that the operator's compactions keep. */
 const revisionsKept = 10;
 
 export interface OperatorParts {
   readonly world: World;
   readonly flagsOf: (machine: Machine, cluster: string, state: "new" | "existing") => readonly string[];
   readonly report: (violation: Violation) => void;
-  readonly tell: (line: string) => void;
-  /** What a restored backup holds. */
+  readonly logEvent: (line: string) => void;
+  /** Receives the contents of a restored backup. */
   readonly onRestored: (result: RangeResult, times: { readonly call: number; readonly return: number }) => void;
-  /** A client that writes down what it does, for what changes what others see. */
+  /** A recording client, for requests whose effects other clients can observe. */
   readonly recorderOf: (machine: Machine) => RecordingClient;
   /** The removal of this member is about to be requested. */
   readonly onRemoving: (machine: Machine) => void;
@@ -54,7 +54,7 @@ export class Operator {
   backupsChecked = 0;
   readonly #parts: OperatorParts;
   readonly #clients = new Map<string, Client>();
-  /** Machines whose disk is damaged or gone: they may refuse to start, until they are replaced. */
+  /** Machines whose disk is corrupt or lost. They may refuse to start until they are replaced. */
   readonly #lost = new Set<Machine>();
   readonly #beingReplaced = new Set<Machine>();
   /** Members that may have no vote: their promotion is unconfirmed, or their removal has been requested. */
@@ -73,18 +73,18 @@ export class Operator {
     return this.#pending > 0;
   }
 
-  /** Puts a job behind those that wait. Of those that can be left out, not more than three wait. */
+  /** Queues a job. Unless `isNeeded`, the job is dropped if three are already pending. */
   enqueue(name: string, job: () => Promise<void>, isNeeded = false): void {
     if (this.#pending >= 3 && !isNeeded) return;
     this.#pending += 1;
-    const { tell, world } = this.#parts;
-    const ended = (how: string): void => tell(`[${world.nowMs.toFixed(1)}] operator: ${name} ${how}`);
+    const { logEvent, world } = this.#parts;
+    const ended = (how: string): void => logEvent(`[${world.nowMs.toFixed(1)}] operator: ${name} ${how}`);
     this.#queue = this.#queue
       .then(job)
-      // The cluster would not: the next job finds it as it is.
+      // A failed job leaves the cluster as it is for the next job.
       .then(
         () => ended("is done"),
-        (error: unknown) => ended(`is given up: ${messageOf(error)}`),
+        (error: unknown) => ended(`failed: ${messageOf(error)}`),
       )
       .finally(() => (this.#pending -= 1));
   }
@@ -102,24 +102,26 @@ export class Operator {
     return client;
   }
 
-  /** Asks one serving machine after the other until one gives an answer. */
-  async #ask<T>(request: (client: Client) => Promise<T>): Promise<T> {
+  /** Tries the request on each serving machine in rotation until it succeeds or times out. */
+  async #withRetries<T>(request: (client: Client) => Promise<T>): Promise<T> {
     const { world, isOver } = this.#parts;
-    const giveUpMs = world.nowMs + patienceMs;
-    for (let turn = 0; ; turn++) {
-      const machine = this.machines[turn % this.machines.length];
+    const deadlineMs = world.nowMs + retryTimeoutMs;
+    for (let attempt = 0; ; attempt++) {
+      const machine = this.machines[attempt % this.machines.length];
       try {
         if (machine.isServing) return await request(this.clientOf(machine));
       } catch (error) {
-        if (world.nowMs > giveUpMs || isOver()) throw error;
+        if (world.nowMs > deadlineMs || isOver()) throw error;
       }
-      if (world.nowMs > giveUpMs) throw new Error("nobody answers");
+      if (world.nowMs > deadlineMs) throw new Error("no member responds");
       await world.sleep(300);
     }
   }
 
   async #list(): Promise<MemberListResponse> {
-    return this.#ask((client) => client.call(methods.memberList, { linearizable: true }, { timeoutMs: callMs }));
+    return this.#withRetries((client) =>
+      client.call(methods.memberList, { linearizable: true }, { timeoutMs: callTimeoutMs }),
+    );
   }
 
   async #memberOf(machine: Machine): Promise<Member | undefined> {
@@ -127,14 +129,18 @@ export class Operator {
     return members.find(({ peerURLs }) => peerURLs.includes(machine.peerUrl));
   }
 
-  /** A new member: added as a learner, started, promoted when it has caught up, but not before so long. */
+  /** Adds a learner, starts it, and promotes it when it has caught up, but not before `learnsForMs`. */
   async grow(learnsForMs = 0): Promise<void> {
     if (this.machines.length >= membersMax) return;
     const { world, flagsOf } = this.#parts;
     const machine = world.addMachine(`m${world.machines.length + 1}`);
-    await this.#ask(async (client) => {
-      if ((await this.#memberOf(machine)) !== undefined) return; // an answer was lost
-      await client.call(methods.memberAdd, { peerURLs: [machine.peerUrl], isLearner: true }, { timeoutMs: callMs });
+    await this.#withRetries(async (client) => {
+      if ((await this.#memberOf(machine)) !== undefined) return; // an earlier attempt succeeded, but its response was lost
+      await client.call(
+        methods.memberAdd,
+        { peerURLs: [machine.peerUrl], isLearner: true },
+        { timeoutMs: callTimeoutMs },
+      );
     });
     const { members } = await this.#list();
     const names = new Map([...this.machines, machine].map((one) => [one.peerUrl, one.name]));
@@ -144,15 +150,15 @@ export class Operator {
     this.#nonVoters.add(machine);
     void machine.boot();
     await world.sleep(learnsForMs);
-    await this.#ask(async (client) => {
+    await this.#withRetries(async (client) => {
       const member = await this.#memberOf(machine);
       if (member?.isLearner !== true) return;
-      await client.call(methods.memberPromote, { ID: member.ID }, { timeoutMs: callMs });
+      await client.call(methods.memberPromote, { ID: member.ID }, { timeoutMs: callTimeoutMs });
     });
     this.#nonVoters.delete(machine);
   }
 
-  /** Removes a member; its process ends by itself, or is ended. */
+  /** Removes a member, and kills its process if it does not exit. */
   async remove(machine: Machine): Promise<void> {
     if (!this.machines.includes(machine)) return;
     this.#nonVoters.add(machine);
@@ -160,9 +166,9 @@ export class Operator {
       const member = await this.#memberOf(machine);
       if (member === undefined) return;
       this.#parts.onRemoving(machine);
-      await client.call(methods.memberRemove, { ID: member.ID }, { timeoutMs: callMs });
+      await client.call(methods.memberRemove, { ID: member.ID }, { timeoutMs: callTimeoutMs });
     };
-    await this.#ask(request).catch((error: unknown) => {
+    await this.#withRetries(request).catch((error: unknown) => {
       if (!this.#exited.has(machine)) throw error;
     });
     this.machines.splice(this.machines.indexOf(machine), 1);
@@ -180,13 +186,13 @@ export class Operator {
   async shrink(machine: Machine): Promise<void> {
     if (this.#voterCount > tolerantVoters) return this.remove(machine);
     if (this.machines.length === 1 || this.#voterCount < this.machines.length || !this.#isIntact) return;
-    // Never given up: the request may still commit, and the quorum depends on whether it does.
+    // Never abandoned: the request may still commit, and the quorum depends on whether it does.
     while (this.machines.includes(machine) && !this.#parts.isOver()) {
       await this.remove(machine).catch(() => undefined);
     }
   }
 
-  /** The member of this machine is lost, or to be lost: another takes its place. */
+  /** Replaces this machine's member with a new member. `isLost`: its data is unusable. */
   async replace(machine: Machine, isLost: boolean): Promise<void> {
     if (!this.machines.includes(machine)) return;
     if (!isLost && this.#voterCount < tolerantVoters) {
@@ -198,7 +204,7 @@ export class Operator {
     if (!this.machines.includes(machine)) await this.grow();
   }
 
-  /** The disk of this machine was damaged or lost; what is to be done shows when it starts. */
+  /** Records that this machine's disk is corrupt or lost. It is replaced if it then refuses to start. */
   markDamaged(machine: Machine): void {
     this.#lost.add(machine);
   }
@@ -207,7 +213,7 @@ export class Operator {
     return this.#lost.has(machine);
   }
 
-  /** Whether the loss of one more member's data is survivable: nobody else's is damaged, lost, or being replaced. */
+  /** Whether the loss of one member's data is survivable: there are enough voters, and none is corrupt or being replaced. */
   get isWhole(): boolean {
     return this.#voterCount >= tolerantVoters && this.#isIntact;
   }
@@ -220,7 +226,7 @@ export class Operator {
     return this.machines.filter((one) => !this.#nonVoters.has(one)).length;
   }
 
-  /** It does not start any more: tries to replace it until that works. */
+  /** Replaces a member that cannot start, retrying until that succeeds. */
   replaceLost(machine: Machine): void {
     if (this.#beingReplaced.has(machine)) return;
     this.#beingReplaced.add(machine);
@@ -242,14 +248,14 @@ export class Operator {
     const member = await this.#memberOf(to);
     const leader = this.machines.find((machine) => machine.member?.raft.isLeader === true);
     if (member === undefined || member.isLearner || leader === undefined) return;
-    await this.clientOf(leader).call(methods.moveLeader, { targetID: member.ID }, { timeoutMs: callMs });
+    await this.clientOf(leader).call(methods.moveLeader, { targetID: member.ID }, { timeoutMs: callTimeoutMs });
   }
 
   async defragment(machine: Machine): Promise<void> {
     await this.clientOf(machine).call(methods.defragment, {}, { timeoutMs: 20_000 });
   }
 
-  /** Of all history but the newest, through this machine. */
+  /** Compacts all but the newest revisions through this machine. */
   async compact(machine: Machine): Promise<void> {
     const client = this.#parts.recorderOf(machine);
     const outcome = await client.perform({ kind: "range", key: "key-0" });
@@ -258,8 +264,8 @@ export class Operator {
   }
 
   /**
-   * In quiet times: compacts everything up to the newest revision and starts a member again. Those that go on remember a hash of
-   * that revision which the other one has to compute; when they compare their data nobody may be accused.
+   * After the faults: compacts at the current revision and restarts a member. Its peers have cached a hash of that
+   * revision, which the restarted member must compute. The corruption check must not raise an alarm.
    */
   async compactNewest(machine: Machine): Promise<void> {
     const { world, recorderOf } = this.#parts;
@@ -270,10 +276,10 @@ export class Operator {
     await other.stop();
     await other.boot();
     await world.sleep(2 * corruptCheckMs + 1_000);
-    await this.#refuseAlarms();
+    await this.#expectNoCorruptAlarm();
   }
 
-  /** In quiet times, at the very end. */
+  /** The last step of a run: kills all members and forces a new cluster from the leader. */
   async loseAllButOne(): Promise<void> {
     const { world, recorderOf } = this.#parts;
     const survivor = await goOnAlone(world, this.machines, recorderOf);
@@ -282,7 +288,7 @@ export class Operator {
 
   async downgrade(forMs: number): Promise<void> {
     const set = (action: DowngradeRequest_DowngradeAction, version: string): Promise<unknown> =>
-      this.#ask((client) => client.call(methods.downgrade, { action, version }, { timeoutMs: callMs }));
+      this.#withRetries((client) => client.call(methods.downgrade, { action, version }, { timeoutMs: callTimeoutMs }));
     const { VALIDATE, ENABLE, CANCEL } = DowngradeRequest_DowngradeAction;
     const target = this.machines[0].flags.includes(version37Flag) ? "3.6.0" : "3.5.0";
     await set(VALIDATE, target);
@@ -291,7 +297,7 @@ export class Operator {
     await set(CANCEL, "");
   }
 
-  /** A backup as `etcdctl snapshot save` takes it, checked as `etcdutl snapshot status` does, and restored. */
+  /** Takes a backup like `etcdctl snapshot save`, verifies it like `etcdutl snapshot status`, and restores it. */
   async backUp(machine: Machine): Promise<void> {
     const { world, report, onRestored } = this.#parts;
     const call = world.nowMs;
@@ -306,53 +312,59 @@ export class Operator {
     this.backupsChecked += 1;
     problems.push(...(restored?.problems ?? []));
     if (problems.length > 0) {
-      report({ checker: "storage", message: `the backup taken from ${machine.name} is not sound`, story: problems });
+      report({ checker: "storage", message: `the backup taken from ${machine.name} is corrupt`, details: problems });
     }
     if (restored !== undefined) onRestored(restored.result, { call, return: world.nowMs });
   }
 
-  /** The members compare their data themselves, and what faults do to a disk never changes a key unseen. */
-  async #refuseAlarms(): Promise<void> {
-    const { alarms } = await this.#ask((client) => client.call(methods.alarm, {}, { timeoutMs: callMs }));
-    const about = alarms
+  /** No injected disk fault changes a key silently, so the members' corruption check must never raise an alarm. */
+  async #expectNoCorruptAlarm(): Promise<void> {
+    const { alarms } = await this.#withRetries((client) =>
+      client.call(methods.alarm, {}, { timeoutMs: callTimeoutMs }),
+    );
+    const memberIds = alarms
       .filter(({ alarm }) => alarm === AlarmType.CORRUPT)
       .map(({ memberID }) => memberID.toString(16));
-    if (about.length === 0) return;
-    const message = `the alarm CORRUPT is raised for ${about.join(", ")}, and nobody's data was changed`;
-    this.#parts.report({ checker: "hash", message, story: [] });
+    if (memberIds.length === 0) return;
+    const message = `a CORRUPT alarm is raised for ${memberIds.join(", ")}, although no data was corrupted`;
+    this.#parts.report({ checker: "hash", message, details: [] });
   }
 
-  /** All members that answer have the same hash at one revision, unless one has compacted more. */
+  /** All reachable members with the same compacted revision must have the same hash at one revision. */
   async compareHashes(): Promise<void> {
-    await this.#refuseAlarms();
-    const { header } = await this.#ask((client) =>
-      client.call(methods.range, { key: Uint8Array.of(97) }, { timeoutMs: callMs }),
+    await this.#expectNoCorruptAlarm();
+    const { header } = await this.#withRetries((client) =>
+      client.call(methods.range, { key: Uint8Array.of(97) }, { timeoutMs: callTimeoutMs }),
     );
     const revision = header?.revision ?? 0n;
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       this.machines
         .filter(({ isServing }) => isServing)
         .map(async (machine) => {
           try {
             const client = this.clientOf(machine);
-            const { hash, compactRevision } = await client.call(methods.hashKv, { revision }, { timeoutMs: callMs });
+            const { hash, compactRevision } = await client.call(
+              methods.hashKv,
+              { revision },
+              { timeoutMs: callTimeoutMs },
+            );
             return { name: machine.name, hash, compactRevision };
           } catch {
-            return undefined; // behind, compacted, or away
+            return undefined; // lagging, compacted or unreachable
           }
         }),
     );
     const byCompaction = new Map<bigint, { name: string; hash: number }>();
-    for (const answer of answers) {
-      if (answer === undefined) continue;
-      const { name, hash, compactRevision } = answer;
+    for (const response of responses) {
+      if (response === undefined) continue;
+      const { name, hash, compactRevision } = response;
       const other = byCompaction.get(compactRevision);
       if (other === undefined) byCompaction.set(compactRevision, { name, hash });
       else {
         this.hashComparisons += 1;
         if (other.hash === hash) continue;
         const message = `at revision ${revision} (compacted at ${compactRevision}) ${other.name} has hash ${other.hash}, ${name} has ${hash}`;
-        this.#parts.report({ checker: "hash", message, story: [] });
+        this.#parts.report({ checker: "hash", message, details: [] });
       }
     }
   }

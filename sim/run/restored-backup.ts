@@ -1,6 +1,6 @@
 /**
- * A backup, restored as `etcdutl snapshot restore` does it, on a drive of its own whose power fails when the restore says that
- * it is done: the files must be sound, and hold a state that the cluster really had.
+ * Restores a backup like `etcdutl snapshot restore`, on a separate drive that loses power as soon as the restore
+ * reports success. The files must be valid and hold a state that the cluster had.
  */
 import { join } from "node:path";
 import { restoreSnapshot } from "../../src/offline/restore/restore.ts";
@@ -24,7 +24,7 @@ export interface RestoredBackup {
   readonly result: RangeResult;
 }
 
-/** @param image - as `Snapshot` sends it. Everything takes the scheduler's time. */
+/** Runs in virtual time. @param image - the bytes that the `Snapshot` RPC sends. */
 export async function restoreBackup(image: Uint8Array, scheduler: Scheduler): Promise<RestoredBackup> {
   const drive = new VirtualDrive({ seed: image.length });
   const clock = new VirtualClock(scheduler);
@@ -54,8 +54,10 @@ export async function readRestored(drive: VirtualDrive, scheduler: Scheduler): P
   const log = new SimLog(() => 0, "fatal");
   drive.crash();
   const problems = checkDrive(drive);
-  const left = new VirtualDisk(drive, clock);
-  const backend = await Backend.open(left, clock, log, join(dataDir, "member", "snap", "db"), { readOnly: true });
+  const diskAfterCrash = new VirtualDisk(drive, clock);
+  const backend = await Backend.open(diskAfterCrash, clock, log, join(dataDir, "member", "snap", "db"), {
+    readOnly: true,
+  });
   try {
     const store = Store.open(backend);
     const request = decodeRangeRequest(RangeRequest.encode(toRangeMessage(everything)).finish());

@@ -1,10 +1,10 @@
-/** What a simulation is told, and what it tells. */
+/** The options and the result of a simulation. */
 import type { History, Violation } from "../history/history.ts";
 
 export interface SimulationOptions {
   readonly verbose?: boolean | undefined;
   readonly onTrace?: ((line: string) => void) | undefined;
-  /** Told of what clients did and saw, before it is checked. */
+  /** Receives the client history before it is checked. */
   readonly onHistory?: ((history: History) => void) | undefined;
 }
 
@@ -19,10 +19,10 @@ export interface SimulationResult {
   readonly watchMessages: number;
   readonly boots: number;
   readonly isUndecided: boolean;
-  /** When it was known that something is wrong. */
+  /** When the first violation was detected. */
   readonly failedAtMs: number | undefined;
-  /** What happened: faults and ends of processes, in order. */
-  readonly chronicle: readonly string[];
+  /** The faults, operator jobs and process exits, in order. */
+  readonly eventLog: readonly string[];
   /** The last log lines of every machine. */
   readonly logs: ReadonlyMap<string, readonly string[]>;
   readonly hashComparisons: number;

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { runPlan } from "../cli/run-seed.ts";
 import { drawPlan } from "../plan/draw.ts";
 
-test("a short run with faults: everything holds, and a second run of the plan is the same to the last byte", async () => {
+test("a short run with faults has no violations, and a second run has the same trace", async () => {
   const plan = drawPlan({ seed: 6, minutes: 0.1, members: 3 });
   const first = await runPlan(plan, undefined);
   expect(first.violations).toEqual([]);
@@ -11,7 +11,7 @@ test("a short run with faults: everything holds, and a second run of the plan is
   expect(second.traceHash).toBe(first.traceHash);
 }, 120_000);
 
-test("a planted bug is caught, by a plan that finds nothing without it", async () => {
+test("a mutation is caught by a plan that passes without it", async () => {
   const plan = drawPlan({ seed: 1, minutes: 0.2, members: 3, faults: ["compareHashes"] });
   const { violations } = await runPlan(plan, "apply-twice");
   expect(violations).not.toEqual([]);

@@ -1,11 +1,12 @@
 /**
- * One run of one plan, from the founding of the cluster to the checks of everything that was seen:
+ * Runs one plan, from bootstrap to the final checks:
  *
  * ```text
- *   found ► clients, watchers, faults ► faults end ► the cluster must recover ► all hashes, all keys ► stop ► files ► history
+ *   bootstrap ► workloads and faults ► faults end ► recovery ► hashes and reads ► shutdown ► files ► history
  * ```
  *
- * Raft's invariants are watched at every step and end the run at once. Everything else is told at the end.
+ * Raft's invariants are checked at every step, and a violation ends the run immediately. The history is checked at the
+ * end.
  */
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
@@ -37,12 +38,12 @@ import { checkRepository } from "./restored-repository.ts";
 import type { SimulationOptions, SimulationResult } from "./simulation-result.ts";
 import { checkDrive } from "./storage-checks.ts";
 
-/** After the last fault a cluster must serve again within this. */
+/** The cluster must serve again within this time after the last fault. */
 const recoveryMs = 90_000;
-/** Longest TTL that clients ask for, an election, and the revocation. */
+/** Allowance after a lease's TTL for an election and the revocation. */
 const leaseSlackMs = 8_000;
 const ttlLongestMs = 10_000;
-/** Clocks of members run at most so much faster or slower than those of clients; see the fault `drift`. */
+/** The maximum relative difference between the members' and the clients' clock rates; see the fault `drift`. */
 const clockDrift = 0.021;
 /** Clients keep using a member this long after its removal was requested. */
 const probeMs = 3_000;
@@ -50,7 +51,7 @@ const probeTimeoutMs = 400;
 /** For verifying and restoring the continuous backup. */
 const restoresMs = 600_000;
 const sliceMs = 500;
-/** An alarm that came back ends after ten minutes at the latest; see server/space/disarm-rule.ts. */
+/** A recurring alarm is disarmed after ten minutes at the latest; see server/space/disarm-rule.ts. */
 const spaceMs = 720_000;
 
 export async function simulate(plan: Plan, options: SimulationOptions = {}): Promise<SimulationResult> {
@@ -63,17 +64,17 @@ export async function simulate(plan: Plan, options: SimulationOptions = {}): Pro
     simulation.observeQuota(),
     simulation.collideIds(),
   );
-  const strays = (error: unknown): void => simulation.stray(error);
-  process.on("unhandledRejection", strays).on("uncaughtException", strays);
+  const onUnhandled = (error: unknown): void => simulation.handleUncaught(error);
+  process.on("unhandledRejection", onUnhandled).on("uncaughtException", onUnhandled);
   try {
     return await simulation.run();
   } finally {
-    process.off("unhandledRejection", strays).off("uncaughtException", strays);
+    process.off("unhandledRejection", onUnhandled).off("uncaughtException", onUnhandled);
     for (const undo of undos.reverse()) undo();
   }
 }
 
-/** Small segments, so that a log has several. */
+/** Uses small segments, so that a WAL has several. */
 function limitSegments(segmentSize: number): () => void {
   const undos = [
     wrap(Wal, "create", (create, disk, dir, metadata, options) =>
@@ -95,11 +96,11 @@ class Simulation {
   readonly #recording = new Recording();
   readonly #overQuota = new OverQuotaApplies();
   readonly #violations: Violation[] = [];
-  readonly #chronicle: string[] = [];
+  readonly #eventLog: string[] = [];
   readonly #random: SeededRandom;
   readonly #clients = new Map<string, RecordingClient>();
   readonly #probeEndsMs = new Map<Machine, number>();
-  #phase: "storm" | "quiet" | "over" = "storm";
+  #phase: "faults" | "quiet" | "over" = "faults";
   #failedAtMs: number | undefined;
   #quietSinceMs = Infinity;
   #isUndecided = false;
@@ -115,18 +116,20 @@ class Simulation {
       onTrace: options.onTrace,
       onEnd: (machine, ending) => this.#ended(machine, ending),
     });
-    const tell = (line: string): void => void this.#chronicle.push(line);
+    const logEvent = (line: string): void => void this.#eventLog.push(line);
     const report = (violation: Violation): void => this.#report(violation);
-    const founders = Array.from({ length: plan.members }, (_, position) => this.#world.addMachine(`m${position + 1}`));
-    const cluster = founders.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
-    for (const machine of founders) machine.flags = this.#flags(machine, cluster, "new");
+    const initialMembers = Array.from({ length: plan.members }, (_, position) =>
+      this.#world.addMachine(`m${position + 1}`),
+    );
+    const cluster = initialMembers.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
+    for (const machine of initialMembers) machine.flags = this.#flags(machine, cluster, "new");
     this.#operator = new Operator(
       {
         world: this.#world,
         flagsOf: (machine, members, state) => this.#flags(machine, members, state),
         report,
-        tell,
-        // As a read that was stale when it came: the checker knows what the store held at its revision.
+        logEvent,
+        // Recorded as a serializable read, which the checker compares with the model at its revision.
         onRestored: (result, times) => {
           const outcome = { kind: "ok", result } as const;
           const { operations } = this.#recording;
@@ -136,18 +139,18 @@ class Simulation {
         onRemoving: (machine) => this.#probeRemoval(machine),
         isOver: () => this.#phase === "over",
       },
-      founders,
+      initialMembers,
     );
-    this.#nemesis = new Nemesis({ world: this.#world, operator: this.#operator, tell, report });
+    this.#nemesis = new Nemesis({ world: this.#world, operator: this.#operator, logEvent, report });
     this.#recording.onOperation = ({ request, outcome }) => this.#world.note(`${request.kind} ${outcome.kind}`);
   }
 
-  /** An error outside of any turn of a process: a promise that nobody waits for. */
-  stray(error: unknown): void {
+  /** Handles an error raised outside any simulated event loop iteration, such as an unhandled rejection. */
+  handleUncaught(error: unknown): void {
     if (error instanceof CrashedError) return;
     if (error instanceof FailedRead) return error.exit();
-    const story = error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, 8) : [String(error)];
-    this.#report({ checker: "process", message: "an error that nobody handles", story });
+    const details = error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, 8) : [String(error)];
+    this.#report({ checker: "process", message: "an unhandled error", details });
   }
 
   recordCompactions(): Undo {
@@ -186,16 +189,16 @@ class Simulation {
     return this.#result();
   }
 
-  /** After the storm: everything heals, and then everything must be right. */
+  /** Ends all faults, waits for the cluster to recover, and checks its final state. */
   async #settle(work: Promise<unknown>): Promise<void> {
     const world = this.#world;
     this.#nemesis.end();
     this.#quietSinceMs = world.nowMs;
-    this.#chronicle.push(`[${world.nowMs.toFixed(0)}] the faults are over`);
+    this.#eventLog.push(`[${world.nowMs.toFixed(0)}] the faults are over`);
     for (const machine of this.#operator.machines) void machine.boot();
-    const isWell = this.#isWell();
-    await this.#runUntil(() => isWell.done, recoveryMs);
-    if (!isWell.done && !this.#hasFailed) {
+    const health = this.#pollHealth();
+    await this.#runUntil(() => health.done, recoveryMs);
+    if (!health.done && !this.#hasFailed) {
       const states = this.#operator.machines.map(({ name, isServing, member }) => {
         const { term = 0, leaderId = 0n, commitIndex = 0, appliedIndex = 0 } = member?.raft ?? {};
         const serving = isServing ? "serving" : "not serving";
@@ -204,22 +207,30 @@ class Simulation {
       this.#report({
         checker: "recovery",
         message: `the cluster does not serve ${recoveryMs / 1000} s after the last fault`,
-        story: [isWell.problem, ...states],
+        details: [health.problem, ...states],
       });
       return;
     }
-    // Leases that nobody keeps alive run out, and the watchers get the rest.
+    // Let the remaining leases expire and the watchers catch up.
     this.#phase = "quiet";
     await this.#runFor(ttlLongestMs + leaseSlackMs);
-    const isRead = await this.#isDone(Promise.all([this.#lastReads(), this.#operator.compareHashes(), work]));
+    const isRead = await this.#isDone(Promise.all([this.#finalReads(), this.#operator.compareHashes(), work]));
     if (!isRead && !this.#hasFailed) {
-      this.#report({ checker: "recovery", message: "the last reads are not answered in quiet times", story: [] });
+      this.#report({
+        checker: "recovery",
+        message: "the final reads do not complete after the faults have ended",
+        details: [],
+      });
     }
     await this.#expectSpace();
     await this.#isDone(this.#operator.compactNewest(this.#operator.machines[0]));
     const isAlone = await this.#isDone(this.#operator.loseAllButOne());
     if (!isAlone && !this.#hasFailed) {
-      this.#report({ checker: "recovery", message: "the only member that is left does not serve alone", story: [] });
+      this.#report({
+        checker: "recovery",
+        message: "the last member does not serve after --force-new-cluster",
+        details: [],
+      });
     }
     const revision = await this.#untilBackedUp();
     await this.#stopAll();
@@ -244,18 +255,18 @@ class Simulation {
       }
       this.#operator.backupsChecked += results.length;
       if (problems.length > 0)
-        this.#report({ checker: "storage", message: "the continuous backup does not restore", story: problems });
+        this.#report({ checker: "storage", message: "the continuous backup does not restore", details: problems });
     });
     if (!(await this.#isDone(checking, restoresMs)))
-      this.#report({ checker: "storage", message: "the restores do not finish", story: [] });
+      this.#report({ checker: "storage", message: "the restores do not finish", details: [] });
   }
 
-  #isWell(): { done: boolean; problem: string } {
+  #pollHealth(): { done: boolean; problem: string } {
     const state = { done: false, problem: "" };
-    const ask = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       await this.#operator.idle();
       for (;;) {
-        // One may be replaced while it is asked.
+        // A machine may be replaced during the reads.
         const machines = [...this.#operator.machines];
         const outcomes = await Promise.all(
           machines.map((machine) => this.#clientOf(machine, 900).perform({ kind: "range", key: "key-0" })),
@@ -270,22 +281,26 @@ class Simulation {
       }
       state.done = true;
     };
-    ask().catch((error: unknown) => (state.problem = String(error)));
+    poll().catch((error: unknown) => (state.problem = String(error)));
     return state;
   }
 
-  async #lastReads(): Promise<void> {
+  async #finalReads(): Promise<void> {
     for (const machine of this.#operator.machines) {
       const client = this.#clientOf(machine, 900);
       const outcome = await client.perform({ kind: "range", key: "a", end: "z" });
       await client.perform({ kind: "range", key: "a", end: "z", isSerializable: true });
       if (outcome.kind === "ok") continue;
-      const story = [outcome.message];
-      this.#report({ checker: "recovery", message: `${machine.name} does not answer in quiet times`, story });
+      const details = [outcome.message];
+      this.#report({
+        checker: "recovery",
+        message: `${machine.name} does not respond after the faults have ended`,
+        details,
+      });
     }
   }
 
-  /** Nobody disarms the alarm for want of space: the members make room, and end it themselves. */
+  /** The operator never disarms NOSPACE: the members must free space and disarm it automatically. */
   async #expectSpace(): Promise<void> {
     const isArmed = (): boolean =>
       this.#operator.machines.some(({ member }) => member?.alarms.isRaised(AlarmType.NoSpace) === true);
@@ -295,17 +310,17 @@ class Simulation {
     if (this.#hasFailed) return;
     if (!isArmed()) {
       const seconds = ((this.#world.nowMs - armedMs) / 1_000).toFixed(0);
-      this.#chronicle.push(`[${armedMs.toFixed(0)}] the database was full, and had room again after ${seconds} s`);
+      this.#eventLog.push(`[${armedMs.toFixed(0)}] the database was full, and had free space again after ${seconds} s`);
       return;
     }
-    const story = this.#operator.machines.map(({ name, member }) => {
+    const details = this.#operator.machines.map(({ name, member }) => {
       const { size = 0, sizeInUse = 0 } = member?.backend ?? {};
       return `${name}: ${size} bytes, ${sizeInUse} in use`;
     });
-    this.#report({ checker: "recovery", message: "the alarm for want of space does not end", story });
+    this.#report({ checker: "recovery", message: "the NOSPACE alarm is never disarmed", details });
   }
 
-  /** Lets the world go on until `work` is done, by default for a minute at most. */
+  /** Advances virtual time until `work` settles. @returns false on timeout or after a violation. */
   async #isDone(work: Promise<unknown>, limitMs = 60_000): Promise<boolean> {
     let isDone = false;
     void work.finally(() => (isDone = true));
@@ -318,14 +333,14 @@ class Simulation {
     const { machines } = this.#operator;
     const isDown = await this.#isDone(Promise.all(machines.map((machine) => machine.stop())));
     if (!isDown && !this.#hasFailed)
-      this.#report({ checker: "process", message: "a member does not stop within a minute", story: [] });
+      this.#report({ checker: "process", message: "a member does not stop within a minute", details: [] });
     for (const machine of machines) if (!this.#operator.isDamaged(machine)) this.#checkDrive(machine);
   }
 
   #checkDrive(machine: Machine): void {
     const problems = checkDrive(machine.drive);
     if (problems.length === 0) return;
-    this.#report({ checker: "storage", message: `the files of ${machine.name} are not sound`, story: problems });
+    this.#report({ checker: "storage", message: `the files of ${machine.name} are corrupt`, details: problems });
   }
 
   #checkHistory(): void {
@@ -337,7 +352,7 @@ class Simulation {
     });
     this.#isUndecided = isUndecided;
     if (undecided !== undefined)
-      this.#chronicle.push("no linearization was found in time; the furthest:", ...undecided);
+      this.#eventLog.push("the linearizability search is undecided; its deepest point:", ...undecided);
     for (const violation of violations) this.#report(violation);
   }
 
@@ -355,7 +370,7 @@ class Simulation {
     await this.#runUntil(() => this.#world.nowMs >= endMs);
   }
 
-  /** In slices, until it is done, or too late, or something is wrong. */
+  /** Advances virtual time in slices until `isDone`, the time limit or a violation. */
   async #runUntil(isDone: () => boolean, limitMs = Infinity): Promise<void> {
     const world = this.#world;
     const endMs = world.nowMs + limitMs;
@@ -367,38 +382,43 @@ class Simulation {
 
   #ended(machine: Machine, ending: Ending): void {
     const what = "error" in ending ? describeError(ending.error) : "";
-    this.#chronicle.push(`[${this.#world.nowMs.toFixed(1)}] ${machine.name} ended (${ending.kind}) ${what}`);
+    this.#eventLog.push(`[${this.#world.nowMs.toFixed(1)}] ${machine.name} ended (${ending.kind}) ${what}`);
     this.#world.note(`${machine.name} ${ending.kind}`);
-    const isOurs = this.#operator.machines.includes(machine);
+    const isInCluster = this.#operator.machines.includes(machine);
     if (ending.kind === "removed") this.#operator.noteRemoved(machine);
     if (ending.kind === "bug" && !(ending.error instanceof FailedRead)) {
       const { error } = ending;
-      const story = error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, 10) : [String(error)];
-      this.#report({ checker: "process", message: `${machine.name} ended by a bug`, story });
+      const details =
+        error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, 10) : [String(error)];
+      this.#report({ checker: "process", message: `${machine.name} crashed with an unexpected error`, details });
     } else if (this.#operator.emptied.has(machine)) {
       // It may refuse to start, or stop as soon as a peer recognizes its ID.
     } else if (ending.kind === "fatal" && !isDiskTrouble(ending.error)) {
-      const story = (ending.error.stack ?? ending.error.message).split("\n").slice(0, 10);
-      this.#report({ checker: "process", message: `${machine.name} could not go on, although its disk works`, story });
+      const details = (ending.error.stack ?? ending.error.message).split("\n").slice(0, 10);
+      this.#report({
+        checker: "process",
+        message: `${machine.name} exited with a fatal error, although its disk works`,
+        details,
+      });
     } else if (ending.kind === "refused" && !isDiskTrouble(ending.error)) {
       if (this.#operator.isDamaged(machine)) return this.#operator.replaceLost(machine);
-      if (isOurs && !mayRefuse(ending.error)) {
-        const message = `${machine.name} refuses to start on what it wrote itself`;
+      if (isInCluster && !mayRefuse(ending.error)) {
+        const message = `${machine.name} refuses to start on its own data directory`;
         this.#report({
           checker: "process",
           message,
-          story: [describeError(ending.error), ...checkDrive(machine.drive)],
+          details: [describeError(ending.error), ...checkDrive(machine.drive)],
         });
       }
-    } else if (ending.kind === "removed" && isOurs && !this.#operator.isBusy) {
+    } else if (ending.kind === "removed" && isInCluster && !this.#operator.isBusy) {
       this.#report({
         checker: "process",
-        message: `${machine.name} says that it was removed, but it was not`,
-        story: [],
+        message: `${machine.name} exited as removed, but was not removed`,
+        details: [],
       });
     }
-    if (!isOurs || this.#phase === "over") return;
-    // A supervisor starts it again.
+    if (!isInCluster || this.#phase === "over") return;
+    // A supervisor restarts it.
     this.#world.scheduler.after(500 + this.#random.below(2_000), () => {
       if (this.#operator.machines.includes(machine) && this.#phase !== "over") void machine.boot();
     });
@@ -452,7 +472,7 @@ class Simulation {
   async #runClient(seed: number, id: number): Promise<void> {
     await this.#world.sleep(500);
     const { machines } = this.#operator;
-    // Some clients wait for long, so that their answers come late; others not.
+    // Timeouts differ, so that some clients receive very late responses.
     const random = new SeededRandom(seed);
     const timeoutMs = [800, 3_000, 8_000][random.below(3)];
     const recorders = new Map<string, RecordingClient>();
@@ -470,7 +490,7 @@ class Simulation {
     await new KvClient({ id, random, connect, isOver, sleep: (ms) => this.#world.sleep(ms) }).run();
   }
 
-  /** What a workload works with that goes from member to member. */
+  /** The dependencies of a workload that moves between members. */
   #partsOf(id: number, seed: number, isOver = (): boolean => this.#world.nowMs >= this.#plan.durationMs) {
     const sleep = (ms: number): Promise<void> => this.#world.sleep(ms);
     return { id, random: new SeededRandom(seed), connect: this.#connector(id), isOver, sleep };
@@ -504,7 +524,7 @@ class Simulation {
       boots: this.#world.machines.reduce((sum, { boots }) => sum + boots, 0),
       isUndecided: this.#isUndecided,
       failedAtMs: this.#failedAtMs,
-      chronicle: this.#chronicle,
+      eventLog: this.#eventLog,
       logs: new Map(this.#world.machines.map(({ name, log }) => [name, log.lines(fromMs)])),
       hashComparisons: this.#operator.hashComparisons,
       backupsChecked: this.#operator.backupsChecked,

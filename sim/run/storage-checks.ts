@@ -1,4 +1,4 @@
-/** What must be true of the files of a member that is down: of a database, of a log, and of both together. */
+/** Checks the files of a stopped member: the database, the WAL, and their consistency with each other. */
 import { join } from "node:path";
 import { messageOf } from "../../src/base/errors.ts";
 import { checkDatabase } from "../../src/storage/bbolt/check.ts";
@@ -17,10 +17,10 @@ const walDir = join(dataDir, "member", "wal");
 const databasePath = join(snapDir, "db");
 const silent = new SimLog(() => 0, "fatal");
 
-/** @returns what is wrong. Changes nothing on the drive but what a start would: broken snapshot files get another name. */
+/** @returns the problems. Like a restart, it renames corrupt snapshot files, but it changes nothing else. */
 export function checkDrive(drive: VirtualDrive): string[] {
   const disk = new VirtualDisk(drive, new VirtualClock(new Scheduler()));
-  if (!disk.exists(databasePath) || !walExists(disk, walDir)) return []; // it died before it was founded
+  if (!disk.exists(databasePath) || !walExists(disk, walDir)) return []; // it crashed before bootstrap completed
   const database = openAndCheck(disk, databasePath);
   if (database.faults.length > 0) return database.faults.map((fault) => `database: ${fault}`);
   try {
@@ -30,20 +30,20 @@ export function checkDrive(drive: VirtualDrive): string[] {
     const last = contents.entries.at(-1)?.index ?? from.index;
     const isReceived = disk.exists(join(snapDir, snapshotDatabaseName(from.index)));
     if (database.consistentIndex > last) {
-      return [`the database has applied entry ${database.consistentIndex}, but the log ends at ${last}`];
+      return [`the database has applied entry ${database.consistentIndex}, but the WAL ends at ${last}`];
     }
     if (database.consistentIndex < from.index && !isReceived) {
-      return [`the database has applied entry ${database.consistentIndex}, but the log begins behind ${from.index}`];
+      return [`the database has applied entry ${database.consistentIndex}, but the WAL begins after ${from.index}`];
     }
     if (contents.hardState.commit > last)
-      return [`commit ${contents.hardState.commit} is beyond the log's end ${last}`];
+      return [`commit ${contents.hardState.commit} is beyond the WAL's last entry ${last}`];
     return [];
   } catch (error) {
-    return [`log: ${messageOf(error)}`];
+    return [`WAL: ${messageOf(error)}`];
   }
 }
 
-/** Of a database that was sent: the file, with its SHA-256 behind it. */
+/** Checks a snapshot stream: a database file followed by its SHA-256. */
 export function checkImage(bytes: Uint8Array): string[] {
   const drive = new VirtualDrive({ seed: 1 });
   const disk = new VirtualDisk(drive, new VirtualClock(new Scheduler()));

@@ -1,15 +1,15 @@
-/** The end of a cluster: all members are killed right behind an answer, and one of them goes on alone, with everything. */
+/** Kills all members right after a write is acknowledged. The leader must then continue alone without losing the write. */
 import type { RecordingClient } from "../history/recorder.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
-/** In which the last answered write reaches the disk of every member, and the news that it is committed reaches none. */
-const afterAnswerMs = 20;
+/** Long enough for the last write to reach every member's disk, but too short for its commit index to be persisted. */
+const afterResponseMs = 20;
 
 /**
- * Starts the machine that leads with `--force-new-cluster`. What it then holds is read: the checkers know what must be there.
+ * Restarts the leader with `--force-new-cluster` and records a read of all keys for the checkers.
  *
- * @returns undefined when nobody leads.
+ * @returns undefined if there is no leader.
  */
 export async function goOnAlone(
   world: World,
@@ -20,7 +20,7 @@ export async function goOnAlone(
   if (survivor === undefined) return undefined;
   const client = clientOf(survivor);
   for (const value of ["1", "2", "3"]) await client.perform({ kind: "put", key: "last", value });
-  await world.sleep(afterAnswerMs);
+  await world.sleep(afterResponseMs);
   for (const machine of machines) machine.kill();
   survivor.flags = [...survivor.flags, "--force-new-cluster"];
   await survivor.boot();

@@ -34,7 +34,7 @@ class Round {
   readonly #key: string;
   readonly #lease: string;
   #values = 0;
-  /** Of the round's first put. */
+  /** The revision of the round's first put. */
   #revision = 0;
 
   constructor({ id, random, connect }: ErrorProbeParts, number: number) {

@@ -1,6 +1,6 @@
 /**
- * A client that does a bit of everything on few keys, so that clients meet: reads of all kinds, writes, compare-and-swap,
- * transactions, leases, compactions. One request at a time; after trouble it turns to another member.
+ * A client with a mixed workload on a few contended keys: reads of all kinds, writes, compare-and-swap, transactions,
+ * leases and compactions. It sends one request at a time, and usually switches to another member after an error.
  */
 import type { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { Outcome, Pair, Request } from "../history/history.ts";
@@ -14,7 +14,7 @@ const everything = { key: "a", end: "z" };
 export interface KvClientParts {
   readonly id: number;
   readonly random: SeededRandom;
-  /** A client of some member that is told by number. */
+  /** Returns a client of the member that `choice` selects. */
   readonly connect: (choice: number) => RecordingClient;
   readonly sleep: (milliseconds: number) => Promise<void>;
   readonly isOver: () => boolean;
@@ -25,7 +25,7 @@ export class KvClient {
   #client: RecordingClient;
   #values = 0;
   #leases = 0;
-  /** What it last saw of each key, for compare-and-swap. */
+  /** The last observed version of each key, for compare-and-swap. */
   readonly #seen = new Map<string, Pair | undefined>();
   #revision = 1;
   #lease: string | undefined;
@@ -41,14 +41,14 @@ export class KvClient {
       await sleep(-Math.log(1 - random.float()) * 60);
       if (isOver()) return;
       const outcome = await this.#client.perform(this.#next());
-      this.#learn(outcome);
-      const isTrouble = outcome.kind === "unknown" || (outcome.kind === "failed" && outcome.reason === "other");
-      if ((isTrouble && random.float() < 0.7) || random.float() < 0.01) this.#client = connect(random.below(1_000));
-      if (isTrouble) await sleep(random.float() * 200);
+      this.#observe(outcome);
+      const isUnavailable = outcome.kind === "unknown" || (outcome.kind === "failed" && outcome.reason === "other");
+      if ((isUnavailable && random.float() < 0.7) || random.float() < 0.01) this.#client = connect(random.below(1_000));
+      if (isUnavailable) await sleep(random.float() * 200);
     }
   }
 
-  #learn(outcome: Outcome): void {
+  #observe(outcome: Outcome): void {
     if (outcome.kind !== "ok") return;
     const { result } = outcome;
     this.#revision = Math.max(this.#revision, result.revision);
@@ -77,7 +77,7 @@ export class KvClient {
     return `key-${this.#parts.random.below(keyCount)}`;
   }
 
-  /** Never the same twice; sometimes long enough to fill pages. */
+  /** A unique value, sometimes long enough to fill pages. */
   #value(): string {
     const { random, id } = this.#parts;
     const name = `c${id}-${++this.#values}`;
@@ -99,7 +99,7 @@ export class KvClient {
     };
   }
 
-  /** Several keys in one revision, as watchers must see it. */
+  /** Changes several keys in one revision, which watchers must receive atomically. */
   #transaction(): Request {
     const { random } = this.#parts;
     const first = random.below(keyCount - 2);

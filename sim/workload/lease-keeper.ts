@@ -1,12 +1,12 @@
 /**
- * A client that keeps one short lease alive, with a key on it, and otherwise asks for nothing: so it stays with its member
- * where others time out, and renews at a leader that is none any more if that one lets it.
+ * A client that only renews one short lease with a key attached. It stays with its member when other clients time out,
+ * so it exposes a deposed leader that still accepts renewals.
  */
 import type { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { Request } from "../history/history.ts";
 import type { RecordingClient } from "../history/recorder.ts";
 
-/** The shortest that members grant with their default election timeout. */
+/** The minimum TTL with the default election timeout. */
 const ttlSeconds = 2;
 const renewEveryMs = 250;
 /** Around the time at which the leader proposes the revocation. */
@@ -15,7 +15,7 @@ const lateMs = { least: 2_000, spread: 1_500 };
 export interface LeaseKeeperParts {
   readonly id: number;
   readonly random: SeededRandom;
-  /** A client of some member that is told by number. */
+  /** Returns a client of the member that `choice` selects. */
   readonly connect: (choice: number) => RecordingClient;
   readonly sleep: (milliseconds: number) => Promise<void>;
   readonly isOver: () => boolean;
@@ -35,12 +35,12 @@ export async function keepLeases(
       continue;
     }
     if (!(await done({ kind: "put", key: `kept-${id}`, value: `c${id}-${leases}`, lease }))) continue;
-    let troubles = 0;
+    let failures = 0;
     if (isLate) await sleep(lateMs.least + random.float() * lateMs.spread);
-    for (let renewals = isLate ? 10 : Infinity; renewals > 0 && !isOver() && troubles < 6; renewals--) {
+    for (let renewals = isLate ? 10 : Infinity; renewals > 0 && !isOver() && failures < 6; renewals--) {
       await sleep(random.float() * 2 * renewEveryMs);
       const outcome = await client.perform({ kind: "leaseKeepAlive", lease });
-      if (outcome.kind !== "ok") troubles++;
+      if (outcome.kind !== "ok") failures++;
       else if (outcome.result.kind !== "leaseKeepAlive" || outcome.result.ttlSeconds === 0) break;
     }
   }

@@ -28,7 +28,7 @@ export async function useReserve(parts: ReserveUserParts): Promise<void> {
     const client = connect(random.below(1_000));
     if ((await client.perform({ kind: "range", key })).kind !== "ok") return;
     const outcome = await client.perform({ kind: "put", key, value: `c${id}-${++writes}`.padEnd(bytes, ".") });
-    if (isNoSpace(outcome)) report({ checker: "space", message: `the reserve did not admit ${key}`, story: [] });
+    if (isNoSpace(outcome)) report({ checker: "space", message: `the reserve did not admit ${key}`, details: [] });
   };
   for (let round = 0; !isOver(); round++) {
     const objects: string[] = [];
@@ -37,7 +37,7 @@ export async function useReserve(parts: ReserveUserParts): Promise<void> {
       const outcome = await put(key, objectBytes);
       if (outcome.kind === "ok") objects.push(key);
       if (objects.length * objectBytes > liveBytesMax) {
-        return report({ checker: "space", message: "ordinary writes have used the reserve", story: [] });
+        return report({ checker: "space", message: "ordinary writes have used the reserve", details: [] });
       }
       if (isNoSpace(outcome)) rejections++;
       await putEssential(`${prefix}/leases/kube-system/leader`, 100);

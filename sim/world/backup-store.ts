@@ -34,7 +34,7 @@ export class BackupStore {
     this.#random = new SeededRandom(seed);
   }
 
-  /** @returns what ends the fault. */
+  /** @returns a function that ends the fault. */
   inject(fault: StoreFault): () => void {
     this.#faults.push(fault);
     return () => {
@@ -67,7 +67,7 @@ export class BackupStore {
   open({ clock }: Pick<Platform, "clock">): ObjectStore {
     const url = "s3://simulated";
     const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(resolve, ms));
-    const travel = async (signal: AbortSignal | undefined): Promise<void> => {
+    const networkDelay = async (signal: AbortSignal | undefined): Promise<void> => {
       const isHung = this.#faults.includes("hung");
       const { min, max } = this.#faults.includes("slow") ? latencyMs.slow : latencyMs.usual;
       await sleep(isHung ? timeoutMs : min + this.#random.below(max - min));
@@ -81,30 +81,30 @@ export class BackupStore {
       url,
       put: async (key, body, signal) => {
         const bytes = await body.read(0, body.size);
-        await travel(signal);
+        await networkDelay(signal);
         if (this.#faults.includes("staleListing") && key.includes("/changes/") && !objects.has(key))
           this.#unlisted.add(key);
         objects.set(key, bytes);
         this.puts++;
-        await travel(signal);
+        await networkDelay(signal);
         if (this.#faults.includes("lostResponses")) throw new Error("the response was lost");
       },
       async *get(key, signal) {
-        await travel(signal);
+        await networkDelay(signal);
         const bytes = objects.get(key);
         if (bytes === undefined) throw new MissingObjectError(url, key);
         yield bytes;
       },
       async *list(folder, { after = "", signal } = {}) {
-        await travel(signal);
+        await networkDelay(signal);
         yield* listed(folder).flatMap((key) => (key > after ? { key, size: objects.get(key)?.length ?? 0 } : []));
       },
       async children(folder, signal) {
-        await travel(signal);
+        await networkDelay(signal);
         return [...new Set(listed(folder).map((key) => key.slice(folder.length).replace(/\/.*/, "/")))];
       },
       async remove(key, signal) {
-        await travel(signal);
+        await networkDelay(signal);
         objects.delete(key);
       },
       close: () => undefined,

@@ -1,15 +1,15 @@
 /**
- * One simulated machine: a drive and a host name that last, and the process of a member on it, which comes and goes. The
- * process is the server program from its flags on, but for the command line's own `main`.
+ * A simulated machine: a persistent drive and host name, and a member process that starts and stops. The process runs
+ * the production server from flag parsing on, without the command line's `main`.
  *
  * ```text
  *            boot                        serves
  *   down ------------> starting ------------------------> serving
  *    ^                    |                                  |
- *    +--- powerFail: what was not synced may be lost --------+
- *    +--- kill: as kill -9, the drive keeps what was written-+
- *    +--- stop: in order                                     |
- *    +--- it ends itself: cannot start, cannot go on, removed, a bug
+ *    +--- powerFail: data not yet fsynced may be lost -------+
+ *    +--- kill: like kill -9; written data survives ---------+
+ *    +--- stop: graceful shutdown ---------------------------+
+ *    +--- exit: failed start, fatal error, removal or bug ---+
  * ```
  */
 // A member loads this on demand. It must be loaded already, because virtual time does not wait for the module loader.
@@ -37,16 +37,16 @@ import { SimLog } from "./sim-log.ts";
 
 export const dataDir = "/etcd";
 
-/** Why a process ended by itself. */
+/** Why a process exited on its own. */
 export type Ending =
-  /** An error that nobody handled: a bug. */
+  /** An unhandled error. */
   | { readonly kind: "bug"; readonly error: unknown }
-  /** It could not go on: the disk failed it. */
+  /** A fatal error, such as a disk failure. */
   | { readonly kind: "fatal"; readonly error: Error }
-  /** It refused to start on what it found. */
+  /** It refused to start. */
   | { readonly kind: "refused"; readonly error: Error }
   | { readonly kind: "removed" }
-  /** A failpoint ended it. */
+  /** A failpoint crashed it. */
   | { readonly kind: "panic"; readonly error: Error };
 
 export interface MachineOptions {
@@ -56,7 +56,7 @@ export interface MachineOptions {
   readonly internet: VirtualInternet;
   readonly backupStore: BackupStore;
   readonly seed: number;
-  /** Told when the process ends without having been asked to. The machine is down then. */
+  /** Called when the process has exited on its own. */
   readonly onEnd: (machine: Machine, ending: Ending) => void;
   readonly verbose?: boolean | undefined;
   /** Replaces parts of the memory budget, which no flag makes this small. */
@@ -67,7 +67,7 @@ interface Process {
   readonly platform: VirtualPlatform;
   readonly failpoints: Failpoints;
   running: RunningMember | undefined;
-  /** Settles when it serves, or never will. */
+  /** Settles when the member serves or has failed to start. */
   readonly started: Promise<void>;
   isStopping: boolean;
 }
@@ -79,7 +79,7 @@ export class Machine {
   drive: VirtualDrive;
   /** Flags of the next boot. */
   flags: readonly string[] = [];
-  /** Of the wall clock and of its speed; they outlive the process. */
+  /** The wall clock offset and the clock rate; both persist across restarts. */
   wallOffsetMs = 0;
   rate = 1;
   boots = 0;
@@ -128,7 +128,7 @@ export class Machine {
     return this.#process?.failpoints;
   }
 
-  /** Starts the process. @returns what settles when it serves or has ended. */
+  /** Starts the process. The promise settles when the member serves or has exited. */
   boot(): Promise<void> {
     if (this.#process !== undefined) return this.#process.started;
     const { scheduler, internet, host, seed } = this.#options;
@@ -161,7 +161,7 @@ export class Machine {
     return started;
   }
 
-  /** As flags of the command line would. */
+  /** Starts the member from its flags, as the command line does. */
   async #start(process: Process): Promise<void> {
     const { platform } = process;
     try {
@@ -198,23 +198,23 @@ export class Machine {
   /** The power fails now. */
   powerFail(): void {
     this.drive.crash();
-    this.#gone("powerFailed");
+    this.#tearDown("powerFailed");
   }
 
-  /** The power fails at the disk operation number `count` from now. */
+  /** The power fails at the `count`-th disk operation from now. */
   powerFailAtOperation(count: number, failed: () => void): void {
     this.drive.crashAt(this.drive.operationCount + count, () => {
-      this.#gone("powerFailed");
+      this.#tearDown("powerFailed");
       failed();
     });
   }
 
   kill(): void {
     this.drive.killProcess();
-    this.#gone("killed");
+    this.#tearDown("killed");
   }
 
-  /** SIGTERM. Resolves when it is down. */
+  /** Shuts down gracefully, as on SIGTERM. Resolves when the process has exited. */
   async stop(): Promise<void> {
     const process = this.#process;
     if (process === undefined) return;
@@ -223,17 +223,17 @@ export class Machine {
     try {
       await process.running.stop();
     } catch {
-      // What it says of itself is in its log; it ends in any case.
+      // The member has logged the error, and the process exits anyway.
     }
     if (this.#process === process) this.kill();
   }
 
-  /** A new drive, as after a replacement. */
+  /** Installs an empty drive. */
   replaceDrive(seed: number): void {
     this.drive = new VirtualDrive({ seed });
   }
 
-  #gone(how: "killed" | "powerFailed"): void {
+  #tearDown(how: "killed" | "powerFailed"): void {
     const process = this.#process;
     if (process === undefined) return;
     this.#process = undefined;
@@ -243,10 +243,10 @@ export class Machine {
 
   #end(process: Process, ending: Ending, how: "killed" | "powerFailed"): void {
     if (this.#process !== process) return;
-    // A disk that failed may have lost what it did not sync.
+    // A failed disk may lose the data that was not fsynced.
     if (how === "powerFailed") this.drive.crash();
     else this.drive.killProcess();
-    this.#gone("killed");
+    this.#tearDown("killed");
     this.#options.onEnd(this, ending);
   }
 

@@ -6,7 +6,7 @@ import { type Undo, wrap } from "./wrap.ts";
 
 const client = 903;
 
-/** @returns what ends the observation. */
+/** @returns a function that ends the observation. */
 export function observeCompactions(operations: Operation[], now: () => number): Undo {
   const undos = (["propose", "proposeAsLeader"] as const).map((method) =>
     wrap(Proposals.prototype, method, function (this: Proposals, propose, ...args) {

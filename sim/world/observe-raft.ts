@@ -1,6 +1,6 @@
 /**
- * Looks at every raft node of the process from outside, by stepping between the production classes' methods and their
- * callers, and tells {@link RaftInvariants}. Nothing in the product knows of it.
+ * Observes every Raft node in the process by wrapping methods of the production classes, and reports to {@link
+ * RaftInvariants}. The product has no hooks for this.
  */
 import { updateCrc32c } from "../../src/base/crc32c.ts";
 import { PeerTransport } from "../../src/peer/transport.ts";
@@ -13,24 +13,24 @@ import { type ConfState, type Entry, MessageType } from "../../src/wire/raft/typ
 import type { RaftInvariants, SeenEntry } from "../checkers/raft-invariants.ts";
 import { type Undo, wrap } from "./wrap.ts";
 
-/** @returns what ends the observation. */
+/** @returns a function that ends the observation. */
 export function observeRaft(invariants: RaftInvariants): Undo {
   const appliedBy = new WeakMap<RawNode, number>();
-  /** Whose configuration it is. */
-  const groups = new WeakMap<ConfState, bigint>();
+  /** The ID of the node that produced each ConfState. */
+  const owners = new WeakMap<ConfState, bigint>();
   const undos = [
     wrap(RawNode.prototype, "ready", function (this: RawNode, ready) {
       const result = ready.call(this);
       const { committedEntries, snapshot } = result;
       if (snapshot !== undefined) appliedBy.set(this, snapshot.metadata.index);
       if (committedEntries.length > 0) {
-        invariants.committed(this.id, committedEntries.map(seen), appliedBy.get(this));
+        invariants.committed(this.id, committedEntries.map(toSeenEntry), appliedBy.get(this));
         appliedBy.set(this, committedEntries[committedEntries.length - 1].index);
       }
       return result;
     }),
     wrap(RaftLog.prototype, "append", function (this: RaftLog, append, entries) {
-      if (entries.length > 0) invariants.appended(entries.map(seen), this.term(entries[0].index - 1));
+      if (entries.length > 0) invariants.appended(entries.map(toSeenEntry), this.term(entries[0].index - 1));
       return append.call(this, entries);
     }),
     wrap(Raft.prototype, "becomeLeader", function (this: Raft, becomeLeader) {
@@ -54,15 +54,15 @@ export function observeRaft(invariants: RaftInvariants): Undo {
       return hasMoved;
     }),
     wrap(RawNode.prototype, "applyConfChange", function (this: RawNode, applyConfChange, change) {
-      const group = applyConfChange.call(this, change);
-      groups.set(group, this.id);
-      return group;
+      const confState = applyConfChange.call(this, change);
+      owners.set(confState, this.id);
+      return confState;
     }),
-    wrap(Applied.prototype, "regroup", function (this: Applied, regroup, group) {
-      regroup.call(this, group);
-      const id = groups.get(group);
-      // The entry that changes the group is being applied.
-      if (id !== undefined) invariants.configured(id, this.index + 1, describeConfState(group));
+    wrap(Applied.prototype, "regroup", function (this: Applied, setConfState, confState) {
+      setConfState.call(this, confState);
+      const id = owners.get(confState);
+      // The ConfChange entry is still being applied, so `index` is the entry before it.
+      if (id !== undefined) invariants.configured(id, this.index + 1, describeConfState(confState));
     }),
     wrap(PeerTransport.prototype, "send", function (this: PeerTransport, send, messages) {
       for (const { type, reject, from, to, term } of messages) {
@@ -74,6 +74,6 @@ export function observeRaft(invariants: RaftInvariants): Undo {
   return () => undos.forEach((undo) => undo());
 }
 
-function seen({ index, term, type, data }: Entry): SeenEntry {
+function toSeenEntry({ index, term, type, data }: Entry): SeenEntry {
   return { index, term, digest: updateCrc32c(type, data) };
 }

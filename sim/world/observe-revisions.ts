@@ -5,7 +5,10 @@ import type { WatchEvent } from "../history/history.ts";
 import { toPair } from "../history/messages.ts";
 import { type Undo, wrap } from "./wrap.ts";
 
-/** @param revisions - receives each revision from the first member that applies it. @returns what ends the observation. */
+/**
+ * @param revisions - receives each revision from the first member that applies it.
+ * @returns a function that ends the observation.
+ */
 export function observeRevisions(revisions: Map<number, readonly WatchEvent[]>): Undo {
   return wrap(WatchHub.prototype, "onCommit", function (this: WatchHub, onCommit, main, changes) {
     if (changes !== undefined && !revisions.has(main)) {

@@ -1,4 +1,4 @@
-/** The log of one simulated member: its last lines are kept, for the story of a failure; formatting waits until it is told. */
+/** The server log of a simulated member. It keeps the last lines for failure reports, and formats them lazily. */
 import type { LogFields, Logger, LogLevel } from "../../src/platform/logger.ts";
 import { LeveledLogger, severityOf } from "../../src/platform/leveled-logger.ts";
 

@@ -1,7 +1,6 @@
 /**
- * Everything of one simulated run but its clients' doings: time, network, machines, and the trace, a number that is the same
- * for the same run. What enters it: the moment of every event, every byte that arrives somewhere, every operation
- * of a drive.
+ * The environment of a simulated run: virtual time, the network, the machines, and a trace hash that is equal for
+ * identical runs. The hash covers the time of every event, every delivered byte, and the notes that the run adds.
  */
 import { Client } from "../../src/client/tools/client.ts";
 import { updateCrc32c } from "../../src/base/crc32c.ts";
@@ -24,7 +23,7 @@ export interface WorldOptions {
   readonly onEnd: (machine: Machine, ending: Ending) => void;
   readonly verbose?: boolean | undefined;
   readonly memory?: MachineOptions["memory"];
-  /** Prints every input of the trace, to find where two runs part. */
+  /** Receives the inputs of the trace hash, to find where two runs diverge. */
   readonly onTrace?: ((line: string) => void) | undefined;
 }
 
@@ -65,7 +64,7 @@ export class World {
     return hex(this.#traceHigh) + hex(this.#traceLow);
   }
 
-  /** Enters something of the run into its trace. */
+  /** Adds `text` to the trace hash. */
   note(text: string): void {
     this.#trace(text.length, updateCrc32c(0, Buffer.from(text)));
     this.#options.onTrace?.(`${this.nowMs} ${text}`);
@@ -88,7 +87,7 @@ export class World {
     return machine;
   }
 
-  /** A client on a host of its own. */
+  /** Creates a client on its own host. */
   connect(endpoints: readonly string[]): { client: Client; platform: VirtualPlatform } {
     const number = this.clientHosts.length + 1;
     const host = `10.0.1.${number}`;
@@ -117,7 +116,7 @@ export class World {
     return { client, platform };
   }
 
-  /** Resolves after so much virtual time. */
+  /** Sleeps in virtual time. */
   sleep(milliseconds: number): Promise<void> {
     return new Promise((resolve) => this.scheduler.after(milliseconds, resolve));
   }

@@ -1,12 +1,12 @@
-/** Steps between a method of a production class and its callers: how the simulator observes, and how it plants bugs. */
+/** Wraps a method of a production class. The simulator uses this for observers and mutations. */
 
-/** Takes a change back. */
+/** Reverts a change. */
 export type Undo = () => void;
 
 type Method<This, Args extends unknown[], Result> = (this: This, ...args: Args) => Result;
 
 /**
- * Puts `around` in the place of a method. It gets the original first, then the caller's arguments.
+ * Replaces a method with `around`, which receives the original method and then the caller's arguments.
  *
  * @param target - a prototype, or a class for its static methods.
  */

@@ -1,6 +1,6 @@
 /**
- * Files cut short or with flipped bytes, as a failing disk or a careless hand leaves them: the start recovers where that
- * is safe, as etcd does, and otherwise refuses with the file, the place in it and what to do. It never serves half.
+ * Truncated and corrupt files. A member recovers where that is safe, as etcd does. Otherwise it refuses to start and
+ * reports the file, the offset and the remedy. It never serves partial data.
  */
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -12,13 +12,13 @@ import { dumpSha256, put, startReadyMember, testPlatform } from "../support/memb
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 
 const folder = temporaryFolder();
-const sound = join(folder, "sound");
+const intact = join(folder, "sound");
 const puts = 60;
 let all = "";
 let copies = 0;
 
 beforeAll(async () => {
-  const member = await startReadyMember({ dataDir: sound, snapshotCount: 25 });
+  const member = await startReadyMember({ dataDir: intact, snapshotCount: 25 });
   for (let number = 0; number < puts; number++) await put(member, `key-${number % 9}`, `value-${number}`.repeat(50));
   all = pairs(member);
   await member.stop();
@@ -29,20 +29,20 @@ function pairs(member: Member): string {
   return dumpSha256(member, 0).sha256;
 }
 
-/** The files of one directory. */
+/** The files of one data directory. */
 interface Files {
   readonly dataDir: string;
   readonly db: string;
   /** Newest first. */
   readonly snapshots: readonly string[];
   readonly wal: string;
-  /** Bytes of the log that are records. */
+  /** The offset at which the WAL's records end. */
   readonly walEnd: number;
 }
 
-function copyOfSound(): Files {
+function copyOfIntact(): Files {
   const dataDir = join(folder, `copy-${copies++}`);
-  cpSync(sound, dataDir, { recursive: true });
+  cpSync(intact, dataDir, { recursive: true });
   const snapDir = join(dataDir, "member/snap");
   const walDir = join(dataDir, "member/wal");
   const names = readdirSync(walDir).filter((name) => name.endsWith(".wal"));
@@ -69,8 +69,8 @@ function flip(path: string, position: number): void {
   writeFileSync(path, bytes);
 }
 
-/** Where the first record at `position` or behind it begins. */
-function recordBehind(wal: string, position: number): number {
+/** The offset of the first record at or after `position`. */
+function recordAtOrAfter(wal: string, position: number): number {
   const bytes = readFileSync(wal);
   let offset = 0;
   while (offset < position) {
@@ -80,47 +80,50 @@ function recordBehind(wal: string, position: number): number {
   return offset;
 }
 
-interface Damage {
+interface Corruption {
   readonly what: string;
   readonly damage: (files: Files) => void;
-  /** What the start says when it refuses; undefined: it recovers and has everything. "some": it has a part, which no client was told. */
+  /** Patterns that the startup error must match. If omitted, the member must recover all data. */
   readonly refusal?: (files: Files) => RegExp[];
 }
 
 const pageSize = 4096;
 const advice = /restore|replace|remove/;
 
-const table: Damage[] = [
-  { what: "nothing at all", damage: () => undefined },
-  { what: "log: zeros behind the records cut off", damage: ({ wal, walEnd }) => truncateSync(wal, walEnd + 8) },
+const table: Corruption[] = [
+  { what: "no corruption", damage: () => undefined },
   {
-    what: "log: a byte flipped in the last record",
+    what: "WAL: the zeros after the records are truncated",
+    damage: ({ wal, walEnd }) => truncateSync(wal, walEnd + 8),
+  },
+  {
+    what: "WAL: a byte flipped in the last record",
     damage: ({ wal, walEnd }) => flip(wal, walEnd - 2),
     refusal: ({ wal }) => [new RegExp(wal), advice],
   },
   {
-    what: "log: the length of a record in the middle is damaged",
-    damage: ({ wal, walEnd }) => flip(wal, recordBehind(wal, walEnd / 2) + 4),
+    what: "WAL: the length of a record in the middle is corrupt",
+    damage: ({ wal, walEnd }) => flip(wal, recordAtOrAfter(wal, walEnd / 2) + 4),
     refusal: ({ wal }) => [new RegExp(wal), /offset \d+/, /length field/, advice],
   },
   {
-    what: "log: the file is gone",
+    what: "WAL: the file is missing",
     damage: ({ wal }) => rmSync(wal),
     refusal: ({ dataDir }) => [new RegExp(`no WAL in ${dataDir}/member/wal`), advice],
   },
   {
-    what: "log: cut off far before what the database has applied",
+    what: "WAL: truncated far before the consistent index",
     damage: ({ wal, walEnd }) => truncateSync(wal, Math.floor(walEnd / 3)),
     refusal: ({ dataDir }) => [new RegExp(dataDir), advice],
   },
   {
-    what: "database: cut short",
+    what: "database: truncated",
     damage: ({ db }) => truncateSync(db, pageSize * 3),
     refusal: ({ db }) => [new RegExp(db), /it was cut short/, advice],
   },
-  { what: "database: one of the two meta pages damaged", damage: ({ db }) => flip(db, newestMeta(db) + 40) },
+  { what: "database: one of the two meta pages corrupt", damage: ({ db }) => flip(db, newestMeta(db) + 40) },
   {
-    what: "database: both meta pages damaged",
+    what: "database: both meta pages corrupt",
     damage: ({ db }) => {
       flip(db, 40);
       flip(db, pageSize + 40);
@@ -128,20 +131,20 @@ const table: Damage[] = [
     refusal: ({ db }) => [new RegExp(db), /offset 0/, /both meta pages are damaged/, advice],
   },
   {
-    what: "database: the header of the root page damaged",
+    what: "database: the header of the root page corrupt",
     damage: ({ db }) => flip(db, rootPage(db) * pageSize),
     refusal: ({ db }) => [new RegExp(db), /page \d+/, /offset \d+/, advice],
   },
   {
-    what: "database: it is gone, and the log begins behind a snapshot",
+    what: "database: missing, and the WAL begins after a snapshot",
     damage: ({ db }) => rmSync(db),
     refusal: ({ db }) => [new RegExp(db), /missing/, advice],
   },
   { what: "snapshot: a byte flipped in the newest", damage: ({ snapshots }) => flip(snapshots[0], 20) },
-  { what: "snapshot: the newest cut short", damage: ({ snapshots }) => truncateSync(snapshots[0], 10) },
+  { what: "snapshot: the newest truncated", damage: ({ snapshots }) => truncateSync(snapshots[0], 10) },
   { what: "snapshot: the newest empty", damage: ({ snapshots }) => truncateSync(snapshots[0], 0) },
   {
-    what: "snapshot: all gone, the log complete",
+    what: "snapshot: all missing, the WAL complete",
     damage: ({ snapshots }) => snapshots.forEach((path) => rmSync(path)),
   },
 ];
@@ -160,7 +163,7 @@ function rootPage(db: string): number {
 }
 
 test.each(table)("$what", async ({ damage, refusal }) => {
-  const files = copyOfSound();
+  const files = copyOfIntact();
   damage(files);
   const before = directoryState(files.dataDir);
   const starting = startReadyMember({ dataDir: files.dataDir, snapshotCount: 25 });
@@ -182,29 +185,29 @@ test.each(table)("$what", async ({ damage, refusal }) => {
   );
   expect(error).toBeInstanceOf(Error);
   for (const pattern of refusal(files)) expect((error as Error).message).toMatch(pattern);
-  // What may still be of use to somebody is as it was; a log that was cut short before it is looked into has a copy.
-  const kept = directoryState(files.dataDir).map((line) => line.replace(".wal.broken", ".wal"));
-  for (const line of before) expect(kept).toContain(line);
+  // The files that may still be useful are unchanged. A WAL segment is copied to `.broken` before it is truncated.
+  const remaining = directoryState(files.dataDir).map((line) => line.replace(".wal.broken", ".wal"));
+  for (const line of before) expect(remaining).toContain(line);
 });
 
-/** The last record, or one that has only zeros in some sector, can look like a write that a crash has torn. */
-test("log: wherever a bit is flipped it is refused with the place and what to do, or looks torn there", () => {
-  const files = copyOfSound();
+/** The last record, or a record with an all-zero sector, can look like a torn write. */
+test("WAL: a bit flip anywhere is rejected with its offset and a remedy, or looks like a torn write", () => {
+  const files = copyOfIntact();
   const { disk, log } = testPlatform([]);
   const directory = dirname(files.wal);
   const from = { index: 0, term: 0 };
-  const whole = readWal(disk, directory, from).contents.entries.length;
+  const entryCount = readWal(disk, directory, from).contents.entries.length;
   const bytes = readFileSync(files.wal).subarray(0, files.walEnd + 64);
   const outcomes = { refused: 0, torn: 0, harmless: 0 };
   for (let position = 0; position < bytes.length; position += 37) {
-    const damaged = Buffer.from(bytes);
-    damaged[position] ^= 1 << (position % 8);
-    writeFileSync(files.wal, damaged);
+    const corrupt = Buffer.from(bytes);
+    corrupt[position] ^= 1 << (position % 8);
+    writeFileSync(files.wal, corrupt);
     try {
       const { contents, tail } = readWal(disk, directory, from, log);
       if (tail.ending === "torn") outcomes.torn++;
       else {
-        expect(contents.entries.length, `flipped at ${position}`).toBe(whole);
+        expect(contents.entries.length, `flipped at ${position}`).toBe(entryCount);
         outcomes.harmless++;
       }
     } catch (error) {
@@ -217,7 +220,7 @@ test("log: wherever a bit is flipped it is refused with the place and what to do
   expect(outcomes.refused).toBeGreaterThan(10 * (outcomes.torn + outcomes.harmless));
 });
 
-/** Names and sizes of the files of a member that hold data. */
+/** The names and sizes of a member's data files. */
 function directoryState(dataDir: string): string[] {
   return readdirSync(dataDir, { recursive: true })
     .map((name) => String(name))

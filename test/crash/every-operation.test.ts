@@ -1,7 +1,7 @@
 /**
- * One member in virtual time, its power failing at every disk operation of a short life in turn: creation, writes, a
- * compaction, a raft snapshot, a graceful stop and a second start. Whatever the drive keeps of what was not synced,
- * everything that was acknowledged is there afterwards, and nothing that was never asked for.
+ * Cuts the power of one member, in virtual time, at each disk operation of a short scenario: bootstrap, writes, a
+ * compaction, a Raft snapshot, a graceful shutdown and a restart. Whichever unsynced data the drive keeps, every
+ * acknowledged write survives, and nothing appears that was never requested.
  */
 import { expect, test } from "vitest";
 import type { VirtualPlatform } from "../../src/platform/virtual/index.ts";
@@ -16,17 +16,17 @@ import { VirtualMachine } from "../support/virtual-machine.ts";
 
 const none = new Uint8Array(0);
 const config = memberConfig({ dataDir: "/data", snapshotCount: 5, backendBatchIntervalMs: 20, maxWals: 1 });
-const careless = { ...config, unsafeNoFsync: true };
+const withoutFsync = { ...config, unsafeNoFsync: true };
 /** A keyspace: key → value. */
 type Keyspace = Map<string, string>;
 
-/** What a client knows: the state after each request it was given an answer for, and the request that is under way. */
-class Witness {
+/** The client's view: the state after the last acknowledged request, and the request in flight. */
+class ClientView {
   acknowledged: Keyspace = new Map();
-  /** What the store may hold beyond: the request that was sent and not answered. */
+  /** The state if the request in flight takes effect. */
   pending: Keyspace | undefined;
 
-  async doing(change: (keys: Keyspace) => void, request: () => Promise<unknown>): Promise<void> {
+  async track(change: (keys: Keyspace) => void, request: () => Promise<unknown>): Promise<void> {
     const after = new Map(this.acknowledged);
     change(after);
     this.pending = after;
@@ -36,25 +36,25 @@ class Witness {
   }
 }
 
-async function ready(platform: VirtualPlatform, settings: MemberConfig = config): Promise<Member> {
+async function startReady(platform: VirtualPlatform, settings: MemberConfig = config): Promise<Member> {
   const member = await startMember(settings, platform);
   await member.whenReady();
   return member;
 }
 
-/** The life that is interrupted. */
-async function live(platform: VirtualPlatform, witness: Witness, settings: MemberConfig): Promise<void> {
-  let member = await ready(platform, settings);
+/** The scenario that the power failure interrupts. */
+async function runScenario(platform: VirtualPlatform, view: ClientView, settings: MemberConfig): Promise<void> {
+  let member = await startReady(platform, settings);
   for (let round = 0; round < 8; round++) {
     const key = `key-${round % 3}`;
     const value = `value-${round}`;
-    await witness.doing(
+    await view.track(
       (keys) => keys.set(key, value),
       () => put(member, key, value),
     );
     if (round === 4) {
       const request = encodeDeleteRangeRequest({ key: Buffer.from("key-0"), rangeEnd: none, prevKv: false });
-      await witness.doing(
+      await view.track(
         (keys) => keys.delete("key-0"),
         () => propose(member, "deleteRange", request),
       );
@@ -63,8 +63,8 @@ async function live(platform: VirtualPlatform, witness: Witness, settings: Membe
     }
   }
   await member.stop();
-  member = await ready(platform, settings);
-  await witness.doing(
+  member = await startReady(platform, settings);
+  await view.track(
     (keys) => keys.set("last", "word"),
     () => put(member, "last", "word"),
   );
@@ -80,40 +80,40 @@ function sorted(keys: Keyspace): [string, string][] {
   return [...keys].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-/** Lives until the power fails at `operation`. @returns false when the life was over before. */
+/** Runs the scenario until the power fails at `operation`. @returns false if the scenario finished first. */
 async function crashAt(operation: number, settings: MemberConfig = config): Promise<boolean> {
   const machine = new VirtualMachine(operation);
-  const witness = new Witness();
+  const view = new ClientView();
   const platform = machine.boot();
-  const hasCrashed = await machine.crashDuring(platform, operation, () => live(platform, witness, settings));
+  const hasCrashed = await machine.crashDuring(platform, operation, () => runScenario(platform, view, settings));
   if (!hasCrashed) return false;
-  const { acknowledged, pending } = witness;
-  const member = await machine.scheduler.run(ready(machine.boot()));
+  const { acknowledged, pending } = view;
+  const member = await machine.scheduler.run(startReady(machine.boot()));
   const found = keyspace(member);
   const outcomes = [acknowledged, ...(pending === undefined ? [] : [pending])].map(sorted);
-  // Not as maps: a search in a list takes any two maps for equal.
+  // Compare arrays, not maps: `toContainEqual` treats any two maps as equal.
   expect(outcomes, `power failed at operation ${operation}`).toContainEqual(sorted(found));
-  // It goes on living: a write after the crash is there after one more restart.
+  // The member still works: a write after the crash survives another restart.
   await machine.scheduler.run(put(member, "after", "crash"));
   await machine.scheduler.run(member.stop());
-  const again = await machine.scheduler.run(ready(machine.boot()));
+  const again = await machine.scheduler.run(startReady(machine.boot()));
   expect(keyspace(again)).toEqual(new Map([...found, ["after", "crash"]]));
   await machine.scheduler.run(again.stop());
   return true;
 }
 
-test("power fails at every disk operation: nothing acknowledged is lost, nothing is invented", async () => {
+test("a power failure at any disk operation loses no acknowledged write and invents none", async () => {
   let operation = 1;
   while (await crashAt(operation)) operation++;
-  // The life is long enough to be worth it, and the loop did not end by accident.
+  // Guards against the loop ending early.
   expect(operation).toBeGreaterThan(60);
 }, 240_000);
 
-test("the check notices a loss: a member that does not sync is caught", async () => {
+test("the check detects the data loss of a member that does not fsync", async () => {
   const losses: unknown[] = [];
   for (let operation = 1; operation < 200; operation++) {
     try {
-      if (!(await crashAt(operation, careless))) break;
+      if (!(await crashAt(operation, withoutFsync))) break;
     } catch (error) {
       losses.push(error);
     }

@@ -1,6 +1,6 @@
 /**
- * `--force-new-cluster` on what is left of three members that were killed. Everything that clients have an answer for is there
- * afterwards, also when the power fails in the middle, and when log and database are copies of different moments.
+ * `--force-new-cluster` on a survivor of three killed members. Every acknowledged write survives, even if the power
+ * fails during the start, or if the WAL and the database were copied at different times.
  */
 import { beforeAll, expect, test } from "vitest";
 import type { DirectoryInode, Inode } from "../../src/platform/virtual/drive.ts";
@@ -19,11 +19,11 @@ const forced = memberConfig({ ...settings, forceNewCluster: true });
 const puts = 40;
 const keys = Array.from({ length: puts }, (_, number) => `key-${number}`);
 
-/** The leader's volumes: halfway, right after the last answer, and when its database has caught up with that. */
+/** The leader's volume halfway through the writes, right after the last response, and after its next backend commit. */
 let halfway: VirtualMachine;
 let end: VirtualMachine;
 let settled: VirtualMachine;
-/** A follower's, right after the last answer. */
+/** A follower's volume, right after the last response. */
 let follower: VirtualMachine;
 
 beforeAll(async () => {
@@ -38,7 +38,7 @@ beforeAll(async () => {
     if (number === puts / 2) halfway = machineWith(leader.drive.root);
     await write(keys.slice(number, number + 4));
   }
-  // The third member may be a moment behind the other two.
+  // The third member may lag slightly.
   await wait(2);
   end = machineWith(leader.drive.root);
   follower = machineWith(other.drive.root);
@@ -52,85 +52,85 @@ function machineWith(volume: DirectoryInode, seed = 1): VirtualMachine {
   return machine;
 }
 
-/** The log of one moment beside the database of a later one. */
+/** An older WAL with a newer database. */
 function mixed(seed?: number): VirtualMachine {
   const machine = machineWith(halfway.drive.root, seed);
   const directoryOf = (from: VirtualMachine): DirectoryInode => {
     const inode: Inode | undefined = from.drive.find("/data/member/snap");
-    if (inode?.kind !== "directory") throw new Error("a member has a directory of snapshots");
+    if (inode?.kind !== "directory") throw new Error("the snapshot directory is missing");
     return inode;
   };
   copyContents(directoryOf(settled), directoryOf(machine));
   return machine;
 }
 
-async function ready(platform: VirtualPlatform, config = forced): Promise<Member> {
+async function startReady(platform: VirtualPlatform, config = forced): Promise<Member> {
   const member = await startMember(config, platform);
   await member.whenReady();
   return member;
 }
 
-/** Starts a cluster of one, with every key. */
-async function startWhole(machine: VirtualMachine, when = "once"): Promise<Member> {
-  const member = await machine.scheduler.run(ready(machine.boot()));
+/** Starts a single-member cluster and checks that it has every key. */
+async function startWithAllKeys(machine: VirtualMachine, when = "once"): Promise<Member> {
+  const member = await machine.scheduler.run(startReady(machine.boot()));
   const missing = keys.filter((key) => get(member, key) !== "stored");
   expect(missing, when).toEqual([]);
   expect(member.membership.members().map(({ id }) => id)).toEqual([member.memberId]);
   return member;
 }
 
-/** As {@link startWhole}; then it goes on as an ordinary member. */
-async function expectWhole(machine: VirtualMachine): Promise<void> {
-  const member = await startWhole(machine);
+/** Like {@link startWithAllKeys}, then checks that it works after a normal restart. */
+async function expectRecovered(machine: VirtualMachine): Promise<void> {
+  const member = await startWithAllKeys(machine);
   await machine.scheduler.run(put(member, "after", "it"));
   await machine.scheduler.run(member.stop());
-  const again = await machine.scheduler.run(ready(machine.boot(), plain));
+  const again = await machine.scheduler.run(startReady(machine.boot(), plain));
   expect([get(again, keys[0]), get(again, "after")]).toEqual(["stored", "it"]);
   await machine.scheduler.run(again.stop());
 }
 
-test("a survivor keeps its whole log, whether it led or followed", async () => {
-  await expectWhole(machineWith(end.drive.root));
-  await expectWhole(machineWith(follower.drive.root));
+test("a survivor keeps its whole Raft log, whether it was leader or follower", async () => {
+  await expectRecovered(machineWith(end.drive.root));
+  await expectRecovered(machineWith(follower.drive.root));
 });
 
-test("a learner that is left becomes a voter", async () => {
+test("a surviving learner becomes a voter", async () => {
   const cluster = await VirtualCluster.found(1, settings);
   const learner = await cluster.addLearner();
   for (const key of keys) await cluster.run(put(cluster.members[0].member, key, "stored"));
   await cluster.scheduler.runUntil(() => get(learner.member, keys.at(-1)!) === "stored");
-  await expectWhole(machineWith(learner.drive.root));
+  await expectRecovered(machineWith(learner.drive.root));
 });
 
-test("a database that is ahead of the log is refused, and untouched, until the cluster is given up", async () => {
+test("a member refuses to start on a database that is ahead of the WAL, until --force-new-cluster is given", async () => {
   const machine = mixed();
-  await expect(machine.scheduler.run(ready(machine.boot(), plain))).rejects.toThrow("--force-new-cluster");
-  await expectWhole(machine);
+  await expect(machine.scheduler.run(startReady(machine.boot(), plain))).rejects.toThrow("--force-new-cluster");
+  await expectRecovered(machine);
 });
 
 test.each([
-  ["the log is whole", () => machineWith(end.drive.root)],
-  ["the database is ahead of the log", mixed],
-])("%s: without any file of a raft snapshot the database is enough", async (_what, machineOf) => {
+  ["the WAL is complete", () => machineWith(end.drive.root)],
+  ["the database is ahead of the WAL", mixed],
+])("%s: the database suffices without any Raft snapshot file", async (_what, machineOf) => {
   const machine = machineOf();
   const disk = machine.boot().disk;
   const snapshots = disk.list("/data/member/snap").filter((name) => name.endsWith(".snap"));
   expect(snapshots).not.toEqual([]);
   for (const name of snapshots) disk.remove(`/data/member/snap/${name}`);
-  await expectWhole(machine);
+  await expectRecovered(machine);
 });
 
-test("a start that is refused for its flags leaves the log as it was", async () => {
+test("a start that fails because of invalid flags leaves the WAL unchanged", async () => {
   const machine = mixed();
   const { disk } = machine.boot();
   const segments = disk.list("/data/member/wal");
-  const refused = memberConfig({ ...forced, authToken: "jwt,pub-key=/missing" });
-  await expect(machine.scheduler.run(ready(machine.boot(), refused))).rejects.toThrow();
+  const invalid = memberConfig({ ...forced, authToken: "jwt,pub-key=/missing" });
+  await expect(machine.scheduler.run(startReady(machine.boot(), invalid))).rejects.toThrow();
   expect(disk.list("/data/member/wal")).toEqual(segments);
-  await expectWhole(machine);
+  await expectRecovered(machine);
 });
 
-test("a database of another cluster is refused before anything is written, and the right one works afterwards", async () => {
+test("a database of another cluster is rejected before anything is written, and the correct database works afterwards", async () => {
   const machine = machineWith(halfway.drive.root);
   const other = await VirtualCluster.found(1, { ...settings, initialClusterToken: "another" });
   const [{ drive, member }] = other.members;
@@ -138,22 +138,22 @@ test("a database of another cluster is refused before anything is written, and t
   await other.run(member.stop());
   const snapshots = (of: VirtualMachine["drive"]): DirectoryInode => of.find("/data/member/snap") as DirectoryInode;
   copyContents(snapshots(drive), snapshots(machine.drive));
-  await expect(machine.scheduler.run(ready(machine.boot()))).rejects.toThrow("another cluster");
+  await expect(machine.scheduler.run(startReady(machine.boot()))).rejects.toThrow("another cluster");
   copyContents(snapshots(settled.drive), snapshots(machine.drive));
-  await expectWhole(machine);
+  await expectRecovered(machine);
 });
 
 test.each([
-  ["the log is whole", (seed: number) => machineWith(end.drive.root, seed)],
-  ["the database is ahead of the log", mixed],
-])("%s: the power may fail at every disk operation, and it can be done again", async (_what, machineOf) => {
+  ["the WAL is complete", (seed: number) => machineWith(end.drive.root, seed)],
+  ["the database is ahead of the WAL", mixed],
+])("%s: the start can be repeated after a power failure at any disk operation", async (_what, machineOf) => {
   for (let operation = 1; ; operation++) {
     const machine = machineOf(operation);
     const platform = machine.boot();
-    if (!(await machine.crashDuring(platform, operation, () => ready(platform)))) {
+    if (!(await machine.crashDuring(platform, operation, () => startReady(platform)))) {
       expect(operation).toBeGreaterThan(10);
       return;
     }
-    await startWhole(machine, `power failed at operation ${operation}`);
+    await startWithAllKeys(machine, `power failed at operation ${operation}`);
   }
 });

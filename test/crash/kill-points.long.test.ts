@@ -1,6 +1,6 @@
 /**
- * Real processes killed at every failpoint on the way of a write, a compaction, a defragmentation and a received snapshot,
- * and in the middle of such work.
+ * Kills real processes at every failpoint of a write, a compaction, a defragmentation and a snapshot installation, and
+ * at random times during such work.
  */
 import { setTimeout } from "node:timers/promises";
 import { test } from "vitest";
@@ -16,8 +16,8 @@ import {
   type Work,
 } from "./killed-member.ts";
 
-/** Points that any write passes sooner or later. */
-const ofWrites: FailpointName[] = [
+/** Failpoints that a continuous write load eventually reaches. */
+const writePoints: FailpointName[] = [
   "raftBeforeSave",
   "walBeforeSync",
   "walAfterSync",
@@ -35,7 +35,7 @@ const ofWrites: FailpointName[] = [
   "afterCommit",
   "raftBeforeWALSaveSnaphot",
 ];
-const ofCompactions: FailpointName[] = [
+const compactionPoints: FailpointName[] = [
   "compactBeforeCommitScheduledCompact",
   "compactAfterCommitScheduledCompact",
   "compactBeforeCommitBatch",
@@ -43,8 +43,8 @@ const ofCompactions: FailpointName[] = [
   "compactBeforeSetFinishedCompact",
   "compactAfterSetFinishedCompact",
 ];
-const ofDefragmentations: FailpointName[] = ["defragBeforeCopy", "defragBeforeRename"];
-const ofReceivedSnapshots: FailpointName[] = [
+const defragPoints: FailpointName[] = ["defragBeforeCopy", "defragBeforeRename"];
+const snapshotPoints: FailpointName[] = [
   "raftBeforeSaveSnap",
   "raftBeforeWALSaveSnaphot",
   "raftAfterSaveSnap",
@@ -55,18 +55,18 @@ const ofReceivedSnapshots: FailpointName[] = [
   "raftAfterApplySnap",
 ];
 
-test("killed at every point on the way of a write", () =>
-  killInEach(ofWrites.map((point) => ({ what: point, point }))));
+test("a member recovers from a crash at every failpoint of a write", () =>
+  killInEach(writePoints.map((point) => ({ what: point, point }))));
 
-test("killed at every point of a compaction and of a defragmentation, while clients write", () =>
+test("a member recovers from a crash at every failpoint of a compaction and a defragmentation, under write load", () =>
   killInEach([
-    ...ofCompactions.map((point) => ({ what: point, point, work: compact })),
-    ...ofDefragmentations.map((point) => ({ what: point, point, work: defragment })),
+    ...compactionPoints.map((point) => ({ what: point, point, work: compact })),
+    ...defragPoints.map((point) => ({ what: point, point, work: defragment })),
   ]));
 
-test("killed up to 20 ms after a compaction, a defragmentation or a snapshot has begun", () => {
+test("a member recovers from SIGKILL up to 20 ms into a compaction, a defragmentation or a snapshot", () => {
   const random = new SeededRandom(1);
-  /** In the middle of the work, somewhere. */
+  /** Kills the member at a random time during the work. */
   const killedIn =
     (work: Work): Work =>
     async (client, server) => {
@@ -82,8 +82,8 @@ test("killed up to 20 ms after a compaction, a defragmentation or a snapshot has
   return killInEach(rounds);
 });
 
-test("etcdutl defrag killed at each of its points leaves the old file, and what is left over goes away", () =>
-  killDefragInEach(ofDefragmentations));
+test("a crash of etcdutl defrag at any failpoint keeps the old file, and the next start removes the temporary file", () =>
+  killDefragInEach(defragPoints));
 
-test("a follower killed at every point of a received snapshot catches up, and has what the others have", () =>
-  killReceiverInEach(ofReceivedSnapshots));
+test("a follower that crashes at any failpoint of a snapshot installation catches up and matches its peers", () =>
+  killReceiverInEach(snapshotPoints));

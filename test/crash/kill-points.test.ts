@@ -1,6 +1,6 @@
 /**
- * Real processes killed at failpoints: one of each kind. `kill-points.long.test.ts` has every point that there is, and kills
- * between them.
+ * Kills real processes at one failpoint of each kind. `kill-points.long.test.ts` covers every failpoint, and random
+ * times.
  */
 import { test } from "vitest";
 import { patienceMs } from "../support/process.ts";
@@ -8,20 +8,25 @@ import { compact, defragment, killDefragInEach, killInEach, killReceiverInEach }
 
 const options = { timeout: 4 * patienceMs };
 
-test("killed before and after a write is durable, in a commit, a compaction and a defragmentation", options, () =>
-  killInEach([
-    { what: "before the log is synced", point: "walBeforeSync" },
-    { what: "after it", point: "raftAfterSave" },
-    { what: "in a commit", point: "commitAfterPreCommitHook" },
-    { what: "in a compaction", point: "compactAfterCommitBatch", work: compact },
-    { what: "in a defragmentation", point: "defragBeforeRename", work: defragment },
-  ]),
+test(
+  "a member recovers from a crash around a WAL fsync, in a commit, a compaction and a defragmentation",
+  options,
+  () =>
+    killInEach([
+      { what: "before the WAL fsync", point: "walBeforeSync" },
+      { what: "after the WAL fsync", point: "raftAfterSave" },
+      { what: "in a commit", point: "commitAfterPreCommitHook" },
+      { what: "in a compaction", point: "compactAfterCommitBatch", work: compact },
+      { what: "in a defragmentation", point: "defragBeforeRename", work: defragment },
+    ]),
 );
 
-test("etcdutl defrag killed at its end leaves the old file, and what is left over goes away", options, () =>
-  killDefragInEach(["defragBeforeRename"]),
+test(
+  "a crash of etcdutl defrag before its rename keeps the old file, and the next start removes the temporary file",
+  options,
+  () => killDefragInEach(["defragBeforeRename"]),
 );
 
-test("a follower killed while it takes over a received snapshot catches up", options, () =>
+test("a follower that crashes while it installs a snapshot catches up", options, () =>
   killReceiverInEach(["applyAfterOpenSnapshot"]),
 );

@@ -1,6 +1,6 @@
 /**
- * Members that are killed again and again, at failpoints or in the middle of work: what was acknowledged is there after the
- * next start, and revisions read as they read before.
+ * Repeatedly kills members, at failpoints or during work. After each restart, acknowledged writes must be present and
+ * old revisions must be unchanged.
  */
 import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
@@ -21,35 +21,35 @@ import {
   temporaryFolder,
 } from "../support/process.ts";
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-/** What happens beside the writes; may fail, as the server dies in it. */
+/** Runs concurrently with the writes. It may fail, because the server is killed. */
 export type Work = (client: Client, server: ServerProcess) => Promise<unknown>;
 
 export interface Round {
   readonly what: string;
-  /** Where the member dies. Without it the work kills it. */
+  /** The failpoint at which the member crashes. If omitted, `work` must kill it. */
   readonly point?: FailpointName;
   readonly work?: Work;
 }
 
-/** Starts a member, lets clients write, kills it, and looks on the next start at what is there; once for each round. */
+/** For each round: starts the member, writes, kills it, and checks its data after the restart. */
 export async function killInEach(rounds: readonly Round[]): Promise<void> {
   const folder = temporaryFolder();
-  let running: Running | undefined;
-  let witness: Witness | undefined;
+  let running: RunningServer | undefined;
+  let observation: Observation | undefined;
   try {
     for (const { what, point, work } of [...rounds, { what: "the end", work: kill }] as readonly Round[]) {
-      running = await Running.start(folder);
+      running = await RunningServer.start(folder);
       const { client, server } = running;
-      if (witness !== undefined) await check(client, witness, `before ${what}`);
+      if (observation !== undefined) await check(client, observation, `before ${what}`);
       for (let number = 0; number < 100; number++) await put(client, `key-${number % 17}`, `${what} start ${number}`);
-      witness = await look(client);
+      observation = await observe(client);
       if (point !== undefined) await running.arm(point);
-      const writing = writeOn(client, what, witness);
+      const writing = writeUntilKilled(client, what, observation);
       const working = work?.(client, server).catch(() => undefined);
-      await running.died();
+      await running.waitForExit();
       await Promise.all([writing, working]);
     }
   } finally {
@@ -61,12 +61,12 @@ export async function killInEach(rounds: readonly Round[]): Promise<void> {
 const kill: Work = async (_client, server) => server.signal("SIGKILL");
 
 export const compact: Work = async (client) => {
-  const { header } = await client.call(methods.range, { key: Uint8Array.of(1) }, within);
-  // What the witness looks at later is above.
-  await client.call(methods.compact, { revision: (header?.revision ?? 0n) - 50n, physical: true }, within);
+  const { header } = await client.call(methods.range, { key: Uint8Array.of(1) }, callOptions);
+  // The revision that is checked later stays above the compaction.
+  await client.call(methods.compact, { revision: (header?.revision ?? 0n) - 50n, physical: true }, callOptions);
 };
 
-export const defragment: Work = (client) => client.call(methods.defragment, {}, within);
+export const defragment: Work = (client) => client.call(methods.defragment, {}, callOptions);
 
 export const saveSnapshot: Work = async (client) => {
   const stream = await client.open(methods.snapshot);
@@ -75,7 +75,7 @@ export const saveSnapshot: Work = async (client) => {
   for await (const part of stream) expect(part.blob.length).toBeGreaterThan(0);
 };
 
-class Running {
+class RunningServer {
   readonly server: ServerProcess;
   readonly client: Client;
   readonly #failpoints: string;
@@ -86,7 +86,7 @@ class Running {
     this.#failpoints = failpoints;
   }
 
-  static async start(folder: string): Promise<Running> {
+  static async start(folder: string): Promise<RunningServer> {
     const [port] = await freePorts(1);
     const failpoints = `127.0.0.1:${port}`;
     const server = await ServerProcess.start({
@@ -94,7 +94,7 @@ class Running {
       args: ["--snapshot-count=60", "--compaction-batch-limit=20", "--backend-batch-interval=20ms"],
       env: { GOFAIL_HTTP: failpoints, ETCD_VERIFY: "all" },
     });
-    return new Running(server, failpoints);
+    return new RunningServer(server, failpoints);
   }
 
   async arm(point: FailpointName): Promise<void> {
@@ -102,14 +102,14 @@ class Running {
     expect(status).toBe(204);
   }
 
-  async died(): Promise<void> {
+  async waitForExit(): Promise<void> {
     await this.server.ends();
     this.client.close();
   }
 }
 
-/** What a client saw: a revision and all pairs at it, and writes that came later. */
-interface Witness {
+/** What a client observed: a revision, a hash of all pairs at that revision, and the later writes. */
+interface Observation {
   readonly revision: number;
   readonly pairs: string;
   readonly acknowledged: Map<string, string>;
@@ -117,20 +117,20 @@ interface Witness {
 }
 
 async function pairsAt(client: Client, revision: number): Promise<string> {
-  const { kvs } = await client.call(methods.range, { ...everything, revision: BigInt(revision) }, within);
+  const { kvs } = await client.call(methods.range, { ...everything, revision: BigInt(revision) }, callOptions);
   const hash = createHash("sha256");
   for (const { key, value, modRevision } of kvs) hash.update(`${modRevision} `).update(key).update(value);
   return hash.digest("hex");
 }
 
-async function look(client: Client): Promise<Witness> {
-  const { header } = await client.call(methods.range, { key: Uint8Array.of(1) }, within);
+async function observe(client: Client): Promise<Observation> {
+  const { header } = await client.call(methods.range, { key: Uint8Array.of(1) }, callOptions);
   const revision = Number(header?.revision);
   return { revision, pairs: await pairsAt(client, revision), acknowledged: new Map(), sent: new Map() };
 }
 
-/** Writes until the server is gone. */
-async function writeOn(client: Client, round: string, { acknowledged, sent }: Witness): Promise<void> {
+/** Writes until the server has exited. */
+async function writeUntilKilled(client: Client, round: string, { acknowledged, sent }: Observation): Promise<void> {
   try {
     for (let number = 0; ; number++) {
       const [key, value] = [`key-${number % 17}`, `${round} ${number}`];
@@ -139,24 +139,28 @@ async function writeOn(client: Client, round: string, { acknowledged, sent }: Wi
       acknowledged.set(key, value);
     }
   } catch {
-    // Killed: what became of the last write is unknown.
+    // The server was killed, so the outcome of the last write is unknown.
   }
 }
 
-async function check(client: Client, { revision, pairs, acknowledged, sent }: Witness, what: string): Promise<void> {
+async function check(
+  client: Client,
+  { revision, pairs, acknowledged, sent }: Observation,
+  what: string,
+): Promise<void> {
   expect(await pairsAt(client, revision), what).toBe(pairs);
   for (const [key, value] of acknowledged) {
     expect([value, sent.get(key)], `${key} ${what}`).toContain(await get(client, key));
   }
 }
 
-/** `etcdutl defrag` dies at each point: the old file stays, and the next start removes what is left over. */
+/** Crashes `etcdutl defrag` at each failpoint. The old file must stay, and the next start must remove the temporary file. */
 export async function killDefragInEach(points: readonly FailpointName[]): Promise<void> {
   const folder = temporaryFolder();
-  let running = await Running.start(folder);
+  let running = await RunningServer.start(folder);
   try {
     for (let number = 0; number < 100; number++) await put(running.client, `key-${number % 17}`, `${number}`);
-    const witness = await look(running.client);
+    const observation = await observe(running.client);
     running.client.close();
     await running.server.stop();
     const dataDir = join(folder, "data");
@@ -165,8 +169,8 @@ export async function killDefragInEach(points: readonly FailpointName[]): Promis
       const { stderr } = runToEnd(program("etcdutl"), ["defrag", `--data-dir=${dataDir}`], { env });
       expect(stderr).toContain(`panic: failpoint panic: ${point}`);
     }
-    running = await Running.start(folder);
-    await check(running.client, witness, "after etcdutl defrag");
+    running = await RunningServer.start(folder);
+    await check(running.client, observation, "after etcdutl defrag");
     running.client.close();
     expect(readdirSync(join(dataDir, "member/snap")).filter((name) => name.startsWith("db.tmp"))).toEqual([]);
   } finally {
@@ -175,7 +179,7 @@ export async function killDefragInEach(points: readonly FailpointName[]): Promis
   }
 }
 
-/** A follower dies at each point of a snapshot that it receives, catches up, and has what the others have. */
+/** Crashes a follower at each failpoint of a snapshot installation. It must catch up and match its peers' hashes. */
 export async function killReceiverInEach(points: readonly FailpointName[]): Promise<void> {
   const args = ["--snapshot-count=20", "--experimental-snapshot-catchup-entries=5"];
   const cluster = await TestCluster.found([undefined, undefined, undefined], args);
@@ -187,8 +191,8 @@ export async function killReceiverInEach(points: readonly FailpointName[]): Prom
       const client = connect(leader.endpoint);
       for (let number = 0; number < 80; number++) await put(client, `key-${number % 7}`, `${point} ${number}`);
       client.close();
-      // Started again the others have in memory only what is behind their last snapshot. One that has sent a snapshot
-      // keeps more of its log for half a minute.
+      // After a restart, the peers hold in memory only the entries after their last snapshot. Without the restart, a
+      // member that has sent a snapshot retains more of its Raft log for half a minute.
       const others = cluster.members.filter((member) => member !== follower);
       await Promise.all(others.map((member) => member.kill()));
       await Promise.all(others.map((member) => cluster.start(member)));

@@ -1,10 +1,10 @@
-/** Many lost clusters, each with disks of its own fate: see sim/run/lost-cluster.ts. */
+/** Many total cluster losses with different disk failures; see sim/run/lost-cluster.ts. */
 import { expect, test } from "vitest";
 import { type Fate, loseCluster } from "../../sim/run/lost-cluster.ts";
 
 const seeds = 50;
 
-test("every answered write that a sound disk holds is in the recovered cluster", async () => {
+test("every acknowledged write on an intact disk is in the recovered cluster", async () => {
   const seen = new Set<Fate>();
   let recovered = 0;
   for (let seed = 100; seed < 100 + seeds; seed++) {

@@ -1,7 +1,6 @@
 /**
- * The power fails at every disk operation of a piece of maintenance in turn. What the drive then holds is the state of
- * before or the state of after: a start works, every revision that the work does not touch has the hash that it had, and
- * the same work, done again, succeeds.
+ * Cuts the power at each disk operation of a maintenance task. The drive must then hold either the old or the new
+ * state: the member starts, every unaffected revision keeps its hash, and repeating the task succeeds.
  */
 import { expect, test } from "vitest";
 import { parseTarget } from "../../src/cli/etcdutl/commands/migrate.ts";
@@ -19,7 +18,7 @@ import { overwrite } from "../support/overwritten-log.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
 
 const database = "/data/member/snap/db";
-// With a raft snapshot the name of the database is durable; before, the log alone would be enough.
+// A Raft snapshot makes the database's directory entry durable. Before the first one, the WAL alone would suffice.
 const config = memberConfig({
   dataDir: "/data",
   backendBatchIntervalMs: 20,
@@ -27,21 +26,21 @@ const config = memberConfig({
   snapshotCount: 25,
 });
 const puts = 60;
-/** Revisions up to here are compacted by the test about that; those above are never touched. */
+/** The compaction test compacts at this revision. Later revisions are never affected. */
 const compacted = 35;
 
-async function ready(platform: VirtualPlatform): Promise<Member> {
+async function startReady(platform: VirtualPlatform): Promise<Member> {
   const member = await startMember(config, platform);
   await member.whenReady();
   return member;
 }
 
-/** What must not change, whatever becomes of the work. */
+/** The data that is compared before and after a crash. */
 interface Facts {
   readonly revision: number;
-  /** Of all pairs at that revision. */
+  /** The SHA-256 of all pairs at `revision`. */
   readonly pairs: string;
-  /** HashKV at that revision, which the compact revision is part of. */
+  /** HashKV at `revision`; it depends on the compacted revision. */
   readonly hash: number;
 }
 
@@ -50,7 +49,7 @@ function factsOf(member: Member, revision: number): Facts {
 }
 
 async function fill(platform: VirtualPlatform): Promise<Facts> {
-  const member = await ready(platform);
+  const member = await startReady(platform);
   for (let number = 0; number < puts; number++) await put(member, `key-${number % 7}`, `value-${number}`.repeat(40));
   const facts = factsOf(member, member.store.currentRevision);
   await member.stop();
@@ -59,11 +58,11 @@ async function fill(platform: VirtualPlatform): Promise<Facts> {
 
 interface Maintenance {
   readonly name: string;
-  /** What makes the work necessary. */
+  /** Corrupts the files, so that the task is necessary. */
   damage?(platform: VirtualPlatform): void;
-  /** On a directory that no process uses. May be done again. */
+  /** Runs on a data directory that is not in use. It must be repeatable. */
   work(platform: VirtualPlatform): Promise<void>;
-  /** Fewest disk operations it takes: the loop must not end by accident. */
+  /** The minimum number of disk operations; guards against the loop ending early. */
   readonly operationsMin: number;
 }
 
@@ -78,7 +77,7 @@ const maintenance: Maintenance[] = [
     name: "compaction",
     operationsMin: 20,
     async work(platform) {
-      const member = await ready(platform);
+      const member = await startReady(platform);
       const request = CompactionRequest.encode({ revision: BigInt(compacted), physical: true }).finish();
       if (member.store.compactRevision < compacted) await propose(member, "compaction", request);
       while (member.store.pendingCompactions > 0) {
@@ -91,9 +90,9 @@ const maintenance: Maintenance[] = [
     name: "defragmentation of a running member",
     operationsMin: 20,
     async work(platform) {
-      const member = await ready(platform);
+      const member = await startReady(platform);
       const defragmented = member.backend.defragment();
-      // Writes go on meanwhile; whether these are there is not looked at, as the facts are about what was before.
+      // Concurrent writes. They are not checked, because the facts cover only earlier revisions.
       for (let number = 0; number < 5; number++) void put(member, `during-${number}`, "x").catch(() => undefined);
       await defragmented;
       await member.stop();
@@ -119,14 +118,14 @@ const maintenance: Maintenance[] = [
     },
   },
   {
-    name: "mending of an overwritten log",
+    name: "repair of an overwritten WAL",
     operationsMin: 12,
     damage({ disk }) {
       const segment = "/data/member/wal/0000000000000000-0000000000000000.wal";
       overwrite(disk, segment, { fate: "repeated" }, { fate: "placed", records: 6 });
     },
     async work(platform) {
-      const member = await ready(platform);
+      const member = await startReady(platform);
       await member.stop();
       const names = platform.disk.list("/data/member/wal").toSorted();
       expect(names).toEqual([expect.stringMatching(/wal\.broken$/), expect.stringMatching(/^0{15}1-.*wal$/)]);
@@ -134,27 +133,27 @@ const maintenance: Maintenance[] = [
   },
 ];
 
-/** As an operator may find the file: every page of it is right. */
-function expectSound({ disk }: VirtualPlatform, what: string): void {
+/** Checks every page of the database file, before a restart could repair it. */
+function expectValidDatabase({ disk }: VirtualPlatform, what: string): void {
   const db = BoltDb.open(disk, database, { readOnly: true });
   expect(checkDatabase(db), what).toEqual([]);
   db.close();
 }
 
-/** The work without a crash, and the facts after it. */
-async function finished(maintenance: Maintenance): Promise<{ before: Facts; after: Facts }> {
+/** Runs the task without a crash, and returns the facts before and after it. */
+async function runWithoutCrash(maintenance: Maintenance): Promise<{ before: Facts; after: Facts }> {
   const machine = new VirtualMachine(0);
   const before = await machine.scheduler.run(fill(machine.boot()));
   maintenance.damage?.(machine.boot());
   await machine.scheduler.run(maintenance.work(machine.boot()));
-  const member = await machine.scheduler.run(ready(machine.boot()));
+  const member = await machine.scheduler.run(startReady(machine.boot()));
   return { before, after: factsOf(member, before.revision) };
 }
 
 test.each(maintenance)(
-  "$name: the old or the new state wherever the power fails",
+  "$name: a power failure at any disk operation leaves the old or the new state",
   async (maintenance) => {
-    const { before, after } = await finished(maintenance);
+    const { before, after } = await runWithoutCrash(maintenance);
     const seen = new Set<number>();
     let operation = 1;
     for (; ; operation++) {
@@ -164,15 +163,15 @@ test.each(maintenance)(
       const platform = machine.boot();
       if (!(await machine.crashDuring(platform, operation, () => maintenance.work(platform)))) break;
       const what = `power failed at operation ${operation}`;
-      expectSound(machine.boot(), what);
-      const member = await machine.scheduler.run(ready(machine.boot()));
+      expectValidDatabase(machine.boot(), what);
+      const member = await machine.scheduler.run(startReady(machine.boot()));
       const found = factsOf(member, before.revision);
       expect([before, after], what).toContainEqual(found);
       seen.add(found.hash);
       await machine.scheduler.run(member.stop());
-      // Once more, to its end.
+      // Repeat the task to completion.
       await machine.scheduler.run(maintenance.work(machine.boot()));
-      const again = await machine.scheduler.run(ready(machine.boot()));
+      const again = await machine.scheduler.run(startReady(machine.boot()));
       expect(factsOf(again, before.revision), what).toEqual(after);
       await machine.scheduler.run(again.stop());
     }

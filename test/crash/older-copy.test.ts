@@ -5,7 +5,7 @@ import { copyContents } from "../support/copied-drive.ts";
 import { put } from "../support/member.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 
-test("a member on an older copy of its data directory stops, and says so", async () => {
+test("a member started on an older copy of its data directory stops with a log mismatch error", async () => {
   const cluster = await VirtualCluster.found(3);
   const leader = await cluster.leader();
   const target = cluster.members.find((member) => member !== leader)!;

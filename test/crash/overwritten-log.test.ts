@@ -1,6 +1,6 @@
 /**
- * Logs that versions up to 0.1.0 have written over on a busy machine: the start mends them, and nothing that was acknowledged is
- * lost. Processes on real files.
+ * WALs that versions up to 0.1.0 partly overwrote on a busy machine. A member repairs them at startup without losing an
+ * acknowledged write. These tests use real processes and files.
  */
 import { cpSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,9 +21,9 @@ import {
 } from "../support/process.ts";
 
 const { disk } = testPlatform();
-const mended = "repaired a WAL that an earlier version had partly overwritten";
+const repairedMessage = "repaired a WAL that an earlier version had partly overwritten";
 const everyKey = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
-/** The database gets nothing more from here on. */
+/** Flags that prevent further backend commits. */
 const neverCommits = ["--backend-batch-interval=1h", "--backend-batch-limit=1000000"];
 const zeros = 512 << 10;
 
@@ -45,7 +45,7 @@ function read(endpoint: string): Promise<Contents> {
   });
 }
 
-/** The segments of a log, oldest first. */
+/** The WAL segments, oldest first. */
 function segmentsOf(dataDir: string): string[] {
   const directory = join(dataDir, "member/wal");
   const names = readdirSync(directory).filter((name) => name.endsWith(".wal"));
@@ -59,23 +59,23 @@ async function write(endpoint: string, name: string, count: number, size = 40): 
 }
 
 describe("one member", () => {
-  interface Sound {
+  interface Baseline {
     readonly dataDir: string;
     readonly contents: Contents;
   }
   const folder = temporaryFolder();
   let ports: Ports;
-  let plain: Sound;
-  let withSnapshots: Sound;
-  let long: Sound;
+  let plain: Baseline;
+  let withSnapshots: Baseline;
+  let long: Baseline;
   let copies = 0;
   let running: ServerProcess | undefined;
 
   const start = (dataDir: string, ...args: string[]): Promise<ServerProcess> =>
     ServerProcess.start({ dataDir, ports, args });
 
-  /** Stopped with most of its data in the database, then killed with some in the log alone. */
-  async function live(name: string, puts: number, size: number, ...args: string[]): Promise<Sound> {
+  /** Creates a data directory with most writes in the database and the last ones only in the WAL. */
+  async function createBaseline(name: string, puts: number, size: number, ...args: string[]): Promise<Baseline> {
     const dataDir = join(folder, name);
     let server = await start(dataDir, ...args);
     await write(server.endpoint, "early", puts, size);
@@ -90,9 +90,9 @@ describe("one member", () => {
   beforeAll(async () => {
     const [client, peer] = await freePorts(2);
     ports = { client, peer };
-    plain = await live("plain", 60, 15_000);
-    withSnapshots = await live("snapshots", 60, 100, "--snapshot-count=25");
-    long = await live("long", 70, 1_000_000);
+    plain = await createBaseline("plain", 60, 15_000);
+    withSnapshots = await createBaseline("snapshots", 60, 100, "--snapshot-count=25");
+    long = await createBaseline("long", 70, 1_000_000);
     expect(segmentsOf(long.dataDir).length).toBe(2);
   });
   afterEach(async () => {
@@ -101,13 +101,13 @@ describe("one member", () => {
   });
   afterAll(() => removeFolder(folder));
 
-  function copyOf(sound: Sound): string {
+  function copyOf(baseline: Baseline): string {
     const dataDir = join(folder, `copy-${copies++}`);
-    cpSync(sound.dataDir, dataDir, { recursive: true });
+    cpSync(baseline.dataDir, dataDir, { recursive: true });
     return dataDir;
   }
 
-  async function expectAll(dataDir: string, { contents }: Sound): Promise<ServerProcess> {
+  async function expectAll(dataDir: string, { contents }: Baseline): Promise<ServerProcess> {
     const server = await start(dataDir);
     running = server;
     const found = await read(server.endpoint);
@@ -118,26 +118,29 @@ describe("one member", () => {
 
   const repeated = { fate: "repeated" } as const;
   const placed = { fate: "placed", records: 6 } as const;
-  const cases: [string, () => Sound, number, Batch[]][] = [
-    ["a batch lies over the beginning", () => plain, 0, [repeated, placed]],
-    ["several batches behind each other", () => plain, 0, [repeated, placed, repeated, repeated, placed]],
-    ["the newest ones lie there alone", () => plain, 0, [repeated, { fate: "misplaced", records: 8 }]],
-    ["behind a raft snapshot", () => withSnapshots, 0, [repeated, placed]],
+  const cases: [string, () => Baseline, number, Batch[]][] = [
+    ["a batch overwrites the beginning", () => plain, 0, [repeated, placed]],
+    ["several consecutive batches", () => plain, 0, [repeated, placed, repeated, repeated, placed]],
+    ["the newest records are only at the beginning", () => plain, 0, [repeated, { fate: "misplaced", records: 8 }]],
+    ["after a Raft snapshot", () => withSnapshots, 0, [repeated, placed]],
     ["the first of several segments", () => long, 0, [repeated, placed]],
     ["a later segment", () => long, 1, [repeated, placed]],
-    ["512 KiB of zeros behind the batch", () => plain, 0, [{ ...repeated, zeros }, placed]],
+    ["512 KiB of zeros after the batch", () => plain, 0, [{ ...repeated, zeros }, placed]],
   ];
 
-  test.each(cases)("%s: it starts with everything, as who it was", async (_, sound, segment, batches) => {
-    const dataDir = copyOf(sound());
-    overwrite(disk, segmentsOf(dataDir)[segment], ...batches);
-    const server = await expectAll(dataDir, sound());
-    expect(server.lines.join("\n")).toContain(mended);
-    // What it leaves fits together (ETCD_VERIFY).
-    expect(await server.stop()).toBe(0);
-  });
+  test.each(cases)(
+    "%s: the member starts with all its data and its identity",
+    async (_, baseline, segment, batches) => {
+      const dataDir = copyOf(baseline());
+      overwrite(disk, segmentsOf(dataDir)[segment], ...batches);
+      const server = await expectAll(dataDir, baseline());
+      expect(server.lines.join("\n")).toContain(repairedMessage);
+      // The shutdown verifies that the files are consistent (ETCD_VERIFY).
+      expect(await server.stop()).toBe(0);
+    },
+  );
 
-  test("killed while it mends, it goes on with that", async () => {
+  test("a member that is killed during the repair resumes it", async () => {
     const dataDir = copyOf(long);
     for (const path of segmentsOf(dataDir)) overwrite(disk, path, repeated, placed);
     const killed = await ServerProcess.launch({ dataDir, ports });
@@ -147,10 +150,10 @@ describe("one member", () => {
     expect(segmentsOf(dataDir).length).toBe(1);
     await server.kill();
     const again = await expectAll(dataDir, long);
-    expect(again.lines.join("\n")).not.toContain(mended);
+    expect(again.lines.join("\n")).not.toContain(repairedMessage);
   });
 
-  test("etcdutl says what to do", () => {
+  test("etcdutl reports how to repair the WAL", () => {
     const dataDir = copyOf(plain);
     overwrite(disk, segmentsOf(dataDir)[0], repeated, placed);
     const result = runToEnd(program("etcdutl"), ["migrate", "--data-dir", dataDir, "--target-version", "3.5"]);
@@ -158,16 +161,16 @@ describe("one member", () => {
     expect(result.stderr).toContain("start the member once to repair it");
   });
 
-  const refused: [string, (path: string) => void][] = [
-    // The newest entries are in the log alone.
+  const unrepairable: [string, (path: string) => void][] = [
+    // The newest entries are only in the WAL.
     [
-      "an entry that the database has not is missing",
+      "an entry that the database lacks is missing",
       (path) => overwrite(disk, path, repeated, { fate: "lost" }, placed),
     ],
-    ["nothing else than zeros lies over the beginning", (path) => rewriteFile(disk, path, () => [{ fate: "lost" }])],
+    ["only zeros overwrite the beginning", (path) => rewriteFile(disk, path, () => [{ fate: "lost" }])],
   ];
 
-  test.each(refused)("%s: the log is refused as before, and stays as it is", async (_, damage) => {
+  test.each(unrepairable)("%s: the member refuses to start and leaves the WAL unchanged", async (_, damage) => {
     const dataDir = copyOf(plain);
     const [path] = segmentsOf(dataDir);
     damage(path);
@@ -183,26 +186,26 @@ describe("one member", () => {
   });
 });
 
-test("members of a cluster stay who they are, and get what was written meanwhile", async () => {
+test("repaired members of a cluster keep their IDs and catch up", async () => {
   const cluster = await TestCluster.found([undefined, undefined, undefined]);
-  const expectMended = async (member: ClusterMember): Promise<void> => {
+  const expectRepaired = async (member: ClusterMember): Promise<void> => {
     const before = await member.status();
-    // Its database has everything then.
+    // After a graceful shutdown its database has every entry.
     await member.stop();
     overwrite(disk, segmentsOf(member.dataDir)[0], { fate: "repeated" }, { fate: "placed" });
     await cluster.leader();
     await write(cluster.running().endpoint, "meanwhile", 20);
     await cluster.start(member);
-    expect(member.lines.join("\n")).toContain(mended);
+    expect(member.lines.join("\n")).toContain(repairedMessage);
     expect((await member.status()).memberId).toBe(before.memberId);
     expect(new Set((await cluster.hashes()).map(({ hash }) => hash)).size).toBe(1);
   };
   try {
-    const [first, , founder] = cluster.members;
+    const [first, , initialMember] = cluster.members;
     await write(first.endpoint, "early", 50);
-    await expectMended(founder);
-    // Its id does not tell whose cluster it is: the others do.
-    await expectMended(await cluster.join("m4"));
+    await expectRepaired(initialMember);
+    // A joined member cannot derive the cluster ID from its own ID, so it asks its peers.
+    await expectRepaired(await cluster.join("m4"));
   } finally {
     await cluster.close();
   }

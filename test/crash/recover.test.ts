@@ -1,6 +1,7 @@
 /**
- * `quorate recover` on what is left of three members that lost their power right behind the last answer, each case with other
- * damage. What clients have an answer for, and is on any disk, is in the new cluster; revisions do not go back.
+ * `quorate recover` on the disks of three members that lost power right after the last response, with different
+ * corruption in each test. Every acknowledged write that is on any disk must be in the new cluster, and revisions must
+ * not go back.
  */
 import { beforeAll, expect, test } from "vitest";
 import { resumeRecovery } from "../../src/tools/recovery/create-members.ts";
@@ -22,15 +23,15 @@ import { flipBit } from "../support/flip-bit.ts";
 const settings = { backendBatchIntervalMs: 20, snapshotCount: 24 };
 const keys = Array.from({ length: 60 }, (_, number) => `key-${number}`);
 
-/** The volumes of three members: in the middle of the writes, and behind the last answer. */
-interface Wreck {
+/** The volumes of three members, halfway through the writes and after the last response. */
+interface LostCluster {
   readonly cluster: VirtualCluster;
   readonly halfway: readonly VirtualDrive[];
   readonly last: readonly VirtualDrive[];
   readonly revision: number;
 }
 
-let wreck: Wreck;
+let lostCluster: LostCluster;
 
 beforeAll(async () => {
   const cluster = await VirtualCluster.found(3, settings);
@@ -41,7 +42,7 @@ beforeAll(async () => {
     await cluster.run(put(leader.member, key, "stored"));
   }
   const revision = leader.member.store.currentRevision;
-  wreck = { cluster, halfway, revision, last: cluster.members.map(({ drive }) => copyOf(drive)) };
+  lostCluster = { cluster, halfway, revision, last: cluster.members.map(({ drive }) => copyOf(drive)) };
   for (const member of cluster.members) cluster.crash(member);
 }, 60_000);
 
@@ -51,8 +52,8 @@ function copyOf(drive: VirtualDrive): VirtualDrive {
   return copy;
 }
 
-/** A machine to which disks are brought, on the network of the cluster that was lost. */
-class Rescue {
+/** The machine that runs the recovery. It has the surviving disks, and is on the lost cluster's network. */
+class RecoveryHost {
   readonly drive = new VirtualDrive({ seed: 1 });
   platform!: VirtualPlatform;
 
@@ -66,13 +67,13 @@ class Rescue {
   }
 
   boot(): void {
-    const { scheduler, internet } = wreck.cluster;
+    const { scheduler, internet } = lostCluster.cluster;
     const log = createStderrLogger("fatal", () => undefined);
     this.platform = createVirtualPlatform({ scheduler, drive: this.drive, internet, host: "10.0.9.9", seed: 1, log });
   }
 
   run<T>(promise: Promise<T>): Promise<T> {
-    return wreck.cluster.run(promise);
+    return lostCluster.cluster.run(promise);
   }
 
   prepare(options: RecoveryOptions): Promise<Prepared> {
@@ -86,7 +87,7 @@ class Rescue {
     return { prepared, directories: prepared.work!.plan.members.map(({ dataDir }) => dataDir) };
   }
 
-  /** @returns false when the recovery was over before that operation. */
+  /** @returns false if the recovery finished before that operation. */
   async crashDuring(operation: number, prepared: Prepared): Promise<boolean> {
     let isOver = false;
     let hasCrashed = false;
@@ -98,7 +99,7 @@ class Rescue {
       () => (isOver = true),
       () => undefined,
     );
-    await wreck.cluster.scheduler.runUntil(() => isOver || hasCrashed);
+    await lostCluster.cluster.scheduler.runUntil(() => isOver || hasCrashed);
     return hasCrashed;
   }
 
@@ -108,19 +109,19 @@ class Rescue {
     return source.clusterId;
   }
 
-  /** The member had `--wal-dir`. */
-  moveLog(dataDir: string, walDir: string): void {
+  /** Moves the WAL, as if the member had used `--wal-dir`. */
+  moveWal(dataDir: string, walDir: string): void {
     this.platform.disk.rename(`${dataDir}/member/wal`, walDir);
     this.drive.root.commitTo(Infinity);
   }
 
-  /** Leaves room for so much, by default for logs and no database. */
+  /** Limits the free space. The default is enough for WALs but not for a database. */
   fill(freeBytes = spareBytes): void {
     this.drive.capacity = this.drive.allocated + freeBytes;
   }
 
-  /** Changes a byte in the middle of what a file holds. */
-  damage(path: string, position: number): void {
+  /** Inverts one byte of a file. */
+  corrupt(path: string, position: number): void {
     const file = this.platform.disk.open(path, "write");
     const byte = new Uint8Array(1);
     file.readSync(byte, position);
@@ -135,9 +136,9 @@ interface Recovered {
   readonly directories: readonly string[];
 }
 
-/** Starts the new members, each on a machine of its own. */
-async function start({ drive }: Rescue, directories: readonly string[]): Promise<readonly VirtualMember[]> {
-  const { cluster } = wreck;
+/** Starts the new members, each on its own machine. */
+async function start({ drive }: RecoveryHost, directories: readonly string[]): Promise<readonly VirtualMember[]> {
+  const { cluster } = lostCluster;
   const members = cluster.members.slice(0, directories.length);
   for (const [number, directory] of directories.entries()) {
     const member = members[number];
@@ -151,67 +152,67 @@ async function start({ drive }: Rescue, directories: readonly string[]): Promise
   return members;
 }
 
-/** All keys are there on all members, and nothing has a revision that a client may have seen. */
-async function expectWhole(rescue: Rescue, directories: readonly string[], expected = keys): Promise<void> {
-  const members = await start(rescue, directories);
-  const { cluster } = wreck;
+/** Checks that all members have all keys, and that every revision a client may have seen is compacted. */
+async function expectRecovered(host: RecoveryHost, directories: readonly string[], expected = keys): Promise<void> {
+  const members = await start(host, directories);
+  const { cluster } = lostCluster;
   const leader = await cluster.leader(members);
   await cluster.run(put(leader.member, "after", "it"));
   await cluster.scheduler.runUntil(() => members.every(({ member }) => get(member, "after") === "it"));
   for (const { member } of members) {
     expect(expected.filter((key) => get(member, key) !== "stored")).toEqual([]);
-    expect(member.store.currentRevision).toBeGreaterThan(wreck.revision + 1_000_000);
-    expect(member.store.compactRevision).toBeGreaterThan(wreck.revision);
+    expect(member.store.currentRevision).toBeGreaterThan(lostCluster.revision + 1_000_000);
+    expect(member.store.compactRevision).toBeGreaterThan(lostCluster.revision);
     expect(member.membership.members()).toHaveLength(members.length);
   }
   for (const member of members) cluster.crash(member);
 }
 
-test("one disk of three is enough, and all get new directories", async () => {
-  const rescue = new Rescue({ m1: wreck.last[1] });
-  const { prepared, directories } = await rescue.recover({ from: ["/m1"] });
+test("one disk of three is enough, and every member gets a new data directory", async () => {
+  const host = new RecoveryHost({ m1: lostCluster.last[1] });
+  const { prepared, directories } = await host.recover({ from: ["/m1"] });
   expect(directories).toEqual(["/m1", "/m1/recovered/m0", "/m1/recovered/m2"]);
   const { newClusterId, oldClusterId } = prepared.work!.plan;
-  expect(rescue.platform.disk.list("/m1")).toEqual(["member", `member.before-${newClusterId}`, "recovered"]);
+  expect(host.platform.disk.list("/m1")).toEqual(["member", `member.before-${newClusterId}`, "recovered"]);
   expect(newClusterId).not.toBe(oldClusterId);
-  await expectWhole(rescue, directories);
+  await expectRecovered(host, directories);
 });
 
-test("what the members make of it when their disks are from different moments: the newest counts, the others say what they lack", async () => {
-  const rescue = new Rescue({ m0: wreck.halfway[0], m1: wreck.last[1], m2: wreck.halfway[2] });
-  const { prepared, directories } = await rescue.recover({ from: ["/m0", "/m1", "/m2"] });
+test("of disks from different times the newest is used, and the entries that the others lack are reported", async () => {
+  const host = new RecoveryHost({ m0: lostCluster.halfway[0], m1: lostCluster.last[1], m2: lostCluster.halfway[2] });
+  const { prepared, directories } = await host.recover({ from: ["/m0", "/m1", "/m2"] });
   const lost = prepared.findings.selection.assessments.map(({ lostEntries }) => lostEntries);
   expect(lost[1]).toBe(0);
   expect(Math.min(lost[0], lost[2])).toBeGreaterThanOrEqual(keys.length / 2 - 1);
   expect([...directories].sort()).toEqual(["/m0", "/m1", "/m2"]);
-  await expectWhole(rescue, directories);
+  await expectRecovered(host, directories);
 });
 
-test("the log of one disk and the database of another, both halves of what is damaged, make a whole", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0], m1: wreck.halfway[1] });
-  const { disk } = rescue.platform;
-  rescue.damage("/m0/member/snap/db", 5);
-  rescue.damage("/m0/member/snap/db", 4096 + 5);
+test("the WAL of one disk and the database of another are combined", async () => {
+  const host = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.halfway[1] });
+  const { disk } = host.platform;
+  host.corrupt("/m0/member/snap/db", 5);
+  host.corrupt("/m0/member/snap/db", 4096 + 5);
   disk.remove("/m0/member/snap/db");
-  const { prepared, directories } = await rescue.recover({ from: ["/m0", "/m1"], initialCluster: "m0" });
+  const { prepared, directories } = await host.recover({ from: ["/m0", "/m1"], initialCluster: "m0" });
   expect(prepared.work?.state.database?.path).toBe("/m1/member/snap/db");
-  await expectWhole(rescue, directories);
+  await expectRecovered(host, directories);
 });
 
-test("a database whose log is gone, or of an earlier moment, is enough for what it holds", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0], old: wreck.halfway[0] });
-  const { disk } = rescue.platform;
+test("a database with an older WAL is recovered with the data that it holds", async () => {
+  const host = new RecoveryHost({ m0: lostCluster.last[0], old: lostCluster.halfway[0] });
+  const { disk } = host.platform;
   disk.remove("/m0/member/wal", { recursive: true });
   disk.rename("/old/member/wal", "/m0/member/wal");
-  const { prepared, directories } = await rescue.recover({ from: ["/m0"], initialCluster: "m0" });
+  const { prepared, directories } = await host.recover({ from: ["/m0"], initialCluster: "m0" });
   const { database, history } = prepared.work!.state;
   expect(history.end).toEqual(database?.position);
-  await expectWhole(rescue, directories, keys.slice(0, database!.revision - 1));
+  await expectRecovered(host, directories, keys.slice(0, database!.revision - 1));
 });
 
-test("a log that is damaged in its middle is used up to there; a young one needs no database", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0] });
-  const { disk } = rescue.platform;
+test("a corrupt WAL is used up to the corruption, and needs no database if it starts at index 1", async () => {
+  const host = new RecoveryHost({ m0: lostCluster.last[0] });
+  const { disk } = host.platform;
   disk.remove("/m0/member/snap", { recursive: true });
   const [segment] = disk.list("/m0/member/wal").filter((name) => name.endsWith(".wal"));
   const file = disk.open(`/m0/member/wal/${segment}`, "read");
@@ -219,108 +220,108 @@ test("a log that is damaged in its middle is used up to there; a young one needs
   file.readSync(bytes, 0);
   file.close();
   const at = Buffer.from(bytes).indexOf("key-40");
-  rescue.damage(`/m0/member/wal/${segment}`, at);
-  const { prepared, directories } = await rescue.recover({ from: ["/m0"], initialCluster: "m0" });
+  host.corrupt(`/m0/member/wal/${segment}`, at);
+  const { prepared, directories } = await host.recover({ from: ["/m0"], initialCluster: "m0" });
   const [{ source }] = prepared.findings.selection.assessments;
   expect(source.damage.join()).toMatch(/crc mismatch.*no database/s);
-  await expectWhole(rescue, directories, keys.slice(0, 40));
+  await expectRecovered(host, directories, keys.slice(0, 40));
 });
 
-test("a log that an earlier version has written over still has what the database has not", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0] });
-  const { disk } = rescue.platform;
+test("a WAL that an earlier version overwrote still provides the entries that the database lacks", async () => {
+  const host = new RecoveryHost({ m0: lostCluster.last[0] });
+  const { disk } = host.platform;
   const [segment] = disk.list("/m0/member/wal").filter((name) => name.endsWith(".wal"));
   overwrite(disk, `/m0/member/wal/${segment}`, { fate: "repeated" }, { fate: "misplaced", records: 4 });
-  const { prepared, directories } = await rescue.recover({ from: ["/m0"], initialCluster: "m0" });
+  const { prepared, directories } = await host.recover({ from: ["/m0"], initialCluster: "m0" });
   const { base, history } = prepared.work!.state;
   expect(history.end.index).toBeGreaterThan(base.index);
   expect(prepared.findings.selection.assessments[0].source.damage).toEqual([]);
-  await expectWhole(rescue, directories);
+  await expectRecovered(host, directories);
 });
 
 test.each([[["/m0", "/m1", "/m2"]], [["/m0", "/m1"]]])("a flipped bit on the first of %j is outvoted", async (from) => {
-  const rescue = new Rescue({ m0: wreck.last[0], m1: wreck.last[1], m2: wreck.last[2] });
-  flipBit(rescue.platform.disk, "/m0/member/snap/db", "stored");
-  const { prepared, directories } = await rescue.recover({ from, initialCluster: "m0" });
+  const host = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.last[1], m2: lostCluster.last[2] });
+  flipBit(host.platform.disk, "/m0/member/snap/db", "stored");
+  const { prepared, directories } = await host.recover({ from, initialCluster: "m0" });
   expect(describeDisks(prepared.findings)).toContain(
     "/m0/member/snap/db differs from /m1/member/snap/db at revision 2",
   );
-  await expectWhole(rescue, directories);
+  await expectRecovered(host, directories);
 });
 
 test("sources that differ without a majority need --use; a backup is no second vote for its member", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0], m1: wreck.last[1] });
-  const { disk } = rescue.platform;
+  const host = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.last[1] });
+  const { disk } = host.platform;
   flipBit(disk, "/m0/member/snap/db", "stored");
-  await rescue.run(disk.copy("/m0/member/snap/db", "/backup.db"));
+  await host.run(disk.copy("/m0/member/snap/db", "/backup.db"));
   for (const name of ["m0", "m1"]) disk.remove(`/${name}/member/wal`, { recursive: true });
   const from = ["/m0", "/backup.db", "/m1"];
-  const refused = await rescue.prepare({ from });
+  const refused = await host.prepare({ from });
   refused.release();
   expect([refused.work, refused.refusal]).toEqual([undefined, expect.stringContaining("no version has a majority")]);
-  const { directories } = await rescue.recover({ from, use: "/m1", initialCluster: "m0", to: "/new" });
-  await expectWhole(rescue, directories, keys.slice(0, 20));
+  const { directories } = await host.recover({ from, use: "/m1", initialCluster: "m0", to: "/new" });
+  await expectRecovered(host, directories, keys.slice(0, 20));
 });
 
 test("a backup that does not match its digest is not used", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0] });
-  const file = rescue.platform.disk.open("/m0/member/snap/db", "write");
+  const host = new RecoveryHost({ m0: lostCluster.last[0] });
+  const file = host.platform.disk.open("/m0/member/snap/db", "write");
   file.writeSync(new Uint8Array(32), file.size());
   file.close();
-  const { work, findings } = await rescue.prepare({ from: ["/m0/member/snap/db"] });
+  const { work, findings } = await host.prepare({ from: ["/m0/member/snap/db"] });
   expect([work, describeDisks(findings)]).toEqual([undefined, expect.stringContaining("do not match the SHA-256")]);
 });
 
 test("no member may start on the disks, and no second recovery may begin, before the first has ended", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0] });
-  const prepared = await rescue.prepare({ from: ["/m0"] });
-  await expect(rescue.prepare({ from: ["/m0"] })).rejects.toThrow("/m0 is in use");
+  const host = new RecoveryHost({ m0: lostCluster.last[0] });
+  const prepared = await host.prepare({ from: ["/m0"] });
+  await expect(host.prepare({ from: ["/m0"] })).rejects.toThrow("/m0 is in use");
   prepared.release();
-  (await rescue.prepare({ from: ["/m0"] })).release();
+  (await host.prepare({ from: ["/m0"] })).release();
 });
 
 test.each([
   { how: "copies", from: ["/m0", "/m1"], room: CopyStrategy.Copies, step: 11 },
-  { how: "a database that is taken over", from: ["/m0"], room: CopyStrategy.TakenOver, step: 5 },
-  { how: "a log in a directory of its own", from: ["/m0"], walDirs: ["/log"], room: CopyStrategy.Copies, step: 3 },
-])("with $how, the power may fail at any disk operation, and the recovery can be repeated", async (the) => {
-  const { from, room, step, walDirs } = the;
+  { how: "a reused database", from: ["/m0"], room: CopyStrategy.TakenOver, step: 5 },
+  { how: "a separate WAL directory", from: ["/m0"], walDirs: ["/log"], room: CopyStrategy.Copies, step: 3 },
+])("with $how, the power may fail at any disk operation, and the recovery can be repeated", async (testCase) => {
+  const { from, room, step, walDirs } = testCase;
   const options = { from, walDirs, initialCluster: from.map((path) => path.slice(1)).join() };
   let crashes = 0;
   for (let operation = 1; ; operation += step) {
-    const rescue = new Rescue({ m0: wreck.last[0], m1: wreck.last[1] });
-    if (walDirs !== undefined) rescue.moveLog("/m0", walDirs[0]);
-    if (room === CopyStrategy.TakenOver) rescue.fill();
-    const prepared = await rescue.prepare(options);
+    const host = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.last[1] });
+    if (walDirs !== undefined) host.moveWal("/m0", walDirs[0]);
+    if (room === CopyStrategy.TakenOver) host.fill();
+    const prepared = await host.prepare(options);
     expect(prepared.work?.room).toBe(room);
-    if (!(await rescue.crashDuring(operation, prepared))) break;
+    if (!(await host.crashDuring(operation, prepared))) break;
     crashes++;
-    rescue.boot();
-    const unfinished = unfinishedPlan(rescue.platform.disk, from);
-    const isFinished = unfinished !== undefined && (await rescue.run(resumeRecovery(rescue, unfinished)));
-    // At the very end only the plan was left to be removed.
-    if (!isFinished && (await rescue.clusterIdOf("/m0", walDirs?.[0])) === prepared.findings.clusterId)
-      await rescue.recover(options);
+    host.boot();
+    const unfinished = unfinishedPlan(host.platform.disk, from);
+    const isFinished = unfinished !== undefined && (await host.run(resumeRecovery(host, unfinished)));
+    // A very late crash leaves only the plan file to remove.
+    if (!isFinished && (await host.clusterIdOf("/m0", walDirs?.[0])) === prepared.findings.clusterId)
+      await host.recover(options);
     for (const directory of from) {
-      const { source, release } = await readDataDir(rescue.platform.disk, directory, walDirs?.[0]);
+      const { source, release } = await readDataDir(host.platform.disk, directory, walDirs?.[0]);
       release();
       const position = { term: 1, index: from.length };
-      const revision = expect.closeTo(wreck.revision + 1_000_000_000, -2) as number;
+      const revision = expect.closeTo(lostCluster.revision + 1_000_000_000, -2) as number;
       expect(source, `operation ${operation}`).toMatchObject({ damage: [], databases: [{ position, revision }] });
-      expect(rescue.platform.disk.list(directory).filter((name) => name.startsWith("member"))).toHaveLength(2);
+      expect(host.platform.disk.list(directory).filter((name) => name.startsWith("member"))).toHaveLength(2);
       if (walDirs === undefined) continue;
-      const kept = expect.stringMatching(/^before-/) as string;
-      expect(rescue.platform.disk.list(walDirs[0])).toEqual([expect.stringMatching(/\.wal$/), kept]);
+      const quarantined = expect.stringMatching(/^before-/) as string;
+      expect(host.platform.disk.list(walDirs[0])).toEqual([expect.stringMatching(/\.wal$/), quarantined]);
     }
   }
   expect(crashes).toBeGreaterThan(5);
 });
 
-test("without room the directories for other machines share a file, and a lone member takes over the database itself", async () => {
-  const shared = new Rescue({ m0: wreck.last[0] });
-  const looked = await readDataDir(shared.platform.disk, "/m0");
-  looked.release();
-  const { sizeBytes } = looked.source.databases[0];
+test("when space is short, the directories for other machines share a file, and a single member reuses the old database", async () => {
+  const shared = new RecoveryHost({ m0: lostCluster.last[0] });
+  const inspected = await readDataDir(shared.platform.disk, "/m0");
+  inspected.release();
+  const { sizeBytes } = inspected.source.databases[0];
   shared.fill(2 * (sizeBytes + spareBytes));
   const { prepared, directories } = await shared.recover({ from: ["/m0"] });
   expect(prepared.work?.room).toBe(CopyStrategy.Shared);
@@ -328,59 +329,59 @@ test("without room the directories for other machines share a file, and a lone m
   expect(second).toBe(third);
   expect(own).not.toBe(second);
 
-  const full = new Rescue({ m0: wreck.last[0] });
+  const full = new RecoveryHost({ m0: lostCluster.last[0] });
   full.fill();
   await expect(full.prepare({ from: ["/m0"] })).rejects.toThrow("not enough disk space: 3 database(s)");
   const alone = await full.recover({ from: ["/m0"], initialCluster: "m0" });
   expect(alone.prepared.work?.room).toBe(CopyStrategy.TakenOver);
   full.drive.capacity = Infinity;
-  await expectWhole(full, alone.directories);
+  await expectRecovered(full, alone.directories);
 });
 
-test("a disk that fills up on the way costs nothing", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0] });
-  const prepared = await rescue.prepare({ from: ["/m0"] });
-  rescue.fill(1 << 20);
-  const context = { platform: rescue.platform, onProgress: () => undefined };
-  await expect(rescue.run(executeRecovery(context, prepared, prepared.work!))).rejects.toThrow("no space left");
-  expect(rescue.platform.disk.list("/m0")).toEqual(["member", "recovered"]);
-  rescue.drive.capacity = Infinity;
-  const { directories } = await rescue.recover({ from: ["/m0"] });
-  await expectWhole(rescue, directories);
+test("a recovery that fills the disk loses nothing and can be repeated", async () => {
+  const host = new RecoveryHost({ m0: lostCluster.last[0] });
+  const prepared = await host.prepare({ from: ["/m0"] });
+  host.fill(1 << 20);
+  const context = { platform: host.platform, onProgress: () => undefined };
+  await expect(host.run(executeRecovery(context, prepared, prepared.work!))).rejects.toThrow("no space left");
+  expect(host.platform.disk.list("/m0")).toEqual(["member", "recovered"]);
+  host.drive.capacity = Infinity;
+  const { directories } = await host.recover({ from: ["/m0"] });
+  await expectRecovered(host, directories);
 });
 
-test("the only survivor may be a learner; voters are made of those that the new cluster names", async () => {
+test("the only survivor may be a learner, and the members of the new cluster become voters", async () => {
   const cluster = await VirtualCluster.found(1, settings);
   const learner = await cluster.addLearner();
   for (const key of keys) await cluster.run(put(cluster.members[0].member, key, "stored"));
   await cluster.scheduler.runUntil(() => get(learner.member, keys.at(-1)!) === "stored");
   const disk = copyOf(learner.drive);
   for (const member of cluster.members) cluster.crash(member);
-  const rescue = new Rescue({ learner: disk });
-  const usual = await rescue.prepare({ from: ["/learner"] });
+  const host = new RecoveryHost({ learner: disk });
+  const usual = await host.prepare({ from: ["/learner"] });
   expect(usual.work?.plan.members.map(({ name }) => name)).toEqual(["m0"]);
   usual.release();
-  const { directories } = await rescue.recover({ from: ["/learner"], initialCluster: "m1" });
+  const { directories } = await host.recover({ from: ["/learner"], initialCluster: "m1" });
   expect(directories).toEqual(["/learner"]);
-  await expectWhole(rescue, directories);
+  await expectRecovered(host, directories);
 });
 
-test("a majority that is only cut off is found, and the cluster is left alone; old members stay out of the new one", async () => {
-  const { cluster } = wreck;
+test("recovery is refused while a quorum still responds, and old members cannot join the new cluster", async () => {
+  const { cluster } = lostCluster;
   const [m0, m1, m2] = cluster.members;
   for (const [number, member] of [m0, m1, m2].entries()) {
-    copyContents(wreck.last[number].root, member.drive.root);
+    copyContents(lostCluster.last[number].root, member.drive.root);
     if (member !== m2) await cluster.run(cluster.start(member));
   }
   await cluster.run(Promise.all([m0, m1].map(({ member }) => member.whenReady())));
-  const rescue = new Rescue({ m2: wreck.last[2] });
-  const refused = await rescue.prepare({ from: ["/m2"] });
+  const host = new RecoveryHost({ m2: lostCluster.last[2] });
+  const refused = await host.prepare({ from: ["/m2"] });
   expect(refused.work).toBeUndefined();
   expect(refused.refusal).toMatch(/^the cluster is not lost: 2 of 3 voters respond \(m0, m1\), and 2 are enough/);
   refused.release();
 
   cluster.crash(m1);
-  const others = new Rescue({ m0: wreck.last[0], m1: wreck.last[1], m2: wreck.last[2] });
+  const others = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.last[1], m2: lostCluster.last[2] });
   const refusalOf = async (from: readonly string[]): Promise<string | undefined> => {
     const { refusal, release } = await others.prepare({ from });
     release();
@@ -389,9 +390,9 @@ test("a majority that is only cut off is found, and the cluster is left alone; o
   expect(await refusalOf(["/m2"])).toMatch(/^m0 still runs, and may alone have the last writes .* --from 10\.0\.0\.1:/);
   expect(await refusalOf(["/m0", "/m2"])).toMatch(/^m0 still runs, and \/m0 is a copy of its disk/);
   expect(await refusalOf(["/m1", "/m2"])).toBeUndefined();
-  const { prepared, directories } = await rescue.recover({ from: ["/m2"], use: "/m2", initialCluster: "m2" });
+  const { prepared, directories } = await host.recover({ from: ["/m2"], use: "/m2", initialCluster: "m2" });
   expect(describeDisks(prepared.findings)).toContain("m0 (http://10.0.0.1:2380) still runs: stop it permanently");
-  copyContents(rescue.drive.find(directories[0]) as DirectoryInode, m2.drive.find("/data") as DirectoryInode);
+  copyContents(host.drive.find(directories[0]) as DirectoryInode, m2.drive.find("/data") as DirectoryInode);
   await cluster.run(cluster.start(m2));
   await cluster.run(m2.member.whenReady());
   await cluster.run(put(m2.member, "after", "it"));
@@ -402,37 +403,37 @@ test("a majority that is only cut off is found, and the cluster is left alone; o
   for (const member of [m0, m2]) cluster.crash(member);
 });
 
-test("backups stand in the same list, lead on where a log continues them, and win when they are newer", async () => {
-  const rescue = new Rescue({ m0: wreck.last[0], m1: wreck.halfway[1], m2: wreck.halfway[2] });
-  const { disk } = rescue.platform;
-  // A backup is a copy of a database with a digest behind it.
+test("a backup is accepted as a source, and a WAL that continues it is replayed", async () => {
+  const host = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.halfway[1], m2: lostCluster.halfway[2] });
+  const { disk } = host.platform;
+  // A backup is a copy of a database, followed by a digest.
   disk.makeDirectory("/backups");
   const name = "/backups/etcd-1-20261222T150000Z-r50.db";
-  await rescue.run(disk.copy("/m1/member/snap/db", name));
+  await host.run(disk.copy("/m1/member/snap/db", name));
   disk.remove("/m0/member/snap", { recursive: true });
   disk.remove("/m0/member/wal/0000000000000000-0000000000000000.wal");
   disk.remove("/m1/member/snap", { recursive: true });
-  const lone = await rescue.prepare({ from: ["/m0"] }).then(
+  const refusalWithoutSource = await host.prepare({ from: ["/m0"] }).then(
     ({ refusal, release }) => (release(), refusal),
     (error: unknown) => String(error),
   );
-  expect(lone).toContain("no source is usable");
-  await expect(rescue.prepare({ from: ["/m2", "/backups"] })).rejects.toThrow("disks of different clusters");
-  const { prepared } = await rescue.recover({ from: ["/m1", name], initialCluster: "m1" });
+  expect(refusalWithoutSource).toContain("no source is usable");
+  await expect(host.prepare({ from: ["/m2", "/backups"] })).rejects.toThrow("disks of different clusters");
+  const { prepared } = await host.recover({ from: ["/m1", name], initialCluster: "m1" });
   expect(prepared.work?.state.database?.path).toBe(name);
   expect(prepared.work?.entries.length).toBeGreaterThan(0);
 });
 
-test("a disk of another machine is a pasted line: it counts, and what only it has is not passed over", async () => {
-  const away = new Rescue({ m1: wreck.last[1] });
-  const looked = await readDataDir(away.platform.disk, "/m1");
-  const line = formatDiskDescriptor({ ...looked.source, name: "node1:/m1" });
-  const rescue = new Rescue({ m0: wreck.halfway[0], m2: wreck.last[2] });
-  const behind = await rescue.prepare({ from: ["/m0", line] });
-  expect(behind.refusal).toContain("the best state needs the data of node1:/m1");
-  behind.release();
-  const { prepared, directories } = await rescue.recover({ from: [line, "/m2"], initialCluster: "m2" });
+test("a disk descriptor from another machine is assessed, and recovery is refused if only that disk has the newest data", async () => {
+  const remote = new RecoveryHost({ m1: lostCluster.last[1] });
+  const inspected = await readDataDir(remote.platform.disk, "/m1");
+  const line = formatDiskDescriptor({ ...inspected.source, name: "node1:/m1" });
+  const host = new RecoveryHost({ m0: lostCluster.halfway[0], m2: lostCluster.last[2] });
+  const lagging = await host.prepare({ from: ["/m0", line] });
+  expect(lagging.refusal).toContain("the best state needs the data of node1:/m1");
+  lagging.release();
+  const { prepared, directories } = await host.recover({ from: [line, "/m2"], initialCluster: "m2" });
   expect(prepared.findings.selection.assessments.map(({ lostEntries }) => lostEntries)).toEqual([0, 0]);
-  await expectWhole(rescue, directories);
+  await expectRecovered(host, directories);
   expect(() => parseDiskDescriptor(line.slice(0, -3))).toThrow("not complete");
 });

@@ -1,6 +1,6 @@
 /**
- * The power fails at every disk operation of a member whose database file shrinks while a client writes. Every answered
- * write is there afterwards, all that was there before as well, and the file is sound and shrinks on.
+ * Cuts the power at each disk operation while a member shrinks its database file under writes. Every acknowledged write
+ * and all earlier data must survive, the file must be valid, and shrinking must still work.
  */
 import { beforeAll, expect, test } from "vitest";
 import type { VirtualPlatform } from "../../src/platform/virtual/index.ts";
@@ -17,19 +17,19 @@ import { VirtualMachine } from "../support/virtual-machine.ts";
 
 const config = memberConfig({ dataDir: "/data", backendBatchIntervalMs: 20 });
 const database = "/data/member/snap/db";
-/** Nothing spare: the database is small. */
-const gently = { spareBytes: 0, pagesMax: 12 };
+/** No spare space and small steps, because the database is small. */
+const smallSteps = { spareBytes: 0, pagesMax: 12 };
 const keys = 12;
 
-async function ready(platform: VirtualPlatform): Promise<Member> {
+async function startReady(platform: VirtualPlatform): Promise<Member> {
   const member = await startMember(config, platform);
   await member.whenReady();
   return member;
 }
 
-/** Many versions, of which a compaction leaves the last ones, at the end of the file. */
+/** Writes many versions and compacts them, which leaves the live data at the end of the file. */
 async function fill(platform: VirtualPlatform): Promise<void> {
-  const member = await ready(platform);
+  const member = await startReady(platform);
   for (let number = 0; number < keys * 12; number++) {
     await put(member, `old-${number % keys}`, `${number}`.padEnd(3000, "x"));
   }
@@ -49,13 +49,16 @@ function keyspace(member: Member): Map<string, string> {
   return new Map(pairs.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString()]));
 }
 
-/** Shrinks the database to its end, while keys are written. `answered` gets those that were. */
-async function live(platform: VirtualPlatform, answered: string[]): Promise<{ before: number; after: number }> {
-  const member = await ready(platform);
+/** Shrinks the database completely while writing keys. `acknowledged` receives the keys of the acknowledged writes. */
+async function shrinkUnderWrites(
+  platform: VirtualPlatform,
+  acknowledged: string[],
+): Promise<{ before: number; after: number }> {
+  const member = await startReady(platform);
   const before = member.backend.size;
   for (let number = 0, state = "more"; state === "more"; number++) {
-    const written = put(member, `new-${number}`, "value").then(() => answered.push(`new-${number}`));
-    ({ state } = await member.backend.shrink(gently));
+    const written = put(member, `new-${number}`, "value").then(() => acknowledged.push(`new-${number}`));
+    ({ state } = await member.backend.shrink(smallSteps));
     await written;
   }
   const after = member.backend.size;
@@ -63,31 +66,31 @@ async function live(platform: VirtualPlatform, answered: string[]): Promise<{ be
   return { before, after };
 }
 
-test("nothing that was answered is lost wherever the power fails while the file shrinks", async () => {
+test("a power failure at any disk operation of a shrink loses no acknowledged write", async () => {
   let operation = 1;
   for (; ; operation++) {
     const machine = new VirtualMachine(operation);
     copyContents(filled.drive.root, machine.drive.root);
     const platform = machine.boot();
-    const answered: string[] = [];
-    if (!(await machine.crashDuring(platform, operation, () => live(platform, answered)))) break;
+    const acknowledged: string[] = [];
+    if (!(await machine.crashDuring(platform, operation, () => shrinkUnderWrites(platform, acknowledged)))) break;
     const what = `power failed at operation ${operation}`;
     const db = BoltDb.open(machine.boot().disk, database, { readOnly: true });
     expect(checkDatabase(db), what).toEqual([]);
     db.close();
-    const member = await machine.scheduler.run(ready(machine.boot()));
+    const member = await machine.scheduler.run(startReady(machine.boot()));
     const found = keyspace(member);
-    for (const key of answered) expect(found.get(key), what).toBe("value");
+    for (const key of acknowledged) expect(found.get(key), what).toBe("value");
     for (let number = 0; number < keys; number++) {
       expect(found.get(`old-${number}`), what).toMatch(new RegExp(`^${keys * 11 + number}x+$`));
     }
     await machine.scheduler.run(member.stop());
-    const again = await machine.scheduler.run(live(machine.boot(), []));
+    const again = await machine.scheduler.run(shrinkUnderWrites(machine.boot(), []));
     expect(again.after, what).toBeLessThanOrEqual(again.before);
   }
   expect(operation).toBeGreaterThan(30);
   const machine = new VirtualMachine(0);
   copyContents(filled.drive.root, machine.drive.root);
-  const { before, after } = await machine.scheduler.run(live(machine.boot(), []));
+  const { before, after } = await machine.scheduler.run(shrinkUnderWrites(machine.boot(), []));
   expect(after).toBeLessThan(before / 2);
 }, 240_000);

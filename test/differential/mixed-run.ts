@@ -180,7 +180,7 @@ export class MixedRun {
     });
   }
 
-  /** As `eventually`, but gives up when a member has crashed. */
+  /** Like `eventually`, but stops when a member has crashed. */
   async #retried<Result>(what: string, attempt: () => Promise<Result | false>): Promise<Result> {
     const result = await eventually(what, () => (this.#hasCrashed() ? undefined : attempt()));
     if (this.#hasCrashed()) throw new Error("a member crashed");

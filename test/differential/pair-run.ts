@@ -84,11 +84,19 @@ export class PairRun {
     if (putsDeletedKey(step)) this.#rewrites.add(first.revision);
     const mismatch = firstMismatch(left, right);
     if (mismatch === undefined) return;
-    const [ours, theirs] = [left, right].map((outcome) => textOf(outcome, "message").slice(0, 80) || "OK");
+    const [quorateStatus, upstreamStatus] = [left, right].map(
+      (outcome) => textOf(outcome, "message").slice(0, 80) || "OK",
+    );
     const field = mismatch.path.findLast((name) => !/^\d+$/.test(name));
-    this.#report(`${step.call}: ${ours === theirs ? field : `${ours} / ${theirs}`}`, left, right, abridged(step));
+    this.#report(
+      `${step.call}: ${quorateStatus === upstreamStatus ? field : `${quorateStatus} / ${upstreamStatus}`}`,
+      left,
+      right,
+      abridged(step),
+    );
     const isHarmless =
-      (readOnlyMethod.test(step.call) && step.call !== "KV/DeleteRange") || (ours !== "OK" && theirs !== "OK");
+      (readOnlyMethod.test(step.call) && step.call !== "KV/DeleteRange") ||
+      (quorateStatus !== "OK" && upstreamStatus !== "OK");
     if (!isHarmless || first.revision !== this.#sides[1].session.revision) this.#mayHaveDiverged = true;
   }
 

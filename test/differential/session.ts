@@ -69,7 +69,7 @@ export class Session {
     return staleToken.test(outcome.message) ? this.send(member, step, timeoutMs) : outcome;
   }
 
-  /** As {@link sendAsRoot}. @throws if the request fails. */
+  /** Like {@link sendAsRoot}, but returns the response. @throws if the request fails. */
   async ask(member: Member, call: string, request: Message = {}, timeoutMs = patienceMs): Promise<Message> {
     const { code, message, responses } = await this.sendAsRoot(member, call, request, timeoutMs);
     if (code !== 0) throw new Error(`${call} on ${member.label} failed: ${message}`);

@@ -75,8 +75,8 @@ export class WatchStream {
   async #roundTrip(request: Message): Promise<Message | undefined> {
     const position = this.#creations.length;
     this.#send(request);
-    const isAnswered = (): boolean => this.#creations.length > position || this.#status !== undefined;
-    await eventually("a watch creation gets its response", isAnswered, { pauseMs: 1 });
+    const hasResponse = (): boolean => this.#creations.length > position || this.#status !== undefined;
+    await eventually("a watch creation gets its response", hasResponse, { pauseMs: 1 });
     return this.#creations.at(position);
   }
 

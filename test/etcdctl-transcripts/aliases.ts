@@ -1,39 +1,39 @@
 /**
- * Recorded texts that are others in this run: addresses, since ports must be free, and the ids that derive from them. A
- * server that is alone need not be reached by its peer URL, so it advertises the recorded one and keeps its ids.
+ * Maps recorded values to their values in this run: addresses, because ports must be free, and the IDs derived from
+ * them. A single member's peer URL is never dialled, so it advertises the recorded URL and keeps the recorded IDs.
  */
 import { deriveClusterId, deriveMemberId } from "../../src/server/consensus/ids.ts";
 import type { ServerPlan } from "./transcript.ts";
 
-/** Printed with all their digits, so that columns are as wide. */
+/** IDs must have 16 hexadecimal digits, so that table columns keep their recorded width. */
 const smallestId = 1n << 60n;
 const tokensMax = 10_000;
 
 export class Aliases {
-  readonly #pairs: (readonly [recorded: string, ours: string])[] = [];
+  readonly #pairs: (readonly [recorded: string, actual: string])[] = [];
 
-  add(recorded: string, ours: string): void {
-    this.#pairs.push([recorded, ours]);
+  add(recorded: string, actual: string): void {
+    this.#pairs.push([recorded, actual]);
   }
 
-  addId(recorded: bigint, ours: bigint): void {
-    this.add(recorded.toString(16), ours.toString(16));
-    this.add(String(recorded), String(ours));
+  addId(recorded: bigint, actual: bigint): void {
+    this.add(recorded.toString(16), actual.toString(16));
+    this.add(String(recorded), String(actual));
   }
 
-  /** Recorded → ours. */
+  /** Replaces recorded values with this run's values. */
   expand(text: string): string {
-    return this.#pairs.reduce((result, [recorded, ours]) => result.replaceAll(recorded, ours), text);
+    return this.#pairs.reduce((result, [recorded, actual]) => result.replaceAll(recorded, actual), text);
   }
 
-  /** Ours → recorded. */
+  /** Replaces this run's values with the recorded values. */
   contract(text: string): string {
-    return this.#pairs.reduce((result, [recorded, ours]) => result.replaceAll(ours, recorded), text);
+    return this.#pairs.reduce((result, [recorded, actual]) => result.replaceAll(actual, recorded), text);
   }
 
   /**
-   * Takes over the ids of a cluster whose peer addresses are known already. Members are listed by id, so a token is looked for
-   * with which they come in the recorded order.
+   * Adds the IDs of a cluster whose peer addresses have already been added. Members are listed by ID, so this searches
+   * for a cluster token that preserves the recorded order.
    *
    * @returns the token.
    */
@@ -45,14 +45,14 @@ export class Aliases {
     );
     for (let attempt = 0; attempt < tokensMax; attempt++) {
       const token = `${plans[0].token}-${attempt}`;
-      const ours = idsOf(
+      const actual = idsOf(
         plans,
         () => token,
         (url) => this.expand(url),
       );
-      if (ours.some((id) => id < smallestId) || orderOf(ours) !== orderOf(recorded)) continue;
-      for (const [index, id] of recorded.entries()) this.addId(id, ours[index]);
-      this.addId(deriveClusterId(recorded), deriveClusterId(ours));
+      if (actual.some((id) => id < smallestId) || orderOf(actual) !== orderOf(recorded)) continue;
+      for (const [index, id] of recorded.entries()) this.addId(id, actual[index]);
+      this.addId(deriveClusterId(recorded), deriveClusterId(actual));
       return token;
     }
     throw new Error("no token gives the members their recorded order");
@@ -67,7 +67,7 @@ function idsOf(
   return plans.map((plan) => deriveMemberId([urlOf(plan.peer)], tokenOf(plan)));
 }
 
-/** Positions by growing id. */
+/** The positions, sorted by ascending ID. */
 function orderOf(ids: readonly bigint[]): string {
   return [...ids.keys()].sort((a, b) => (ids[a] < ids[b] ? -1 : 1)).join();
 }

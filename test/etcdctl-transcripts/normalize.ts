@@ -1,15 +1,15 @@
-/** What may differ between two runs of one command: times, sizes, ids that the server draws, log lines of the client. */
+/** Removes what may differ between two runs of a command: times, sizes, random IDs and the client's log lines. */
 import type { Observed, Step } from "./transcript.ts";
 
-/** Help of what 3.7 brought, which etcdctl 3.6 does not have. */
+/** Help lines for 3.7 features, which etcdctl 3.6 lacks. */
 export const newerHelp = /^ +(--stream|--auth-jwt-token|--timeout|options)\b.*\n/gm;
 
 /** Pattern → replacement, applied in order to both sides. */
 const rules: readonly (readonly [RegExp, string])[] = [
   [newerHelp, ""],
-  // What `ETCD_VERIFY` adds.
+  // Log lines from `ETCD_VERIFY`.
   [/^[^\t\n]+\t\w+\t\S+\tverification.*\n/gm, ""],
-  // etcdutl's log: what Go's B+tree says of itself, then time and place in the source.
+  // etcdutl's log: first bbolt's own lines, then the timestamp and caller.
   [/^[^\t\n]+Z\t\w+\tbbolt\t.*\n/gm, ""],
   [/^[^\t\n]+Z\t(\w+)\t\S+\t/gm, "<TS>\t$1\t<CALLER>\t"],
   [/, "current-db-size(-in-use)?": "[^"]*"/g, ""],
@@ -38,7 +38,7 @@ const rules: readonly (readonly [RegExp, string])[] = [
   [/^Member +/gm, "Member "],
 ];
 
-/** Log lines of the client: how many there are depends on time. */
+/** The client's log lines; their number depends on timing. */
 const logLine = /^\{"level":"(warn|info|fatal)".*\n/gm;
 
 export interface Comparable {
@@ -68,7 +68,7 @@ function normalize(text: string, step: Step, variables: ReadonlyMap<string, stri
   return step.sort_lines === true ? result.split("\n").sort().join("\n") : result;
 }
 
-/** The keys of a lease come in any order: sorted, in each of the three forms. */
+/** Sorts the keys of a lease, which are unordered, in each of the three output formats. */
 function sortLeaseKeys(text: string): string {
   const sorted = (keys: string, separator: string): string => keys.split(separator).sort().join(separator);
   return text

@@ -1,15 +1,15 @@
 /**
- * Our etcdctl prints what etcdctl 3.6.17 printed, command for command, in every format.
+ * quorate's etcdctl prints what upstream etcdctl 3.6.17 printed, for every command and output format.
  *
  * The recordings (test/fixtures/transcripts/etcdctl/*.jsonl.gz) hold the commands of the 3.5 transcripts with the
- * answers of Go's etcdctl 3.6.17 to Go's etcd 3.6.17. `snapshot status` and `snapshot restore` are gone there: their answers are
- * those of 3.5. Environment:
+ * output of upstream etcdctl 3.6.17 against upstream etcd 3.6.17. 3.6 removed `snapshot status` and `snapshot restore`,
+ * so their output is from 3.5. Environment:
  *
- *   QUORATE_TEST_ETCD       server to run against; default bin/etcd, when dist is built
- *   QUORATE_TEST_ETCDCTL, QUORATE_TEST_ETCDUTL   command lines to test, a process for each command; default ours, within the
- *                           test's process. `npm run test:long` plays them with processes.
- *   QUORATE_TEST_SCENES     comma separated scenes; default all, within the test's process all but the slowest
- *   QUORATE_TEST_RECORD     folder of transcripts: writes the recordings anew from what the programs above answer
+ *   QUORATE_TEST_ETCD       the server; default bin/etcd, which needs a build
+ *   QUORATE_TEST_ETCDCTL, QUORATE_TEST_ETCDUTL   the programs to test, one process per command; by default quorate's
+ *                           run in the test's process. `npm run test:long` uses processes.
+ *   QUORATE_TEST_SCENES     comma-separated scenes; default all, except the slowest when running in-process
+ *   QUORATE_TEST_RECORD     a folder of transcripts: records the fixtures again with the programs above
  */
 import { readdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -47,29 +47,29 @@ const scenes = [
   "auth",
 ];
 
-/** Longest scene: its commands wait some thirty seconds in all, more on a slow machine. */
+/** The longest scene waits for about thirty seconds, and longer on a slow machine. */
 const sceneTimeoutMs = 300_000;
 
-/** Their commands wait for twenty seconds each; `npm run test:long` plays them. */
+/** Each of these scenes waits for twenty seconds; `npm run test:long` runs them. */
 const slowScenes = ["endpoint-maintenance", "cluster3"];
 const usualScenes = programs.areHere ? scenes.filter((name) => !slowScenes.includes(name)) : scenes;
-const wantedScenes = process.env["QUORATE_TEST_SCENES"]?.split(",") ?? usualScenes;
+const selectedScenes = process.env["QUORATE_TEST_SCENES"]?.split(",") ?? usualScenes;
 
 if (recordFrom !== undefined) {
-  test.each(wantedScenes)("records %s", { timeout: sceneTimeoutMs }, async (name) => {
+  test.each(selectedScenes)("records %s", { timeout: sceneTimeoutMs }, async (name) => {
     const transcript = readTranscript(join(recordFrom, `${name}.jsonl`));
     writeRecording(join(fixtures, `${name}.jsonl.gz`), transcript, await replay(transcript, programs, isPlayed));
   });
 } else {
   describe("etcdctl", () => {
-    test.each(wantedScenes)("prints what etcdctl 3.6 prints: %s", { timeout: sceneTimeoutMs }, async (name) => {
+    test.each(selectedScenes)("prints what etcdctl 3.6 prints: %s", { timeout: sceneTimeoutMs }, async (name) => {
       const transcript = readTranscript(join(fixtures, `${name}.jsonl.gz`));
       for (const { step, observed, variables } of await replay(transcript, programs, isPlayed)) {
         const label = `step ${step.n}: ${(step.argv ?? []).join(" ")}`;
-        const ours = comparable(step, observed, variables);
-        const theirs = comparable(step, step, recordedVariables(transcript, step));
-        if (isKnownDifference(step)) expect(ours.exit, label).toBe(theirs.exit);
-        else expect({ label, ...ours }).toEqual({ label, ...theirs });
+        const actual = comparable(step, observed, variables);
+        const expected = comparable(step, step, recordedVariables(transcript, step));
+        if (isKnownDifference(step)) expect(actual.exit, label).toBe(expected.exit);
+        else expect({ label, ...actual }).toEqual({ label, ...expected });
       }
     });
   });
@@ -80,31 +80,31 @@ test("there is a recording of every scene", () => {
   expect(names.map((name) => name.replace(".jsonl.gz", "")).sort()).toEqual([...scenes].sort());
 });
 
-/** The scripts of `completion` are our own. */
+/** quorate's completion scripts differ from upstream's. */
 function isPlayed({ argv = [] }: Step): boolean {
   return !/^completion (bash|zsh|fish|powershell)$/.test(argv.join(" "));
 }
 
 /**
- * Where we mean to differ: Go panics on an operator that it does not know and we say what is wrong; a TLS endpoint is
- * refused at once.
+ * Intended differences: upstream panics on an unknown operator where quorate reports an error, and quorate rejects a
+ * TLS endpoint immediately.
  */
 function isKnownDifference({ argv = [], exit, stderr, stdin }: Step): boolean {
   if (argv[0] === "txn" && exit === 2) return / ~ /.test(stdin ?? "");
-  // Of a transaction that is cut short ours says what is missing.
+  // For a truncated transaction, quorate reports what is missing.
   if (argv[0] === "txn" && stderr === "Error: EOF\n") return stdin !== undefined && stdin !== "";
-  // Go's asks for a password through stty, which complains on standard error when there is no terminal.
+  // Upstream reads a password through stty, which prints an error if there is no terminal.
   if ((stderr ?? "").startsWith("stty: ")) return true;
   return argv.some((argument) => argument.includes("https://"));
 }
 
-/** Captured values as they were when the recording was made: what the steps up to `last` captured from their output. */
+/** The values that the steps up to `last` captured when the recording was made. */
 function recordedVariables({ scene, steps }: Transcript, last: Step): Map<string, string> {
   const variables = new Map(Object.entries(scene.member_ids));
   for (const step of steps) {
     if (step.n > last.n) break;
     for (const [name, pattern] of Object.entries(step.capture ?? {})) {
-      // What a command in the background had printed is recorded where it ends.
+      // A background command's output is recorded in its `bg-end` step.
       const printing = step.bg === undefined ? step : steps.find(({ kind, bg }) => kind === "bg-end" && bg === step.bg);
       const value = new RegExp(pattern).exec(printing?.stdout ?? "")?.[1];
       if (value === undefined) continue;
@@ -120,10 +120,10 @@ function writeRecording(path: string, { scene }: Transcript, played: readonly Pl
   writeFileSync(path, gzipSync(lines.map((line) => `${JSON.stringify(line)}\n`).join(""), { level: 9 }));
 }
 
-/** The step's own words with this run's answer; log lines say nothing and differ every time. */
+/** The step with this run's output. Log lines are removed, because they differ in every run. */
 function recordedStep(step: Step, observed: PlayedStep["observed"]): object {
   const { exit: _exit, stdout: _stdout, stdout_b64: _base64, stderr: _stderr, ...plan } = step;
-  const { stderr = "", ...answer } = observed;
+  const { stderr = "", ...output } = observed;
   const withoutLogs = stderr.replace(/^\{"level":.*\n/gm, "");
-  return { ...plan, ...answer, ...(observed.stderr === undefined ? {} : { stderr: withoutLogs }) };
+  return { ...plan, ...output, ...(observed.stderr === undefined ? {} : { stderr: withoutLogs }) };
 }

@@ -1,4 +1,4 @@
-/** Plays a transcript: starts its servers, runs its commands in order, and notes what they print. */
+/** Replays a transcript: starts its servers, runs its commands in order, and records their output. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { once } from "node:events";
@@ -17,34 +17,34 @@ export interface Programs {
   readonly etcd: string;
   readonly etcdctl: string;
   readonly etcdutl: string;
-  /** Besides those of the scene. */
+  /** Added to the scene's flags. */
   readonly serverFlags?: readonly string[];
-  /** The two command lines run in this process where that makes no difference: a process for each takes most of the time. */
+  /** Run etcdctl and etcdutl in this process where possible, because starting processes dominates the run time. */
   readonly areHere?: boolean;
 }
 
-/** A step with what came of it this time; `variables` are the values captured up to then. */
+/** A step with its result in this run; `variables` are the values captured so far. */
 export interface PlayedStep {
   readonly step: Step;
   readonly observed: Observed;
   readonly variables: ReadonlyMap<string, string>;
 }
 
-/** A server or a command that does not do its part within this fails the test; a slow machine needs far less. */
-const patienceMs = 30_000;
+/** The timeout for a server or a command. Even a slow machine needs far less. */
+const timeoutMs = 30_000;
 
-/** @param wanted - false leaves a step out. */
+/** @param shouldPlay - returns false to skip a step. */
 export async function replay(
   { scene, steps }: Transcript,
   programs: Programs,
-  wanted: (step: Step) => boolean,
+  shouldPlay: (step: Step) => boolean,
 ): Promise<PlayedStep[]> {
   const player = new Player(scene, programs);
   const played: PlayedStep[] = [];
   try {
     await player.startServers();
     for (const step of steps) {
-      if (!wanted(step)) continue;
+      if (!shouldPlay(step)) continue;
       const observed = await player.play(step);
       played.push({ step, observed, variables: new Map(player.variables) });
     }
@@ -61,7 +61,7 @@ class Player {
   readonly #folder = mkdtempSync(join(tmpdir(), "quorate-transcript-"));
   readonly #work = join(this.#folder, "work");
   readonly #servers = new Map<string, ChildProcess>();
-  readonly #running = new Map<string, Running>();
+  readonly #running = new Map<string, RunningCommand>();
   readonly #aliases = new Aliases();
 
   constructor(scene: Scene, programs: Programs) {
@@ -75,7 +75,7 @@ class Player {
     const { servers } = this.#scene;
     const members = servers.filter(({ cluster }) => cluster?.includes(",") === true);
     if (members.length > 0) await this.#startCluster(members);
-    for (const plan of servers) if (!members.includes(plan)) await this.#startAlone(plan);
+    for (const plan of servers) if (!members.includes(plan)) await this.#startSingle(plan);
   }
 
   async play(step: Step): Promise<Observed> {
@@ -99,9 +99,9 @@ class Player {
       case "file":
         return { exit: existsSync(join(this.#work, step.path ?? "")) ? "there" : "missing" };
       case "server":
-        if (step.do === "lead") await this.#makeLead(step.on ?? "");
+        if (step.do === "lead") await this.#makeLeader(step.on ?? "");
         else if (step.do === "stop") await this.#stop(step.on ?? "");
-        else throw new Error(`step ${step.n}: nothing is known of ${step.do}`);
+        else throw new Error(`step ${step.n}: unknown server action ${step.do}`);
         return {};
     }
   }
@@ -112,7 +112,7 @@ class Player {
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  /** A cluster starts as a whole: none of its members is ready before. */
+  /** The members must start together, because none is ready without a quorum. */
   async #startCluster(plans: readonly ServerPlan[]): Promise<void> {
     for (const plan of plans) {
       this.#aliases.add(plan.client.replace("http://", ""), `127.0.0.1:${(await freePorts(1))[0]}`);
@@ -122,22 +122,22 @@ class Player {
     await Promise.all(
       plans.map((plan) => {
         const [client, peer] = [this.#aliases.expand(plan.client), this.#aliases.expand(plan.peer)];
-        const founding = [
+        const bootstrapFlags = [
           `--initial-advertise-peer-urls=${peer}`,
           `--initial-cluster=${this.#aliases.expand(plan.cluster ?? "")}`,
           `--initial-cluster-token=${token}`,
         ];
-        return this.#launch(plan, client, peer, founding);
+        return this.#launch(plan, client, peer, bootstrapFlags);
       }),
     );
-    await this.#makeLead(plans[0].id);
+    await this.#makeLeader(plans[0].id);
   }
 
-  async #startAlone(plan: ServerPlan): Promise<void> {
+  async #startSingle(plan: ServerPlan): Promise<void> {
     const client = `127.0.0.1:${(await freePorts(1))[0]}`;
     const peer = `127.0.0.1:${(await freePorts(1))[0]}`;
     this.#aliases.add(plan.client.replace("http://", ""), client);
-    // Ids derive from the advertised URL, where nobody calls: the cluster has one member.
+    // IDs derive from the advertised peer URL, which is never dialled in a single-member cluster.
     await this.#launch(plan, `http://${client}`, `http://${peer}`, [
       `--initial-advertise-peer-urls=${plan.peer}`,
       `--initial-cluster=${plan.name}=${plan.peer}`,
@@ -145,7 +145,7 @@ class Player {
     ]);
   }
 
-  async #launch(plan: ServerPlan, client: string, peer: string, founding: readonly string[]): Promise<void> {
+  async #launch(plan: ServerPlan, client: string, peer: string, bootstrapFlags: readonly string[]): Promise<void> {
     const server = spawn(
       this.#programs.etcd,
       [
@@ -154,7 +154,7 @@ class Player {
         `--listen-client-urls=${client}`,
         `--advertise-client-urls=${client}`,
         `--listen-peer-urls=${peer}`,
-        ...founding,
+        ...bootstrapFlags,
         ...plan.flags,
         ...(this.#programs.serverFlags ?? []),
       ],
@@ -171,7 +171,7 @@ class Player {
       server.stderr?.on("data", read);
       server.once("error", reject);
       server.once("exit", (code) => reject(new Error(`the server ended with ${code}:\n${log}`)));
-      setTimeout(() => reject(new Error(`the server is not ready:\n${log}`)), patienceMs).unref();
+      setTimeout(() => reject(new Error(`the server is not ready:\n${log}`)), timeoutMs).unref();
     });
   }
 
@@ -183,20 +183,20 @@ class Player {
     await exited;
   }
 
-  /** Hands leadership to one of the members until all say that it leads. */
-  async #makeLead(id: string): Promise<void> {
+  /** Transfers leadership to a member, and waits until all members report it as the leader. */
+  async #makeLeader(id: string): Promise<void> {
     const plans = this.#scene.servers;
     const memberId = this.#expand(`\${id_hex_${id}}`);
     const endpoints = plans.map(({ client }) => this.#aliases.expand(client)).join(",");
     const etcdctl = async (...argv: string[]): Promise<string> => {
       const env = { PATH: process.env["PATH"] ?? "", ETCDCTL_ENDPOINTS: endpoints };
-      const running = new Running(spawn(this.#programs.etcdctl, argv, { env }), (text) => text);
+      const running = new RunningCommand(spawn(this.#programs.etcdctl, argv, { env }), (text) => text);
       return (await running.ended()).stdout ?? "";
     };
-    const wanted = `"leader":${BigInt(`0x${memberId}`)}`;
+    const leaderField = `"leader":${BigInt(`0x${memberId}`)}`;
     const start = performance.now();
-    while ((await etcdctl("endpoint", "status", "-w", "json")).split(wanted).length <= plans.length) {
-      if (performance.now() - start > patienceMs) throw new Error(`${id} does not become the leader`);
+    while ((await etcdctl("endpoint", "status", "-w", "json")).split(leaderField).length <= plans.length) {
+      if (performance.now() - start > timeoutMs) throw new Error(`${id} does not become the leader`);
       await etcdctl("move-leader", memberId);
       await pause(100);
     }
@@ -204,7 +204,7 @@ class Player {
 
   async #run(step: Step): Promise<Observed> {
     const input = Buffer.from(step.stdin_b64 ?? step.stdin ?? "", step.stdin_b64 === undefined ? "utf8" : "base64");
-    if (this.#programs.areHere && !needsProcess(step)) return this.#runHere(step, input);
+    if (this.#programs.areHere && !needsProcess(step)) return this.#runInProcess(step, input);
     const running = this.#spawn(step);
     running.endInput(input);
     const timer = step.may_hang === true ? setTimeout(() => running.kill("SIGTERM"), step.timeout_ms ?? 0) : undefined;
@@ -214,7 +214,7 @@ class Player {
     return observed;
   }
 
-  async #runHere(step: Step, input: Uint8Array): Promise<Observed> {
+  async #runInProcess(step: Step, input: Uint8Array): Promise<Observed> {
     const program = step.tool === "etcdutl" ? etcdutl : etcdctl;
     const { argv, environment } = this.#commandOf(step);
     const { exit, stdout, stderr } = await runHere(program, argv, { input, environment, directory: this.#work });
@@ -250,20 +250,20 @@ class Player {
     return running.ended();
   }
 
-  /** Watches at all servers: locks and elections wait by them too. */
+  /** The number of watchers on all servers. Locks and elections wait on watches too. */
   async #watcherCount(): Promise<number> {
     let count = 0;
     for (const { id, client } of this.#scene.servers) {
       if (this.#servers.get(id)?.exitCode !== null) continue;
-      const page = await (await fetch(`${this.#aliases.expand(client)}/metrics`)).text();
-      count += Number(/^etcd_debugging_mvcc_watcher_total (.*)$/m.exec(page)?.[1]);
+      const metrics = await (await fetch(`${this.#aliases.expand(client)}/metrics`)).text();
+      count += Number(/^etcd_debugging_mvcc_watcher_total (.*)$/m.exec(metrics)?.[1]);
     }
     return count;
   }
 
-  #command(step: Step): Running {
+  #command(step: Step): RunningCommand {
     const running = this.#running.get(step.bg ?? "");
-    if (running === undefined) throw new Error(`step ${step.n}: nothing runs as ${step.bg}`);
+    if (running === undefined) throw new Error(`step ${step.n}: no background command ${step.bg}`);
     return running;
   }
 
@@ -276,10 +276,10 @@ class Player {
     }
   }
 
-  #spawn(step: Step): Running {
+  #spawn(step: Step): RunningCommand {
     const program = step.tool === "etcdutl" ? this.#programs.etcdutl : this.#programs.etcdctl;
     const { argv, environment: env } = this.#commandOf(step);
-    return new Running(spawn(program, argv, { cwd: this.#work, env, stdio: ["pipe", "pipe", "pipe"] }), (text) =>
+    return new RunningCommand(spawn(program, argv, { cwd: this.#work, env, stdio: ["pipe", "pipe", "pipe"] }), (text) =>
       this.#contract(text),
     );
   }
@@ -294,20 +294,20 @@ class Player {
     return { argv, environment };
   }
 
-  /** `${WORK}`, captured values and addresses as they are in this run. */
+  /** Substitutes this run's `${WORK}`, captured values and addresses. */
   #expand(text: string): string {
     let result = text.replaceAll("${WORK}", this.#work);
     for (const [name, value] of this.variables) result = result.replaceAll(`\${${name}}`, value);
     return this.#aliases.expand(result);
   }
 
-  /** The way back, in what a command printed. */
+  /** Replaces this run's working directory and addresses in a command's output with the recorded values. */
   #contract(text: string): string {
     return this.#aliases.contract(text.replaceAll(this.#work, "${WORK}"));
   }
 }
 
-class Running {
+class RunningCommand {
   readonly #child: ChildProcess;
   readonly #contract: (text: string) => string;
   readonly #stdout: Buffer[] = [];
@@ -320,8 +320,8 @@ class Running {
     this.#child = child;
     this.#contract = contract;
     child.stdin?.on("error", () => undefined); // a command may end without reading its input
-    child.stdout?.on("data", (chunk: Buffer) => this.#note(this.#stdout, chunk));
-    child.stderr?.on("data", (chunk: Buffer) => this.#note(this.#stderr, chunk));
+    child.stdout?.on("data", (chunk: Buffer) => this.#append(this.#stdout, chunk));
+    child.stderr?.on("data", (chunk: Buffer) => this.#append(this.#stderr, chunk));
     this.#exit = new Promise((resolve, reject) => {
       child.once("error", reject);
       child.once("close", (code, signal) => {
@@ -351,18 +351,18 @@ class Running {
   async printed(pattern: RegExp): Promise<void> {
     const start = performance.now();
     while (!pattern.test(this.output)) {
-      if (performance.now() - start > patienceMs) throw new Error(`${pattern} is not in ${this.output}`);
+      if (performance.now() - start > timeoutMs) throw new Error(`${pattern} is not in ${this.output}`);
       await pause(10);
     }
   }
 
-  /** Resolves when it has ended, or has printed as many lines as were recorded and then nothing for a moment. */
+  /** Resolves when the command has exited, or has printed as many lines as were recorded and then paused briefly. */
   async printedAsMuchAs({ stdout = "", stderr = "", compare }: Step): Promise<void> {
     const linesOf = (text: string): number => text.split("\n").length;
     const isMissing = (): boolean =>
       linesOf(this.output) < linesOf(stdout) || linesOf(textOfAll(this.#stderr)) < linesOf(stderr);
-    // Where only the exit code counts, ours may print less.
-    const limitMs = compare === "exit" ? 1_000 : patienceMs;
+    // If only the exit code is compared, quorate may print less.
+    const limitMs = compare === "exit" ? 1_000 : timeoutMs;
     const start = performance.now();
     while (!this.hasEnded && isMissing() && performance.now() - start < limitMs) await pause(10);
     while (!this.hasEnded && performance.now() - this.#lastOutput < 100) await pause(10);
@@ -374,7 +374,7 @@ class Running {
     return { exit, ...textOf("stdout", stdout, this.#contract), ...textOf("stderr", stderr, this.#contract) };
   }
 
-  #note(parts: Buffer[], chunk: Buffer): void {
+  #append(parts: Buffer[], chunk: Buffer): void {
     parts.push(chunk);
     this.#lastOutput = performance.now();
   }
@@ -384,14 +384,14 @@ function textOfAll(parts: readonly Uint8Array[]): string {
   return Buffer.concat(parts).toString("utf8");
 }
 
-/** What a command printed, as the recordings have it. */
+/** A command's output in the format of the recordings. */
 function textOf(name: "stdout" | "stderr", bytes: Buffer, contract: (text: string) => string): Observed {
   const text = bytes.toString("utf8");
   if (Buffer.from(text, "utf8").equals(bytes)) return { [name]: contract(text) };
   return { [`${name}_b64`]: Buffer.from(contract(bytes.toString("latin1")), "latin1").toString("base64") };
 }
 
-/** Commands that live until a signal, start programs, or read a password from standard input itself. */
+/** Commands that run until a signal, start programs, or read a password directly from standard input. */
 function needsProcess({ argv = [], may_hang: mayHang }: Step): boolean {
   const [first, second] = argv;
   if (mayHang === true || ["lock", "elect", "watch", "make-mirror"].includes(first)) return true;

@@ -1,6 +1,6 @@
 /**
- * Transcripts of etcdctl: commands in order, each with what it printed and its exit code. One scene a file, a JSON
- * object a line, the servers to start in the first one.
+ * etcdctl transcripts: commands in order, each with its output and exit code. A file holds one scene as JSON lines; the
+ * first line lists the servers to start.
  */
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
@@ -12,7 +12,7 @@ export interface ServerPlan {
   readonly client: string;
   readonly peer: string;
   readonly token: string;
-  /** `--initial-cluster` of a server that is not alone. */
+  /** `--initial-cluster`, for a member of a larger cluster. */
   readonly cluster?: string;
   readonly flags: readonly string[];
 }
@@ -24,7 +24,7 @@ export interface Scene {
   readonly member_ids: Readonly<Record<string, string>>;
 }
 
-/** What a command did. Text that is not UTF-8 is in the `_b64` members. */
+/** A command's result. Output that is not UTF-8 is in the `_b64` fields. */
 export interface Observed {
   exit?: number | string;
   stdout?: string;
@@ -55,7 +55,7 @@ export interface Step extends Observed {
   readonly ms?: number;
   readonly path?: string;
   readonly exists?: boolean;
-  /** Of a `server` step: which one, and what becomes of it. */
+  /** `server` steps only: the server's ID and the action. */
   readonly on?: string;
   readonly do?: "lead" | "stop";
 }

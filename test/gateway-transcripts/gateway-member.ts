@@ -1,4 +1,4 @@
-/** A member with its doors in this process, as a recorded scene wants it: it advertises the recorded URLs and listens elsewhere. */
+/** An in-process member for a recorded scene. It advertises the recorded URLs and listens on free ports. */
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
 import { runMember, type RunningMember } from "../../src/embed/run-member.ts";
@@ -17,7 +17,7 @@ export async function startForScene(server: SceneServer, dataDir: string): Promi
   const lines: Record<string, string>[] = [];
   const log = createStderrLogger("info", (line) => void lines.push(JSON.parse(line) as Record<string, string>));
   const flags = withoutMetricsUrl(server.flags);
-  const wantsMetrics = flags.length < server.flags.length;
+  const hasMetricsUrl = flags.length < server.flags.length;
   const args = [
     `--name=${server.name}`,
     `--data-dir=${dataDir}`,
@@ -27,7 +27,7 @@ export async function startForScene(server: SceneServer, dataDir: string): Promi
     `--initial-advertise-peer-urls=${server.peer}`,
     `--initial-cluster=${server.name}=${server.peer}`,
     `--initial-cluster-token=${server.token}`,
-    ...(wantsMetrics ? [`--listen-metrics-urls=${anyPort}`] : []),
+    ...(hasMetricsUrl ? [`--listen-metrics-urls=${anyPort}`] : []),
     ...flags,
   ];
   const settings = resolveSettings(parseArguments(args), { environment: {}, log, readFile: () => "" });
@@ -39,7 +39,7 @@ export async function startForScene(server: SceneServer, dataDir: string): Promi
   const addressOf = (text: string): string => `http://${lines.find(({ msg }) => msg.startsWith(text))?.["address"]}`;
   const client = addressOf("serving client traffic");
   const peer = addressOf("serving peer traffic");
-  return { running, urls: wantsMetrics ? { client, peer, metrics: addressOf("serving metrics") } : { client, peer } };
+  return { running, urls: hasMetricsUrl ? { client, peer, metrics: addressOf("serving metrics") } : { client, peer } };
 }
 
 /** The recorded port of `--listen-metrics-urls` may be in use here. */

@@ -1,6 +1,6 @@
 /**
- * The metrics of a fresh member beside those of a real etcd 3.6.14 and what 3.7.4 has more (test/fixtures/metrics: names,
- * types, labels, bounds and help texts, recorded with --metrics=extensive): whoever reads the one can read the other.
+ * Compares the metrics of a new member with upstream etcd 3.6.14 and the additions of 3.7.4. test/fixtures/metrics
+ * holds their names, types, labels, bucket bounds and help texts, recorded with --metrics=extensive.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { startForScene, type GatewayMember } from "./gateway-member.ts";
 
 interface Shape {
   readonly type: string;
-  /** Left out for Go's runtime: what stands there is another thing. */
+  /** Omitted for Go runtime metrics, which quorate approximates and describes differently. */
   readonly help?: string;
   readonly labels?: readonly string[];
   readonly bounds?: readonly string[];
@@ -19,7 +19,7 @@ interface Shape {
 
 const fixture = (name: string): Record<string, Shape> =>
   JSON.parse(readFileSync(join(import.meta.dirname, "../fixtures/metrics", name), "utf8")) as Record<string, Shape>;
-const real = { ...fixture("etcd-3.6.14.json"), ...fixture("added-by-etcd-3.7.4.json") };
+const upstream = { ...fixture("etcd-3.6.14.json"), ...fixture("added-by-etcd-3.7.4.json") };
 
 const dataDir = temporaryFolder();
 let member: GatewayMember;
@@ -27,7 +27,7 @@ let member: GatewayMember;
 beforeAll(async () => {
   const urls = { client: "http://127.0.0.1:43600", peer: "http://127.0.0.1:43601" };
   member = await startForScene({ id: "", name: "m", token: "t", flags: ["--metrics=extensive"], ...urls }, dataDir);
-  // Every member has agreed on a version by the time somebody reads its metrics.
+  // Wait until the cluster version is set, as it was in the recordings.
   for (let text = ""; !text.includes('"etcdcluster":"3.6.0"');) {
     text = await (await fetch(`${member.urls.client}/version`)).text();
   }
@@ -65,18 +65,18 @@ function shapesOf(text: string): Map<string, Shape> {
   return shapes;
 }
 
-test("a fresh member shows what fresh members of etcd 3.6 and 3.7 show, with the same types, texts, labels and bounds", async () => {
-  const ours = shapesOf(await metrics());
-  const wanted = Object.entries(real);
-  expect(Object.fromEntries(wanted.map(([name]) => [name, ours.get(name)]))).toEqual(Object.fromEntries(wanted));
+test("a new member exposes the metrics of etcd 3.6 and 3.7, with the same types, help texts, labels and bounds", async () => {
+  const actual = shapesOf(await metrics());
+  const expected = Object.entries(upstream);
+  expect(Object.fromEntries(expected.map(([name]) => [name, actual.get(name)]))).toEqual(Object.fromEntries(expected));
 });
 
-test("what no fresh etcd shows begins with quorate_", async () => {
-  const ours = [...shapesOf(await metrics()).keys()];
-  expect(ours.filter((name) => !(name in real) && !name.startsWith("quorate_"))).toEqual([]);
+test("every metric that upstream lacks has the prefix quorate_", async () => {
+  const actual = [...shapesOf(await metrics()).keys()];
+  expect(actual.filter((name) => !(name in upstream) && !name.startsWith("quorate_"))).toEqual([]);
 });
 
-test("names come in order, and each value is a number", async () => {
+test("metric names are sorted, and every value is a number", async () => {
   const text = await metrics();
   const names = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
   expect(names).toEqual([...names].sort());
@@ -104,7 +104,7 @@ test("labelled metrics appear with their first use", async () => {
   );
 });
 
-test("the page is compressed for those who take it so", async () => {
+test("the response is compressed if the client accepts gzip", async () => {
   const { request } = await import("node:http");
   const body = await new Promise<Buffer>((resolve, reject) => {
     const sent = request(`${member.urls.client}/metrics`, { headers: { "Accept-Encoding": "gzip" } }, (response) => {

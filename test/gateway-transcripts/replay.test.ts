@@ -1,7 +1,7 @@
 /**
- * Recorded HTTP conversations with etcd 3.5.30 (transcripts/gateway), replayed against a member in this process: the JSON
- * gateway over HTTP and WebSocket, health and version pages, access rules. What etcd 3.6 answers otherwise than 3.5 was
- * seen by replaying the same scenes against a real 3.6.14.
+ * Replays HTTP exchanges recorded from etcd 3.5.30 (transcripts/gateway) against an in-process member: the JSON gateway
+ * over HTTP and WebSocket, the health and version endpoints, and access rules. The differences between 3.5 and 3.6 come
+ * from replaying the same scenes against upstream 3.6.14.
  */
 import { afterEach, expect, test } from "vitest";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
@@ -9,18 +9,18 @@ import { startForScene } from "./gateway-member.ts";
 import { replay, type Difference, type Urls } from "./replay.ts";
 import { readScene, type Scene } from "./transcript.ts";
 
-/** A difference that is right, by scene and step: what of the answer differs, and why. */
+/** An expected difference in one step: which parts of the response differ, and why. */
 interface Allowed {
   readonly step: number;
   readonly what: readonly Difference["what"][];
   readonly because: string;
 }
 
-const version36 = "3.6 tells its own versions and adds that of the storage";
+const version36 = "3.6 reports its own versions and adds the storage version";
 const metrics36 = "compared name by name with a real 3.6 in metrics.test.ts";
 const redirect36 = "3.6 is built with a Go that redirects with 307, not 301";
-const bearer36 = "since 3.6.13 a token may stand behind `Bearer`";
-const downgrade36 = "3.6 goes down to 3.5 only, and answers CANCEL with OK when nothing is under way";
+const bearer36 = "since 3.6.13 a token may have the prefix `Bearer`";
+const downgrade36 = "3.6 downgrades only to 3.5, and CANCEL succeeds when no downgrade is in progress";
 
 const allowed: Readonly<Record<string, readonly Allowed[]>> = {
   auth: [
@@ -82,14 +82,14 @@ async function start(scene: Scene): Promise<Urls> {
   cleanups.push(() => removeFolder(dataDir));
   const { running, urls } = await startForScene(scene.server, dataDir);
   cleanups.push(() => running.stop());
-  // The recorded members had agreed on their version by the first step.
+  // In the recordings, the cluster version was set before the first step.
   for (let text = ""; !text.includes('"etcdcluster":"3.6.0"');) {
     text = await (await fetch(`${urls.client}/version`)).text();
   }
   return urls;
 }
 
-test.each(scenes)("%s: HTTP clients are answered as by etcd", async (name) => {
+test.each(scenes)("%s: HTTP responses match upstream etcd", async (name) => {
   const scene = readScene(name);
   const urls = await start(scene);
   const differences = await replay(scene, urls, new Set());
@@ -97,7 +97,7 @@ test.each(scenes)("%s: HTTP clients are answered as by etcd", async (name) => {
     ({ step, what }) => !(allowed[name] ?? []).some((one) => one.step === step.n && one.what.includes(what)),
   );
   expect(wrong.map(({ step, ...rest }) => ({ step: `${step.n} ${step.method} ${step.path}`, ...rest }))).toEqual([]);
-  // An allowance that nothing needs any more is taken out.
+  // An allowed difference that does not occur must be removed from the list.
   const unused = (allowed[name] ?? []).filter(
     ({ step, what }) => !what.every((one) => differences.some((found) => found.step.n === step && found.what === one)),
   );

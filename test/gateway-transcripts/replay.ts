@@ -1,6 +1,6 @@
 /**
- * Replays a scene against a server and tells where its answers differ from the recorded ones. What depends on the run
- * (terms, sizes, remaining TTLs, order) is taken out on both sides, as the fixtures' normalize.json says.
+ * Replays a scene against a server and returns the responses that differ from the recording. Values that depend on the
+ * run (terms, sizes, remaining TTLs, order) are removed on both sides, as the fixtures' normalize.json describes.
  */
 import { request, type ClientRequest, type IncomingMessage } from "node:http";
 import { createHash } from "node:crypto";
@@ -19,11 +19,11 @@ export interface Urls {
   readonly client: string;
   readonly peer: string;
   readonly metrics?: string;
-  /** Of `--listen-client-http-urls`. */
+  /** The URL from `--listen-client-http-urls`. */
   readonly http?: string;
 }
 
-interface Answer {
+interface HttpResult {
   readonly status: number;
   readonly headers: Record<string, string>;
   readonly body: string;
@@ -33,7 +33,7 @@ interface Answer {
 const volatileFields = new Set(["raft_term", "raftTerm", "raftIndex", "raftAppliedIndex", "dbSize", "dbSizeInUse"]);
 const volatileHeaders = new Set(["content-length", "date"]);
 
-/** @param skipped - numbers of steps that are not made. */
+/** @param skipped - the numbers of the steps to skip. */
 export async function replay(
   scene: Scene,
   urls: Urls,
@@ -122,17 +122,17 @@ class Replay {
   }
 
   async #exchange(step: Step): Promise<void> {
-    const answer = await exchange(this.#send(step));
+    const result = await exchange(this.#send(step));
     for (const [name, path] of Object.entries(step.save ?? {})) {
       const value = path
         .split(".")
-        .reduce((at: unknown, key) => (at as Record<string, unknown>)[key], parsed(answer.body));
+        .reduce((at: unknown, key) => (at as Record<string, unknown>)[key], parsed(result.body));
       this.#variables.set(name, String(value));
     }
-    this.#compare(step, "status", step.status, answer.status);
+    this.#compare(step, "status", step.status, result.status);
     if (step.norm?.includes("res_headers") !== true && step.view !== "metrics")
-      this.#compareHeaders(step, answer.headers);
-    this.#compareBody(step, answer.body);
+      this.#compareHeaders(step, result.headers);
+    this.#compareBody(step, result.body);
   }
 
   #compareHeaders(step: Step, headers: Record<string, string>): void {
@@ -149,7 +149,7 @@ class Replay {
       case "head":
         return this.#compare(step, "body", true, body.startsWith(step.res_body_starts ?? ""));
       case "snapshot":
-        return this.#compare(step, "body", { digest: true }, { digest: snapshotIsWhole(body) });
+        return this.#compare(step, "body", { digest: true }, { digest: hasValidDigest(body) });
       case undefined: {
         const expected = this.#fill(step.res_body ?? "");
         if (isJson(expected))
@@ -171,8 +171,8 @@ class Replay {
   }
 
   #compareTexts(step: Step, expected: readonly string[], actual: readonly string[]): void {
-    const shown = (text: string): unknown => normalized(parsed(this.#fill(text)), step);
-    this.#compare(step, "body", expected.map(shown), actual.map(shown));
+    const comparable = (text: string): unknown => normalized(parsed(this.#fill(text)), step);
+    this.#compare(step, "body", expected.map(comparable), actual.map(comparable));
   }
 
   #compare(step: Step, what: Difference["what"], expected: unknown, actual: unknown): void {
@@ -192,7 +192,7 @@ class Replay {
     const base = this.#urls[step.port ?? "client"] ?? "";
     const { hostname, port } = new URL(base);
     const body = this.#bodyOf(step);
-    // Node says nothing of a body that comes with a GET, which some of the peers' pages want.
+    // Node.js sets no Content-Length for a GET body, which some peer endpoints require.
     const length = body === undefined || step.method !== "GET" ? {} : { "Content-Length": body.length };
     const sent = request({
       hostname,
@@ -237,7 +237,7 @@ class Replay {
   }
 }
 
-/** A streaming answer, cut into lines. */
+/** A streaming response, split into lines. */
 class HttpStream {
   readonly lines: string[] = [];
   response: IncomingMessage | undefined;
@@ -267,7 +267,7 @@ class HttpStream {
     await this.#until(() => this.response !== undefined);
   }
 
-  /** Takes the next lines out; fewer when the answer ends before. */
+  /** Removes and returns the next lines; fewer if the response ends first. */
   async take(count: number): Promise<string[]> {
     await this.#until(() => this.lines.length >= count);
     return this.lines.splice(0, count);
@@ -293,7 +293,7 @@ class HttpStream {
   }
 }
 
-function exchange(sent: ClientRequest): Promise<Answer> {
+function exchange(sent: ClientRequest): Promise<HttpResult> {
   return new Promise((resolve, reject) => {
     sent.on("error", reject);
     sent.on("response", (response) => {
@@ -340,7 +340,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/** The order of the single checks of /readyz?verbose is random in etcd. */
+/** etcd lists the checks of /readyz?verbose in random order. */
 function sortedChecks(text: string): string {
   return /^\[[+-]\]/.test(text) ? text.split("\n").sort().join("\n") : text;
 }
@@ -369,14 +369,14 @@ function sortedById(items: unknown[]): unknown[] {
   return items.sort((one, other) => (idOf(one) < idOf(other) ? -1 : 1));
 }
 
-/** Members come in the order of their ids, and that of a new one is chance. */
+/** Members are listed by ID, and a new member's ID is random. */
 function sortedByUrl(items: unknown[]): unknown[] {
   const urlOf = (item: unknown): string => String((item as { peerURLs?: string[] }).peerURLs);
   return items.sort((one, other) => (urlOf(one) < urlOf(other) ? -1 : 1));
 }
 
-/** Blobs of a snapshot, the last of which is the SHA-256 of the others. */
-function snapshotIsWhole(body: string): boolean {
+/** Whether the last blob of a snapshot stream is the SHA-256 of the preceding blobs. */
+function hasValidDigest(body: string): boolean {
   const blobs = body
     .trimEnd()
     .split("\n")

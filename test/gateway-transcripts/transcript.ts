@@ -1,4 +1,4 @@
-/** Recorded HTTP conversations: one scene a file, one step a line (fixtures: transcripts/gateway). */
+/** Recorded HTTP exchanges, with one scene per file and one step per line (fixtures: transcripts/gateway). */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
@@ -8,14 +8,14 @@ const folder = join(import.meta.dirname, "../fixtures/transcripts/gateway");
 export interface SceneServer {
   readonly id: string;
   readonly name: string;
-  /** URLs as recorded; the member listens elsewhere and only advertises them, so that ids and answers are the same. */
+  /** The recorded URLs. The member only advertises them, so that IDs and responses match the recording. */
   readonly client: string;
   readonly peer: string;
   readonly token: string;
   readonly flags: readonly string[];
 }
 
-/** What a metric looks like, apart from its values. */
+/** A metric's definition, without its values. */
 export interface MetricShape {
   readonly type: string;
   readonly labels: readonly string[];
@@ -53,7 +53,7 @@ export interface Step {
   readonly view?: "metrics" | "keys" | "head" | "snapshot";
   readonly soft_message?: boolean;
   readonly library_specific?: boolean;
-  /** What not to compare. */
+  /** The parts that are not compared. */
   readonly norm?: readonly string[];
   readonly save?: Readonly<Record<string, string>>;
   readonly stream?: string;

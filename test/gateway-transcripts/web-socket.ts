@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { connect, type Socket } from "node:net";
 
-/** The key of the RFC's example: the recorded answers were made with it. */
+/** The sample key of the RFC, which the recordings used. */
 const sampleKey = "dGhlIHNhbXBsZSBub25jZQ==";
 
 export class WebSocketClient {
@@ -10,7 +10,7 @@ export class WebSocketClient {
   #input = Buffer.alloc(0);
   #wake: (() => void) | undefined;
   #ended = false;
-  /** Status line and headers of the answer. */
+  /** The status line and headers of the handshake response. */
   head = "";
 
   private constructor(socket: Socket) {

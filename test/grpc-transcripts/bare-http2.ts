@@ -1,18 +1,18 @@
-/** One bare HTTP/2 request, made with Node's own implementation so that nothing of ours stands between. */
+/** Sends one raw HTTP/2 request with Node's implementation, independently of quorate's client. */
 import { connect, type IncomingHttpHeaders } from "node:http2";
 import { withPatience } from "./patience.ts";
 import type { Http2Answer, Http2Step } from "./transcript.ts";
 
-/** How long nothing must come before the answer is "none". */
+/** A request counts as unanswered after this long. */
 const silenceMs = 1000;
 
-/** Headers that say nothing about gRPC. */
+/** Headers that are irrelevant to gRPC. */
 const unrecorded = new Set(["date"]);
 
 export async function bareRequest(endpoint: string, step: Http2Step): Promise<Http2Answer> {
   const session = connect(endpoint);
   try {
-    return await withPatience(exchange(session, step), () => "the request is not answered");
+    return await withPatience(exchange(session, step), () => "the request got no response");
   } finally {
     session.destroy();
   }
@@ -22,20 +22,20 @@ function exchange(session: ReturnType<typeof connect>, { h2_headers, h2_body_b64
   return new Promise((resolve, reject) => {
     const isGet = h2_headers[":method"] === "GET";
     const request = session.request(h2_headers, { endStream: isGet });
-    const answer: { -readonly [K in keyof Http2Answer]: Http2Answer[K] } = {};
+    const result: { -readonly [K in keyof Http2Answer]: Http2Answer[K] } = {};
     const body: Buffer[] = [];
     const finish = (): void => {
       clearTimeout(silence);
-      resolve({ ...answer, rst_code: request.rstCode ?? 0, body_b64: Buffer.concat(body).toString("base64") });
+      resolve({ ...result, rst_code: request.rstCode ?? 0, body_b64: Buffer.concat(body).toString("base64") });
     };
     const silence = setTimeout(() => {
-      if (answer.headers !== undefined || h2_body_b64 !== undefined || isGet) return;
-      answer.timeout = true;
+      if (result.headers !== undefined || h2_body_b64 !== undefined || isGet) return;
+      result.timeout = true;
       finish();
     }, silenceMs);
-    request.on("response", (headers) => (answer.headers = plain(headers) as Record<string, string | number>));
+    request.on("response", (headers) => (result.headers = plain(headers) as Record<string, string | number>));
     request.on("trailers", (trailers: IncomingHttpHeaders) => {
-      answer.trailers = plain(trailers) as Record<string, string>;
+      result.trailers = plain(trailers) as Record<string, string>;
     });
     request.on("data", (chunk: Buffer) => body.push(chunk));
     request.on("close", finish);

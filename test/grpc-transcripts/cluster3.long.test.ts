@@ -5,7 +5,7 @@ import { root } from "../support/process.ts";
 import { replay } from "./replay.ts";
 import { readTranscript } from "./transcript.ts";
 
-test("three members answer as etcd's do", async () => {
+test("the gRPC responses of a three-member cluster match upstream etcd", async () => {
   const transcript = readTranscript(join(root, "test/fixtures/transcripts/grpc/cluster3.jsonl.gz"));
   expect(await replay(transcript)).toEqual([]);
 });

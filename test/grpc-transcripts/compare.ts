@@ -1,34 +1,34 @@
-/** What must be equal of two answers: everything but times, sizes and raft's own counts, and lists without an order. */
+/** Normalizes responses for comparison: removes times, sizes, Raft terms and indexes, and sorts unordered lists. */
 import type { Answer, Json } from "./transcript.ts";
 
 type Fields = { [name: string]: Json };
 
-/** Depend on elections and internal entries, or on how pages were allocated. */
-const everywhere = new Set(["raft_term", "raftTerm", "raftIndex", "raftAppliedIndex", "dbSize", "dbSizeInUse"]);
+/** Fields that depend on elections, internal entries or page allocation. */
+const volatileFields = new Set(["raft_term", "raftTerm", "raftIndex", "raftAppliedIndex", "dbSize", "dbSizeInUse"]);
 
-/** Per method; each gets its own copy of the answer. */
-const perMethod: readonly (readonly [RegExp, (answer: Fields) => void])[] = [
+/** Normalizers by method; each modifies a copy of the response in place. */
+const perMethod: readonly (readonly [RegExp, (response: Fields) => void])[] = [
   [
     /\/LeaseTimeToLive$/,
-    (answer) => {
-      if (answer["TTL"] !== "-1") delete answer["TTL"];
-      sort(answer, "keys");
+    (response) => {
+      if (response["TTL"] !== "-1") delete response["TTL"];
+      sort(response, "keys");
     },
   ],
-  [/\/LeaseLeases$/, (answer) => sort(answer, "leases")],
-  [/\/Hash$/, (answer) => delete answer["hash"]],
-  [/\/Status$/, (answer) => sort(answer, "errors")],
-  [/\/Alarm$/, (answer) => sort(answer, "alarms")],
-  [/\/Member\w+$/, (answer) => sort(answer, "members", (member) => JSON.stringify((member as Fields)["peerURLs"]))],
+  [/\/LeaseLeases$/, (response) => sort(response, "leases")],
+  [/\/Hash$/, (response) => delete response["hash"]],
+  [/\/Status$/, (response) => sort(response, "errors")],
+  [/\/Alarm$/, (response) => sort(response, "alarms")],
+  [/\/Member\w+$/, (response) => sort(response, "members", (member) => JSON.stringify((member as Fields)["peerURLs"]))],
 ];
 
-/** @param norm - paths that this step leaves out, such as `res.header.revision`. */
+/** @param norm - paths that this step does not compare, such as `res.header.revision`. */
 export function comparable(method: string, { res, res_b64, status }: Answer, norm: readonly string[]): Fields {
   const fields: Fields = {};
   if (res !== undefined) fields["res"] = comparableMessage(method, res);
   if (res_b64 !== undefined) fields["res_b64"] = res_b64;
   if (status !== undefined) fields["status"] = { code: status.code, message: status.message ?? "" };
-  for (const path of norm) leaveOut(fields, path.split("."));
+  for (const path of norm) omit(fields, path.split("."));
   return fields;
 }
 
@@ -41,17 +41,17 @@ function comparableMessage(method: string, json: Json): Json {
 function withoutVolatile(json: Json): Json {
   if (Array.isArray(json)) return (json as readonly Json[]).map(withoutVolatile);
   if (typeof json !== "object" || json === null) return json;
-  const kept = Object.entries(json).filter(([name]) => !everywhere.has(name));
-  return Object.fromEntries(kept.map(([name, value]) => [name, withoutVolatile(value)]));
+  const stable = Object.entries(json).filter(([name]) => !volatileFields.has(name));
+  return Object.fromEntries(stable.map(([name, value]) => [name, withoutVolatile(value)]));
 }
 
-function leaveOut(fields: Fields, [name, ...rest]: readonly string[]): void {
+function omit(fields: Fields, [name, ...rest]: readonly string[]): void {
   if (rest.length === 0) delete fields[name];
-  else if (typeof fields[name] === "object") leaveOut(fields[name] as Fields, rest);
+  else if (typeof fields[name] === "object") omit(fields[name] as Fields, rest);
 }
 
-function sort(answer: Fields, name: string, key: (item: Json) => string = JSON.stringify): void {
-  const list = answer[name];
+function sort(response: Fields, name: string, key: (item: Json) => string = JSON.stringify): void {
+  const list = response[name];
   if (!Array.isArray(list)) return;
-  answer[name] = [...(list as readonly Json[])].sort((a, b) => (key(a) < key(b) ? -1 : 1));
+  response[name] = [...(list as readonly Json[])].sort((a, b) => (key(a) < key(b) ? -1 : 1));
 }

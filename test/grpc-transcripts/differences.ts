@@ -1,7 +1,7 @@
 /**
- * Where etcd 3.6 answers otherwise than the recorded 3.5.30. Every row says what and why; what no row names must be
- * equal. The rows hold for upstream etcd 3.6 too, apart from the patch version: QUORATE_TEST_ETCD=/path/to/etcd plays the scenes against another
- * program.
+ * The responses in which etcd 3.6 differs from the recorded 3.5.30, each with its reason. Everything else must be
+ * equal. The table holds for upstream etcd 3.6 too, apart from the patch version: QUORATE_TEST_ETCD=/path/to/etcd
+ * replays the scenes against another server.
  */
 import type { Answer, Json, Step, UnaryStep } from "./transcript.ts";
 
@@ -17,14 +17,14 @@ interface Difference {
 
 const differences: readonly Difference[] = [
   ...["/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put", "/etcdserverpb.Cluster/MemberList"].map((method) => ({
-    why: "3.6 calls what a learner does not serve a failed precondition, 3.5 unavailable",
+    why: "a learner rejects unsupported RPCs with FailedPrecondition in 3.6, and with Unavailable in 3.5",
     method,
     steps: { cluster3: [49, 51, 53] },
     change: (step: UnaryStep) =>
-      answering(step, { status: { code: 9, message: "etcdserver: rpc not supported for learner" } }),
+      withResponse(step, { status: { code: 9, message: "etcdserver: rpc not supported for learner" } }),
   })),
   {
-    why: "3.6 reports its own version, the storage version, the quota in force, and always the state of a downgrade",
+    why: "3.6 reports its own version, the storage version, the effective quota, and always the downgrade state",
     method: "/etcdserverpb.Maintenance/Status",
     change: (step, scene) =>
       withFields(step, {
@@ -35,30 +35,30 @@ const differences: readonly Difference[] = [
       }),
   },
   {
-    why: "3.6 says which revision was hashed: the one asked for, or the current one",
+    why: "3.6 reports the hashed revision: the requested or the current revision",
     method: "/etcdserverpb.Maintenance/HashKV",
     change: (step, scene) => {
-      // A compaction at revision 0 leaves the hash of "revision 0" behind, and 0 is absent in JSON (README of the scenes).
+      // A compaction at revision 0 caches a hash for revision 0, and JSON omits a zero (see the README of the scenes).
       if (scene === "kv-compact" && [27, 31, 35, 37].includes(step.n)) return step;
-      const asked = fieldsOf({ res: step.req ?? {} })["revision"] as number | undefined;
+      const requested = fieldsOf({ res: step.req ?? {} })["revision"] as number | undefined;
       const { revision } = (fieldsOf(step)["header"] ?? {}) as Fields;
-      return withFields(step, { hash_revision: asked === undefined ? (revision ?? "") : String(asked) });
+      return withFields(step, { hash_revision: requested === undefined ? (revision ?? "") : String(requested) });
     },
   },
   {
-    why: "3.6 refuses sort orders and targets that it does not know; 3.5 ignores them",
+    why: "3.6 rejects unknown sort orders and targets; 3.5 ignores them",
     method: "/etcdserverpb.KV/Range",
     steps: { "kv-range": [73, 74] },
-    change: (step) => answering(step, { status: { code: 3, message: "etcdserver: invalid sort option" } }),
+    change: (step) => withResponse(step, { status: { code: 3, message: "etcdserver: invalid sort option" } }),
   },
   {
     why: "the same for ranges inside a transaction",
     method: "/etcdserverpb.KV/Txn",
     steps: { "kv-txn-ops": [41] },
-    change: (step) => answering(step, { status: { code: 3, message: "etcdserver: invalid sort option" } }),
+    change: (step) => withResponse(step, { status: { code: 3, message: "etcdserver: invalid sort option" } }),
   },
   {
-    why: "one minor version later, what may be gone back to is one minor version later too; the answer is `3.6`, not `3.6.0`",
+    why: "the downgrade target is one minor version later than in 3.5, and the response has `3.6`, not `3.6.0`",
     method: "/etcdserverpb.Maintenance/Downgrade",
     change: (step) => {
       const { req_b64: _exact, ...rest } = step;
@@ -70,28 +70,28 @@ const differences: readonly Difference[] = [
     },
   },
   {
-    why: "3.6 answers OK when there is no downgrade to cancel",
+    why: "3.6 returns OK when there is no downgrade to cancel",
     method: "/etcdserverpb.Maintenance/Downgrade",
     steps: { maintenance: [65, 72] },
-    change: (step) => answering(step, { res: downgradeAnswer }),
+    change: (step) => withResponse(step, { res: downgradeResponse }),
   },
   {
-    why: "3.6 answers when a downgrade begins and when it is cancelled; 3.5.30 lets these calls time out",
+    why: "3.6 responds when a downgrade is enabled or cancelled; in 3.5.30 these calls time out",
     method: "/etcdserverpb.Maintenance/Downgrade",
     steps: { maintenance: [69, 71] },
-    change: (step) => answering(step, { res: downgradeAnswer }),
+    change: (step) => withResponse(step, { res: downgradeResponse }),
   },
   {
-    why: "whether the cluster version is lowered, and raised again, in the meantime depends on time",
+    why: "whether the cluster version is lowered, and raised again, in the meantime depends on timing",
     method: "/etcdserverpb.Maintenance/Downgrade",
     steps: { maintenance: [71, 72] },
     change: (step) => ({ ...step, norm: ["res.version"] }),
   },
   {
-    why: "3.6 looks for the member before it counts who would be left",
+    why: "3.6 checks that the member exists before it checks the quorum",
     method: "/etcdserverpb.Cluster/MemberRemove",
     steps: { "cluster-single": [31, 32] },
-    change: (step) => answering(step, { status: { code: 5, message: "etcdserver: member not found" } }),
+    change: (step) => withResponse(step, { status: { code: 5, message: "etcdserver: member not found" } }),
   },
   ...["/etcdserverpb.Cluster/MemberUpdate", "/etcdserverpb.Cluster/MemberList"].map((method) => ({
     why: "3.5.30 forgets that a member is a learner when its URLs change; a bug that has since been fixed",
@@ -100,25 +100,25 @@ const differences: readonly Difference[] = [
     change: (step: UnaryStep) => withFields(step, { members: (fieldsOf(step)["members"] as Json[]).map(asLearner) }),
   })),
   {
-    why: "3.6 gives refusals of maintenance calls the codes and texts of all others; 3.5.30 shows its inner ones",
+    why: "3.6 converts the auth errors of maintenance calls to gRPC statuses; 3.5.30 returns the internal errors",
     method: "/etcdserverpb.Maintenance/Defragment",
-    change: withOuterStatus,
+    change: withConvertedStatus,
   },
-  { why: "as Defragment", method: "/etcdserverpb.Maintenance/HashKV", change: withOuterStatus },
+  { why: "as Defragment", method: "/etcdserverpb.Maintenance/HashKV", change: withConvertedStatus },
   {
-    why: "any user may ask for the status since 3.6.14",
+    why: "any user may call Status since 3.6.14",
     method: "/etcdserverpb.Maintenance/Status",
     steps: { "auth-enforced": [110, 150, 170, 190, 210] },
-    change: (step) => ({ ...answering(step, { res: statusAnswer }), norm: ["res.header.revision"] }),
+    change: (step) => ({ ...withResponse(step, { res: statusResponse }), norm: ["res.header.revision"] }),
   },
   {
-    why: "3.6 answers that the role root may do everything, whatever is stored",
+    why: "3.6 reports full permissions for the role root, regardless of what is stored",
     method: "/etcdserverpb.Auth/RoleGet",
     steps: { "auth-setup": [41] },
     change: (step) => withFields(step, { perm: [{ permType: "READWRITE", range_end: "AA==" }] }),
   },
   {
-    why: "a permission type without a name prints as UNRECOGNIZED in our JSON; on the wire it is the number",
+    why: "a permission type without a name prints as UNRECOGNIZED in the generated JSON; on the wire it is the number",
     method: "/etcdserverpb.Auth/RoleGet",
     steps: { "auth-setup": [39, 48] },
     change: (step) => {
@@ -129,8 +129,8 @@ const differences: readonly Difference[] = [
   },
 ];
 
-/** What Status answers to a user without permissions. */
-const statusAnswer: Json = {
+/** The Status response for a user without permissions. */
+const statusResponse: Json = {
   header: { cluster_id: "17913364820440770173", member_id: "${id_s1}" },
   version: "3.6.18",
   storageVersion: "3.6.0",
@@ -139,16 +139,16 @@ const statusAnswer: Json = {
   leader: "${id_s1}",
 };
 
-/** 3.5's inner texts of refusals → what 3.6 answers. */
-const outerStatuses: Readonly<Record<string, { readonly code: number; readonly message: string }>> = {
+/** The internal error messages of 3.5 → the statuses that 3.6 returns. */
+const convertedStatuses: Readonly<Record<string, { readonly code: number; readonly message: string }>> = {
   "auth: user name is empty": { code: 3, message: "etcdserver: user name is empty" },
   "auth: invalid auth token": { code: 16, message: "etcdserver: invalid auth token" },
   "auth: permission denied": { code: 7, message: "etcdserver: permission denied" },
 };
 
-function withOuterStatus(step: UnaryStep): UnaryStep {
-  const outer = outerStatuses[step.status?.message ?? ""];
-  return outer === undefined ? step : answering(step, { status: outer });
+function withConvertedStatus(step: UnaryStep): UnaryStep {
+  const converted = convertedStatuses[step.status?.message ?? ""];
+  return converted === undefined ? step : withResponse(step, { status: converted });
 }
 
 /** The learner of `cluster-single`. */
@@ -157,13 +157,13 @@ function asLearner(member: Json): Json {
   return ID === "${L}" ? { ...(member as Fields), isLearner: true } : member;
 }
 
-/** What Downgrade answers. */
-const downgradeAnswer: Json = {
+/** The Downgrade response. */
+const downgradeResponse: Json = {
   header: { cluster_id: "17913364820440770173", member_id: "${id_s1}", revision: "7" },
   version: "3.6",
 };
 
-/** The step as etcd 3.6 answers it. */
+/** The step with the response of etcd 3.6. */
 export function translate(scene: string, step: Step): Step {
   if (step.kind !== "unary") return step;
   let translated = step;
@@ -175,14 +175,14 @@ export function translate(scene: string, step: Step): Step {
   return translated;
 }
 
-/** Fields added to the answer, if it is a message. */
+/** Adds fields to the response, unless it is an error. */
 function withFields(step: UnaryStep, fields: Fields): UnaryStep {
   return step.res === undefined ? step : { ...step, res: { ...fieldsOf(step), ...fields } };
 }
 
-function answering(step: UnaryStep, answer: Answer): UnaryStep {
+function withResponse(step: UnaryStep, response: Answer): UnaryStep {
   const { res: _res, res_b64: _bytes, status: _status, ...rest } = step;
-  return { ...rest, ...answer };
+  return { ...rest, ...response };
 }
 
 function fieldsOf({ res }: { readonly res?: Json }): Fields {

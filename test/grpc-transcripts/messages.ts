@@ -1,4 +1,4 @@
-/** The messages of every method, between bytes and the JSON of the transcripts. */
+/** Converts the messages of every method between protobuf and the JSON of the transcripts. */
 import { createHash } from "node:crypto";
 import * as rpc from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import * as election from "../../src/wire/gen/v3electionpb/v3election.ts";
@@ -104,19 +104,19 @@ export function encodeRequest(path: string, request: Json, variables: ReadonlyMa
   return methodOf(path).encodeRequest(expandBytes(expandVariables(request, variables)));
 }
 
-/** Long bytes come as their digest, as in the transcripts. */
+/** Long byte fields are replaced by their digest, as in the transcripts. */
 export function decodeResponse(path: string, bytes: Uint8Array): Json {
   return contractBytes(methodOf(path).decodeResponse(bytes));
 }
 
-/** `${name}` within strings. */
+/** Substitutes `${name}` in all strings. */
 export function expandVariables(json: Json, variables: ReadonlyMap<string, string>): Json {
   return mapStrings(json, (text) =>
     text.replace(/\$\{(\w+)\}/g, (whole, name: string) => variables.get(name) ?? whole),
   );
 }
 
-/** Longest bytes that the transcripts show in full, as base64. */
+/** The longest base64 value that the transcripts store in full. */
 const shownBase64Max = 512;
 
 function contractBytes(json: Json): Json {
@@ -134,8 +134,8 @@ function expandBytes(json: Json): Json {
   const fields = json as { readonly [name: string]: Json };
   const repeat = fields["$repeat"] as { readonly b64: string; readonly times: number } | undefined;
   if (repeat !== undefined) {
-    const piece = Buffer.from(repeat.b64, "base64");
-    return Buffer.alloc(piece.length * repeat.times, piece).toString("base64");
+    const chunk = Buffer.from(repeat.b64, "base64");
+    return Buffer.alloc(chunk.length * repeat.times, chunk).toString("base64");
   }
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, expandBytes(value)]));
 }

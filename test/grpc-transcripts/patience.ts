@@ -1,14 +1,14 @@
-/** Waiting for what must come. */
+/** Timeouts and pauses. */
 import { patienceMs } from "../support/process.ts";
 
-/** @throws with `state` when it takes longer than anything may take on a slow machine. */
+/** @throws an error that includes `state()` if the promise does not settle within the tests' standard timeout. */
 export async function withPatience<T>(promise: Promise<T>, state: () => string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const tooLate = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(`nothing happens: ${state()}`)), patienceMs);
+  const timeout = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => reject(new Error(`timed out: ${state()}`)), patienceMs);
   });
   try {
-    return await Promise.race([promise, tooLate]);
+    return await Promise.race([promise, timeout]);
   } finally {
     clearTimeout(timer);
   }

@@ -1,6 +1,6 @@
 /**
- * The gRPC port answers what etcd answers, call for call (test/fixtures/transcripts/grpc/*.jsonl.gz, recorded from etcd
- * 3.5.30; what 3.6 answers otherwise is in differences.ts).
+ * The gRPC responses match etcd's, call for call. The transcripts (test/fixtures/transcripts/grpc/*.jsonl.gz) were
+ * recorded from etcd 3.5.30; differences.ts lists what changed in 3.6.
  */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -17,11 +17,11 @@ const scenes = readdirSync(fixtures)
   .filter((name) => name.endsWith(".jsonl.gz"))
   .map((name) => name.replace(".jsonl.gz", ""));
 
-/** Three members and half a minute of waiting: `cluster3.long.test.ts` plays it. */
+/** Needs three members and half a minute, so `cluster3.long.test.ts` runs it. */
 const slowScene = "cluster3";
 
 test.each(scenes.filter((name) => name !== slowScene))(
-  "answers as etcd does: %s",
+  "responses match upstream etcd: %s",
   { timeout: sceneTimeoutMs },
   async (name) => {
     const mismatches = await replay(readTranscript(join(fixtures, `${name}.jsonl.gz`)));
@@ -29,10 +29,10 @@ test.each(scenes.filter((name) => name !== slowScene))(
   },
 );
 
-/** Scenes that were recorded. */
+/** The number of recorded scenes. */
 const recordedCount = 21;
 
-test("every scene is known", () => {
+test("no recorded scene is missing", () => {
   expect(scenes).toContain(slowScene);
   expect(scenes.length).toBe(recordedCount);
 });

@@ -1,4 +1,4 @@
-/** Plays a transcript: starts its servers, makes its calls in order, and holds every answer against the recorded one. */
+/** Replays a transcript: starts its servers, makes its calls in order, and compares every response with the recording. */
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -35,16 +35,16 @@ import type {
 const pageBytes = 4096;
 const digestBytes = 32;
 
-/** One answer that is not the recorded one. */
+/** A response that differs from the recording. */
 export interface Mismatch {
   readonly step: string;
-  readonly ours: unknown;
+  readonly actual: unknown;
   readonly recorded: unknown;
 }
 
 /**
- * @returns the answers that differ.
- * @throws when the scene cannot go on: an answer does not come, a server does not start.
+ * @returns the responses that differ.
+ * @throws if the scene cannot continue, because a call times out or a server does not start.
  */
 export async function replay({ scene, steps }: Transcript): Promise<Mismatch[]> {
   const mismatches: Mismatch[] = [];
@@ -89,7 +89,7 @@ class Player {
   async start(): Promise<void> {
     const servers = [...this.#servers.values()].filter(({ plan }) => plan.autostart !== false);
     await Promise.all(servers.map((server) => server.start()));
-    if (this.#leader !== undefined) await this.#lead(this.#server(this.#leader));
+    if (this.#leader !== undefined) await this.#makeLeader(this.#server(this.#leader));
   }
 
   async close(): Promise<void> {
@@ -126,7 +126,7 @@ class Player {
       case "h2": {
         const { headers, trailers, rst_code, body_b64, timeout } = step;
         const recorded = withoutUndefined({ headers, trailers, rst_code, body_b64, timeout });
-        return this.#same(step, await bareRequest(this.#server(step.on).endpoint, step), recorded);
+        return this.#compare(step, await bareRequest(this.#server(step.on).endpoint, step), recorded);
       }
     }
   }
@@ -142,41 +142,41 @@ class Player {
       case "start":
         return server.start(step.cluster);
       case "lead":
-        return this.#lead(server);
+        return this.#makeLeader(server);
     }
   }
 
-  /** Moves leadership to a member, and waits until all know. */
-  async #lead(server: SceneServer): Promise<void> {
+  /** Transfers leadership to a member, and waits until all members report it as the leader. */
+  async #makeLeader(server: SceneServer): Promise<void> {
     const running = [...this.#servers.values()].filter((one) => one.isRunning);
     const poll = async (): Promise<void> => {
       for (;;) {
         const all = await Promise.all(running.map((one) => one.status()));
-        const wanted = all[running.indexOf(server)].header?.memberId ?? 0n;
-        if (all.every(({ leader }) => leader === wanted)) return;
+        const target = all[running.indexOf(server)].header?.memberId ?? 0n;
+        if (all.every(({ leader }) => leader === target)) return;
         const leader = running[all.findIndex(({ header, leader: id }) => header?.memberId === id)];
-        const request = MoveLeaderRequest.encode({ targetID: wanted }).finish();
+        const request = MoveLeaderRequest.encode({ targetID: target }).finish();
         await leader?.client.unary("/etcdserverpb.Maintenance/MoveLeader", request).catch(() => undefined);
         await pause(50);
       }
     };
-    await withPatience(poll(), () => `${server.plan.id} does not lead`);
+    await withPatience(poll(), () => `${server.plan.id} did not become the leader`);
   }
 
   async #unary(step: UnaryStep): Promise<void> {
     const { client } = this.#server(step.on);
-    const answer = await this.#call(step, () => client.unary(step.method, this.#request(step), this.#options(step)));
+    const response = await this.#call(step, () => client.unary(step.method, this.#request(step), this.#options(step)));
     for (const [name, path] of Object.entries(step.save ?? {})) {
-      this.#variables.set(name, valueAt(answer.res, path) as string);
+      this.#variables.set(name, valueAt(response.res, path) as string);
     }
     const norm = step.norm ?? [];
-    this.#same(step, comparable(step.method, answer, norm), comparable(step.method, this.#recorded(step), norm));
+    this.#compare(step, comparable(step.method, response, norm), comparable(step.method, this.#recorded(step), norm));
   }
 
-  /** The answer in the form of the transcripts. */
+  /** Returns the response in the format of the transcripts. */
   async #call(step: UnaryStep, call: () => Promise<Uint8Array>): Promise<Answer> {
     try {
-      const bytes = await withPatience(call(), () => "the call is not answered");
+      const bytes = await withPatience(call(), () => "the call got no response");
       if (step.raw === true) return { res_b64: Buffer.from(bytes).toString("base64") };
       return { res: decodeResponse(step.method, bytes) };
     } catch (error) {
@@ -192,28 +192,28 @@ class Player {
 
   async #receive(step: ReceiveStep): Promise<void> {
     const messages = await this.#stream(step.stream).take(step.count);
-    const answers = messages.map((bytes) => ({ res: decodeResponse(step.method, bytes) }));
-    const ours = answers.map((answer) => comparable(step.method, answer, []));
-    const theirs = step.messages.map((recorded) => comparable(step.method, this.#recorded(recorded), []));
-    if (step.unordered === true) for (const list of [ours, theirs]) list.sort(byText);
-    this.#same(step, ours, theirs);
+    const responses = messages.map((bytes) => ({ res: decodeResponse(step.method, bytes) }));
+    const actual = responses.map((response) => comparable(step.method, response, []));
+    const expected = step.messages.map((recorded) => comparable(step.method, this.#recorded(recorded), []));
+    if (step.unordered === true) for (const list of [actual, expected]) list.sort(byText);
+    this.#compare(step, actual, expected);
   }
 
   async #quiet(step: QuietStep): Promise<void> {
     await pause(step.ms);
     const inbox = this.#stream(step.stream);
-    this.#same(step, { unread: inbox.unread, ended: inbox.isOver }, { unread: 0, ended: step.ended });
+    this.#compare(step, { unread: inbox.unread, ended: inbox.isOver }, { unread: 0, ended: step.ended });
   }
 
   async #end(step: EndStep): Promise<void> {
     const { status } = step;
     const inbox = this.#stream(step.stream);
-    const ours = await inbox.ended();
-    // The text of a cancellation is the client's own.
-    const isOwn = status.message === "Cancelled on client";
-    this.#same(
+    const actual = await inbox.ended();
+    // The message of a cancellation comes from the client library, not from the server.
+    const isClientCancel = status.message === "Cancelled on client";
+    this.#compare(
       step,
-      { code: ours.code, message: isOwn ? status.message : ours.message, unread: inbox.unread },
+      { code: actual.code, message: isClientCancel ? status.message : actual.message, unread: inbox.unread },
       { code: status.code, message: status.message, unread: step.left_unread },
     );
   }
@@ -225,42 +225,42 @@ class Player {
     const hash = createHash("sha256");
     for (const { blob } of parts.slice(0, -1)) hash.update(blob);
     const total = parts.reduce((sum, { blob }) => sum + blob.length, 0);
-    const falls = parts.every(({ remainingBytes }, place) => {
+    const decreases = parts.every(({ remainingBytes }, place) => {
       const after = parts.slice(place + 1, -1).reduce((sum, { blob }) => sum + blob.length, 0);
       return remainingBytes === BigInt(after);
     });
-    const ours = {
+    const actual = {
       total_is_pages_plus_32: total % pageBytes === digestBytes,
       trailing_sha256_ok: hash.digest().equals(digest),
-      remaining_goes_down_to_zero: falls,
+      remaining_goes_down_to_zero: decreases,
       code: status.code,
     };
     const { total_is_pages_plus_32, trailing_sha256_ok, remaining_goes_down_to_zero } = step;
     const { code } = step.status;
-    this.#same(step, ours, { total_is_pages_plus_32, trailing_sha256_ok, remaining_goes_down_to_zero, code });
+    this.#compare(step, actual, { total_is_pages_plus_32, trailing_sha256_ok, remaining_goes_down_to_zero, code });
   }
 
   async #await(step: AwaitStep): Promise<void> {
-    const wanted = expandVariables(step.equals, this.#variables);
+    const target = expandVariables(step.equals, this.#variables);
     const { client } = this.#server(step.on);
     const poll = async (): Promise<void> => {
       for (;;) {
         const bytes = await client.unary(step.method, this.#request(step));
-        if (valueAt(decodeResponse(step.method, bytes), step.field) === wanted) return;
+        if (valueAt(decodeResponse(step.method, bytes), step.field) === target) return;
         await pause(50);
       }
     };
     await withPatience(poll(), () => `${step.field} does not become ${step.equals}`);
   }
 
-  #same(step: Step, ours: unknown, recorded: unknown): void {
-    if (!isDeepStrictEqual(ours, recorded)) this.#mismatches.push({ step: labelOf(step), ours, recorded });
+  #compare(step: Step, actual: unknown, recorded: unknown): void {
+    if (!isDeepStrictEqual(actual, recorded)) this.#mismatches.push({ step: labelOf(step), actual, recorded });
   }
 
-  /** What the transcript says, with the values of this run. */
+  /** The recorded response, with this run's variables. */
   #recorded({ res, res_b64, status }: Answer): Answer {
     if (status !== undefined) return { status };
-    // Only bytes are recorded where no message is named.
+    // A `raw` step records only bytes.
     return res === undefined ? { res_b64: res_b64 ?? "" } : { res: expandVariables(res, this.#variables) };
   }
 

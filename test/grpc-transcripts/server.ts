@@ -1,4 +1,4 @@
-/** A server of a scene: ours as a real process, and one connection to it. */
+/** A scene's server process, with one connection to it. */
 import { join } from "node:path";
 import { GrpcClient } from "../../src/grpc/client.ts";
 import type { Platform } from "../../src/platform/platform.ts";
@@ -7,15 +7,15 @@ import { pause, withPatience } from "./patience.ts";
 import { freePorts, ServerProcess, type ServerOptions } from "../support/process.ts";
 import type { ServerPlan } from "./transcript.ts";
 
-/** Flags of 3.5 that 3.6 names otherwise. */
+/** Flags of 3.5 that were renamed in 3.6. */
 const renamedFlags: Readonly<Record<string, string>> = {
   "--experimental-watch-progress-notify-interval": "--watch-progress-notify-interval",
 };
 
-/** Another program to play the scenes against, such as a real etcd 3.6: what the table of differences says must hold there too. */
+/** Another server to replay the scenes against, such as upstream etcd 3.6, to validate the table of differences. */
 const command = process.env["QUORATE_TEST_ETCD"];
 
-/** What a new member's storage version becomes. */
+/** The storage version of a new member. */
 const storageVersion = "3.6.0";
 
 export class SceneServer {
@@ -33,7 +33,7 @@ export class SceneServer {
       dataDir: join(folder, plan.id),
       args: [
         `--name=${plan.name}`,
-        // Ids derive from the advertised peer URL, where nobody calls: the cluster has one member.
+        // IDs derive from the advertised peer URL, which is never dialled in a single-member cluster.
         `--initial-advertise-peer-urls=${plan.peer}`,
         `--initial-cluster=${plan.cluster ?? `${plan.name}=${plan.peer}`}`,
         ...(plan.state === undefined ? [] : [`--initial-cluster-state=${plan.state}`]),
@@ -57,7 +57,7 @@ export class SceneServer {
     return this.#process !== undefined;
   }
 
-  /** @param cluster - `--initial-cluster`, when it is not that of the plan. */
+  /** @param cluster - overrides the plan's `--initial-cluster`. */
   async start(cluster?: string): Promise<void> {
     const { args = [] } = this.#options;
     const more = cluster === undefined ? [] : [`--initial-cluster=${cluster}`];
@@ -82,7 +82,6 @@ export class SceneServer {
     this.#process = undefined;
   }
 
-  /** What this member says about itself. */
   async status(): Promise<StatusResponse> {
     return StatusResponse.decode(await this.client.unary("/etcdserverpb.Maintenance/Status", new Uint8Array(0)));
   }
@@ -105,7 +104,7 @@ export class SceneServer {
     return { ports: { client, peer: portOf(peer) } };
   }
 
-  /** Cluster and storage version are decided a moment after the member is ready; the scenes show them decided. */
+  /** The cluster and storage versions are set shortly after the member is ready. The recordings start after that. */
   async #settled(): Promise<void> {
     for (;;) {
       if ((await this.status()).storageVersion === storageVersion) return;

@@ -1,4 +1,4 @@
-/** What came on one stream, kept until the transcript asks for it. */
+/** Buffers the messages of one stream until a step of the transcript reads them. */
 import type { ClientStream } from "../../src/grpc/client.ts";
 import { GrpcError } from "../../src/grpc/status.ts";
 import type { Status } from "./transcript.ts";
@@ -26,26 +26,28 @@ export class StreamInbox {
     return this.#messages.length;
   }
 
-  /** Takes `count` messages, waiting for them. @throws when the stream ends before. */
+  /** Waits for `count` messages and removes them. @throws if the stream ends first. */
   async take(count: number): Promise<Uint8Array[]> {
     while (this.#messages.length < count) {
       if (this.#status !== undefined) {
         const { code, message } = this.#status;
-        throw new Error(`the stream ended with ${code} ${message}; ${this.#messages.length} of ${count} messages came`);
+        throw new Error(
+          `the stream ended with ${code} ${message}; ${this.#messages.length} of ${count} messages arrived`,
+        );
       }
       const next = new Promise<void>((resolve) => (this.#arrived = resolve));
-      await withPatience(next, () => `${this.#messages.length} of ${count} messages came`);
+      await withPatience(next, () => `${this.#messages.length} of ${count} messages arrived`);
     }
     return this.#messages.splice(0, count);
   }
 
-  /** Everything until the end. */
+  /** Waits for the end of the stream and removes all messages. */
   async takeAll(): Promise<{ messages: Uint8Array[]; status: Status }> {
     const status = await withPatience(this.#finished, () => "the stream does not end");
     return { messages: this.#messages.splice(0), status };
   }
 
-  /** The status, once the stream is over; what is unread stays. */
+  /** Waits for the status, and leaves unread messages in the buffer. */
   ended(): Promise<Status> {
     return withPatience(this.#finished, () => "the stream does not end");
   }

@@ -1,6 +1,6 @@
 /**
- * Transcripts of the gRPC port: what a client of etcd 3.5.30 asked and what it was answered, in protobuf JSON. One scene
- * a file, a JSON object a line, the servers to start in the first one.
+ * gRPC transcripts: the requests to etcd 3.5.30 and its responses, in protobuf JSON. A file holds one scene as JSON
+ * lines; the first line lists the servers to start.
  */
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
@@ -16,7 +16,7 @@ export interface ServerPlan {
   readonly peer: string;
   readonly token: string;
   readonly flags?: readonly string[];
-  /** Of several members: all of them, as `--initial-cluster`. Their ports are the recorded ones, as the ids derive from them. */
+  /** `--initial-cluster`, for a multi-member cluster. The recorded peer ports are used, because the IDs derive from them. */
   readonly cluster?: string;
   /** Joins a cluster when a step starts it. */
   readonly state?: "existing";
@@ -26,7 +26,7 @@ export interface ServerPlan {
 export interface Scene {
   readonly transcript: string;
   readonly servers: readonly ServerPlan[];
-  /** Of several members: who leads at the beginning. */
+  /** The initial leader of a multi-member cluster. */
   readonly leader?: string;
   /** Name → text, to be written where `${WORK}` in flags points. */
   readonly files?: Readonly<Record<string, string>>;
@@ -38,10 +38,10 @@ export interface Status {
   readonly message?: string;
 }
 
-/** One answer: a message or a status. */
+/** A response message or an error status. */
 export interface Answer {
   res?: Json;
-  /** Only where no message is named (`raw`). */
+  /** Only for `raw` steps, which have no message type. */
   res_b64?: string;
   status?: Status;
 }
@@ -65,9 +65,9 @@ export interface UnaryStep extends Numbered, RequestParts, Answer {
   readonly on: string;
   readonly meta?: Readonly<Record<string, string>>;
   readonly raw?: boolean;
-  /** Name of a variable → path in the answer. */
+  /** Variable name → path in the response. */
   readonly save?: Readonly<Record<string, string>>;
-  /** Paths of the answer to leave out. */
+  /** Paths in the response that are not compared. */
   readonly norm?: readonly string[];
 }
 
@@ -102,7 +102,7 @@ export interface QuietStep extends Numbered {
   readonly kind: "quiet";
   readonly stream: string;
   readonly ms: number;
-  /** Whether the stream was over. */
+  /** Whether the stream had ended. */
   readonly ended: boolean;
 }
 
@@ -151,13 +151,13 @@ export interface Http2Step extends Numbered, Http2Answer {
   readonly h2_body_b64?: string;
 }
 
-/** What came back for a bare request. */
+/** The response to a raw HTTP/2 request. */
 export interface Http2Answer {
   readonly headers?: Readonly<Record<string, string | number>>;
   readonly trailers?: Readonly<Record<string, string>>;
   readonly rst_code?: number;
   readonly body_b64?: string;
-  /** Nothing came. */
+  /** No response arrived. */
   readonly timeout?: boolean;
 }
 

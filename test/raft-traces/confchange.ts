@@ -1,4 +1,4 @@
-/** The conf change traces: membership arithmetic on its own, one file being one history. */
+/** Runs the conf change traces, which test configuration changes in isolation. Each file is one sequence of changes. */
 import { messageOf } from "../../src/base/errors.ts";
 import { Changer, ConfChangeError } from "../../src/raft/confchange/changer.ts";
 import type { RaftGroup } from "../../src/raft/confchange/changer.ts";
@@ -12,7 +12,7 @@ import type { Step } from "./script.ts";
 
 export class ConfChangeBench {
   readonly #tracker = new Tracker({ inflightCountMax: 10, inflightBytesMax: Infinity });
-  /** Goes up with every step, those that fail too. */
+  /** Incremented by every step, including failed steps. */
   #lastIndex = 0;
 
   run(step: Step): string {

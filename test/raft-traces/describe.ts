@@ -1,4 +1,4 @@
-/** What raft deals with, as etcd-io/raft's traces print it. */
+/** Formats Raft's data structures as etcd-io/raft's traces print them. */
 import { unreachable } from "../../src/base/assert.ts";
 import { quoteBytes } from "../../src/base/quote.ts";
 import { formatConfChanges } from "../../src/raft/confchange/notation.ts";
@@ -62,7 +62,7 @@ function describeContent(entry: Entry): string {
         return unreachable(entry.type);
     }
   } catch (error) {
-    // What cannot be decoded is shown by the reason; a description never fails.
+    // Formatting never fails: an entry that cannot be decoded is shown as the error message.
     if (error instanceof RaftDecodeError) return error.message;
     throw error;
   }
@@ -73,7 +73,7 @@ export function describeEntries(entries: readonly Entry[]): string {
   return entries.map((entry) => `${describeEntry(entry)}\n`).join("");
 }
 
-/** One line, or several when the message carries entries, a snapshot or responses; no newline behind it. */
+/** One line, or several if the message carries entries, a snapshot or responses. There is no trailing newline. */
 export function describeMessage(message: Message, indent = ""): string {
   const { type, term, logTerm, index, entries, snapshot } = message;
   let text = `${indent}${target(message.from)}->${target(message.to)} ${describeMessageType(type)}`;
@@ -106,7 +106,7 @@ function target(id: bigint): string {
   return hex(id);
 }
 
-/** `<empty Ready>`, or a heading and a paragraph for each part, each line ended. */
+/** `<empty Ready>`, or a heading and a section for each part, with a trailing newline. */
 export function describeReady(ready: Ready): string {
   let text = "";
   if (ready.softState !== undefined) text += `${describeSoftState(ready.softState)}\n`;

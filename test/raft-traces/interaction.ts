@@ -1,9 +1,10 @@
 /**
- * The test bench of the interaction traces: nodes with storage in memory, messages in flight, queues of storage work, all
- * driven by commands. The language is that of etcd-io/raft's traces (rafttest), with additions for traces of our own:
+ * The test bench of the interaction traces: nodes with in-memory storage, messages in flight and storage work queues,
+ * all driven by commands. The commands are those of etcd-io/raft's rafttest, with these additions for quorate's own
+ * traces:
  *
- * - `read-index ID CONTEXT`: asks the node for a read state.
- * - `report-snapshot ID ID2 ok=B`: tells the first node whether the snapshot for the second was sent.
+ * - `read-index ID CONTEXT`: requests a read state from the node.
+ * - `report-snapshot ID ID2 ok=B`: reports to the first node whether the snapshot for the second was sent.
  * - options of `add-nodes`: `max-message-size=N`, `max-uncommitted-size=N`, `inflight-bytes=N`.
  */
 import { messageOf } from "../../src/base/errors.ts";
@@ -34,7 +35,7 @@ class CommandError extends Error {
   override readonly name = "CommandError";
 }
 
-/** Rounds that `stabilize` may take before we say that it never ends. */
+/** `stabilize` fails if it needs more rounds than this. */
 const ROUNDS_MAX = 10_000;
 
 const messageTypes = new Map<string, MessageType>(
@@ -151,16 +152,16 @@ export class InteractionBench {
     return value;
   }
 
-  /** Does `action` on the named nodes, under headings if there are several. */
+  /** Runs `action` on the named nodes, with a heading for each if there are several. */
   #each(step: Step, heading: string, action: (node: BenchNode) => void): void {
     const nodes = this.#named(step);
     for (const node of nodes) {
-      if (nodes.length > 1) this.#under(node, heading, () => action(node));
+      if (nodes.length > 1) this.#withHeading(node, heading, () => action(node));
       else action(node);
     }
   }
 
-  #under(node: BenchNode, heading: string, body: () => void): void {
+  #withHeading(node: BenchNode, heading: string, body: () => void): void {
     this.#output.write(`> ${node.raft.id} ${heading}\n`);
     this.#output.indented(body);
   }
@@ -227,7 +228,7 @@ export class InteractionBench {
     if (count === 0) this.#output.write("no messages\n");
   }
 
-  /** Takes the messages for `to` out of flight and steps (or drops) them. Returns how many. */
+  /** Delivers or drops the in-flight messages for `to`. Returns their number. */
   #deliver(to: bigint, type: MessageType | undefined, drop: boolean): number {
     const taken: Message[] = [];
     const left: Message[] = [];
@@ -310,10 +311,10 @@ export class InteractionBench {
 
   #stabilize(nodes: readonly BenchNode[]): void {
     for (let round = 0; round < ROUNDS_MAX; round++) if (!this.#round(nodes)) return;
-    throw new ScriptError("stabilize does not come to an end");
+    throw new ScriptError("stabilize does not terminate");
   }
 
-  /** @returns false if nobody had anything to do. */
+  /** @returns false if no node had any work. */
   #round(nodes: readonly BenchNode[]): boolean {
     let busy = false;
     const visit = (hasWork: (node: BenchNode) => boolean, work: (node: BenchNode) => void): void => {
@@ -325,11 +326,11 @@ export class InteractionBench {
     };
     visit(
       (node) => node.raft.hasReady(),
-      (node) => this.#under(node, "handling Ready", () => this.#processReady(node)),
+      (node) => this.#withHeading(node, "handling Ready", () => this.#processReady(node)),
     );
     visit(
       (node) => this.#inFlight.some((message) => message.to === node.raft.id),
-      (node) => this.#under(node, "receiving messages", () => this.#deliver(node.raft.id, undefined, false)),
+      (node) => this.#withHeading(node, "receiving messages", () => this.#deliver(node.raft.id, undefined, false)),
     );
     visit(
       (node) => node.appendWork.length > 0,
@@ -373,7 +374,7 @@ function writeStorage(
   node.storage.applySnapshot(snapshot);
 }
 
-/** The state machine appends: each entry makes a new snapshot with its data behind the last one's. */
+/** The state machine appends each entry's data to its state, and takes a snapshot after every entry. */
 function applyEntries(node: BenchNode, entries: readonly Entry[]): void {
   for (const entry of entries) {
     const last = node.storage.snapshot();

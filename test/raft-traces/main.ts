@@ -1,7 +1,7 @@
 /**
- * `npm run test:raft-traces -- [--rewrite] PATH...`: runs the trace files (`*.txt`) in the given folders, at any depth, and
- * compares what the core prints. Exit status 1 if a file differs or there is none. `--rewrite` writes what was printed
- * into the files, for a look at the difference afterwards; only for traces of our own. Without a path, runs the traces in
+ * `npm run test:raft-traces -- [--rewrite] PATH...`: runs the trace files (`*.txt`) in the given folders, recursively,
+ * and compares the output. Exits with 1 if a file differs or none is found. `--rewrite` writes the actual output into
+ * the files, so that the diff can be reviewed; use it only for quorate's own traces. Without a path, runs the traces in
  * the Go module of etcd-io/raft.
  */
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";

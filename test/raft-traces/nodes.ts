@@ -32,7 +32,10 @@ export interface BenchNode {
   readonly applyWork: Message[];
 }
 
-/** Makes the nodes of an `add-nodes` step, with ids from `firstId` on. Returns an error for the output instead. */
+/**
+ * Creates the nodes of an `add-nodes` step, with IDs from `firstId`. Returns an error message if the arguments are
+ * invalid.
+ */
 export function addNodes(step: Step, firstId: number, logger: Output): BenchNode[] | string {
   const count = toInteger(step.args[0].key);
   const snapshot = createSnapshot();
@@ -58,7 +61,7 @@ export function addNodes(step: Step, firstId: number, logger: Output): BenchNode
       electionTicks: 3,
       heartbeatTicks: 1,
       storage,
-      // Traces say when an election times out where it matters.
+      // Traces set the election timeout explicitly where it matters.
       random: (limit) => limit - 1,
       logger,
       appliedIndex: snapshot.metadata.index,
@@ -135,7 +138,7 @@ function readOption({ key, values }: Argument, options: Partial<RaftConfig>): st
       else return `invalid read-only option ${JSON.stringify(value)}`;
       break;
     default:
-      break; // part of the snapshot, or not known: the original passes over it too
+      break; // a snapshot argument, or an unknown one, which upstream ignores too
   }
   return undefined;
 }

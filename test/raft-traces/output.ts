@@ -1,4 +1,4 @@
-/** The output of one trace: what the bench prints, and the core's log, above a level. */
+/** The output of one trace: the bench's own text, and Raft's log lines at or above a level. */
 import type { RaftLogger } from "../../src/raft/logger.ts";
 
 const levels = ["DEBUG", "INFO", "WARN", "ERROR", "FATAL", "NONE"] as const;
@@ -40,7 +40,7 @@ export class Output implements RaftLogger {
     this.#log("ERROR", message);
   }
 
-  /** What `body` prints is indented by two blanks; the last line ends with a newline. */
+  /** Indents the output of `body` by two spaces, and ends it with a newline. */
   indented(body: () => void): void {
     const before = this.#text;
     this.#text = "";

@@ -62,7 +62,10 @@ function toVote(text: string): boolean {
   return text === "y";
 }
 
-/** Go's print of a set of ids, and of the values as numbers: 0 for unknown, votes as 1 (no) and 2 (yes). */
+/**
+ * The error in Go's formatting: the IDs as a map, and the values as numbers (0 for unknown; votes as 1 for no, 2 for
+ * yes).
+ */
 function mismatch(command: string, order: readonly bigint[], values: readonly string[]): string {
   const voters = MajorityConfig.of(order).ids.map((id) => `${id}:{}`);
   const numbers = values.map((value) => {

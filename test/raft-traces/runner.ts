@@ -1,4 +1,4 @@
-/** Runs trace files of all kinds and says where the output differs. */
+/** Runs trace files of all kinds and reports where the output differs. */
 import { ConfChangeBench } from "./confchange.ts";
 import { InteractionBench } from "./interaction.ts";
 import { runQuorumStep } from "./quorum.ts";
@@ -10,7 +10,7 @@ export interface Mismatch {
   readonly actual: string;
 }
 
-/** Runs a trace. @returns the steps whose output is not as expected, up to one that could not be finished. */
+/** Runs a trace. @returns the steps with unexpected output, up to the first step that throws. */
 export function runTrace(text: string): Mismatch[] {
   const steps = parseScript(text);
   const bench = createBench(steps);
@@ -20,7 +20,7 @@ export function runTrace(text: string): Mismatch[] {
     try {
       actual = trimEnd(bench(step));
     } catch (error) {
-      // A broken invariant or a malformed command: the state behind it means nothing, so the rest is not run.
+      // After a broken invariant or a malformed command the state is meaningless, so skip the remaining steps.
       const reason = error instanceof Error ? (error.stack ?? error.message) : String(error);
       mismatches.push({ step, actual: `failed: ${reason}` });
       break;
@@ -35,21 +35,21 @@ export function rewriteTrace(text: string): string {
   const steps = parseScript(text);
   const bench = createBench(steps);
   const lines = text.split("\n");
-  const kept: string[] = [];
+  const output: string[] = [];
   let position = 0;
   for (const step of steps) {
-    while (lines[position] !== "----" || position < step.line - 1) kept.push(lines[position++]);
-    kept.push("----");
+    while (lines[position] !== "----" || position < step.line - 1) output.push(lines[position++]);
+    output.push("----");
     position++;
     const actual = trimEnd(bench(step));
     if (/^\s*$/m.test(actual)) throw new Error(`line ${step.line}: output with blank lines is not rewritten`);
-    kept.push(actual);
+    output.push(actual);
     while (position < lines.length && lines[position].trim() !== "") position++;
   }
-  return [...kept, ...lines.slice(position)].join("\n");
+  return [...output, ...lines.slice(position)].join("\n");
 }
 
-/** The commands tell the kind of a file; each file has a bench of its own. */
+/** The commands determine the kind of trace. Each file gets a new bench. */
 function createBench(steps: readonly Step[]): (step: Step) => string {
   const commands = new Set(steps.map((step) => step.command));
   if (commands.has("committed") || commands.has("vote")) return runQuorumStep;
@@ -61,7 +61,7 @@ function createBench(steps: readonly Step[]): (step: Step) => string {
   return (step) => interaction.run(step);
 }
 
-/** Expected and actual output side by side in one text: `-` lines are missing, `+` lines are extra. */
+/** A diff of the expected and actual output: `-` lines are missing, `+` lines are extra. */
 export function describeMismatch({ step, actual }: Mismatch): string {
   const title = [
     step.command,
@@ -71,7 +71,7 @@ export function describeMismatch({ step, actual }: Mismatch): string {
   return `line ${step.line}: ${title.join(" ")}\n${lines.map((line) => `    ${line}`).join("\n")}`;
 }
 
-/** A difference by longest common subsequence; outputs are at most some hundred lines. */
+/** A diff by longest common subsequence; outputs have at most a few hundred lines. */
 function diffLines(expected: readonly string[], actual: readonly string[]): string[] {
   const common = Array.from({ length: expected.length + 1 }, () => Array.from({ length: actual.length + 1 }, () => 0));
   for (let i = expected.length - 1; i >= 0; i--) {

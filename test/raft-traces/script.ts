@@ -123,7 +123,7 @@ const falseWords = new Set(["0", "f", "F", "FALSE", "false", "False"]);
 export function toBoolean(text: string): boolean {
   if (trueWords.has(text)) return true;
   if (falseWords.has(text)) return false;
-  throw new ScriptError(`not a truth value: ${text}`);
+  throw new ScriptError(`not a boolean: ${text}`);
 }
 
 export function toInteger(text: string): number {

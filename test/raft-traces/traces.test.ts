@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { describeMismatch, rewriteTrace, runTrace } from "./runner.ts";
 import { parseScript } from "./script.ts";
 
-const ours = fileURLToPath(new URL("testdata", import.meta.url));
+const testdata = fileURLToPath(new URL("testdata", import.meta.url));
 
 function traceFiles(folder: string): string[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".txt"));
@@ -15,18 +15,18 @@ function problems(text: string): string {
   return runTrace(text).map(describeMismatch).join("\n\n");
 }
 
-describe("traces of our own", () => {
-  test.each(traceFiles(ours))("%s", (name) => {
-    expect(problems(readFileSync(join(ours, name), "utf8"))).toBe("");
+describe("quorate's own traces", () => {
+  test.each(traceFiles(testdata))("%s", (name) => {
+    expect(problems(readFileSync(join(testdata, name), "utf8"))).toBe("");
   });
 });
 
-test("a wrong output is reported with its difference, and the rest of the file still runs", () => {
+test("wrong output is reported as a diff, and the rest of the file still runs", () => {
   const trace = "vote cfg=(1,2) votes=(y,n)\n----\nVoteWon\n\nvote cfg=(1) votes=(y)\n----\nVoteWon\n";
   expect(problems(trace)).toBe("line 1: vote cfg=1,2 votes=y,n\n    - VoteWon\n    + VoteLost");
 });
 
-test("rewriting puts the actual output in place and leaves the rest alone", () => {
+test("rewriting replaces the expected output and keeps everything else", () => {
   const trace = "# A comment.\nvote cfg=(1,2) votes=(y,n)\n----\nVoteWon\n\nvote cfg=(1) votes=(y)\n----\nok\n";
   const rewritten = rewriteTrace(trace);
   expect(rewritten).toBe(
@@ -35,7 +35,7 @@ test("rewriting puts the actual output in place and leaves the rest alone", () =
   expect(problems(rewritten)).toBe("");
 });
 
-test("commands may be continued, values nested, input and output have blank lines", () => {
+test("the parser accepts continued commands, nested values, and blank lines in input and output", () => {
   const [step, next] = parseScript(
     "# comment\nfirst a \\\n  b= c=(1, (2, 3), 4)\nin\n\nput\n----\n----\nout\n\nput\n----\n----\n\nnext\n----\nok",
   );

@@ -1,4 +1,4 @@
-/** A client that behaves. Its streams are never reopened, so a lost connection or an eviction fails the next round. */
+/** A well-behaved client. Its streams are never reopened, so a lost connection or an eviction fails the next round. */
 import { Client } from "../../src/client/tools/client.ts";
 import type { MessageStream } from "../../src/client/message-stream.ts";
 import { methods } from "../../src/client/methods.ts";

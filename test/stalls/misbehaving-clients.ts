@@ -1,4 +1,4 @@
-/** Clients of raw bytes that open a stream of some kind on the keys below {@link largeKeys}, and then misbehave. */
+/** Raw-socket clients that open a stream on the keys in {@link largeKeys}, and then misbehave. */
 import type { Socket } from "node:net";
 import { encodeFields } from "../../src/client/message-stream.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -67,8 +67,8 @@ export interface Crowd {
 }
 
 /** Resolves when all requests are written. The caller destroys the sockets. */
-export function misbehave(target: Target, crowd: Crowd): Promise<Socket[]> {
-  const { kind, misbehaviour, connections, streams } = crowd;
+export function misbehave(target: Target, group: Crowd): Promise<Socket[]> {
+  const { kind, misbehaviour, connections, streams } = group;
   const open = (index: number): Promise<Socket> =>
     kind === "gateway" || kind === "WebSocket"
       ? jsonClient(target, kind, jsonCalls[index % jsonCalls.length], misbehaviour)

@@ -1,6 +1,6 @@
 /**
- * A learner that answers the leader's heartbeats, so that it is sent entries and then snapshots, but misbehaves on the streams
- * and snapshot transfers.
+ * A learner that responds to the leader's heartbeats, so that it is sent entries and then snapshots, but misbehaves on
+ * the streams and snapshot transfers.
  */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
@@ -42,7 +42,7 @@ export class MisbehavingPeer {
         : createTlsServer({ ...options, ...pemOf(leader.tls) }, accept);
   }
 
-  /** Joins as a learner that claims to have the whole Raft log. @param client - of the leader. */
+  /** Joins as a learner that claims to have the whole Raft log. @param client - connected to the leader. */
   async join(client: Client): Promise<void> {
     await once(this.#server.listen(0, "127.0.0.1"), "listening");
     const { port } = this.#server.address() as AddressInfo;

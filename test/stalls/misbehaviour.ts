@@ -12,7 +12,7 @@ export const misbehaviours = [
 
 export type Misbehaviour = (typeof misbehaviours)[number];
 
-/** What a client that freezes reads first. */
+/** The number of bytes that a client reads before it freezes. */
 const bytesBeforeFreezing = 100_000;
 
 /** Reads a paused socket as `misbehaviour` prescribes, after the request has been written. */

@@ -54,7 +54,7 @@ const flags = [
   "--snapshot-catchup-entries=50",
 ];
 
-test.each(limits)("all cells at once, memory limit $limit", ({ limit, peakMiB }) =>
+test.each(limits)("all cells concurrently, memory limit $limit", ({ limit, peakMiB }) =>
   withMembers(1, [...flags, `--quorate-memory-limit=${limit}`], (members) => run(members, cells, 1, peakMiB)),
 );
 
@@ -66,7 +66,7 @@ if (process.env["QUORATE_STALLS"] === "each") {
 }
 
 /** @param scale - multiplies the connections. */
-function crowdOf(kind: ClientKind, misbehaviour: Misbehaviour, scale: number): Crowd {
+function clientGroupOf(kind: ClientKind, misbehaviour: Misbehaviour, scale: number): Crowd {
   const isHttp1 = kind === "gateway" || kind === "WebSocket";
   if (misbehaviour === "cancels in bulk")
     return { kind, misbehaviour, connections: scale * (isHttp1 ? 15 : 1), streams: 300 };
@@ -82,13 +82,13 @@ async function run(members: readonly Member[], chosen: readonly Cell[], scale: n
     kind === "peer" ? new MisbehavingPeer(leader.peers, misbehaviour) : [],
   );
   const sockets: Socket[] = [];
-  const closeCulprits = (): void => {
+  const closeMisbehaving = (): void => {
     for (const socket of sockets) socket.destroy();
     for (const peer of peers) peer.close();
   };
   try {
     await prepare(writer);
-    const before = await holdings(leader);
+    const before = await heldResources(leader);
     for (const peer of peers) await peer.join(writer);
     let written = 0;
     const round = async (): Promise<void> => {
@@ -99,7 +99,8 @@ async function run(members: readonly Member[], chosen: readonly Cell[], scale: n
     };
     for (let wave = 0; wave < waves; wave++) {
       const opening = chosen.map(async ({ kind, misbehaviour }) => {
-        if (kind !== "peer") sockets.push(...(await misbehave(leader.clients, crowdOf(kind, misbehaviour, scale))));
+        if (kind !== "peer")
+          sockets.push(...(await misbehave(leader.clients, clientGroupOf(kind, misbehaviour, scale))));
       });
       await Promise.all([...opening, ...peers.map((peer) => peer.misbehave()), round()]);
       for (let count = 0; count < roundsPerWave; count++) await round();
@@ -116,12 +117,12 @@ async function run(members: readonly Member[], chosen: readonly Cell[], scale: n
       expect(await member.metric("etcd_mvcc_db_total_size_in_bytes")).toBeLessThan(quotaBytes);
     }
     expect(await leader.metric("etcd_server_is_leader")).toBe(1);
-    closeCulprits();
-    // A watch learns that its client has gone when it next sends.
+    closeMisbehaving();
+    // The server notices that a watch's client has disconnected only when it next sends.
     await overwrite(writer, 0, writesPerRound);
-    await expect.poll(() => holdings(leader), { timeout: patienceMs / 2 }).toEqual(before);
+    await expect.poll(() => heldResources(leader), { timeout: patienceMs / 2 }).toEqual(before);
   } finally {
-    closeCulprits();
+    closeMisbehaving();
     healthy.client.close();
     writer.close();
   }
@@ -144,8 +145,8 @@ async function overwrite(client: Client, first: number, count: number): Promise<
   await client.call(methods.compact, { revision, physical: true }, { timeoutMs: patienceMs });
 }
 
-/** What the misbehaving clients must have released once they are gone. */
-async function holdings(member: Member): Promise<Record<string, number>> {
+/** The resources that the server must release after the misbehaving clients disconnect. */
+async function heldResources(member: Member): Promise<Record<string, number>> {
   return {
     watchStreams: await member.metric("etcd_debugging_mvcc_watch_stream_total"),
     views: await member.metric("etcd_mvcc_db_open_read_transactions"),

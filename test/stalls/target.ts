@@ -1,4 +1,4 @@
-/** A member as the clients of this folder reach it. */
+/** The address and credentials with which the clients in this folder connect to a member. */
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls, createSecureContext, type SecureContext } from "node:tls";

@@ -1,6 +1,6 @@
 /**
- * What a Kubernetes API server does to a small database: it rewrites, deletes and makes objects at a steady pace, renews a
- * lock, and compacts, all with the transactions that Kubernetes uses. The compactor first writes `compact_rev_key`.
+ * A Kubernetes API server's load on a small database. It updates, deletes and creates objects at a steady rate, renews
+ * a lock, and compacts, using Kubernetes' transactions. The compactor first writes `compact_rev_key`.
  */
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -15,7 +15,7 @@ import { patienceMs } from "./process.ts";
 const objectCount = 400;
 const valueBytesMin = 2_000;
 const valueBytesMax = 22_000;
-/** Every so many writes an object is deleted, and made again later. */
+/** Every this many writes an object is deleted; a later write recreates it. */
 const deleteEvery = 10;
 const tickMs = 50;
 const timeoutMs = 30_000;
@@ -28,46 +28,46 @@ export interface LoadOptions {
 
 interface Stored {
   readonly revision: bigint;
-  /** Which write it was; undefined for a deleted object. */
+  /** The sequence number of the write; undefined for a deleted object. */
   readonly write: number | undefined;
 }
 
 export class ApiServerLoad {
-  /** Refused for want of space; other failures are tried again. */
+  /** Requests rejected with NOSPACE. */
   refused = 0;
   compactions = 0;
-  /** Of acknowledged values. */
+  /** The total size of the acknowledged values. */
   writtenBytes = 0;
   isCompactorOn = true;
   readonly #options: LoadOptions;
   readonly #client: Client;
   readonly #stored = new Map<string, Stored>();
   readonly #busy = new Set<string>();
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   #timers: NodeJS.Timeout[] = [];
   #next = 0;
   #dueBytes = 0;
   #lastMs = performance.now();
   #compactorVersion = 0n;
-  #revisionBefore = 0n;
+  #previousRevision = 0n;
 
   constructor(options: LoadOptions) {
     this.#options = options;
     this.#client = connect(options.endpoints);
     this.#timers = [
-      setInterval(() => this.#writeWhatIsDue(), tickMs),
-      setInterval(() => this.#begin(this.#renewLock()), 1_000),
-      setInterval(() => this.#begin(this.#compact()), options.compactEveryMs),
+      setInterval(() => this.#writeDueObjects(), tickMs),
+      setInterval(() => this.#track(this.#renewLock()), 1_000),
+      setInterval(() => this.#track(this.#compact()), options.compactEveryMs),
     ];
   }
 
   async stop(): Promise<void> {
     for (const timer of this.#timers) clearInterval(timer);
     this.#timers = [];
-    await Promise.all(this.#underWay);
+    await Promise.all(this.#inFlight);
   }
 
-  /** After {@link stop}. @returns names of objects that are not as they were acknowledged. */
+  /** Call after {@link stop}. @returns the objects that differ from their last acknowledged write. */
   async missing(): Promise<string[]> {
     const wrong: string[] = [];
     for (const [name, { write }] of this.#stored) {
@@ -82,14 +82,14 @@ export class ApiServerLoad {
     this.#client.close();
   }
 
-  #begin(work: Promise<void>): void {
-    const done = work.finally(() => this.#underWay.delete(done));
-    this.#underWay.add(done);
+  #track(work: Promise<void>): void {
+    const done = work.finally(() => this.#inFlight.delete(done));
+    this.#inFlight.add(done);
   }
 
-  #writeWhatIsDue(): void {
+  #writeDueObjects(): void {
     const nowMs = performance.now();
-    // What a busy machine cannot take is left out, not made up for.
+    // A busy machine skips the writes that it is too slow for, instead of catching up.
     const passedMs = Math.min(nowMs - this.#lastMs, 10 * tickMs);
     this.#lastMs = nowMs;
     this.#dueBytes += (this.#options.bytesPerSecond * passedMs) / 1_000;
@@ -98,7 +98,7 @@ export class ApiServerLoad {
       const name = `/registry/pods/default/pod-${(write * 7) % objectCount}`;
       const size = valueBytesMin + ((write * 7_919) % (valueBytesMax - valueBytesMin));
       this.#dueBytes -= size;
-      if (!this.#busy.has(name)) this.#begin(this.#write(name, write, size));
+      if (!this.#busy.has(name)) this.#track(this.#write(name, write, size));
     }
   }
 
@@ -107,37 +107,38 @@ export class ApiServerLoad {
     const key = bytes(name);
     const isDelete = present !== undefined && write % deleteEvery === 0;
     const value = Buffer.alloc(size, String(write).padEnd(12));
-    const then = isDelete ? { requestDeleteRange: { key } } : { requestPut: { key, value } };
+    const operation = isDelete ? { requestDeleteRange: { key } } : { requestPut: { key, value } };
     this.#busy.add(name);
     try {
-      const answer = await this.#client.call(
+      const response = await this.#client.call(
         methods.txn,
         TxnRequest.fromPartial({
           compare: [{ key, target: Target.MOD, modRevision: present === undefined ? 0n : revision }],
-          success: [then],
+          success: [operation],
           failure: [{ requestRange: { key } }],
         }),
         { timeoutMs },
       );
-      if (!answer.succeeded) throw new Error(`${name} was changed by somebody else`);
+      if (!response.succeeded) throw new Error(`${name} was changed by another client`);
       this.writtenBytes += isDelete ? 0 : size;
-      this.#stored.set(name, { revision: answer.header!.revision, write: isDelete ? undefined : write });
+      this.#stored.set(name, { revision: response.header!.revision, write: isDelete ? undefined : write });
     } catch (error) {
       if (String(error).includes("database space exceeded")) this.refused++;
-      else if (isUnknown(error)) await this.#learn(name, write, isDelete);
+      else if (isUnknown(error)) await this.#resolveUnknown(name, write, isDelete);
       else throw error;
     } finally {
       this.#busy.delete(name);
     }
   }
 
-  /** Nobody said whether the last write took effect: the object is as before, or as written. */
-  async #learn(name: string, write: number, isDelete: boolean): Promise<void> {
+  /** Resolves a write with an unknown outcome: the object must have its old or its new value. */
+  async #resolveUnknown(name: string, write: number, isDelete: boolean): Promise<void> {
     const before = this.#stored.get(name);
     const { kvs } = await this.#client.call(methods.range, { key: bytes(name) }, { timeoutMs: patienceMs });
     const found = kvs.length === 0 ? undefined : writeOf(kvs[0]);
     if (found === before?.write) return;
-    if (found !== (isDelete ? undefined : write)) throw new Error(`${name} holds ${found}, which nobody wrote last`);
+    if (found !== (isDelete ? undefined : write))
+      throw new Error(`${name} holds ${found}, which is neither the old nor the new value`);
     this.#stored.set(name, { revision: kvs.length === 0 ? 0n : kvs[0].modRevision, write: found });
   }
 
@@ -151,26 +152,29 @@ export class ApiServerLoad {
     }
   }
 
-  /** As `compact` in apiserver/pkg/storage/etcd3: who moves the version on compacts at the revision of the last time. */
+  /**
+   * Like `compact` in apiserver/pkg/storage/etcd3: the client that increments the version compacts at the previous
+   * round's revision.
+   */
   async #compact(): Promise<void> {
     if (!this.isCompactorOn) return;
     const key = bytes("compact_rev_key");
     try {
-      const answer = await this.#client.call(
+      const response = await this.#client.call(
         methods.txn,
         TxnRequest.fromPartial({
           compare: [{ key, target: Target.VERSION, version: this.#compactorVersion }],
-          success: [{ requestPut: { key, value: bytes(String(this.#revisionBefore)) } }],
+          success: [{ requestPut: { key, value: bytes(String(this.#previousRevision)) } }],
           failure: [{ requestRange: { key } }],
         }),
         { timeoutMs },
       );
-      const revision = this.#revisionBefore;
-      this.#revisionBefore = answer.header!.revision;
-      this.#compactorVersion = answer.succeeded
+      const revision = this.#previousRevision;
+      this.#previousRevision = response.header!.revision;
+      this.#compactorVersion = response.succeeded
         ? this.#compactorVersion + 1n
-        : (answer.responses[0].responseRange?.kvs[0]?.version ?? 0n);
-      if (!answer.succeeded || revision === 0n) return;
+        : (response.responses[0].responseRange?.kvs[0]?.version ?? 0n);
+      if (!response.succeeded || revision === 0n) return;
       await this.#client.call(methods.compact, { revision }, { timeoutMs });
       this.compactions++;
     } catch (error) {
@@ -181,13 +185,13 @@ export class ApiServerLoad {
   }
 }
 
-/** A busy machine has not answered in time: the request may have taken effect. */
+/** Whether the outcome is unknown, as after a timeout on a busy machine. */
 function isUnknown(error: unknown): boolean {
   if (!(error instanceof ClientError)) return false;
   return error.code === Code.Unavailable || error.code === Code.DeadlineExceeded;
 }
 
-/** Values begin with the number of their write. */
+/** Each value starts with the sequence number of its write. */
 function writeOf({ value }: KeyValue): number {
   return Number(Buffer.from(value.subarray(0, 12)).toString());
 }
@@ -195,19 +199,19 @@ function writeOf({ value }: KeyValue): number {
 export interface SpaceScenario {
   readonly seconds: number;
   readonly quotaBytes: number;
-  /** History that the compactor keeps, and about what a member should keep when it compacts itself. */
+  /** The history that the compactor keeps, and roughly what a member should keep when it compacts automatically. */
   readonly historySeconds: number;
 }
 
-/** `QUORATE_SPACE_SECONDS`: how long the cluster is written to; 600 is the whole test. */
+/** `QUORATE_SPACE_SECONDS` sets the duration of the load; the full test takes 600. */
 export function spaceScenario(secondsDefault: number): SpaceScenario {
   const seconds = Number(process.env["QUORATE_SPACE_SECONDS"] ?? secondsDefault);
   return { seconds, quotaBytes: seconds >= 300 ? 100_000_000 : 64 << 20, historySeconds: 5 };
 }
 
 /**
- * Writes twice the quota. The compactor works, stands still for most of the time, as when the API servers
- * are restarted one after the other, and works again.
+ * Writes twice the quota. The compactor runs, then pauses for most of the time, as during a rolling restart of the API
+ * servers, and then runs again.
  */
 export async function fillAgainAndAgain(endpoints: readonly string[], scenario: SpaceScenario): Promise<ApiServerLoad> {
   const { seconds, quotaBytes, historySeconds } = scenario;

@@ -1,6 +1,6 @@
 /**
- * Logs with something wrong at their end, drawn from a seed: what a crash, a bad disk or a careless hand leaves there. The same
- * seed gives the same bytes on every machine, so what etcd made of them can be written down.
+ * Generates WALs with a corrupt tail, as a crash or a bad disk leaves them. A seed gives the same bytes on every
+ * machine, so upstream etcd's results can be recorded.
  */
 import { CorruptionError } from "../../src/base/corruption.ts";
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
@@ -12,11 +12,11 @@ import { segmentName } from "../../src/storage/wal/segment.ts";
 import { encodeWalSnapshot } from "../../src/storage/wal/wal-snapshot.ts";
 import { EntryType } from "../../src/wire/raft/types.ts";
 
-/** Longer than all that is ever written into it. */
+/** Larger than anything that is written to the segment. */
 const fileSize = 16 << 10;
 const sectorSize = 512;
 
-/** The head of a log, to which entries are added. */
+/** An encoder that holds the header records of a WAL, ready for entries. */
 export function beginLog(): RecordEncoder {
   const encoder = new RecordEncoder(new Uint8Array(1024), 0);
   encoder.addCrc();
@@ -25,20 +25,20 @@ export function beginLog(): RecordEncoder {
   return encoder;
 }
 
-/** The only segment of a log, as a file. */
+/** The contents of a WAL's only segment. */
 export function drawBrokenLog(seed: number): Uint8Array {
   const random = new SeededRandom(seed);
   const encoder = beginLog();
-  const soundEntries = 1 + random.below(12);
-  for (let index = 1; index <= soundEntries; index++) addEntry(encoder, index, random);
-  encoder.addHardState({ term: 1, vote: 1n, commit: soundEntries });
+  const validEntries = 1 + random.below(12);
+  for (let index = 1; index <= validEntries; index++) addEntry(encoder, index, random);
+  encoder.addHardState({ term: 1, vote: 1n, commit: validEntries });
   const end = encoder.length;
   const bytes = new Uint8Array(fileSize);
-  const way = random.below(5);
-  if (way === 4) {
-    // One more write, of which some sectors did not come to the disk.
+  const variant = random.below(5);
+  if (variant === 4) {
+    // A torn write: some of its sectors did not reach the disk.
     const more = 1 + random.below(3);
-    for (let index = 1; index <= more; index++) addEntry(encoder, soundEntries + index, random);
+    for (let index = 1; index <= more; index++) addEntry(encoder, validEntries + index, random);
     bytes.set(encoder.buffer.subarray(0, encoder.length));
     for (let sector = Math.ceil(end / sectorSize); sector * sectorSize < encoder.length; sector++) {
       if (random.below(2) === 0) bytes.fill(0, sector * sectorSize, (sector + 1) * sectorSize);
@@ -46,13 +46,13 @@ export function drawBrokenLog(seed: number): Uint8Array {
     return bytes;
   }
   bytes.set(encoder.buffer.subarray(0, end));
-  const garbage = drawGarbage(random, way);
+  const garbage = drawGarbage(random, variant);
   bytes.set(garbage, end);
-  // Some files end with it.
+  // Some files end right after the garbage.
   return random.below(4) === 0 ? bytes.subarray(0, end + garbage.length) : bytes;
 }
 
-/** What a start makes of it: `read`, `repaired` or `refused`, and how many entries there are then. */
+/** The result of reading the WAL at startup: `read` or `repaired` with the number of entries, or `refused`. */
 export function outcomeOf(bytes: Uint8Array): string {
   const disk = new VirtualDisk(new VirtualDrive({ seed: 1 }), new VirtualClock(new Scheduler()));
   disk.makeDirectory("/wal");
@@ -73,15 +73,15 @@ function addEntry(encoder: RecordEncoder, index: number, random: SeededRandom): 
   encoder.addEntry({ type: EntryType.Normal, term: 1, index, data });
 }
 
-/** Anything at all, or something that looks more and more like a record. */
-function drawGarbage(random: SeededRandom, way: number): Uint8Array {
-  const size = 1 + random.below(way === 0 ? 100 : 900);
+/** Random bytes for `variant` 0; higher variants look increasingly like a record. */
+function drawGarbage(random: SeededRandom, variant: number): Uint8Array {
+  const size = 1 + random.below(variant === 0 ? 100 : 900);
   const body = drawBytes(random, size);
-  if (way === 0) return body;
-  // Stretches of zeros, which may fill a sector.
+  if (variant === 0) return body;
+  // A run of zeros, which may fill a sector.
   if (random.below(3) === 0) body.fill(0, random.below(size), random.below(size) + random.below(size));
-  if (way >= 2) body.set(Uint8Array.of(8, random.below(7), 16, random.below(128)).subarray(0, size));
-  if (way === 3 && size > 8)
+  if (variant >= 2) body.set(Uint8Array.of(8, random.below(7), 16, random.below(128)).subarray(0, size));
+  if (variant === 3 && size > 8)
     body.set(Uint8Array.of(random.below(2) === 0 ? 0x1a : random.below(64), size - random.below(12)), 4);
   const padding = -size & 7;
   const garbage = new Uint8Array(8 + size + padding);

@@ -1,4 +1,7 @@
-/** A handshake of our network with somebody who shows certificates of the matrix, made by another TLS client or server. */
+/**
+ * A TLS handshake between quorate's network layer and a Node.js client or server that presents a certificate of the
+ * matrix.
+ */
 import { writeFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -15,26 +18,29 @@ function newLogger(): Logger {
   return { warn() {} } as unknown as Logger;
 }
 
-/** @param folder - has `server.crt` and `server.key`. @returns why the certificate is refused; empty when it is taken. */
+/**
+ * @param folder - contains `server.crt` and `server.key`.
+ * @returns the error if the certificate is rejected; empty if it is accepted.
+ */
 export async function handshakeWith(each: CertificateCase, folder: string): Promise<string> {
   const caFile = join(folder, "trusted-by-us.crt");
   writeFileSync(caFile, each.trusted.map(({ pem }) => pem).join(""));
   try {
-    const shown = shownBy(each);
-    return await (each.role === "server" ? dial(each, caFile, shown) : listen(each, caFile, folder, shown));
+    const presented = presentedBy(each);
+    return await (each.role === "server" ? dial(each, caFile, presented) : listen(each, caFile, folder, presented));
   } catch (error) {
     return (error as Error).message;
   }
 }
 
-function shownBy({ chain }: CertificateCase): SecureContextOptions {
+function presentedBy({ chain }: CertificateCase): SecureContextOptions {
   const key = chain[0].key.export({ type: "pkcs8", format: "pem" });
-  // Others may show short keys and old signatures.
+  // Lets the remote side present short keys and obsolete signatures.
   return { cert: chain.map(({ pem }) => pem).join(""), key, ciphers: "DEFAULT@SECLEVEL=0" };
 }
 
-async function dial({ host }: CertificateCase, caFile: string, shown: SecureContextOptions): Promise<string> {
-  const server = createServer(shown);
+async function dial({ host }: CertificateCase, caFile: string, presented: SecureContextOptions): Promise<string> {
+  const server = createServer(presented);
   server.on("tlsClientError", () => undefined);
   server.on("secureConnection", (socket) => socket.on("error", () => undefined));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -53,7 +59,7 @@ async function listen(
   { role }: CertificateCase,
   caFile: string,
   folder: string,
-  shown: SecureContextOptions,
+  presented: SecureContextOptions,
 ): Promise<string> {
   let listener: Listener | undefined;
   try {
@@ -79,7 +85,7 @@ async function listen(
       accepted.then((bound) => {
         listener = bound;
         const { port } = bound.address as { port: number };
-        const socket = connect({ port, host: "127.0.0.1", ...shown, rejectUnauthorized: false });
+        const socket = connect({ port, host: "127.0.0.1", ...presented, rejectUnauthorized: false });
         socket.on("error", () => undefined);
       }, reject);
     });

@@ -1,6 +1,7 @@
 /**
- * Certificates of all kinds that meet a verifier, a line for each: what it is to us, how it is made, whom we trust. What Go
- * says of them is in `src/platform/node/testdata/verdicts.txt`; `test/interop/certificates.test.ts` asks it anew.
+ * Test cases for certificate verification: the remote side's role, its chain and the trusted certificates. Go's
+ * verdicts are recorded by case ID in `src/platform/node/testdata/verdicts.txt`; `test/interop/certificates.test.ts`
+ * checks them against Go.
  */
 import { context, octetString, sequence, setOf } from "../../src/platform/node/der.ts";
 import {
@@ -22,11 +23,11 @@ import {
 
 export interface CertificateCase {
   readonly id: string;
-  /** What the other end is to us. */
+  /** The role of the remote side. */
   readonly role: "client" | "server" | "peer";
-  /** Whom a server must be. */
+  /** The host name that a server's certificate must match. */
   readonly host: string;
-  /** What the other end sends, its own first. */
+  /** The chain that the remote side presents, leaf first. */
   readonly chain: readonly MadeCertificate[];
   readonly trusted: readonly MadeCertificate[];
 }
@@ -41,7 +42,7 @@ export function certificateMatrix(): CertificateCase[] {
   return [
     ...usages(root),
     ...chains(root),
-    ...twins(),
+    ...sameNameAuthorities(),
     ...hosts(root),
     ...keysAndSignatures(root),
     ...constraints(),
@@ -51,8 +52,8 @@ export function certificateMatrix(): CertificateCase[] {
   ];
 }
 
-/** Seen as a client's certificate and as a server's. */
-function bothWays(
+/** One case as a client certificate and one as a server certificate. */
+function asClientAndServer(
   id: string,
   chain: readonly MadeCertificate[],
   trusted: readonly MadeCertificate[],
@@ -91,14 +92,14 @@ function usages(root: MadeCertificate): CertificateCase[] {
   };
   const crossed = Object.entries(keyUsages).flatMap(([usage, first]) =>
     Object.entries(extendedUsages).flatMap(([extended, second]) =>
-      bothWays(`${usage}; ${extended}`, [leaf(root, { extensions: [names, ...first, ...second] })], [root]),
+      asClientAndServer(`${usage}; ${extended}`, [leaf(root, { extensions: [names, ...first, ...second] })], [root]),
     ),
   );
   const netscape = { "nsCertType server": 0x40, "nsCertType client": 0x80, "nsCertType sslCA": 0x04 };
   const old = Object.entries(netscape).flatMap(([what, byte]) =>
-    bothWays(what, [leaf(root, { extensions: [names, netscapeType(byte)] })], [root]),
+    asClientAndServer(what, [leaf(root, { extensions: [names, netscapeType(byte)] })], [root]),
   );
-  const bare = bothWays("no extensions at all", [leaf(root, { extensions: [] })], [root]);
+  const bare = asClientAndServer("no extensions at all", [leaf(root, { extensions: [] })], [root]);
   return [...crossed, ...old, ...bare];
 }
 
@@ -113,12 +114,12 @@ function chains(root: MadeCertificate): CertificateCase[] {
   const lower = below("lower", middle, 2);
   const own = leaf(middle);
   const deep = leaf(lower);
-  const stranger = authority("stranger", { keyNumber: 3 });
+  const unrelated = authority("stranger", { keyNumber: 3 });
   const withMiddle = (what: string, spec: CertificateSpec): CertificateCase[] => {
     const odd = below("odd", root, 4, spec);
     return [
-      ...bothWays(`an intermediate ${what}`, [leaf(odd), odd], [root]),
-      ...bothWays(`the same, and it is the trusted one`, [leaf(odd), odd], [odd]).map((each) => ({
+      ...asClientAndServer(`an intermediate ${what}`, [leaf(odd), odd], [root]),
+      ...asClientAndServer(`the same, and it is the trusted one`, [leaf(odd), odd], [odd]).map((each) => ({
         ...each,
         id: `${each.id}: ${what}`,
       })),
@@ -126,7 +127,7 @@ function chains(root: MadeCertificate): CertificateCase[] {
   };
   const withRoot = (what: string, spec: CertificateSpec): CertificateCase[] => {
     const odd = authority("odd root", { keyNumber: 4, ...spec });
-    return bothWays(`a root ${what}`, [leaf(odd)], [odd]);
+    return asClientAndServer(`a root ${what}`, [leaf(odd)], [odd]);
   };
   const selfSigned = leaf(undefined);
   const expired = { fromDay: -20, toDay: -10 };
@@ -134,30 +135,34 @@ function chains(root: MadeCertificate): CertificateCase[] {
   const flatMiddle = below("flat middle", flat, 6);
   const twoCrossed = crossSigned();
   return [
-    ...bothWays("an intermediate sent along", [own, middle], [root]),
-    ...bothWays("an intermediate not sent along", [own], [root]),
-    ...bothWays("an intermediate is the only trusted one", [own], [middle]),
-    ...bothWays("an intermediate is the only trusted one, and sent along", [own, middle], [middle]),
-    ...bothWays("an intermediate is the only trusted one, two above", [deep, lower], [middle]),
-    ...bothWays("an intermediate and its root are trusted", [own], [root, middle]),
-    ...bothWays("two intermediates in order", [deep, lower, middle], [root]),
-    ...bothWays("two intermediates in the other order", [deep, middle, lower], [root]),
-    ...bothWays("two intermediates among strangers, the root too", [deep, stranger, middle, root, lower, own], [root]),
-    ...bothWays("one of two intermediates is missing", [deep, lower], [root]),
-    ...bothWays("the same intermediate twice", [own, middle, middle], [root]),
-    ...bothWays("another root", [own, middle], [stranger]),
-    ...bothWays("a root sent along is not trusted for that", [leaf(stranger), stranger], [root]),
-    ...bothWays("signed by itself", [selfSigned], [root]),
-    ...bothWays("signed by itself and trusted", [selfSigned], [selfSigned]),
-    ...bothWays("trusted itself, its issuer not", [own], [own]),
-    ...bothWays(
-      "trusted itself, with a wrong usage",
-      ...alone(leaf(root, { extensions: [extendedUsage("codeSigning")] })),
+    ...asClientAndServer("an intermediate sent along", [own, middle], [root]),
+    ...asClientAndServer("an intermediate not sent along", [own], [root]),
+    ...asClientAndServer("an intermediate is the only trusted one", [own], [middle]),
+    ...asClientAndServer("an intermediate is the only trusted one, and sent along", [own, middle], [middle]),
+    ...asClientAndServer("an intermediate is the only trusted one, two above", [deep, lower], [middle]),
+    ...asClientAndServer("an intermediate and its root are trusted", [own], [root, middle]),
+    ...asClientAndServer("two intermediates in order", [deep, lower, middle], [root]),
+    ...asClientAndServer("two intermediates in the other order", [deep, middle, lower], [root]),
+    ...asClientAndServer(
+      "two intermediates among strangers, the root too",
+      [deep, unrelated, middle, root, lower, own],
+      [root],
     ),
-    ...bothWays("trusted itself, and expired", ...alone(leaf(root, expired))),
-    ...bothWays("an authority's own certificate", [root], [root]),
-    ...bothWays("expired", [leaf(root, expired)], [root]),
-    ...bothWays("not valid yet", [leaf(root, { fromDay: 10, toDay: 20 })], [root]),
+    ...asClientAndServer("one of two intermediates is missing", [deep, lower], [root]),
+    ...asClientAndServer("the same intermediate twice", [own, middle, middle], [root]),
+    ...asClientAndServer("another root", [own, middle], [unrelated]),
+    ...asClientAndServer("a root sent along is not trusted for that", [leaf(unrelated), unrelated], [root]),
+    ...asClientAndServer("signed by itself", [selfSigned], [root]),
+    ...asClientAndServer("signed by itself and trusted", [selfSigned], [selfSigned]),
+    ...asClientAndServer("trusted itself, its issuer not", [own], [own]),
+    ...asClientAndServer(
+      "trusted itself, with a wrong usage",
+      ...selfTrusted(leaf(root, { extensions: [extendedUsage("codeSigning")] })),
+    ),
+    ...asClientAndServer("trusted itself, and expired", ...selfTrusted(leaf(root, expired))),
+    ...asClientAndServer("an authority's own certificate", [root], [root]),
+    ...asClientAndServer("expired", [leaf(root, expired)], [root]),
+    ...asClientAndServer("not valid yet", [leaf(root, { fromDay: 10, toDay: 20 })], [root]),
     ...withMiddle("that is expired", expired),
     ...withMiddle("that is not valid yet", { fromDay: 10, toDay: 20 }),
     ...withMiddle("without basic constraints", { extensions: [signs] }),
@@ -177,15 +182,19 @@ function chains(root: MadeCertificate): CertificateCase[] {
     ...withRoot("that may not sign certificates", { extensions: [isAuthority(), keyUsage("digitalSignature")] }),
     ...withRoot("for servers only", { extensions: [isAuthority(), signs, extendedUsage("serverAuth")] }),
     ...withRoot("signed with SHA-1", { key: "rsa2048", hash: "sha1" }),
-    ...bothWays("a path length of 0, kept", [leaf(flat)], [flat]),
-    ...bothWays("a path length of 0, exceeded", [leaf(flatMiddle), flatMiddle], [flat]),
-    ...bothWays("a path length of 0, exceeded above the trusted one", [leaf(flatMiddle), flatMiddle], [flatMiddle]),
-    ...bothWays("authorities that signed each other, neither trusted", twoCrossed, [root]),
-    ...bothWays("a hundred and twenty issuers of one name", manyIssuers(root), [root]),
+    ...asClientAndServer("a path length of 0, kept", [leaf(flat)], [flat]),
+    ...asClientAndServer("a path length of 0, exceeded", [leaf(flatMiddle), flatMiddle], [flat]),
+    ...asClientAndServer(
+      "a path length of 0, exceeded above the trusted one",
+      [leaf(flatMiddle), flatMiddle],
+      [flatMiddle],
+    ),
+    ...asClientAndServer("authorities that signed each other, neither trusted", twoCrossed, [root]),
+    ...asClientAndServer("a hundred and twenty issuers of one name", manyIssuers(root), [root]),
   ];
 }
 
-function alone(certificate: MadeCertificate): [MadeCertificate[], MadeCertificate[]] {
+function selfTrusted(certificate: MadeCertificate): [MadeCertificate[], MadeCertificate[]] {
   return [[certificate], [certificate]];
 }
 
@@ -195,7 +204,7 @@ function crossSigned(): MadeCertificate[] {
   return [leaf(one), oneByOther, authority("other", { keyNumber: 2, issuer: one })];
 }
 
-/** The last one signed. */
+/** Many intermediates with the same name; the last one signed the leaf. */
 function manyIssuers(root: MadeCertificate): MadeCertificate[] {
   const issuers = Array.from({ length: 120 }, (_, keyNumber) =>
     authority("many", { keyNumber: 100 + keyNumber, issuer: root }),
@@ -203,8 +212,8 @@ function manyIssuers(root: MadeCertificate): MadeCertificate[] {
   return [leaf(issuers[119]), ...issuers];
 }
 
-/** Authorities of one name: the old key and the new one, side by side. */
-function twins(): CertificateCase[] {
+/** Two authorities with the same name and different keys, as during a key rotation. */
+function sameNameAuthorities(): CertificateCase[] {
   const identified = (id: string): Buffer[] => [isAuthority(), signs, subjectKeyId(id)];
   const kinds = {
     "without key identifiers": [[isAuthority(), signs], [isAuthority(), signs], []],
@@ -218,9 +227,9 @@ function twins(): CertificateCase[] {
     const newer = authority("twin", { extensions: newExtensions, keyNumber: 2 });
     const certificate = [leaf(newer, { extensions: [names, both, ...own] })];
     return [
-      ...bothWays(`two authorities of one name ${what}: old, new`, certificate, [older, newer]),
-      ...bothWays(`two authorities of one name ${what}: new, old`, certificate, [newer, older]),
-      ...bothWays(`two authorities of one name ${what}: only the old one`, certificate, [older]),
+      ...asClientAndServer(`two authorities of one name ${what}: old, new`, certificate, [older, newer]),
+      ...asClientAndServer(`two authorities of one name ${what}: new, old`, certificate, [newer, older]),
+      ...asClientAndServer(`two authorities of one name ${what}: only the old one`, certificate, [older]),
     ];
   });
 }
@@ -241,7 +250,7 @@ function hosts(root: MadeCertificate): CertificateCase[] {
     "2001:db8::1": ["IP:2001:db8::1"],
     "a mailbox and a URI": ["email:a@example.com", "URI:https://a.example.com/"],
   };
-  const asked = [
+  const hostNames = [
     "a.example.com",
     "a.example.com.",
     "A.EXAMPLE.COM",
@@ -256,7 +265,9 @@ function hosts(root: MadeCertificate): CertificateCase[] {
   ];
   const crossed = Object.entries(certificates).flatMap(([what, list]) => {
     const chain = [leaf(root, { extensions: [alternativeNames(...list)] })];
-    return asked.map((wanted) => server(`certificate for ${what}, asked for ${wanted}`, wanted, chain, [root]));
+    return hostNames.map((hostName) =>
+      server(`certificate for ${what}, asked for ${hostName}`, hostName, chain, [root]),
+    );
   });
   const legacy = leaf(root, { name: "a.example.com", extensions: [] });
   const many = Array.from({ length: 150 }, (_, index) => `DNS:n${index}.example.com`);
@@ -270,34 +281,34 @@ function hosts(root: MadeCertificate): CertificateCase[] {
 
 function server(
   id: string,
-  wanted: string,
+  hostName: string,
   chain: readonly MadeCertificate[],
   trusted: readonly MadeCertificate[],
 ): CertificateCase {
-  return { id: `server: ${id}`, role: "server", host: wanted, chain, trusted };
+  return { id: `server: ${id}`, role: "server", host: hostName, chain, trusted };
 }
 
 function keysAndSignatures(root: MadeCertificate): CertificateCase[] {
   const kinds = ["rsa512", "rsa1024", "rsa2048", "p224", "p256", "p384", "p521", "ed25519", "ed448"] as const;
   const own = kinds
-    // Such a key is too short to sign a handshake, or Go has no such signature.
+    // These keys are too short to sign a handshake, or Go does not support them.
     .filter((key) => !["rsa512", "p224", "ed448"].includes(key))
-    .flatMap((key) => bothWays(`a key of kind ${key}`, [leaf(root, { key })], [root]));
+    .flatMap((key) => asClientAndServer(`a key of kind ${key}`, [leaf(root, { key })], [root]));
   const issuers = kinds.flatMap((key) => {
     const issuer = authority("signer", { key });
-    return bothWays(`signed by a key of kind ${key}`, [leaf(issuer)], [issuer]);
+    return asClientAndServer(`signed by a key of kind ${key}`, [leaf(issuer)], [issuer]);
   });
   const rsa = authority("rsa", { key: "rsa2048" });
   const hashes = (["sha1", "sha256", "sha384", "sha512"] as const).flatMap((hash) => [
-    ...bothWays(`signed with RSA and ${hash}`, [leaf(rsa, { hash })], [rsa]),
-    ...bothWays(`signed with ECDSA and ${hash}`, [leaf(root, { hash })], [root]),
+    ...asClientAndServer(`signed with RSA and ${hash}`, [leaf(rsa, { hash })], [rsa]),
+    ...asClientAndServer(`signed with ECDSA and ${hash}`, [leaf(root, { hash })], [root]),
   ]);
   return [
     ...own,
     ...issuers,
     ...hashes,
-    ...bothWays("signed with RSASSA-PSS", [leaf(rsa, { isPss: true })], [rsa]),
-    ...bothWays("forged", [leaf(root, { isForged: true })], [root]),
+    ...asClientAndServer("signed with RSASSA-PSS", [leaf(rsa, { isPss: true })], [rsa]),
+    ...asClientAndServer("forged", [leaf(root, { isForged: true })], [root]),
   ];
 }
 
@@ -320,14 +331,14 @@ function constraints(): CertificateCase[] {
   };
   const onLocal = Object.entries(limits).flatMap(([what, limit]) => {
     const issuer = authority("limited", { extensions: [isAuthority(), signs, limit] });
-    return bothWays(`below an authority ${what}`, [leaf(issuer)], [issuer]);
+    return asClientAndServer(`below an authority ${what}`, [leaf(issuer)], [issuer]);
   });
   const directory = sequence(context(0, "constructed", sequence(context(4, "constructed", nameOf("a")))));
-  const strange = [true, false].flatMap((isCritical) => {
+  const directoryCases = [true, false].flatMap((isCritical) => {
     const limit = extension("2.5.29.30", directory, isCritical);
     const issuer = authority("limited", { extensions: [isAuthority(), signs, limit] });
     const weight = isCritical ? "critical" : "not critical";
-    return bothWays(`below an authority for directory names (${weight})`, [leaf(issuer)], [issuer]);
+    return asClientAndServer(`below an authority for directory names (${weight})`, [leaf(issuer)], [issuer]);
   });
   const pairs: readonly (readonly [string, string, string])[] = [
     ["DNS:a.example.com", "DNS:example.com", ""],
@@ -353,13 +364,15 @@ function constraints(): CertificateCase[] {
     ["IP:2001:db8::1", "IP:2001:db8::/ffff:ffff::", ""],
   ];
   const named = pairs.map(([name, permitted, excluded], index): CertificateCase => {
-    const [yes, no] = [permitted, excluded].map((text) => (text === "" ? [] : [text]));
-    const issuer = authority(`limited ${index}`, { extensions: [isAuthority(), signs, nameConstraints(yes, no)] });
+    const [permittedNames, excludedNames] = [permitted, excluded].map((text) => (text === "" ? [] : [text]));
+    const issuer = authority(`limited ${index}`, {
+      extensions: [isAuthority(), signs, nameConstraints(permittedNames, excludedNames)],
+    });
     const chain = [leaf(issuer, { extensions: [alternativeNames(name)] })];
     const id = `client: ${name} below an authority for [${permitted}] without [${excluded}]`;
     return { id, role: "client", host, chain, trusted: [issuer] };
   });
-  return [...onLocal, ...strange, ...named];
+  return [...onLocal, ...directoryCases, ...named];
 }
 
 function extensions(root: MadeCertificate): CertificateCase[] {
@@ -383,9 +396,9 @@ function extensions(root: MadeCertificate): CertificateCase[] {
   };
   return [
     ...Object.entries(odd).flatMap(([what, list]) =>
-      bothWays(`extensions: ${what}`, [leaf(root, { extensions: list })], [root]),
+      asClientAndServer(`extensions: ${what}`, [leaf(root, { extensions: list })], [root]),
     ),
-    ...bothWays("an empty subject", [leaf(root, { name: null })], [root]),
+    ...asClientAndServer("an empty subject", [leaf(root, { name: null })], [root]),
   ];
 }
 
@@ -399,7 +412,7 @@ function policies(root: MadeCertificate): CertificateCase[] {
   const requiresPolicy = extension("2.5.29.36", sequence(context(0, "primitive", Buffer.of(0))));
   const middle = (...more: readonly Buffer[]): MadeCertificate =>
     authority("middle", { issuer: root, keyNumber: 1, extensions: [isAuthority(), signs, ...more] });
-  const demanding = middle(requiresPolicy, policy(1, 2));
+  const requiring = middle(requiresPolicy, policy(1, 2));
   const mapping = extension("2.5.29.33", sequence(sequence(Buffer.of(6, 2, 0x2a, 1), Buffer.of(6, 2, 0x2a, 7))));
   const translating = middle(requiresPolicy, policy(1), mapping);
   const below = (issuer: MadeCertificate, ...ids: readonly number[]): MadeCertificate[] => [
@@ -407,16 +420,16 @@ function policies(root: MadeCertificate): CertificateCase[] {
     issuer,
   ];
   return [
-    ...bothWays("a policy that nobody asks for", below(middle(), 5), [root]),
-    ...bothWays("a policy is wanted, and there", below(demanding, 2), [root]),
-    ...bothWays("a policy is wanted, and another is there", below(demanding, 3), [root]),
-    ...bothWays("a policy is wanted, and none is there", below(demanding), [root]),
-    ...bothWays("a policy under another name", below(translating, 7), [root]),
-    ...bothWays("a policy under its former name", below(translating, 1), [root]),
+    ...asClientAndServer("a policy that nobody asks for", below(middle(), 5), [root]),
+    ...asClientAndServer("a policy is wanted, and there", below(requiring, 2), [root]),
+    ...asClientAndServer("a policy is wanted, and another is there", below(requiring, 3), [root]),
+    ...asClientAndServer("a policy is wanted, and none is there", below(requiring), [root]),
+    ...asClientAndServer("a policy under another name", below(translating, 7), [root]),
+    ...asClientAndServer("a policy under its former name", below(translating, 1), [root]),
   ];
 }
 
-/** Clients whose certificate must name the address from which they come: 127.0.0.1. */
+/** Peer certificates, which must match the connection's source address, 127.0.0.1. */
 function peers(root: MadeCertificate): CertificateCase[] {
   const certificates: Readonly<Record<string, readonly string[]>> = {
     "its address": ["IP:127.0.0.1"],

@@ -1,4 +1,4 @@
-/** Our verdicts on the certificates of the matrix, in the form in which Go's are written down. */
+/** quorate's verdicts on the certificate matrix, in the format of Go's recorded verdicts. */
 import { join } from "node:path";
 import { runAtOnce } from "../../src/base/steps.ts";
 import { checkClientAddress } from "../../src/platform/node/certificate-checks.ts";
@@ -10,7 +10,7 @@ import { root } from "./process.ts";
 
 export const verdictsFile = join(root, "src", "platform", "node", "testdata", "verdicts.txt");
 
-/** The text with which a certificate is refused; empty when it is taken. */
+/** The error if the certificate is rejected; empty if it is accepted. */
 export async function judgeCase({ role, host, chain, trusted }: CertificateCase): Promise<string> {
   try {
     const roots = trusted.map(({ der }) => parseCertificate(der));
@@ -24,7 +24,7 @@ export async function judgeCase({ role, host, chain, trusted }: CertificateCase)
   }
 }
 
-/** Certificates are made anew each time. */
+/** Masks timestamps, because the certificates are generated for each run. */
 export function comparable(text: string): string {
   return text.replace(/\d{4}-\d\d-\d\dT[\d:]+(?:Z|[+-]\d\d:\d\d)/g, "TIME");
 }

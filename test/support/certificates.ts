@@ -1,4 +1,4 @@
-/** A certificate authority and what it signs, made with openssl as the operation guide does; skip where it is missing. */
+/** A certificate authority that uses openssl, as the manual does. Tests skip it if openssl is missing. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ export interface SignOptions {
   readonly names?: readonly string[];
   /** Default: a common name. */
   readonly subject?: "commonName" | "organization";
-  /** The certificate ended yesterday. */
+  /** Makes the certificate expired. */
   readonly isExpired?: boolean;
 }
 
@@ -27,7 +27,7 @@ export class CertificateAuthority {
   readonly folder: string;
   readonly cert: string;
 
-  /** @param folder - exists; the authority lives in a folder `name` inside it. */
+  /** @param folder - an existing folder, in which the subfolder `name` is created. */
   constructor(folder: string, name = "ca") {
     this.folder = join(folder, name);
     mkdirSync(this.folder);
@@ -41,7 +41,7 @@ export class CertificateAuthority {
     writeFileSync(this.#path("crlnumber"), "01\n");
   }
 
-  /** @param name - what the subject is called, and the files. */
+  /** @param name - the subject's name and the base name of the files. */
   sign(name: string, options: SignOptions = {}): Pair {
     const { usage = ["clientAuth"], names = [], isExpired = false, subject = "commonName" } = options;
     const [key, request, cert] = ["key", "csr", "crt"].map((end) => this.#path(`${name}.${end}`));
@@ -64,7 +64,7 @@ export class CertificateAuthority {
     return { cert, key };
   }
 
-  /** Revokes and writes the list anew. @returns the list's path: always the same. */
+  /** Revokes `pair` and regenerates the CRL. @returns the CRL's path, which never changes. */
   revoke(pair?: Pair, form: "der" | "pem" = "der"): string {
     const config = this.#config([]);
     if (pair !== undefined) openssl(["ca", "-batch", "-config", config, "-revoke", pair.cert]);

@@ -1,4 +1,4 @@
-/** A client of ours to a running server, for tests that load it and look at what it holds. */
+/** A quorate client for tests that write to and read from a running server. */
 import { Client, type Credentials } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
@@ -36,7 +36,7 @@ export async function withClient<T>(
   }
 }
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 
 export async function put(
   client: Pick<Client, "call">,
@@ -44,13 +44,13 @@ export async function put(
   value: string | Uint8Array,
   lease = 0n,
 ): Promise<number> {
-  const { header } = await client.call(methods.put, { key: bytes(key), value: bytes(value), lease }, within);
+  const { header } = await client.call(methods.put, { key: bytes(key), value: bytes(value), lease }, callOptions);
   return Number(header?.revision);
 }
 
-/** Undefined when the key is not there. */
+/** Undefined if the key does not exist. */
 export async function get(client: Client, key: string): Promise<string | undefined> {
-  const { kvs } = await client.call(methods.range, { key: bytes(key) }, within);
+  const { kvs } = await client.call(methods.range, { key: bytes(key) }, callOptions);
   return kvs.length === 0 ? undefined : Buffer.from(kvs[0].value).toString();
 }
 

@@ -1,4 +1,7 @@
-/** Clusters of server processes, ours and Go's mixed: each member may be stopped, killed, and go on as another program. */
+/**
+ * Clusters of quorate and upstream server processes. Each member can be stopped, killed, and restarted with another
+ * program.
+ */
 import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "./client.ts";
@@ -7,12 +10,12 @@ import { freePorts, patienceMs, type Ports, program, removeFolder, ServerProcess
 
 export { eventually };
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 
-/** Lines of a member's log that a failed step shows. */
+/** The number of log lines per member that a failed step reports. */
 const lastLines = 12;
 
-/** Flags of a member, by the program that it runs. */
+/** A member's flags, which may depend on the program that it runs. */
 export type Flags = readonly string[] | ((command: string) => readonly string[]);
 
 export interface MemberStatus {
@@ -30,7 +33,7 @@ export class ClusterMember {
   readonly endpoint: string;
   readonly peerUrl: string;
   process: ServerProcess | undefined;
-  /** What its processes have logged before this one. */
+  /** The log lines of its earlier processes. */
   readonly #earlierLines: string[] = [];
 
   constructor(name: string, ports: Ports, dataDir: string) {
@@ -43,38 +46,38 @@ export class ClusterMember {
 
   async status(): Promise<MemberStatus> {
     const { header, leader, isLearner } = await withClient(this.endpoint, (client) =>
-      client.call(methods.status, {}, within),
+      client.call(methods.status, {}, callOptions),
     );
     const { memberId = 0n, revision = 0n } = header ?? {};
     return { name: this.name, memberId, leaderId: leader, revision: Number(revision), isLearner };
   }
 
-  /** At a revision that this member waits for: HashKV speaks of what it has applied. */
+  /** HashKV at `revision`, after the member has applied it. */
   async hashKv(revision: number): Promise<{ hash: number; compactRevision: number }> {
     return withClient(this.endpoint, async (client) => {
-      // A linearizable read is served only when all that was committed before is applied here.
-      await client.call(methods.range, { key: Uint8Array.of(1) }, within);
-      const { hash, compactRevision } = await client.call(methods.hashKv, { revision: BigInt(revision) }, within);
+      // A linearizable read waits until the member has applied all committed entries.
+      await client.call(methods.range, { key: Uint8Array.of(1) }, callOptions);
+      const { hash, compactRevision } = await client.call(methods.hashKv, { revision: BigInt(revision) }, callOptions);
       return { hash, compactRevision: Number(compactRevision) };
     });
   }
 
-  /** All that its processes have logged. */
+  /** The log lines of all its processes. */
   get lines(): readonly string[] {
     return [...this.#earlierLines, ...(this.process?.lines ?? [])];
   }
 
   async kill(): Promise<void> {
     await this.process?.kill();
-    this.#forget();
+    this.#archiveProcess();
   }
 
   async stop(): Promise<void> {
     await this.process?.stop();
-    this.#forget();
+    this.#archiveProcess();
   }
 
-  #forget(): void {
+  #archiveProcess(): void {
     this.#earlierLines.push(...(this.process?.lines ?? []));
     this.process = undefined;
   }
@@ -89,7 +92,7 @@ export class TestCluster {
     this.#flags = flags;
   }
 
-  /** Founds a cluster. @param commands - the program of each member; undefined: ours. */
+  /** Bootstraps a cluster. @param commands - the program of each member; undefined for quorate. */
   static async found(commands: readonly (string | undefined)[], flags: Flags = []): Promise<TestCluster> {
     const cluster = new TestCluster(flags);
     for (const position of commands.keys()) await cluster.#newMember(`m${position + 1}`);
@@ -102,7 +105,7 @@ export class TestCluster {
     return cluster;
   }
 
-  /** Tells the cluster of a new member and starts it. */
+  /** Adds a member with MemberAdd and starts it. */
   async join(
     name: string,
     options: { command?: string | undefined; isLearner?: boolean } = {},
@@ -111,14 +114,18 @@ export class TestCluster {
     const member = await this.#newMember(name);
     await eventually(`${name} may be added`, () =>
       withClient(via.endpoint, (client) =>
-        client.call(methods.memberAdd, { peerURLs: [member.peerUrl], isLearner: options.isLearner === true }, within),
+        client.call(
+          methods.memberAdd,
+          { peerURLs: [member.peerUrl], isLearner: options.isLearner === true },
+          callOptions,
+        ),
       ),
     );
     await this.start(member, options.command, ["--initial-cluster-state=existing"]);
     return member;
   }
 
-  /** Starts a member, on the data that it has, and waits until it serves. */
+  /** Starts a member on its existing data, and waits until it serves. */
   async start(member: ClusterMember, command = program("etcd"), more: readonly string[] = []): Promise<void> {
     const args = [...this.#argsOf(member, command), ...more];
     member.process = await ServerProcess.launch({ command, dataDir: member.dataDir, ports: member.ports, args });
@@ -127,7 +134,7 @@ export class TestCluster {
     }
   }
 
-  /** Starts a member of ours on the data that it has, and waits for nothing. */
+  /** Starts a quorate member on its existing data, without waiting for it. */
   async launch(member: ClusterMember, env: Record<string, string>): Promise<void> {
     const args = this.#argsOf(member, program("etcd"));
     member.process = await ServerProcess.launch({ dataDir: member.dataDir, ports: member.ports, args, env });
@@ -139,10 +146,10 @@ export class TestCluster {
     return [`--name=${name}`, `--initial-cluster=${initialCluster}`, ...flags];
   }
 
-  /** One that runs, and is none of `others`. */
+  /** A running member that is not in `others`. */
   running(...others: ClusterMember[]): ClusterMember {
     const found = this.members.find((member) => member.process !== undefined && !others.includes(member));
-    if (found === undefined) throw new Error("no member runs");
+    if (found === undefined) throw new Error("no member is running");
     return found;
   }
 
@@ -159,25 +166,27 @@ export class TestCluster {
     });
   }
 
-  /** Asks until it leads: on a busy machine the members may elect another one meanwhile. */
+  /** Retries until `to` is the leader, because on a busy machine an election may intervene. */
   async moveLeader(to: ClusterMember): Promise<void> {
     const { memberId } = await to.status();
     await eventually(`${to.name} leads`, async () => {
       const leader = await this.leader();
       if (leader === to) return;
-      await withClient(leader.endpoint, (client) => client.call(methods.moveLeader, { targetID: memberId }, within));
+      await withClient(leader.endpoint, (client) =>
+        client.call(methods.moveLeader, { targetID: memberId }, callOptions),
+      );
       throw new Error("not agreed yet");
     });
   }
 
-  /** A part of a test. @throws when it fails, or takes longer: with what each member logged last. */
+  /** Runs one step of a test. @throws if it fails or times out, with each member's last log lines. */
   async step<T>(what: string, action: () => Promise<T>, limitMs: number = 2 * patienceMs): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
+    const timeout = new Promise<never>((_, reject) => {
       timer = setTimeout(() => reject(new Error(`not done after ${limitMs} ms`)), limitMs);
     });
     try {
-      return await Promise.race([action(), late]);
+      return await Promise.race([action(), timeout]);
     } catch (error) {
       throw new Error(`${what}: ${reasonOf(error)}\n${this.#lastLines()}`, { cause: error });
     } finally {
@@ -189,7 +198,7 @@ export class TestCluster {
     return this.members
       .map(({ name, process, lines }) => {
         const state = process === undefined ? "is down" : `runs ${process.command}`;
-        return `--- ${name} ${state}; it logged last:\n${lines.slice(-lastLines).join("\n")}`;
+        return `--- ${name} ${state}; its last log lines:\n${lines.slice(-lastLines).join("\n")}`;
       })
       .join("\n");
   }
@@ -204,7 +213,7 @@ export class TestCluster {
   async remove(member: ClusterMember): Promise<void> {
     const { memberId } = await member.status();
     await withClient(this.running(member).endpoint, (client) =>
-      client.call(methods.memberRemove, { ID: memberId }, within),
+      client.call(methods.memberRemove, { ID: memberId }, callOptions),
     );
     this.members.splice(this.members.indexOf(member), 1);
   }

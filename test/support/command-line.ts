@@ -1,15 +1,15 @@
-/** Command lines of ours within the test's process: what they print is the same, and the start of a process is saved. */
+/** Runs quorate's command-line programs in the test's process, which avoids the cost of starting a process. */
 import type { Program } from "../../src/cli/shared/command.ts";
 import { inputLines } from "../../src/cli/shared/input-lines.ts";
 import { runCommandLine } from "../../src/cli/shared/run-program.ts";
 import type { Terminal } from "../../src/cli/shared/terminal.ts";
 
 export interface CommandLineWorld {
-  /** Default: nothing to read. */
+  /** Standard input. Default: empty. */
   readonly input?: Uint8Array;
   /** Default: empty. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
-  /** Where relative paths begin. Default: where the test runs. */
+  /** The working directory. Default: the test's. */
   readonly directory?: string;
 }
 
@@ -19,7 +19,7 @@ export interface Printed {
   readonly stderr: Buffer;
 }
 
-/** Runs a command line as its entry point would. Not for commands that wait for signals or ask for a password. */
+/** Runs a command line as its entry point would. Not for commands that wait for signals or prompt for a password. */
 export async function runHere(
   program: Program,
   args: readonly string[],

@@ -1,28 +1,28 @@
 /**
- * What may stand behind a key of a configuration file, and what it means for each type of setting. The table is compared with
- * Go etcd in test/interop/config-file.test.ts.
+ * YAML values in a configuration file, and their meaning for each type of setting. test/interop/config-file.test.ts
+ * compares the table with upstream etcd.
  */
 
-/** Go etcd refuses it, we take it: it can mean one thing only. */
+/** A value that upstream etcd rejects but quorate accepts, because it is unambiguous. */
 export interface Plain {
   readonly plain: unknown;
 }
 
-/** Both refuse it. */
+/** Both upstream etcd and quorate reject the value. */
 export const refused = Symbol("refused");
 
 const plain = (value: unknown): Plain => ({ plain: value });
 
 export interface Spelling {
-  /** With the blank or line end before it. */
+  /** The YAML text after the key's colon, including leading whitespace. */
   readonly written: string;
-  /** Of `initial-cluster-token`. */
+  /** The result for `initial-cluster-token`. */
   readonly text: unknown;
-  /** Of `pre-vote`. */
+  /** The result for `pre-vote`. */
   readonly bool: unknown;
-  /** Of `max-wals`. */
+  /** The result for `max-wals`. */
   readonly count: unknown;
-  /** Of `downgrade-check-time`, in milliseconds. */
+  /** The result for `downgrade-check-time`, in milliseconds. */
   readonly duration: unknown;
 }
 

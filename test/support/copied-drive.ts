@@ -1,7 +1,7 @@
-/** Volumes of virtual machines, copied as they are at a moment. */
+/** Point-in-time copies of virtual drives. */
 import { DirectoryInode, FileInode, type Inode } from "../../src/platform/virtual/drive.ts";
 
-/** Copies what lies in one directory into another one, where it is durable. */
+/** Durably copies the contents of one directory into another. */
 export function copyContents(source: DirectoryInode, target: DirectoryInode): void {
   const copies = [...source.current].map(([name, inode]): [string, Inode] => [name, copyOf(inode)]);
   target.change(new Map(copies));

@@ -3,7 +3,7 @@ import type { Answer } from "../../src/mvcc/read-view.ts";
 import { ResponseParts } from "../../src/wire/hot/response-parts.ts";
 import type { RangeResponse } from "../../src/wire/hot/types.ts";
 
-/** Copies of the chunks. Reads block, because no wait is begun. */
+/** Copies the chunks. `Wait` markers are skipped, so disk reads block. */
 export function bytesOf(chunks: Iterable<Uint8Array | Wait>): Uint8Array[] {
   const copies: Uint8Array[] = [];
   for (const chunk of chunks) if (!(chunk instanceof Wait)) copies.push(new Uint8Array(chunk));

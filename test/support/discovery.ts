@@ -1,4 +1,4 @@
-/** Clusters that find themselves: through a registry, or by DNS with a name server of the test's own. */
+/** Clusters that bootstrap through a discovery service, or through DNS with a test name server. */
 import { chmodSync, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
@@ -6,16 +6,16 @@ import { connect, put, withClient } from "./client.ts";
 import { DnsServer, type Zone } from "./dns-server.ts";
 import { freePorts, patienceMs, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "./process.ts";
 
-const within = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: patienceMs };
 
-/** Processes and a folder, ended together. */
+/** The processes and the folder of one discovery test, which are cleaned up together. */
 export class Discovered {
   readonly folder = temporaryFolder();
   readonly members: ServerProcess[] = [];
   dns: DnsServer | undefined;
   registry: ServerProcess | undefined;
 
-  /** Starts a registry and tells it how many members the cluster of `token` has. */
+  /** Starts a discovery service and sets the size of the cluster for `token`. */
   async openRegistry(command: string | undefined, token: string, size: string): Promise<void> {
     this.registry = await ServerProcess.start({
       dataDir: join(this.folder, "registry"),
@@ -24,20 +24,20 @@ export class Discovered {
     await withClient(this.registry.endpoint, (client) => put(client, `/_etcd/registry/${token}/_config/size`, size));
   }
 
-  /** Starts a member that registers; it may have to wait. */
+  /** Starts a member that registers with the discovery service, without waiting for it to serve. */
   async register(name: string, token: string, command?: string, more: readonly string[] = []): Promise<ServerProcess> {
     const member = await ServerProcess.launch({
       dataDir: join(this.folder, name),
       args: [`--name=${name}`, ...more],
       founding: [`--discovery-token=${token}`, `--discovery-endpoints=${this.registry?.endpoint}`],
-      // Go's verification panics for want of a log when a member that never founded one ends.
+      // Upstream's verification panics on the missing WAL if a member exits before it has bootstrapped.
       ...(command === undefined ? {} : { command, env: { ETCD_VERIFY: "" } }),
     });
     this.members.push(member);
     return member;
   }
 
-  /** The same at a v2 service: `url` names the token. */
+  /** Like {@link register}, with a v2 discovery service. `url` includes the token. */
   async registerAtV2(
     name: string,
     url: string,
@@ -48,21 +48,21 @@ export class Discovered {
       dataDir: join(this.folder, name),
       args: [`--name=${name}`, ...more],
       founding: [`--discovery=${url}`],
-      // Go's verification panics for want of a log when a member that never founded one ends.
+      // Upstream's verification panics on the missing WAL if a member exits before it has bootstrapped.
       ...(command === undefined ? {} : { command, env: { ETCD_VERIFY: "" } }),
     });
     this.members.push(member);
     return member;
   }
 
-  /** Serves a zone at an address that a resolv.conf can name, which has no ports. */
+  /** Serves a zone on port 53 of a loopback address, because resolv.conf cannot specify a port. */
   async openDns(zone: Zone): Promise<void> {
     const host = `127.53.${1 + Math.floor(Math.random() * 254)}.${1 + Math.floor(Math.random() * 254)}`;
     this.dns = await DnsServer.start(zone, { host, port: 53 });
     writeFileSync(join(this.folder, "resolv.conf"), `nameserver ${host}\n`);
   }
 
-  /** The same program, with the test's name server as the one of the system. */
+  /** A wrapper script that runs `command` with the test's name server in /etc/resolv.conf. */
   withDns(command: string): string {
     const script = join(this.folder, `dns-${command.replaceAll("/", "-")}`);
     if (existsSync(script)) return script; // a file that is being executed must not be written
@@ -75,7 +75,7 @@ export class Discovered {
     return script;
   }
 
-  /** A member that is known to DNS as `host`, by the service of `serviceName`. */
+  /** Starts a member with SRV discovery. `host` is its DNS name, and `serviceName` its `--discovery-srv-name`. */
   async startBySrv(
     name: string,
     ports: { client: number; peer: number },
@@ -104,18 +104,18 @@ export class Discovered {
   }
 }
 
-/** Names of the members, as one of them tells. */
+/** The member names that MemberList returns at `endpoint`. */
 export async function namesAt(endpoint: string): Promise<string[]> {
   const client = connect(endpoint);
   try {
-    const { members } = await client.call(methods.memberList, { linearizable: true }, within);
+    const { members } = await client.call(methods.memberList, { linearizable: true }, callOptions);
     return members.map(({ name }) => name).sort();
   } finally {
     client.close();
   }
 }
 
-/** Whether this user may give a process a resolv.conf of its own, and serve at port 53. */
+/** Whether this user may give a process its own resolv.conf, and listen on port 53. */
 export function mayServeDns(): boolean {
   return (
     process.getuid?.() === 0 && runToEnd("unshare", ["-m", "mount", "--bind", "/etc/hosts", "/etc/hosts"]).code === 0

@@ -1,4 +1,4 @@
-/** A DNS server over UDP that knows what a test tells it: addresses, names of addresses and SRV records. Format: RFC 1035, RFC 2782. */
+/** A UDP DNS server with configurable A, AAAA, PTR and SRV records. Format: RFC 1035, RFC 2782. */
 import { createSocket, type Socket } from "node:dgram";
 import { parseIp } from "../../src/base/ip.ts";
 
@@ -15,11 +15,11 @@ export interface Zone {
   readonly names?: Readonly<Record<string, readonly string[]>>;
   /** `_service._tcp.domain` → records. */
   readonly services?: Readonly<Record<string, readonly SrvTarget[]>>;
-  /** Questions for these are heard and never answered: `host`, or `host 28` for one type of record. */
+  /** Queries that get no response: `host`, or `host 28` for one record type. */
   readonly silent?: readonly string[];
-  /** Every answer comes so much later. */
+  /** Delays every response. */
   readonly lateMs?: number;
-  /** Every answer is that we do not serve who asks. */
+  /** Responds to every query with REFUSED. */
   readonly refuses?: boolean;
 }
 
@@ -32,22 +32,22 @@ export interface SrvTarget {
 export class DnsServer {
   readonly asked: string[] = [];
   readonly #socket: Socket;
-  readonly #late = new Set<NodeJS.Timeout>();
+  readonly #delayTimers = new Set<NodeJS.Timeout>();
   zone: Zone;
 
   private constructor(socket: Socket, zone: Zone) {
     this.#socket = socket;
     this.zone = zone;
     socket.on("message", (query, from) => {
-      const answer = this.#answer(query);
-      if (answer === undefined) return;
-      const send = (): void => socket.send(answer, from.port, from.address, () => undefined);
+      const response = this.#respond(query);
+      if (response === undefined) return;
+      const send = (): void => socket.send(response, from.port, from.address, () => undefined);
       if (this.zone.lateMs === undefined) send();
-      else this.#late.add(setTimeout(send, this.zone.lateMs));
+      else this.#delayTimers.add(setTimeout(send, this.zone.lateMs));
     });
   }
 
-  /** @throws when the address or port cannot be had: port 53 wants rights. */
+  /** @throws if the address cannot be bound. Port 53 requires privileges. */
   static start(zone: Zone, { host = "127.0.0.1", port = 0 } = {}): Promise<DnsServer> {
     const socket = createSocket("udp4");
     return new Promise((resolve, reject) => {
@@ -63,11 +63,11 @@ export class DnsServer {
   }
 
   close(): Promise<void> {
-    for (const timer of this.#late) clearTimeout(timer);
+    for (const timer of this.#delayTimers) clearTimeout(timer);
     return new Promise((resolve) => this.#socket.close(() => resolve()));
   }
 
-  #answer(query: Buffer): Buffer | undefined {
+  #respond(query: Buffer): Buffer | undefined {
     const labels: string[] = [];
     let at = headerBytes;
     while (query[at] > 0) {
@@ -85,7 +85,7 @@ export class DnsServer {
     const code = this.zone.refuses === true ? refused : known.includes(name) ? 0 : nameError;
     const header = Buffer.alloc(headerBytes);
     header.writeUInt16BE(query.readUInt16BE(0), 0);
-    header.writeUInt16BE(0x8580 | code, 2); // an answer, from who knows
+    header.writeUInt16BE(0x8580 | code, 2); // an authoritative response
     header.writeUInt16BE(1, 4);
     header.writeUInt16BE(records.length, 6);
     return Buffer.concat([header, question, ...records.map((data) => record(type, data))]);
@@ -107,7 +107,7 @@ export class DnsServer {
   }
 }
 
-/** With the name of the question, which begins right behind the header. */
+/** A resource record whose name points to the question's name, right after the header. */
 function record(type: number, data: Buffer): Buffer {
   const head = Buffer.alloc(12);
   head.writeUInt16BE(0xc000 | headerBytes, 0);

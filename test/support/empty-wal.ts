@@ -1,4 +1,4 @@
-/** A log as a first start leaves it that ended right after creating it: metadata, and no entry yet. */
+/** A WAL with metadata but no entries, as left by a crash during the first start. */
 import type { Member } from "../../src/server/contract/member.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
 import { Metadata } from "../../src/wire/gen/etcdserverpb/etcdserver.ts";

@@ -1,18 +1,18 @@
-/** The one way in which tests wait for what comes by itself: they ask again and again, up to a limit. */
+/** The standard way for tests to wait for a condition: polling with a timeout. */
 import { patienceMs } from "./process.ts";
 
 export interface EventuallyOptions {
-  /** Default: as long as anything may take on a slow machine. */
+  /** Default: the tests' standard timeout, which allows for a slow machine. */
   readonly limitMs?: number;
-  /** Between two attempts. Default 10. */
+  /** The pause between attempts. Default 10. */
   readonly pauseMs?: number;
 }
 
 /**
- * Tries until the attempt neither throws nor gives `false`.
+ * Retries until the attempt neither throws nor returns `false`.
  *
- * @param what - completes "gave up waiting until".
- * @throws when the limit has passed, with the last failure as the cause.
+ * @param what - completes the message "gave up waiting until".
+ * @throws on timeout, with the last failure as the cause.
  */
 export async function eventually<T>(
   what: string,

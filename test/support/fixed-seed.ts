@@ -1,6 +1,6 @@
 /**
- * Runs before every test file: property tests draw the same cases in each run, so that one that fails fails again.
- * `QUORATE_SEED=7 npm run unit` draws others.
+ * Runs before every test file, and fixes the seed of property tests so that failures reproduce. `QUORATE_SEED=7 npm run
+ * unit` generates other cases.
  */
 import { configureGlobal } from "fast-check";
 

@@ -1,6 +1,6 @@
 /**
- * Recorded data directories (test/fixtures/data-dirs): a gzipped tar of the directory and what a member must show on it.
- * WAL segments are 64 MB of mostly zeros, so files are written sparse.
+ * Recorded data directories (test/fixtures/data-dirs): a gzipped tar of each directory, and the results expected from
+ * it. WAL segments are 64 MB of mostly zeros, so they are written as sparse files.
  */
 import { closeSync, ftruncateSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +11,7 @@ const fixtures = join(import.meta.dirname, "..", "fixtures");
 const TAR_BLOCK = 512;
 const HOLE = 64 * 1024;
 
-/** The text of a file below test/fixtures. */
+/** The text of a file under test/fixtures. */
 export function fixtureText(path: string): string {
   return readFileSync(join(fixtures, path), "utf8");
 }
@@ -33,14 +33,14 @@ interface Entry {
 
 interface SparseFile {
   readonly size: number;
-  /** What is not zero, and where it stands. */
-  readonly pieces: readonly { readonly position: number; readonly bytes: Uint8Array }[];
+  /** The chunks that are not all zeros. */
+  readonly chunks: readonly { readonly position: number; readonly bytes: Uint8Array }[];
 }
 
-/** The archive unpacked last: suites look at one directory in several tests, and most of it is 64 MB of zeros to inflate. */
+/** Caches the last archive, because several tests use the same one and inflating its zeros is slow. */
 let latest: { readonly path: string; readonly entries: readonly Entry[] } | undefined;
 
-/** Unpacks a .tar.gz below test/fixtures into `target`. */
+/** Unpacks a .tar.gz under test/fixtures into `target`. */
 export function unpackFixture(path: string, target: string): void {
   if (latest?.path !== path) latest = { path, entries: readArchive(path) };
   for (const { name, file } of latest.entries) {
@@ -51,7 +51,7 @@ export function unpackFixture(path: string, target: string): void {
 
 function readArchive(path: string): Entry[] {
   const packed = readFileSync(join(fixtures, path));
-  // gzip ends with the size of the contents: one buffer of it instead of many that are joined.
+  // The gzip trailer holds the uncompressed size, so the output can go into a single buffer.
   const archive = gunzipSync(packed, { chunkSize: packed.readUInt32LE(packed.length - 4) + 1 });
   const entries: Entry[] = [];
   for (let position = 0; archive[position] !== 0;) {
@@ -76,19 +76,19 @@ function textOf(header: Uint8Array, start: number, length: number): string {
 const zeros = new Uint8Array(HOLE);
 
 function sparse(contents: Uint8Array): SparseFile {
-  const pieces = [];
+  const chunks = [];
   for (let position = 0; position < contents.length; position += HOLE) {
-    const piece = contents.subarray(position, position + HOLE);
-    if (Buffer.compare(piece, zeros.subarray(0, piece.length)) !== 0)
-      pieces.push({ position, bytes: new Uint8Array(piece) });
+    const chunk = contents.subarray(position, position + HOLE);
+    if (Buffer.compare(chunk, zeros.subarray(0, chunk.length)) !== 0)
+      chunks.push({ position, bytes: new Uint8Array(chunk) });
   }
-  return { size: contents.length, pieces };
+  return { size: contents.length, chunks };
 }
 
-function writeSparse(path: string, { size, pieces }: SparseFile): void {
+function writeSparse(path: string, { size, chunks }: SparseFile): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const file = openSync(path, "w", 0o600);
-  for (const { position, bytes } of pieces) writeSync(file, bytes, 0, bytes.length, position);
+  for (const { position, bytes } of chunks) writeSync(file, bytes, 0, bytes.length, position);
   ftruncateSync(file, size);
   closeSync(file);
 }

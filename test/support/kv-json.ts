@@ -1,4 +1,4 @@
-/** Requests and answers of the store in the protobuf JSON form that the recorded histories use. */
+/** Converts the store's requests and responses from and to the protobuf JSON of the recorded histories. */
 import { unreachable } from "../../src/base/assert.ts";
 import { PairReader } from "../../src/mvcc/stored-pair.ts";
 import type {

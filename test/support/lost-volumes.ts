@@ -40,7 +40,7 @@ export function memberOf(fleet: VirtualFleet, name: string): Member {
   return fleet.machine(name).running!.member;
 }
 
-/** Writes `value` to `count` keys, once the member can reach a leader, and lets the databases commit. */
+/** Writes `value` to `count` keys, once the member can reach a leader, and waits for the backend commits. */
 export async function write(fleet: VirtualFleet, name: string, value: string, count = 1): Promise<void> {
   const member = memberOf(fleet, name);
   await fleet.run(readIndex(member).catch(() => readIndex(member)));

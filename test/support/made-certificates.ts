@@ -1,6 +1,6 @@
 /**
- * Certificates of every kind, good and bad, made in this process: what openssl would refuse to make is there too. Keys are
- * made once for all tests of a file.
+ * Generates valid and invalid certificates in-process, including some that openssl refuses to create. Keys are cached
+ * for all tests of a file.
  */
 import { constants, generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 import { parseIp } from "../../src/base/ip.ts";
@@ -26,21 +26,21 @@ export interface CertificateSpec {
   readonly name?: string | null;
   /** Default: `p256`. */
   readonly key?: KeyKind;
-  /** Another number is another key of that kind. */
+  /** Selects one of several keys of that kind. */
   readonly keyNumber?: number;
-  /** Who signs; default: the certificate itself. */
+  /** Default: self-signed. */
   readonly issuer?: MadeCertificate;
-  /** Days from now; default: a day ago, and in ten years. */
+  /** The validity period in days from now; default: from a day ago until ten years from now. */
   readonly fromDay?: number;
   readonly toDay?: number;
   readonly extensions?: readonly Uint8Array[];
   /** Default: `sha256`. */
   readonly hash?: Hash;
-  /** RSASSA-PSS in place of PKCS#1. */
+  /** RSASSA-PSS instead of PKCS#1. */
   readonly isPss?: boolean;
   /** Default: 3. */
   readonly version?: 1 | 3;
-  /** The signature is of something else. */
+  /** Makes the signature invalid by signing other data. */
   readonly isForged?: boolean;
 }
 
@@ -131,7 +131,7 @@ function signatureOf(
   };
 }
 
-/** SHA-256 for both, and a salt of 32 bytes. */
+/** SHA-256 for the hash and for MGF1, and a salt of 32 bytes. */
 function pssAlgorithm(): Buffer {
   const sha256 = sequence(objectIdentifier("2.16.840.1.101.3.4.2.1"), asn1Null);
   return sequence(
@@ -148,7 +148,7 @@ export function extension(id: string, value: Uint8Array, isCritical = false): Bu
   return sequence(objectIdentifier(id), ...(isCritical ? [boolean(true)] : []), octetString(value));
 }
 
-/** An authority's certificate says so. @param pathLength - authorities that may be below; default: any number. */
+/** Basic constraints with CA set. @param pathLength - the path length constraint; default: unlimited. */
 export function isAuthority(pathLength?: number): Buffer {
   const length = pathLength === undefined ? [] : [integer(Buffer.of(pathLength))];
   return extension("2.5.29.19", sequence(boolean(true), ...length), true);
@@ -183,7 +183,7 @@ export function extendedUsage(...usages: readonly (keyof typeof extendedUsages)[
   return extension("2.5.29.37", sequence(...usages.map((each) => objectIdentifier(extendedUsages[each]))));
 }
 
-/** What old openssl configurations add: `nsCertType`, as its bits. */
+/** The `nsCertType` extension, which old openssl configurations add. */
 export function netscapeType(byte: number): Buffer {
   return extension("2.16.840.1.113730.1.1", bitString(Buffer.of(byte)));
 }
@@ -201,7 +201,7 @@ export function alternativeNames(...names: readonly string[]): Buffer {
   return extension("2.5.29.17", sequence(...names.map((name) => generalName(name))));
 }
 
-/** As {@link alternativeNames}; a network is `IP:10.0.0.0/255.0.0.0`. */
+/** Takes names as {@link alternativeNames} does; a network is `IP:10.0.0.0/255.0.0.0`. */
 export function nameConstraints(permitted: readonly string[], excluded: readonly string[] = []): Buffer {
   const trees = [permitted, excluded].map((names) => names.map((name) => sequence(generalName(name))));
   const parts = trees.flatMap((tree, index) => (tree.length === 0 ? [] : [context(index, "constructed", ...tree)]));

@@ -1,4 +1,4 @@
-/** Members for tests: started on the real platform, asked through the facade. */
+/** In-process members on the real platform, and helpers that call the member's interface directly. */
 import { createHash } from "node:crypto";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import type { Platform } from "../../src/platform/platform.ts";
@@ -67,7 +67,7 @@ export function leaseGrant(id: bigint, ttlSeconds: bigint): Uint8Array {
   return LeaseGrantRequest.encode({ ID: id, TTL: ttlSeconds }).finish();
 }
 
-/** Every key, at a revision. */
+/** A range request for all keys at a revision. */
 export function rangeAll(revision = 0): RangeRequest {
   return {
     key: Uint8Array.of(0),
@@ -98,7 +98,7 @@ export function hashKv(member: Member, revision: number): { hash: number; compac
   return job.result;
 }
 
-/** The dump rule of the fixtures: one JSON line a pair. */
+/** A pair as one JSON line, in the dump format of the fixtures. */
 export function dumpLine(kv: KeyValue): string {
   const base = {
     key: base64(kv.key),
@@ -120,7 +120,7 @@ export function dumpSha256(member: Member, revision: number): { keys: number; sh
   return { keys: pairs.length, sha256: sha256(Buffer.from(text)) };
 }
 
-/** The history rule of the fixtures: one JSON line an event, with the pair before it. */
+/** Hashes the history in the format of the fixtures: one JSON line per event, with the previous pair. */
 export function historySha256(member: Member, from: number): { events: number; sha256: string } {
   const lines: string[] = [];
   const { store } = member;

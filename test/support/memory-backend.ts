@@ -1,6 +1,6 @@
 /**
- * A slow, obvious twin of the backend for tests of the layers above: rows in a sorted array, other buckets in maps. A pinned
- * view is a copy. `deleted` and `commits` let tests see what a compaction did.
+ * A simple reference model of the backend, for tests of the layers above it: rows in a sorted array, other buckets in
+ * maps. A pinned view is a copy. `rows` and `commits` let tests see what a compaction did.
  */
 import type { RowStore } from "../../src/mvcc/row-store.ts";
 import type { Bucket, PairVisitor, PinnedView, RowPosition, RowVisitor } from "../../src/storage/backend/bucket.ts";

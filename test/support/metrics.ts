@@ -1,12 +1,12 @@
-/** What a server's `/metrics` says. */
+/** Reads a server's `/metrics`. */
 
-/** Lines of one metric, as they are written. */
+/** The sample lines of one metric. */
 export async function metricLines(endpoint: string, name: string): Promise<string[]> {
   const text = await (await fetch(`${endpoint}/metrics`)).text();
   return text.split("\n").filter((line) => line.startsWith(`${name}{`) || line.startsWith(`${name} `));
 }
 
-/** `etcd_cluster_version` by version: 1 for the one that the cluster has, 0 for those that it had. */
+/** `etcd_cluster_version` by version: 1 for the current cluster version, 0 for earlier versions. */
 export async function clusterVersions(endpoint: string): Promise<Record<string, number>> {
   const lines = await metricLines(endpoint, "etcd_cluster_version");
   return Object.fromEntries(

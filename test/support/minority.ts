@@ -1,4 +1,4 @@
-/** What a member on the minority side tells probes and clients: the same questions to members of ours and of Go. */
+/** Records how a member without a quorum responds to probes and clients, so that quorate and upstream can be compared. */
 import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { Client, MessageStream } from "../../src/client/tools/client.ts";
@@ -11,14 +11,14 @@ export interface Answer {
   readonly body: string;
 }
 
-/** Lines sorted: Go lists its checks in another order each time. */
+/** Fetches an HTTP path. The lines are sorted, because upstream lists its checks in random order. */
 export async function page(member: ClusterMember, path: string): Promise<Answer> {
   const response = await fetch(member.endpoint + path);
   const lines = (await response.text()).trim().split("\n");
   return { status: response.status, body: lines.sort().join("\n") };
 }
 
-const healthHandlers = [
+const healthPaths = [
   "/health",
   "/health?serializable=true",
   "/livez",
@@ -27,34 +27,34 @@ const healthHandlers = [
   "/readyz/non_learner",
 ];
 
-/** Health pages before and after the quorum is lost, status, and what happens to calls and streams. */
+/** Records the health endpoints before and after quorum loss, the status, and the outcome of calls and streams. */
 export async function observeMinority(commands: readonly (string | undefined)[]): Promise<Record<string, unknown>> {
   const cluster = await TestCluster.found(commands);
   try {
     const [alone, ...others] = cluster.members;
     await withClient(alone.endpoint, (client) => put(client, "k", "v"));
-    const healthy = await pages(alone);
+    const healthy = await healthResponses(alone);
     const client = connect(alone.endpoint);
     try {
       const guarded = await WatchStream.open(client, true);
-      const patient = await WatchStream.open(client, false);
+      const unguarded = await WatchStream.open(client, false);
       for (const other of others) await other.kill();
       const ended = await outcome(guarded.next());
       await eventually("the leader is lost", async () => {
-        if ((await alone.status()).leaderId !== 0n) throw new Error("there is still one");
+        if ((await alone.status()).leaderId !== 0n) throw new Error("the member still has a leader");
       });
       const { header, leader, errors, raftIndex } = await client.call(methods.status, {});
       const key = bytes("k");
       return {
         healthy,
-        alone: await pages(alone),
+        alone: await healthResponses(alone),
         status: { hasHeader: header?.memberId !== 0n, leader, errors, hasIndex: raftIndex > 0n },
         guardedStream: ended,
         guardedWrite: await outcome(client.call(methods.put, { key, value: key }, { requireLeader: true })),
         localRead: await outcome(client.call(methods.range, { key, serializable: true })),
         guardedWatch: await outcome(WatchStream.open(client, true)),
-        // All that was asked meanwhile has not ended it, nor does one more answer of the member.
-        otherStream: await Promise.race([outcome(patient.next()), page(alone, "/version").then(() => "open")]),
+        // The stream without requireLeader must still be open after another round trip to the member.
+        otherStream: await Promise.race([outcome(unguarded.next()), page(alone, "/version").then(() => "open")]),
       };
     } finally {
       client.close();
@@ -64,13 +64,13 @@ export async function observeMinority(commands: readonly (string | undefined)[])
   }
 }
 
-async function pages(member: ClusterMember): Promise<Record<string, Answer>> {
-  const answers: Record<string, Answer> = {};
-  for (const path of healthHandlers) answers[path] = await page(member, path);
-  return answers;
+async function healthResponses(member: ClusterMember): Promise<Record<string, Answer>> {
+  const responses: Record<string, Answer> = {};
+  for (const path of healthPaths) responses[path] = await page(member, path);
+  return responses;
 }
 
-/** A watch stream of its own, read one response after the other. */
+/** A watch on its own stream, read one response at a time. */
 class WatchStream {
   readonly #responses: AsyncIterator<WatchResponse>;
 
@@ -78,7 +78,7 @@ class WatchStream {
     this.#responses = stream[Symbol.asyncIterator]();
   }
 
-  /** @throws {ClientError} by rejection when the stream or the watch is refused. */
+  /** Rejects with a `ClientError` if the server rejects the stream or the watch. */
   static async open(client: Client, requireLeader: boolean): Promise<WatchStream> {
     const stream = await client.open(methods.watch, { requireLeader });
     const opened = new WatchStream(stream);

@@ -1,6 +1,6 @@
 /**
- * The metrics that etcd's public alerts and dashboard (contrib/mixin) read: names, labels, and the series they pick by the
- * values of labels. `up` is Prometheus' own.
+ * The metrics that etcd's public alerts and dashboard (contrib/mixin) use: names, labels, and the series that they
+ * select by label values. `up` comes from Prometheus itself.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { patienceMs } from "./process.ts";
 export interface ReadMetric {
   readonly type: "counter" | "gauge" | "histogram";
   readonly labels: readonly string[];
-  /** Label values that must occur together, as in the text form. */
+  /** Label values that must occur together, in the text exposition format. */
   readonly series?: readonly string[];
 }
 
@@ -21,11 +21,14 @@ export function readMetrics(): Record<string, ReadMetric> {
   return JSON.parse(readFileSync(path, "utf8")) as Record<string, ReadMetric>;
 }
 
-/** Three members that have seen what the expressions speak of: requests, failures, streams, and a member that is down. */
+/**
+ * A three-member cluster after the activity that the alerts query: requests, failures, streams, and a member that is
+ * down.
+ */
 export async function usedCluster(): Promise<TestCluster> {
   const cluster = await TestCluster.found([undefined, undefined, undefined], ["--metrics=extensive"]);
   try {
-    for (const { endpoint } of cluster.members) await use(endpoint);
+    for (const { endpoint } of cluster.members) await exercise(endpoint);
     await cluster.members[2].kill();
     return cluster;
   } catch (error) {
@@ -34,18 +37,18 @@ export async function usedCluster(): Promise<TestCluster> {
   }
 }
 
-async function use(endpoint: string): Promise<void> {
-  const within = { timeoutMs: patienceMs };
+async function exercise(endpoint: string): Promise<void> {
+  const callOptions = { timeoutMs: patienceMs };
   await withClient(endpoint, async (client) => {
     for (let index = 0; index < 20; index++) await put(client, `key${index}`, "value");
-    const { ID } = await client.call(methods.leaseGrant, { TTL: 60n }, within);
-    // Once more with the same id: refused with FailedPrecondition.
-    await client.call(methods.leaseGrant, { TTL: 60n, ID }, within).catch(() => undefined);
-    const lease = await client.open(methods.leaseKeepAlive, within);
+    const { ID } = await client.call(methods.leaseGrant, { TTL: 60n }, callOptions);
+    // A second grant with the same ID is rejected with FailedPrecondition.
+    await client.call(methods.leaseGrant, { TTL: 60n, ID }, callOptions).catch(() => undefined);
+    const lease = await client.open(methods.leaseKeepAlive, callOptions);
     await lease.send({ ID });
-    for await (const _answer of lease) break;
+    for await (const _response of lease) break;
     lease.cancel();
-    const watch = await client.open(methods.watch, within);
+    const watch = await client.open(methods.watch, callOptions);
     await watch.send({
       createRequest: {
         key: Buffer.from("key"),
@@ -58,12 +61,12 @@ async function use(endpoint: string): Promise<void> {
         fragment: false,
       },
     });
-    for await (const _answer of watch) break;
+    for await (const _response of watch) break;
     watch.cancel();
   });
 }
 
-/** The page of a member. */
+/** The text of a member's `/metrics`. */
 export async function metricsOf(endpoint: string): Promise<string> {
   return (await fetch(`${endpoint}/metrics`)).text();
 }

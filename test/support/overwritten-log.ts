@@ -1,29 +1,33 @@
 /**
- * A segment as versions up to 0.1.0 could leave it on a busy machine. What makes a write durable took a position that was none, and
- * the system wrote at the file's own instead: 0 at first, and behind the last such write after that.
+ * Reproduces the WAL corruption that versions up to 0.1.0 could cause on a busy machine. The WAL writer used an invalid
+ * offset, so the kernel wrote at the file position instead: 0 at first, and then the end of the previous such write.
  */
 import type { Disk, DiskFile } from "../../src/platform/disk.ts";
 import { FRAME_SIZE, isEndMark, readFrame } from "../../src/storage/wal/record.ts";
 
 /**
- * What became of a batch of records: written as it should be, written a second time at the wrong place, written there alone, or not
- * written at all, as the next one was put over it before it was its turn.
+ * What happened to a batch of records. `placed`: written at its offset. `repeated`: also written at the file position.
+ * `misplaced`: written only at the file position. `lost`: never written, because the next batch replaced it in the
+ * buffer.
  */
 export type Fate = "placed" | "repeated" | "misplaced" | "lost";
 
 export interface Batch {
   readonly fate: Fate;
-  /** Records in it; default: 2, an entry and a hard state. */
+  /** The number of records; default 2, an entry and a hard state. */
   readonly records?: number;
-  /** Written behind it, each time. */
+  /** The number of zero bytes after each copy of the batch. */
   readonly zeros?: number;
 }
 
-/** Writes the segment again, in batches. Behind the last one of `batches` all is placed. What was never written is left out. */
+/**
+ * Rewrites a segment batch by batch. Records after the last batch are `placed`. The result ends at the last written
+ * byte.
+ */
 export function rewrite(segment: Uint8Array, batches: Iterable<Batch>): Uint8Array {
   const result = new Uint8Array(segment.length);
   const fates = batches[Symbol.iterator]();
-  let own = 0;
+  let filePosition = 0;
   let written = 0;
   for (let start = 0; start < segment.length && !isEndMark(segment, start);) {
     const next = fates.next();
@@ -37,21 +41,21 @@ export function rewrite(segment: Uint8Array, batches: Iterable<Batch>): Uint8Arr
     };
     if (fate === "placed" || fate === "repeated") put(start);
     if (fate === "repeated" || fate === "misplaced") {
-      put(own);
-      own += bytes.length + zeros;
+      put(filePosition);
+      filePosition += bytes.length + zeros;
     }
     start = end;
   }
   return result.subarray(0, written);
 }
 
-/** The same with a file. */
+/** Applies {@link rewrite} to a file. */
 export function rewriteFile(disk: Disk, path: string, batches: (records: number) => Iterable<Batch>): void {
   const file = disk.open(path, "write");
   const size = file.size();
-  const beginning = readPart(file, youngSize);
-  const isYoung = beginning.subarray(youngSize / 2).every((byte) => byte === 0);
-  const segment = isYoung ? beginning : readPart(file, size);
+  const prefix = readPart(file, prefixBytes);
+  const isShort = prefix.subarray(prefixBytes / 2).every((byte) => byte === 0);
+  const segment = isShort ? prefix : readPart(file, size);
   file.truncate(0);
   file.writeSync(rewrite(segment, batches(countRecords(segment))), 0);
   file.truncate(size);
@@ -59,14 +63,14 @@ export function rewriteFile(disk: Disk, path: string, batches: (records: number)
   file.close();
 }
 
-/** Does this to the last records of a segment; all before them are placed. */
+/** Applies the batches to the last records of a segment; all earlier records are `placed`. */
 export function overwrite(disk: Disk, path: string, ...last: readonly Batch[]): void {
   const count = last.reduce((sum, { records = 2 }) => sum + records, 0);
   rewriteFile(disk, path, (records) => [{ fate: "placed", records: records - count }, ...last]);
 }
 
-/** Most logs of tests are smaller than half of this, and zeros follow. */
-const youngSize = 1 << 20;
+/** Most test WALs are smaller than half of this, so only this prefix needs to be read. */
+const prefixBytes = 1 << 20;
 
 function readPart(file: DiskFile, size: number): Uint8Array {
   const bytes = new Uint8Array(Math.min(size, file.size()));

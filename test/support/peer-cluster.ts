@@ -1,4 +1,4 @@
-/** Peer transports without members: what they receive is recorded, on a network and a clock that the test moves. */
+/** Peer transports without members, on a network and a clock that the test controls. They record what they receive. */
 import type { Dial } from "../../src/http1/client.ts";
 import type { Logger } from "../../src/platform/logger.ts";
 import type { Platform } from "../../src/platform/platform.ts";
@@ -13,7 +13,7 @@ export interface LogLine {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** Collects lines. */
+/** A logger that appends to `lines`. */
 export function listLogger(lines: LogLine[]): Logger {
   const at =
     (level: string) =>
@@ -32,7 +32,7 @@ export function listLogger(lines: LogLine[]): Logger {
   return logger;
 }
 
-/** One transport and what it told. */
+/** A transport, with everything that it has passed to its handlers. */
 export class TestPeer {
   readonly received: Message[] = [];
   readonly unreachable: bigint[] = [];

@@ -1,6 +1,6 @@
 /**
- * A disk in memory that remembers every change of a file, so that a test can build what a crash would have left at any
- * moment: all that was synced, and any part of what was not (sectors of 512 bytes, in any combination).
+ * An in-memory disk that records every change to a file, so that a test can reconstruct the state after a crash at any
+ * moment: everything that was fsynced, plus any subset of the other 512-byte sectors.
  */
 import {
   type Disk,
@@ -72,7 +72,7 @@ export class RecordedDisk implements Disk {
   }
 
   makeDirectory(): void {
-    // There are only names.
+    // This disk has no directories.
   }
 
   rename(from: string, to: string): void {
@@ -122,7 +122,7 @@ export class RecordedDisk implements Disk {
   }
 
   syncDirectorySync(): void {
-    // Names are durable at once.
+    // Directory entries are durable immediately.
   }
 }
 
@@ -136,8 +136,8 @@ export class RecordedFile implements DiskFile {
   }
 
   /**
-   * The contents after a crash right after `count` changes. `keep` decides for every sector (and truncation) that no
-   * completed sync covers whether it reached the disk.
+   * The contents after a crash that follows `count` changes. For each sector and truncation not covered by an fsync,
+   * `keep` decides whether it reached the disk.
    */
   afterCrash(count: number, keep: () => boolean): Uint8Array {
     const survivor = new RecordedFile(this.path);

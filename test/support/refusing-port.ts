@@ -1,4 +1,4 @@
-/** An address at which nobody listens, for as long as a test needs it. */
+/** A port that refuses connections for as long as a test needs it. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 
@@ -7,7 +7,7 @@ interface RefusingPort {
   readonly close: () => void;
 }
 
-/** The near end of a connection to ourselves: taken, so that nobody else can listen there, and no listener itself. */
+/** Uses the local port of a loopback connection: it has no listener, and no other process can bind it. */
 export async function refusingPort(): Promise<RefusingPort> {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");

@@ -77,7 +77,7 @@ export class ServedMember {
     return call(this.#client, method, fields, token === undefined ? {} : { metadata: { token } });
   }
 
-  /** As {@link send}, and cancels the request when `signal` aborts. */
+  /** Like {@link send}, but cancels the request when `signal` aborts. */
   sendUntil<Request extends object, Response>(
     signal: AbortSignal,
     method: Method<Request, Response>,

@@ -1,6 +1,6 @@
 /**
- * One member with its gRPC services in virtual time: clients speak to it over connections in memory, which scribble over
- * every chunk once it was read, so that a service that keeps borrowed bytes is found out.
+ * One member with its gRPC services, in virtual time. Clients use in-memory connections that overwrite every chunk
+ * after it is read, which exposes a service that keeps borrowed bytes.
  */
 import { GrpcClient } from "../../src/grpc/client.ts";
 import type { GrpcServer } from "../../src/grpc/server.ts";
@@ -61,12 +61,12 @@ export class ServiceMember {
     return running;
   }
 
-  /** Lets virtual time pass until `promise` settles. */
+  /** Advances virtual time until `promise` settles. */
   run<T>(promise: Promise<T>): Promise<T> {
     return this.scheduler.run(promise);
   }
 
-  /** A client on a connection of its own; `far` is the server's end of it. */
+  /** A client on a new connection; `far` is the server's end. */
   connect(): { client: GrpcClient; far: MemoryConnection } {
     const [near, far] = connectionPair(this.platform.clock);
     this.server.handleConnection(far);
@@ -105,13 +105,13 @@ export class TypedStream<Request, Response> {
 
   send(fields: object): void {
     const { request } = this.#method;
-    // Whether it can be sent shows in what comes back.
+    // A failed send is reported by the next read.
     this.stream.send(request.encode(request.fromPartial(fields as never)).finish()).catch(() => undefined);
   }
 
   async next(): Promise<Response> {
     const { value, done } = await this.#messages.next();
-    if (done === true) throw new Error("the stream is over");
+    if (done === true) throw new Error("the stream has ended");
     return this.#method.response.decode(value);
   }
 }

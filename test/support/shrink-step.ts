@@ -1,4 +1,4 @@
-/** One commit that moves pages from the end of a database to its front, as `Backend.shrink` has it, without a backend. */
+/** One commit that moves pages from the end of a database to its front, as in `Backend.shrink`, but without a backend. */
 import { runAtOnce } from "../../src/base/steps.ts";
 import type { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { findTail, moveTail } from "../../src/storage/bbolt/relocate-pages.ts";

@@ -1,4 +1,4 @@
-/** A gRPC client of raw frames with HTTP/2's default windows, which it opens only when a test says so. */
+/** A raw-frame gRPC client whose flow-control windows open only when a test grants bytes. */
 import type { Method } from "../../src/client/methods.ts";
 import { Flag, FrameType } from "../../src/http2/frame.ts";
 import { HpackDecoder } from "../../src/http2/hpack-decoder.ts";

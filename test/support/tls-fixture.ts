@@ -1,4 +1,7 @@
-/** What tests of TLS flags share: an authority, certificates of a server and a client, and members that end with the test. */
+/**
+ * The fixture of the TLS tests: a certificate authority, server and client certificates, and members that stop with the
+ * test.
+ */
 import { readFileSync } from "node:fs";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { CertificateAuthority, certificatesMissing, type Pair } from "./certificates.ts";
@@ -13,7 +16,7 @@ export function titleOf(suite: string): string {
 export class TlsFixture {
   readonly folder = temporaryFolder();
   readonly authority = new CertificateAuthority(this.folder);
-  /** For this machine, as a server and as a client. */
+  /** A certificate for localhost, valid for server and client authentication. */
   readonly server: Pair;
   readonly client: Pair;
   readonly #running: TlsMember[] = [];
@@ -24,14 +27,14 @@ export class TlsFixture {
     this.client = this.authority.sign("k8sclient");
   }
 
-  /** Flags of the side for clients: it shows a certificate, and wants one of the authority. */
+  /** Flags for TLS on the client port, with client certificates required. */
   clientSide(pair: Pair = this.server): string[] {
-    return sideFlags("", pair, this.authority.cert);
+    return tlsFlags("", pair, this.authority.cert);
   }
 
-  /** The same for the side of the peers. */
+  /** Flags for TLS on the peer port, with client certificates required. */
   peerSide(pair: Pair = this.server): string[] {
-    return sideFlags("peer-", pair, this.authority.cert);
+    return tlsFlags("peer-", pair, this.authority.cert);
   }
 
   /** Waits until the member serves. */
@@ -47,7 +50,7 @@ export class TlsFixture {
     return member;
   }
 
-  /** Two members of one cluster that talk by https. @param optionsOf - of the first (0) and the second (1). */
+  /** Two members of one cluster with HTTPS peer URLs. @param optionsOf - returns the options of member 0 or 1. */
   async launchPair(optionsOf: (index: number) => Partial<TlsMemberOptions>): Promise<[TlsMember, TlsMember]> {
     const ports = await freePorts(4);
     const initialCluster = `m0=https://127.0.0.1:${ports[1]},m1=https://127.0.0.1:${ports[3]}`;
@@ -59,12 +62,12 @@ export class TlsFixture {
     return [await launch(0), await launch(1)];
   }
 
-  /** Whether the side for clients serves who shows this certificate. */
+  /** Whether the client port accepts this certificate. */
   letsIn(member: TlsMember, pair: Pair | undefined): Promise<boolean> {
     return this.#serves(member.port, pair);
   }
 
-  /** Whether the side of the peers does. */
+  /** Whether the peer port accepts this certificate. */
   letsPeerIn(member: TlsMember, pair: Pair): Promise<boolean> {
     return this.#serves(member.peerPort, pair);
   }
@@ -81,17 +84,17 @@ export class TlsFixture {
     try {
       return (await fetchPage({ port, path: "/version", authority: this.authority, pair })).status === 200;
     } catch {
-      return false; // the connection is closed in the handshake, or right behind it
+      return false; // the server closes the connection during or right after the handshake
     }
   }
 }
 
-function sideFlags(side: "" | "peer-", { cert, key }: Pair, authority: string): string[] {
+function tlsFlags(prefix: "" | "peer-", { cert, key }: Pair, authority: string): string[] {
   return [
-    `--${side}cert-file=${cert}`,
-    `--${side}key-file=${key}`,
-    `--${side}trusted-ca-file=${authority}`,
-    `--${side}client-cert-auth`,
+    `--${prefix}cert-file=${cert}`,
+    `--${prefix}key-file=${key}`,
+    `--${prefix}trusted-ca-file=${authority}`,
+    `--${prefix}client-cert-auth`,
   ];
 }
 
@@ -100,17 +103,17 @@ export interface Hello extends Pick<ConnectionOptions, "minVersion" | "maxVersio
   readonly pair?: Pair;
 }
 
-/** Shakes hands with a member's side for clients. @returns what `look` sees of the connection; undefined when refused. */
+/** Performs a handshake with a member's client port. @returns the result of `inspect`; undefined if the handshake fails. */
 export function handshake<T>(
   { port }: TlsMember,
-  { authority, pair, ...abilities }: Hello,
-  look: (socket: TLSSocket) => T,
+  { authority, pair, ...tlsOptions }: Hello,
+  inspect: (socket: TLSSocket) => T,
 ): Promise<T | undefined> {
   const identity = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
   return new Promise((resolve) => {
-    const options = { port, host: "127.0.0.1", ca: readFileSync(authority.cert), ...identity, ...abilities };
+    const options = { port, host: "127.0.0.1", ca: readFileSync(authority.cert), ...identity, ...tlsOptions };
     const socket = connect(options, () => {
-      resolve(look(socket));
+      resolve(inspect(socket));
       socket.destroy();
     });
     socket.once("error", () => resolve(undefined));

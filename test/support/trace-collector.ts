@@ -1,4 +1,4 @@
-/** A collector of traces, as OpenTelemetry's are, for servers under test. */
+/** A minimal OpenTelemetry trace collector for servers under test. */
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { GrpcServer } from "../../src/grpc/server.ts";
 import type { Listener } from "../../src/platform/network.ts";
@@ -60,7 +60,7 @@ export class TraceCollector {
     this.#server = new GrpcServer({ clock: platform.clock });
   }
 
-  /** Where it listens, on 127.0.0.1. */
+  /** Listens on 127.0.0.1. @returns the port. */
   async start(): Promise<number> {
     this.#server.unary("/opentelemetry.proto.collector.trace.v1.TraceService/Export", (call, request) => {
       for (const resourceSpans of nested(request.slice(), 1)) {

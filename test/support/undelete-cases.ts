@@ -171,7 +171,7 @@ revision ${first}: created (version 1, text, 7 B)
   });
 
   describe("undelete PREFIX", () => {
-    test("asks first, restores only the latest deletion, overwrites nothing and is repeatable", async () => {
+    test("asks for confirmation, restores only the latest deletion, overwrites nothing and is repeatable", async () => {
       for (const name of ["a", "b", "old"]) await put(client, `/app/${name}`, name);
       const earlier = await remove("/app/old");
       await remove("/app/");
@@ -238,7 +238,7 @@ revision ${first}: created (version 1, text, 7 B)
       return { child, output: () => output };
     }
 
-    test("does not overwrite a key that appears while the question is open", async () => {
+    test("does not overwrite a key that is created while the confirmation prompt is open", async () => {
       for (const name of ["a", "b"]) await put(client, `/race/${name}`, "old");
       await remove("/race/");
       const { child, output } = start("/race/");
@@ -274,7 +274,7 @@ revision ${first}: created (version 1, text, 7 B)
   describe("undelete of Kubernetes objects", () => {
     beforeAll(async () => void (await store("/k8s/namespaces/kube-system", manifest("Namespace", "kube-system"))));
 
-    test("a namespace comes back as it was before it began to terminate, and only when it is gone", async () => {
+    test("a namespace is restored to its state before termination, and only after it is fully deleted", async () => {
       const namespace = manifest("Namespace", "shop");
       const widget = manifest("Widget", "w");
       await store("/k8s/namespaces/shop", namespace);
@@ -408,7 +408,7 @@ revision ${first}: created (version 1, text, 7 B)
     });
   });
 
-  test("after compaction the commands say where history begins", async () => {
+  test("after a compaction the commands report where history begins", async () => {
     const namespace = manifest("Namespace", "late");
     await store("/k8s/namespaces/late", namespace);
     await put(client, "/late/a", "1");

@@ -1,4 +1,4 @@
-/** As much of a v2 discovery service as members need: keys in directories with the store's index, and waiting for a change. */
+/** The part of a v2 discovery service that members use: keys in directories, the store's index, and waiting for a change. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { dirname } from "node:path";
@@ -14,16 +14,16 @@ export class V2Service {
   readonly #server: Server;
   readonly #keys = new Map<string, Key>();
   readonly #changes: Key[] = [];
-  /** Looked at when something changes. */
-  readonly #waiting = new Set<() => void>();
+  /** Called after every change. */
+  readonly #waiters = new Set<() => void>();
   #index = 10;
-  /** Of requests, as they came. */
+  /** The method and target of each request, in order. */
   readonly targets: string[] = [];
-  /** Answers instead of the keys, while it is set and returns true. */
+  /** Intercepts requests. If it returns true, it has handled the request. */
   interrupt: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
 
   private constructor() {
-    this.#server = createServer((request, response) => void this.#answer(request, response));
+    this.#server = createServer((request, response) => void this.#handle(request, response));
   }
 
   static async start(): Promise<V2Service> {
@@ -46,11 +46,11 @@ export class V2Service {
     const entry = { key, value, createdIndex: index, modifiedIndex: index };
     this.#keys.set(key, entry);
     this.#changes.push(entry);
-    for (const look of this.#waiting) look();
+    for (const check of this.#waiters) check();
     return entry;
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     this.targets.push(`${request.method} ${request.url}`);
     if (this.interrupt?.(request, response) === true) return;
     let body = "";
@@ -82,25 +82,25 @@ export class V2Service {
   #wait(response: ServerResponse, key: string, parameters: URLSearchParams): void {
     const from = Number(parameters.get("waitIndex")) || this.#index + 1;
     const isRecursive = parameters.get("recursive") === "true";
-    const look = (): void => {
+    const check = (): void => {
       const change = this.#changes.find(
         (each) => each.modifiedIndex >= from && (each.key === key || (isRecursive && each.key.startsWith(`${key}/`))),
       );
       if (change === undefined) return;
-      this.#waiting.delete(look);
+      this.#waiters.delete(check);
       this.#send(response, 200, { action: "create", node: change });
     };
-    this.#waiting.add(look);
-    response.once("close", () => this.#waiting.delete(look));
-    look();
+    this.#waiters.add(check);
+    response.once("close", () => this.#waiters.delete(check));
+    check();
   }
 
   #error(errorCode: number, message: string, cause: string): object {
     return { errorCode, message, cause, index: this.#index };
   }
 
-  #send(response: ServerResponse, status: number, answer: object): void {
+  #send(response: ServerResponse, status: number, payload: object): void {
     response.writeHead(status, { "Content-Type": "application/json", "X-Etcd-Index": String(this.#index) });
-    response.end(`${JSON.stringify(answer)}\n`);
+    response.end(`${JSON.stringify(payload)}\n`);
   }
 }

@@ -1,4 +1,4 @@
-/** Every test runs with all self-checks on, unless `ETCD_VERIFY` names others. */
+/** Every test runs with all self-checks enabled, unless `ETCD_VERIFY` is set. */
 import { setVerify } from "../../src/base/assert.ts";
 
 setVerify(process.env["ETCD_VERIFY"] ?? "all");

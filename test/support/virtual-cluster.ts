@@ -1,4 +1,4 @@
-/** Members of one cluster in virtual time, each with a drive of its own, on a virtual network. */
+/** The members of one cluster in virtual time, each with its own drive, on a virtual network. */
 import { type FailpointSlots, failpointsOff } from "../../src/base/failpoints.ts";
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
 import {
@@ -56,7 +56,7 @@ export class VirtualCluster {
     this.members = Array.from({ length: size }, (_, at) => new VirtualMember(`m${at}`, `10.0.0.${at + 1}`, at + 1));
   }
 
-  /** Founds a cluster and waits until every member serves. */
+  /** Bootstraps a cluster and waits until every member serves. */
   static async found(size: number, changes: Partial<MemberConfig> = {}): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(size, changes);
     const { scheduler, members } = cluster;
@@ -65,7 +65,7 @@ export class VirtualCluster {
     return cluster;
   }
 
-  /** Starts a member on what its drive holds; it need not be ready when this resolves. */
+  /** Starts a member on its existing drive, without waiting until it is ready. */
   async start(target: VirtualMember, changes: Partial<MemberConfig> = {}): Promise<void> {
     const platform = createVirtualPlatform({
       scheduler: this.scheduler,
@@ -105,7 +105,7 @@ export class VirtualCluster {
     return added;
   }
 
-  /** The power of one member fails. */
+  /** Simulates a power failure of one member. */
   crash(target: VirtualMember): void {
     target.platform.clock.stop();
     target.drive.crash();
@@ -114,15 +114,15 @@ export class VirtualCluster {
     }
   }
 
-  /** Lets time pass until somebody of `among` leads and all of them know. */
+  /** Advances time until all members in `among` agree on a leader among them. */
   async leader(among: readonly VirtualMember[] = this.members): Promise<VirtualMember> {
-    const found = (): VirtualMember | undefined => {
+    const agreedLeader = (): VirtualMember | undefined => {
       const leader = among.find(({ isLeader }) => isLeader);
       const { memberId } = leader?.member ?? {};
       return among.every(({ member }) => member.raft.leaderId === memberId) ? leader : undefined;
     };
-    await this.scheduler.runUntil(() => found() !== undefined);
-    return found()!;
+    await this.scheduler.runUntil(() => agreedLeader() !== undefined);
+    return agreedLeader()!;
   }
 
   run<T>(promise: Promise<T>): Promise<T> {

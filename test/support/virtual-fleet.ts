@@ -1,4 +1,4 @@
-/** Whole members as `etcd` runs them, each on a machine of its own, and an operator beside them: all in virtual time. */
+/** Complete members as `etcd` runs them, each on its own machine, and an operator's client, all in virtual time. */
 import { runMember, type RunningMember } from "../../src/embed/run-member.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
 import { resolveSettings } from "../../src/embed/settings/settings.ts";
@@ -23,11 +23,11 @@ export class Machine {
   readonly peerUrl: string;
   readonly clientUrl: string;
   drive: VirtualDrive;
-  /** What its processes have logged. */
+  /** The log lines of all its processes. */
   readonly lines: string[] = [];
   platform: VirtualPlatform | undefined;
   running: RunningMember | undefined;
-  /** Why the last process ended by itself. */
+  /** The error with which its last process exited. */
   failure: Error | undefined;
 
   constructor(number: number) {
@@ -49,13 +49,13 @@ export class VirtualFleet {
   readonly machines = new Map<string, Machine>();
   readonly #flags: readonly string[];
   #boots = 0;
-  #founders = "";
+  #initialCluster = "";
 
   private constructor(flags: readonly string[]) {
     this.#flags = flags;
   }
 
-  /** Founds a cluster of `m1`, `m2`, ... and waits until all serve. */
+  /** Bootstraps a cluster of `m1`, `m2`, ... and waits until all serve. */
   static async found(size: number, flags: readonly string[] = []): Promise<VirtualFleet> {
     const fleet = VirtualFleet.plan(size, flags);
     await fleet.run(Promise.all([...fleet.machines.keys()].map((name) => fleet.restart(name))));
@@ -66,34 +66,34 @@ export class VirtualFleet {
   static plan(size: number, flags: readonly string[] = []): VirtualFleet {
     const fleet = new VirtualFleet(flags);
     const machines = Array.from({ length: size }, (_, at) => fleet.machine(`m${at + 1}`));
-    fleet.#founders = machines.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
+    fleet.#initialCluster = machines.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
     return fleet;
   }
 
-  /** The machine of that name, new or not. */
+  /** Returns the machine with that name, creating it if necessary. */
   machine(name: string): Machine {
     let machine = this.machines.get(name);
     if (machine === undefined) this.machines.set(name, (machine = new Machine(Number(name.slice(1)))));
     return machine;
   }
 
-  /** Starts a process there, with these flags besides name and directory; resolves when it serves. */
+  /** Starts a member with its name, its data directory and these flags. Resolves when it serves. */
   start(name: string, flags: readonly string[]): Promise<void> {
     return this.#boot(this.machine(name), flags);
   }
 
-  /** Starts a founder as it was started at first. */
+  /** Starts an initial member with its bootstrap flags. */
   restart(name: string, flags: readonly string[] = []): Promise<void> {
     const machine = this.machine(name);
-    return this.#boot(machine, [...foundingFlags(machine, this.#founders), ...flags]);
+    return this.#boot(machine, [...bootstrapFlags(machine, this.#initialCluster), ...flags]);
   }
 
-  /** The disk of a machine whose process is dead. */
+  /** The disk of a machine whose process is not running. */
   diskOf(name: string): VirtualDisk {
     return new VirtualDisk(this.machine(name).drive, new VirtualClock(this.scheduler));
   }
 
-  /** The process is killed, or the power fails. */
+  /** Kills the process, or simulates a power failure. */
   kill(name: string, how: "killed" | "powerFailed" = "killed"): void {
     const machine = this.machine(name);
     machine.platform?.clock.stop();
@@ -103,13 +103,13 @@ export class VirtualFleet {
     machine.running = undefined;
   }
 
-  /** Its disk is lost with all that was on it. */
+  /** Kills the process and replaces the drive with an empty one. */
   wipe(name: string): void {
     this.kill(name);
     this.machine(name).drive = new VirtualDrive({ seed: ++this.#boots + 100 });
   }
 
-  /** How an operator on another machine reaches the cluster. */
+  /** Client access to these members from an operator's machine. */
   access(...names: readonly string[]): ClusterAccess {
     const outside = this.#platform("10.0.1.1", new VirtualDrive({ seed: 1 }), []);
     const { network, clock, random, log } = outside;
@@ -122,7 +122,7 @@ export class VirtualFleet {
     };
   }
 
-  /** Lets virtual time pass until `promise` settles. */
+  /** Advances virtual time until `promise` settles. */
   run<T>(promise: Promise<T>): Promise<T> {
     return this.scheduler.run(promise);
   }
@@ -163,7 +163,7 @@ export class VirtualFleet {
   }
 }
 
-function foundingFlags({ host, peerUrl, clientUrl }: Machine, cluster: string): string[] {
+function bootstrapFlags({ host, peerUrl, clientUrl }: Machine, cluster: string): string[] {
   return [
     `--listen-client-urls=http://${host}:2379`,
     `--advertise-client-urls=${clientUrl}`,

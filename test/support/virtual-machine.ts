@@ -1,4 +1,4 @@
-/** A machine in virtual time whose power may fail: processes come and go, the drive stays. */
+/** A machine in virtual time whose power may fail. Its drive persists across processes. */
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
 import {
   createVirtualPlatform,
@@ -14,7 +14,7 @@ export class VirtualMachine {
   readonly #internet = new VirtualInternet();
   #boots = 0;
 
-  /** @param seed - decides what a crash leaves of what was not synced. */
+  /** @param seed - determines which unsynced data survives a crash. */
   constructor(seed: number) {
     this.drive = new VirtualDrive({ seed });
   }
@@ -32,20 +32,20 @@ export class VirtualMachine {
   }
 
   /**
-   * Runs `life` until the power fails at its disk operation number `operation` (from 1).
+   * Runs `scenario` until the power fails at its `operation`-th disk operation.
    *
-   * @returns false when it was over before.
+   * @returns false if the scenario finished first.
    */
-  async crashDuring(platform: VirtualPlatform, operation: number, life: () => Promise<unknown>): Promise<boolean> {
+  async crashDuring(platform: VirtualPlatform, operation: number, scenario: () => Promise<unknown>): Promise<boolean> {
     let hasCrashed = false;
     let isOver = false;
     this.drive.crashAt(this.drive.operationCount + operation, () => {
       hasCrashed = true;
       platform.clock.stop();
     });
-    life().then(
+    scenario().then(
       () => (isOver = true),
-      // The promise of a dead process may break or hang; what counts is what the drive has kept.
+      // After the crash the promise may reject or hang; only the drive's contents matter.
       () => undefined,
     );
     await this.scheduler.runUntil(() => isOver || hasCrashed);

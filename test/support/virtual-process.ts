@@ -1,4 +1,4 @@
-/** A whole member as `etcd` runs it, doors and all, in virtual time on a virtual network, with failpoints. */
+/** A complete member as `etcd` runs it, with listeners and failpoints, in virtual time on a virtual network. */
 import { Failpoints } from "../../src/base/failpoints.ts";
 import { Url } from "../../src/base/url.ts";
 import { serveFailpoints } from "../../src/embed/listeners/failpoint-control.ts";
@@ -22,14 +22,14 @@ const host = "10.0.0.1";
 export interface Page {
   readonly status: number;
   readonly body: string;
-  /** Names in lower case. */
+  /** The response headers, with lower-case names. */
   readonly fields: ReadonlyMap<string, string>;
 }
 
 export class VirtualProcess {
   readonly scheduler = new Scheduler();
   readonly failpoints: Failpoints;
-  /** Where clients run. */
+  /** The clients' platform. */
   readonly outside: VirtualPlatform;
   readonly client: TestClient;
   readonly clientUrl = `http://${host}:2379`;
@@ -83,12 +83,12 @@ export class VirtualProcess {
     return started;
   }
 
-  /** Lets virtual time pass until `promise` settles. */
+  /** Advances virtual time until `promise` settles. */
   run<T>(promise: Promise<T>): Promise<T> {
     return this.scheduler.run(promise);
   }
 
-  /** Asks for a page as a program outside does. */
+  /** Sends an HTTP request from the clients' host. */
   async fetch(url: string, more: Partial<Pick<HttpRequest, "method" | "body" | "isFrequent">> = {}): Promise<Page> {
     const { pathname, search, origin } = new URL(url);
     const request = { method: "GET", fields: [], ...more, base: Url.parse(origin), path: pathname + search } as const;

@@ -1,4 +1,4 @@
-/** Watches through a cluster whose leaders are killed one after the other. */
+/** Runs watches against a cluster whose leaders are killed repeatedly. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { expect } from "vitest";
@@ -6,7 +6,10 @@ import { Watches } from "../../src/client/tools/watches.ts";
 import { bytes, connect, put, withClient } from "./client.ts";
 import { eventually, type TestCluster } from "./cluster.ts";
 
-/** Fails unless a watch of our library and one of this etcdctl see every event, once and in order. */
+/**
+ * Fails unless a watch of quorate's client library and a watch of this etcdctl both receive every event once and in
+ * order.
+ */
 export async function watchOverLeaderLoss(cluster: TestCluster, etcdctl: string): Promise<void> {
   const endpoints = cluster.members.map(({ endpoint }) => endpoint);
   const seen: string[] = [];
@@ -37,9 +40,11 @@ export async function watchOverLeaderLoss(cluster: TestCluster, etcdctl: string)
       await cluster.leader();
       await cluster.start(leader);
     }
-    // A put that was tried again may have been carried out twice; nothing else may come twice.
-    await eventually("the library has seen all", async () => expect(seen).toEqual(expect.arrayContaining(keys)));
-    await eventually("etcdctl has printed all", async () => expect(keysPrinted()).toEqual(seen));
+    // A retried put may have been applied twice; no other event may repeat.
+    await eventually("the library has received all events", async () =>
+      expect(seen).toEqual(expect.arrayContaining(keys)),
+    );
+    await eventually("etcdctl has printed all events", async () => expect(keysPrinted()).toEqual(seen));
     expect(seen.filter((key, index) => key !== seen[index - 1])).toEqual(keys);
   } finally {
     watches.close();

@@ -1,6 +1,6 @@
 /**
- * The generated codecs are the slow, obvious twins of the hand-written ones. Here messages of the former become the
- * shapes of the latter, so that tests can hold both against each other.
+ * The generated codecs are the reference for the hand-written codecs in `wire/hot`. This file converts generated
+ * messages to the hot types, and generates arbitrary messages, so that tests can compare the two.
  */
 import fc from "fast-check";
 import * as pb from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -9,14 +9,14 @@ import type * as hot from "../../src/wire/hot/types.ts";
 
 const NUMBER_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 
-/** What an int64 becomes in the hot shapes. */
+/** Converts an int64 as the hot types do. */
 export function saturate(value: bigint | undefined): number {
   const given = value ?? 0n;
   if (given > NUMBER_MAX) return Number.MAX_SAFE_INTEGER;
   return given < -NUMBER_MAX ? -Number.MAX_SAFE_INTEGER : Number(given);
 }
 
-/** Plain arrays: a `Buffer` and a `Uint8Array` of the same bytes are the same. */
+/** Copies to a plain `Uint8Array`, so that a `Buffer` with the same bytes compares equal. */
 export function bytesOf(value: Uint8Array | undefined): Uint8Array {
   return new Uint8Array(value ?? []);
 }
@@ -48,10 +48,10 @@ export function deleteRangeTwin({ key, rangeEnd, prevKv }: pb.DeleteRangeRequest
 }
 
 export function txnTwin(m: pb.TxnRequest): hot.TxnRequest {
-  return { compare: m.compare.map(compareTwin), success: m.success.map(opTwin), failure: m.failure.map(opTwin) };
+  return { compare: m.compare.map(toHotCompare), success: m.success.map(toHotOp), failure: m.failure.map(toHotOp) };
 }
 
-function opTwin(op: pb.RequestOp): hot.RequestOp {
+function toHotOp(op: pb.RequestOp): hot.RequestOp {
   if (op.requestRange !== undefined) return { kind: "range", range: rangeTwin(op.requestRange) };
   if (op.requestPut !== undefined) return { kind: "put", put: putTwin(op.requestPut) };
   if (op.requestDeleteRange !== undefined) {
@@ -60,7 +60,7 @@ function opTwin(op: pb.RequestOp): hot.RequestOp {
   return op.requestTxn === undefined ? { kind: "none" } : { kind: "txn", txn: txnTwin(op.requestTxn) };
 }
 
-function compareTwin(m: pb.Compare): hot.Compare {
+function toHotCompare(m: pb.Compare): hot.Compare {
   const operands = [m.version, m.createRevision, m.modRevision, m.value, m.lease];
   const given = operands.findIndex((operand) => operand !== undefined);
   return {
@@ -90,10 +90,10 @@ export function deleteRangeResponseTwin(m: pb.DeleteRangeResponse): hot.DeleteRa
 }
 
 export function txnResponseTwin(m: pb.TxnResponse): hot.TxnResponse {
-  return { succeeded: m.succeeded, responses: m.responses.map(responseOpTwin) };
+  return { succeeded: m.succeeded, responses: m.responses.map(toHotResponseOp) };
 }
 
-function responseOpTwin(op: pb.ResponseOp): hot.ResponseOp {
+function toHotResponseOp(op: pb.ResponseOp): hot.ResponseOp {
   const range = op.responseRange;
   if (range !== undefined) {
     return { kind: "range", revision: saturate(range.header?.revision), range: rangeResponseTwin(range) };
@@ -105,11 +105,11 @@ function responseOpTwin(op: pb.ResponseOp): hot.ResponseOp {
     const revision = saturate(deleteRange.header?.revision);
     return { kind: "deleteRange", revision, deleteRange: deleteRangeResponseTwin(deleteRange) };
   }
-  if (op.responseTxn === undefined) throw new Error("an answer in a transaction is of one of four kinds");
+  if (op.responseTxn === undefined) throw new Error("a nested response of a transaction is empty");
   return { kind: "txn", txn: txnResponseTwin(op.responseTxn) };
 }
 
-// Arbitrary messages. int64 stays within ±(2^53 - 1), beyond which the hot shapes saturate.
+// Arbitrary messages. int64 stays within ±(2^53 - 1), beyond which the hot types saturate.
 
 const bytes = fc.uint8Array({ maxLength: 40 });
 const int64 = fc.oneof(
@@ -215,7 +215,7 @@ export const deleteRangeResponse: fc.Arbitrary<pb.DeleteRangeResponse> = fc.reco
   ...deleteRangeBody,
 });
 
-/** As a nested answer: its header is there, but empty. */
+/** A nested transaction response has a header, but it is empty. */
 const nestedTxn = fc.letrec<{ txn: pb.TxnResponse; op: pb.ResponseOp }>((tie) => ({
   op: fc.oneof(
     { depthSize: "small", withCrossShrink: true },

@@ -1,17 +1,17 @@
-/** A write load that goes on whatever happens to single members, and remembers what was acknowledged. */
+/** A write load that continues through member failures, and records the acknowledged writes. */
 import { expect } from "vitest";
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect, withClient } from "./client.ts";
 import { eventually } from "./cluster.ts";
 
-/** Writes at a time, each through another member. */
+/** The number of concurrent writes, which rotate through the members. */
 const writers = 4;
-/** Long enough for an election on a busy machine; what takes longer is not acknowledged, and the next member is asked. */
+/** Long enough for an election on a busy machine. After a timeout, the writer moves on to the next key and member. */
 const timeoutMs = 3_000;
-/** So that the load leaves the machine to the members. */
+/** A pause between writes, which leaves CPU time for the members. */
 const pauseMs = 3;
-/** Further writes that show that the cluster serves. */
+/** The number of further acknowledged writes that count as progress. */
 const progressCount = 20;
 
 /** A member that may be down. */
@@ -21,7 +21,7 @@ export interface WritableMember {
   readonly process: unknown;
 }
 
-/** Writes numbered keys all the time, through whichever members run. */
+/** Continuously writes numbered keys through the running members. */
 export class Writer {
   readonly acknowledged: number[] = [];
   readonly #members: () => readonly WritableMember[];
@@ -36,11 +36,11 @@ export class Writer {
     this.#done = Promise.all(Array.from({ length: writers }, () => this.#run()));
   }
 
-  /** Waits until more writes were acknowledged: the cluster serves. */
+  /** Waits until more writes have been acknowledged. */
   async goesOn(): Promise<void> {
-    const wanted = this.acknowledged.length + progressCount;
+    const target = this.acknowledged.length + progressCount;
     await eventually("writes are acknowledged", async () => {
-      if (this.acknowledged.length < wanted) throw new Error(`last error: ${String(this.#lastError)}`);
+      if (this.acknowledged.length < target) throw new Error(`last error: ${String(this.#lastError)}`);
     });
   }
 
@@ -50,7 +50,7 @@ export class Writer {
     for (const client of this.#clients.values()) client.close();
   }
 
-  /** Nothing that was acknowledged is missing at `member`. */
+  /** Checks that the member has every acknowledged write. */
   async expectAllThere({ endpoint }: WritableMember): Promise<void> {
     const all = { key: bytes("written/"), rangeEnd: bytes("written0"), keysOnly: true };
     const { kvs } = await withClient(endpoint, (client) => client.call(methods.range, all));
@@ -74,7 +74,7 @@ export class Writer {
       await this.#client(endpoint).call(methods.put, pair, { timeoutMs });
       this.acknowledged.push(number);
     } catch (error) {
-      this.#lastError = error; // not acknowledged: it may be there or not
+      this.#lastError = error; // the outcome is unknown
     }
   }
 

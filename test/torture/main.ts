@@ -1,10 +1,10 @@
 /**
  * npm run torture -- [--seconds 60] [--members 3] [--go COUNT --peers DIR] [--seed N] [--heal-limit MS]
  *
- * Real processes under faults drawn from a seed: kill -9, SIGSTOP, and as root cuts between members (the leader from the
- * majority, one way only, flapping), 5 % loss and 200 ms delay. Clients write down all they do and see, and the checkers of the
- * simulator judge it; at the end all members must have the same HashKV. After each fault the cluster must serve again
- * within the limit (two election timeouts unless told otherwise). `--go 1` makes one of the members a Go etcd.
+ * Runs real processes under seeded faults: kill -9 and SIGSTOP, and as root also partitions (two-way, one-way,
+ * flapping), 5 % packet loss and 200 ms delay. The clients record a history, which the simulator's checkers verify, and
+ * at the end all members must have the same HashKV. After each fault the cluster must serve again within the limit (by
+ * default two election timeouts). `--go 1` runs one member as upstream etcd.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -37,12 +37,12 @@ const count = Number(options.members);
 const healLimitMs = Number(options["heal-limit"]);
 const random = generator(Number(options.seed));
 const clients = 5;
-/** They also tell the search for an order what became of writes whose answers were lost. */
+/** Watchers also show the linearizability search which writes with lost responses took effect. */
 const watchers = 2;
-/** For the last events to come. */
+/** The time allowed for the last watch events to arrive. */
 const settleMs = 1_000;
 const requestMs = 1_500;
-/** Two requests of a client, on average: the checker has time for some thousand operations. */
+/** The mean pause between a client's requests. The checker can handle a few thousand operations. */
 const pauseMs = 60;
 /** Only early expiry is checked: the run ends too soon after its last fault to see a late one. */
 const leaseRules = { clockDrift: 0.01, quietSince: Infinity, slackMs: 0 };
@@ -59,7 +59,7 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 const recording = new Recording();
 const now = (): number => performance.now();
 let isOver = false;
-let isWatched = false;
+let shouldStopWatching = false;
 let written = 0;
 
 async function cleanUp(): Promise<void> {
@@ -108,16 +108,23 @@ async function load(id: number): Promise<void> {
   }
 }
 
-/** Sees everything, goes on where it was when its stream ends, and turns from one member to another. */
+/** Watches all keys, resumes when its stream ends, and moves between members. */
 async function watch(position: number): Promise<void> {
-  const seen = new SeededRandom(Number(options.seed) + position);
+  const watcherRandom = new SeededRandom(Number(options.seed) + position);
   const id = clients + position;
   const recorders = members.map(({ endpoint }) => {
     const client = connect(endpoint);
     return new RecordingClient({ id, client, recording, now, timeoutMs: requestMs });
   });
   const choose = (choice: number): RecordingClient => recorders[choice % count];
-  await runWatcher({ id, position: 0, random: seen, connect: choose, sleep, isOver: () => isWatched });
+  await runWatcher({
+    id,
+    position: 0,
+    random: watcherRandom,
+    connect: choose,
+    sleep,
+    isOver: () => shouldStopWatching,
+  });
   for (const { client } of recorders) client.close();
 }
 
@@ -134,7 +141,7 @@ async function probe(): Promise<void> {
   for (const { client } of recorders) client.close();
 }
 
-/** The number of the leader as somebody who runs sees it; undefined when nobody knows. */
+/** The number of a running member that reports itself as the leader, if any. */
 async function leader(): Promise<number | undefined> {
   for (const member of members) {
     if (!member.isUp) continue;
@@ -143,7 +150,7 @@ async function leader(): Promise<number | undefined> {
       const { leader, header } = await client.call(methods.status, {}, { timeoutMs: 500 });
       if (leader !== 0n && leader === header?.memberId) return member.number;
     } catch {
-      // Killed, held or cut off.
+      // Killed, stopped or partitioned.
     } finally {
       client.close();
     }
@@ -151,8 +158,8 @@ async function leader(): Promise<number | undefined> {
   return undefined;
 }
 
-/** Milliseconds until a linearizable read of every member that runs is answered. */
-async function healed(): Promise<number> {
+/** The milliseconds until every member serves a linearizable read. */
+async function timeUntilServing(): Promise<number> {
   const started = now();
   await Promise.all(
     members.map(async ({ endpoint }) => {
@@ -162,7 +169,7 @@ async function healed(): Promise<number> {
           await client.call(methods.range, { key: Buffer.from("a") }, { timeoutMs: 500 });
           return;
         } catch {
-          if (now() - started > 60_000) throw new Error(`${endpoint} does not serve for a minute after all is healed`);
+          if (now() - started > 60_000) throw new Error(`${endpoint} does not serve a minute after the fault ended`);
           await sleep(20);
         } finally {
           client.close();
@@ -176,7 +183,7 @@ async function healed(): Promise<number> {
 interface Fault {
   readonly name: string;
   readonly isPossible: boolean;
-  /** From its beginning to its end. */
+  /** Injects the fault, and resolves when its duration is over. */
   readonly run: (victim: number, others: readonly number[]) => Promise<void>;
 }
 
@@ -255,19 +262,19 @@ const faults: readonly Fault[] = [
 async function torture(): Promise<string[]> {
   const possible = faults.filter(({ isPossible }) => isPossible);
   const skipped = faults.filter(({ isPossible }) => !isPossible).map(({ name }) => name);
-  if (skipped.length > 0) console.log(`left out, as it takes root and network namespaces: ${skipped.join(", ")}`);
+  if (skipped.length > 0) console.log(`skipped, because they need root and network namespaces: ${skipped.join(", ")}`);
   const slow: string[] = [];
   const until = now() + Number(options.seconds) * 1000;
   for (let round = 0; now() < until; round++) {
-    // Every kind once before chance decides.
+    // Run every kind once before choosing at random.
     const fault = round < possible.length ? possible[round] : possible[random(possible.length)];
-    const led = await leader();
-    const victim = random(3) > 0 && led !== undefined ? led : random(count);
+    const leaderNumber = await leader();
+    const victim = random(3) > 0 && leaderNumber !== undefined ? leaderNumber : random(count);
     const others = members.map(({ number }) => number).filter((number) => number !== victim);
     await fault.run(victim, others);
     network.heal();
-    const took = await healed();
-    const line = `${fault.name} of m${victim}${victim === led ? " (leader)" : ""}: all serve ${took.toFixed(0)} ms after it`;
+    const took = await timeUntilServing();
+    const line = `${fault.name} of m${victim}${victim === leaderNumber ? " (leader)" : ""}: all members serve after ${took.toFixed(0)} ms`;
     console.log(line);
     if (took > healLimitMs) slow.push(line);
     await sleep(500);
@@ -276,11 +283,11 @@ async function torture(): Promise<string[]> {
 }
 
 async function hashes(): Promise<string[]> {
-  await healed();
+  await timeUntilServing();
   return Promise.all(
     members.map(async ({ endpoint }) => {
       const client = connect(endpoint);
-      // Everything acknowledged is applied where a linearizable read was answered; nobody writes any more.
+      // The writes have stopped, so after a linearizable read the member has applied all of them.
       await client.call(methods.range, { key: Buffer.from("a") }, { timeoutMs: 10_000 });
       const { hash, header, compactRevision } = await client.call(methods.hashKv, {}, { timeoutMs: 10_000 });
       client.close();
@@ -291,9 +298,9 @@ async function hashes(): Promise<string[]> {
 
 let failed = false;
 try {
-  console.log(`seed ${options.seed}, ${count} members, ${options.go} of them Go's; logs in ${folder}`);
+  console.log(`seed ${options.seed}, ${count} members, ${options.go} of them upstream; logs in ${folder}`);
   for (const member of members) member.start();
-  await healed();
+  await timeUntilServing();
   const loads = [...Array.from({ length: clients }, (_, id) => load(id)), probe()];
   const watches = Array.from({ length: watchers }, (_, position) => watch(position));
   const slow = await torture();
@@ -301,18 +308,21 @@ try {
   await Promise.all(loads);
   const all = await hashes();
   await sleep(settleMs);
-  isWatched = true;
+  shouldStopWatching = true;
   await Promise.all(watches);
   console.log(all.map((line, number) => `m${number}: ${line}`).join("\n"));
   if (new Set(all).size > 1) failed = true;
-  const answered = recording.operations.filter(({ outcome }) => outcome.kind === "ok").length;
+  const acknowledged = recording.operations.filter(({ outcome }) => outcome.kind === "ok").length;
   const { violations, isUndecided } = checkHistory(recording, { leases: leaseRules });
-  console.log(`${recording.operations.length} operations, ${answered} answered; ${violations.length} violations`);
-  for (const { checker, message, story } of violations) console.log(`${checker}: ${message}\n  ${story.join("\n  ")}`);
-  if (isUndecided) console.log("the search for an order gave up: nothing is proven");
+  console.log(
+    `${recording.operations.length} operations, ${acknowledged} acknowledged; ${violations.length} violations`,
+  );
+  for (const { checker, message, details } of violations)
+    console.log(`${checker}: ${message}\n  ${details.join("\n  ")}`);
+  if (isUndecided) console.log("the linearizability search is undecided");
   const events = recording.watches.flatMap(({ messages }) => messages).filter(({ kind }) => kind === "events").length;
   console.log(`${recording.watches.length} watches, ${events} messages with events`);
-  if (slow.length > 0) console.log(`later than ${healLimitMs} ms:\n  ${slow.join("\n  ")}`);
+  if (slow.length > 0) console.log(`recovery took longer than ${healLimitMs} ms:\n  ${slow.join("\n  ")}`);
   if (violations.length > 0 || isUndecided || slow.length > 0) failed = true;
 } catch (error) {
   failed = true;
@@ -321,5 +331,5 @@ try {
   await cleanUp();
 }
 if (!failed) rmSync(folder, { recursive: true, force: true });
-console.log(failed ? `failed; logs and data are in ${folder}` : "nothing found");
+console.log(failed ? `failed; logs and data are in ${folder}` : "no violations");
 process.exit(failed ? 1 : 0);

@@ -1,28 +1,28 @@
 /**
- * A network of one's own for each member (Linux network namespaces on a bridge, which takes root), so that what goes between
- * two of them can be cut in one direction or both, delayed and lost. Without root all members share the loop-back, and
- * nothing can be cut.
+ * Gives each member its own Linux network namespace on a bridge, so that traffic between members can be cut in either
+ * direction, delayed or dropped. This needs root. Without root all members share the loopback interface, and no network
+ * fault is possible.
  */
 import { spawnSync } from "node:child_process";
 import { Relays, type Shape } from "./relays.ts";
 
-/** The members' port for each other, where they have addresses of their own. */
+/** The peer port, if members have their own addresses. */
 export const peerPort = 2380;
 
 export interface Network {
   readonly canCut: boolean;
   readonly canShape: boolean;
-  /** Address that the member listens on and clients reach it at. */
+  /** The address on which the member listens and clients reach it. */
   addressOf(member: number): string;
-  /** Address at which the others reach it. */
+  /** The address at which its peers reach it. */
   peerAddressOf(member: number): string;
-  /** The command that runs a program in the member's place. */
+  /** The command prefix that runs a program in the member's namespace. */
   commandOf(member: number): readonly string[];
-  /** Nothing goes from one member to the other any more; the way back is another cut. */
+  /** Drops all traffic from one member to another. The reverse direction is unaffected. */
   cut(from: number, to: number): void;
-  /** What leaves the member is treated so; undefined: not at all. */
+  /** Applies delay and loss to the member's outgoing traffic; undefined removes them. */
   shape(member: number, shape: Shape | undefined): void;
-  /** Takes back all cuts and shapes. */
+  /** Removes all cuts and traffic shaping. */
   heal(): void;
   close(): void;
 }
@@ -52,9 +52,9 @@ class Namespaces implements Network {
   readonly canCut = true;
   readonly canShape = true;
   readonly #members: number;
-  /** In place of `netem`. */
+  /** Used if the kernel lacks `netem`. */
   readonly #relays: Relays | undefined;
-  /** Of this process alone: others may do the same at the same time. */
+  /** Derived from the process ID, so that concurrent runs do not collide. */
   readonly #id = process.pid % 10_000;
   readonly #subnet = `10.${100 + (process.pid % 100)}.${process.pid % 250}`;
   readonly #cuts = new Set<string>();
@@ -63,17 +63,17 @@ class Namespaces implements Network {
   private constructor(members: number) {
     this.#members = members;
     this.#build();
-    const hasNetem = this.#in(0, "tc", "qdisc", "replace", "dev", "eth0", "root", "netem", "delay", "0ms");
-    if (hasNetem) this.#in(0, "tc", "qdisc", "del", "dev", "eth0", "root");
+    const hasNetem = this.#runIn(0, "tc", "qdisc", "replace", "dev", "eth0", "root", "netem", "delay", "0ms");
+    if (hasNetem) this.#runIn(0, "tc", "qdisc", "del", "dev", "eth0", "root");
     else
       this.#relays = new Relays({
-        ...this.#relayPlaces,
+        ...this.#relayAddresses,
         addressOf: (member) => this.addressOf(member),
         port: peerPort,
       });
   }
 
-  /** Undefined when the system does not allow it. */
+  /** Undefined if network namespaces are not available. */
   static async open(members: number): Promise<Namespaces | undefined> {
     if (!tryIp("netns", "add", `q${process.pid % 10_000}-probe`)) return undefined;
     tryIp("netns", "del", `q${process.pid % 10_000}-probe`);
@@ -92,7 +92,7 @@ class Namespaces implements Network {
   }
 
   peerAddressOf(member: number): string {
-    return this.#relays === undefined ? this.addressOf(member) : this.#relayPlaces.relayOf(member);
+    return this.#relays === undefined ? this.addressOf(member) : this.#relayAddresses.relayOf(member);
   }
 
   commandOf(member: number): readonly string[] {
@@ -103,24 +103,24 @@ class Namespaces implements Network {
     const cut = `${from} ${to}`;
     if (this.#cuts.has(cut)) return;
     this.#cuts.add(cut);
-    for (const address of this.#addressesOf(to)) this.#in(from, "ip", "route", "replace", "blackhole", address);
+    for (const address of this.#addressesOf(to)) this.#runIn(from, "ip", "route", "replace", "blackhole", address);
   }
 
   shape(member: number, shape: Shape | undefined): void {
     if (shape === undefined) this.#shaped.delete(member);
     else this.#shaped.add(member);
     if (this.#relays !== undefined) return this.#relays.shape(member, shape);
-    if (shape === undefined) this.#in(member, "tc", "qdisc", "del", "dev", "eth0", "root");
+    if (shape === undefined) this.#runIn(member, "tc", "qdisc", "del", "dev", "eth0", "root");
     else {
       const netem = ["delay", `${shape.delayMs}ms`, "loss", `${shape.lossRate * 100}%`];
-      this.#in(member, "tc", "qdisc", "replace", "dev", "eth0", "root", "netem", ...netem);
+      this.#runIn(member, "tc", "qdisc", "replace", "dev", "eth0", "root", "netem", ...netem);
     }
   }
 
   heal(): void {
     for (const cut of this.#cuts) {
       const [from, to] = cut.split(" ").map(Number);
-      for (const address of this.#addressesOf(to)) this.#in(from, "ip", "route", "del", "blackhole", address);
+      for (const address of this.#addressesOf(to)) this.#runIn(from, "ip", "route", "del", "blackhole", address);
     }
     this.#cuts.clear();
     for (const member of this.#shaped) this.shape(member, undefined);
@@ -132,17 +132,17 @@ class Namespaces implements Network {
     tryIp("link", "del", this.#bridge);
   }
 
-  get #relayPlaces() {
+  get #relayAddresses() {
     return {
       relayOf: (member: number) => `${this.#subnet}.${101 + member}`,
-      speakerOf: (member: number) => `${this.#subnet}.${201 + member}`,
+      sourceOf: (member: number) => `${this.#subnet}.${201 + member}`,
     };
   }
 
-  /** All under which others see the member. */
+  /** Every address under which peers see the member. */
   #addressesOf(member: number): string[] {
-    const { relayOf, speakerOf } = this.#relayPlaces;
-    return [this.addressOf(member), relayOf(member), speakerOf(member)].map((address) => `${address}/32`);
+    const { relayOf, sourceOf } = this.#relayAddresses;
+    return [this.addressOf(member), relayOf(member), sourceOf(member)].map((address) => `${address}/32`);
   }
 
   get #bridge(): string {
@@ -154,32 +154,32 @@ class Namespaces implements Network {
   }
 
   #build(): void {
-    const must = (...args: string[]): void => {
+    const ip = (...args: string[]): void => {
       const { status, stderr } = spawnSync("ip", args, { encoding: "utf8" });
       if (status === 0) return;
       this.close();
       throw new Error(`ip ${args.join(" ")}: ${stderr.trim()}`);
     };
-    must("link", "add", this.#bridge, "type", "bridge");
-    must("addr", "add", `${this.#subnet}.254/24`, "dev", this.#bridge);
-    must("link", "set", this.#bridge, "up");
+    ip("link", "add", this.#bridge, "type", "bridge");
+    ip("addr", "add", `${this.#subnet}.254/24`, "dev", this.#bridge);
+    ip("link", "set", this.#bridge, "up");
     for (let member = 0; member < this.#members; member++) {
-      const { relayOf, speakerOf } = this.#relayPlaces;
-      must("addr", "add", `${relayOf(member)}/24`, "dev", this.#bridge);
-      must("addr", "add", `${speakerOf(member)}/24`, "dev", this.#bridge);
+      const { relayOf, sourceOf } = this.#relayAddresses;
+      ip("addr", "add", `${relayOf(member)}/24`, "dev", this.#bridge);
+      ip("addr", "add", `${sourceOf(member)}/24`, "dev", this.#bridge);
       const [name, outer, inner] = [this.#name(member), `qv${this.#id}${member}`, `qw${this.#id}${member}`];
-      must("netns", "add", name);
-      must("link", "add", outer, "type", "veth", "peer", "name", inner);
-      must("link", "set", outer, "master", this.#bridge, "up");
-      must("link", "set", inner, "netns", name);
-      must("-n", name, "link", "set", inner, "name", "eth0");
-      must("-n", name, "addr", "add", `${this.addressOf(member)}/24`, "dev", "eth0");
-      must("-n", name, "link", "set", "eth0", "up");
-      must("-n", name, "link", "set", "lo", "up");
+      ip("netns", "add", name);
+      ip("link", "add", outer, "type", "veth", "peer", "name", inner);
+      ip("link", "set", outer, "master", this.#bridge, "up");
+      ip("link", "set", inner, "netns", name);
+      ip("-n", name, "link", "set", inner, "name", "eth0");
+      ip("-n", name, "addr", "add", `${this.addressOf(member)}/24`, "dev", "eth0");
+      ip("-n", name, "link", "set", "eth0", "up");
+      ip("-n", name, "link", "set", "lo", "up");
     }
   }
 
-  #in(member: number, ...command: string[]): boolean {
+  #runIn(member: number, ...command: string[]): boolean {
     return spawnSync("ip", ["netns", "exec", this.#name(member), ...command], { stdio: "ignore" }).status === 0;
   }
 }

@@ -1,43 +1,42 @@
 /**
- * What `netem` does, where the kernel has none: members reach each other through a relay each, which knows the sender by its
- * address and passes on what it says late. TCP makes a delay of a loss, by the timer of its retransmission, and so does the
- * relay. Everything stays in order.
+ * Emulates `netem` where the kernel lacks it. Peers reach each member through a TCP relay, which identifies the sender
+ * by its address and delays its data. Packet loss is modelled as TCP's retransmission delay. Data stays in order.
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
 
 export interface Shape {
   readonly delayMs: number;
-  /** Of 0 to 1, for each piece that a member sends. */
+  /** From 0 to 1, for each chunk that a member sends. */
   readonly lossRate: number;
 }
 
-/** The shortest time after which TCP sends again what was lost; it doubles with each further loss. */
+/** TCP's minimum retransmission timeout; it doubles with each further loss. */
 const retransmissionMs = 200;
-/** Bytes on the way of one connection in one direction, as in a socket's buffers. */
-const bytesOnWayMax = 4 << 20;
+/** The maximum bytes in flight per connection and direction, like a socket's buffers. */
+const bytesInFlightMax = 4 << 20;
 
 export interface RelayPlaces {
-  /** Where members are reached: one of the relay's own addresses for each. */
+  /** The relay address at which peers reach a member. */
   readonly relayOf: (member: number) => string;
-  /** The address from which the relay speaks for a member. */
-  readonly speakerOf: (member: number) => string;
+  /** The source address from which the relay connects on behalf of a member. */
+  readonly sourceOf: (member: number) => string;
   readonly addressOf: (member: number) => string;
   readonly port: number;
 }
 
 export class Relays {
-  readonly #places: RelayPlaces;
+  readonly #addresses: RelayPlaces;
   readonly #shapes = new Map<number, Shape>();
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
 
-  constructor(places: RelayPlaces) {
-    this.#places = places;
+  constructor(addresses: RelayPlaces) {
+    this.#addresses = addresses;
   }
 
   async open(members: number): Promise<void> {
     const numbers = Array.from({ length: members }, (_, number) => number);
-    const memberAt = new Map(numbers.map((number) => [this.#places.addressOf(number), number]));
+    const memberAt = new Map(numbers.map((number) => [this.#addresses.addressOf(number), number]));
     for (const to of numbers) {
       const server = createServer({ allowHalfOpen: true }, (socket) => {
         const from = memberAt.get(socket.remoteAddress ?? "");
@@ -47,12 +46,12 @@ export class Relays {
       this.#servers.push(server);
       await new Promise<void>((resolve, reject) => {
         server.once("error", reject);
-        server.listen(this.#places.port, this.#places.relayOf(to), resolve);
+        server.listen(this.#addresses.port, this.#addresses.relayOf(to), resolve);
       });
     }
   }
 
-  /** What the member sends from now on; undefined: at once. */
+  /** Shapes what the member sends from now on; undefined removes the shaping. */
   shape(member: number, shape: Shape | undefined): void {
     if (shape === undefined) this.#shapes.delete(member);
     else this.#shapes.set(member, shape);
@@ -64,11 +63,11 @@ export class Relays {
   }
 
   #relay(accepted: Socket, from: number, to: number): void {
-    const { addressOf, speakerOf, port } = this.#places;
+    const { addressOf, sourceOf, port } = this.#addresses;
     const dialed = connect({
       host: addressOf(to),
       port,
-      localAddress: speakerOf(from),
+      localAddress: sourceOf(from),
       allowHalfOpen: true,
       noDelay: true,
     });
@@ -78,40 +77,40 @@ export class Relays {
       socket.on("error", () => undefined); // "close" follows
       socket.once("close", () => this.#sockets.delete(socket));
     }
-    this.#pass(accepted, dialed, from);
-    this.#pass(dialed, accepted, to);
+    this.#forward(accepted, dialed, from);
+    this.#forward(dialed, accepted, to);
   }
 
-  /** From one socket to the other, as late as what `sender` sends now is to be. */
-  #pass(source: Socket, target: Socket, sender: number): void {
+  /** Forwards from one socket to the other, with the current delay of `sender`. */
+  #forward(source: Socket, target: Socket, sender: number): void {
     let lastMs = 0;
-    let onWay = 0;
+    let inFlight = 0;
     const waiting: (() => void)[] = [];
-    const later = (then: () => void): void => {
-      lastMs = Math.max(lastMs, performance.now() + this.#latenessOf(sender));
-      waiting.push(then);
-      // Timers of whole milliseconds may come in another order than they were set; bytes may not.
+    const enqueue = (action: () => void): void => {
+      lastMs = Math.max(lastMs, performance.now() + this.#delayOf(sender));
+      waiting.push(action);
+      // Timers with millisecond resolution may fire out of order, so each runs the oldest queued action.
       setTimeout(() => waiting.shift()?.(), lastMs - performance.now());
     };
-    source.on("data", (piece: Buffer) => {
-      onWay += piece.length;
-      if (onWay > bytesOnWayMax) source.pause();
-      later(() => {
-        onWay -= piece.length;
-        if (onWay <= bytesOnWayMax) source.resume();
-        if (!target.destroyed) target.write(piece);
+    source.on("data", (chunk: Buffer) => {
+      inFlight += chunk.length;
+      if (inFlight > bytesInFlightMax) source.pause();
+      enqueue(() => {
+        inFlight -= chunk.length;
+        if (inFlight <= bytesInFlightMax) source.resume();
+        if (!target.destroyed) target.write(chunk);
       });
     });
-    source.on("end", () => later(() => target.end()));
+    source.on("end", () => enqueue(() => target.end()));
     source.once("close", (hasFailed: boolean) => {
-      if (hasFailed) later(() => target.destroy());
+      if (hasFailed) enqueue(() => target.destroy());
     });
   }
 
-  #latenessOf(sender: number): number {
+  #delayOf(sender: number): number {
     const { delayMs, lossRate } = this.#shapes.get(sender) ?? { delayMs: 0, lossRate: 0 };
-    let lateMs = delayMs;
-    for (let wait = retransmissionMs; Math.random() < lossRate; wait *= 2) lateMs += wait;
-    return lateMs;
+    let totalMs = delayMs;
+    for (let wait = retransmissionMs; Math.random() < lossRate; wait *= 2) totalMs += wait;
+    return totalMs;
   }
 }

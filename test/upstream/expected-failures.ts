@@ -11,7 +11,7 @@ export interface ExpectedFailure {
   readonly evidence: RegExp;
   /** The test would wait forever, and is stopped after this time. */
   readonly timeoutSeconds?: number;
-  /** The outcome depends on chance, so a pass is accepted too. */
+  /** The outcome depends on timing, so a pass is accepted too. */
   readonly mayPass?: boolean;
 }
 

@@ -75,14 +75,14 @@ export class AuthRequests {
   /** Creates root, and users with several roles whose permissions overlap. */
   population(): Request[] {
     const dice = this.#dice;
-    const everyone = [...users, dice.pick(unusualNames)];
+    const allUsers = [...users, dice.pick(unusualNames)];
     return [
       ...this.root(),
-      ...everyone.map((user) => auth("UserAdd", { name: user, password })),
+      ...allUsers.map((user) => auth("UserAdd", { name: user, password })),
       ...roles.map((role) => auth("RoleAdd", { name: role })),
       // Go sorts more than 12 permissions with an unstable algorithm.
       ...dice.list(4, dice.pick([10, 10, 60]), () => this.#grant(dice.pick(roles))),
-      ...everyone.flatMap((user) => dice.list(1, 3, () => auth("UserGrantRole", { user, role: dice.pick(roles) }))),
+      ...allUsers.flatMap((user) => dice.list(1, 3, () => auth("UserGrantRole", { user, role: dice.pick(roles) }))),
     ];
   }
 

@@ -1,4 +1,4 @@
-/** Requests of the KV, Watch and Lease services. The domains are small, so that requests meet the same keys and leases. */
+/** Requests of the KV, Watch and Lease services. The domains are small, so that requests share keys and leases. */
 import { maxRequestBytes } from "../deployment.ts";
 import type { Message, Value } from "../message.ts";
 import type { Dice, Request } from "./dice.ts";
