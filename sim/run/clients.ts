@@ -1,0 +1,147 @@
+/** The clients of a run: their connections, the plan's workloads, and the history that they record. */
+import { SeededRandom } from "../../src/platform/virtual/index.ts";
+import type { RangeResult, Violation } from "../history/history.ts";
+import { Recording, RecordingClient } from "../history/recorder.ts";
+import type { Plan } from "../plan/plan.ts";
+import { KvClient, type KvClientParts } from "../workload/kv-client.ts";
+import { probeRemoval } from "../workload/removal-probe.ts";
+import { useReserve } from "../workload/reserve-user.ts";
+import { runWatcher } from "../workload/watcher.ts";
+import { startWorkloads } from "../workload/workloads.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+import { everything } from "./restored-backup.ts";
+import type { RunState } from "./run-state.ts";
+
+/** Client IDs in the history, besides those of the key-value clients and of `startWorkloads`. */
+export const clientIds = {
+  reserveUser: 90,
+  firstWatcher: 100,
+  finalChecks: 900,
+  restore: 901,
+  operator: 902,
+  removedMember: 910,
+  remainingMember: 911,
+} as const;
+
+/** The workloads start this long after the members. */
+const startDelayMs = 500;
+/** Clients keep using a member this long after its removal was requested. */
+const probeMs = 3_000;
+const probeTimeoutMs = 400;
+
+export interface ClientsParts {
+  readonly plan: Plan;
+  readonly world: World;
+  readonly state: RunState;
+  /** The machines that currently belong to the cluster. */
+  readonly machines: () => readonly Machine[];
+}
+
+export class Clients {
+  readonly recording = new Recording();
+  readonly #parts: ClientsParts;
+  readonly #clients = new Map<string, RecordingClient>();
+  readonly #probeEndsMs = new Map<Machine, number>();
+
+  constructor(parts: ClientsParts) {
+    this.#parts = parts;
+    this.recording.onOperation = ({ request, outcome }) => parts.world.note(`${request.kind} ${outcome.kind}`);
+  }
+
+  /** @returns one promise per workload, except for the watchers. The list is complete after `startDelayMs`. */
+  start(): readonly Promise<void>[] {
+    const { plan, world, state } = this.#parts;
+    const work = plan.clients.map((seed, position) => this.#runKvClient(seed, position));
+    void world.sleep(startDelayMs).then(() => {
+      work.push(...startWorkloads(plan, (id, seed) => this.#workloadParts(id, seed)));
+      if (plan.reserveUser !== undefined) work.push(this.#useReserve(plan.reserveUser));
+      for (const [position, seed] of plan.watchers.entries()) {
+        const parts = this.#workloadParts(clientIds.firstWatcher + position, seed);
+        void runWatcher({ ...parts, position, isOver: () => state.isOver });
+      }
+    });
+    return work;
+  }
+
+  /** The connection of client `id` to a machine. `timeoutMs` applies when the first call creates it. */
+  clientOf(machine: Machine, id: number, timeoutMs = 5_000): RecordingClient {
+    const name = `${machine.name} ${id}`;
+    let recorder = this.#clients.get(name);
+    if (recorder === undefined) {
+      const { world } = this.#parts;
+      const { client } = world.connect([machine.clientUrl]);
+      recorder = new RecordingClient({ id, client, recording: this.recording, now: () => world.nowMs, timeoutMs });
+      this.#clients.set(name, recorder);
+    }
+    return recorder;
+  }
+
+  /** Records restored data as a serializable read, which the checker compares with the model at its revision. */
+  recordRestore(
+    endpoint: string,
+    result: RangeResult,
+    times: { readonly call: number; readonly return: number },
+  ): void {
+    const outcome = { kind: "ok", result } as const;
+    this.recording.operations.push({ client: clientIds.restore, request: everything, ...times, outcome, endpoint });
+  }
+
+  /** Starts the removal probe of a member, or extends it. */
+  probeRemoval(machine: Machine): void {
+    const { world, machines } = this.#parts;
+    const other = machines().find((each) => each !== machine);
+    if (other === undefined) return;
+    const isRunning = this.#probeEndsMs.has(machine);
+    this.#probeEndsMs.set(machine, world.nowMs + probeMs);
+    if (isRunning) return;
+    void probeRemoval({
+      name: `${machine.name}-${world.nowMs}`,
+      removed: this.clientOf(machine, clientIds.removedMember, probeTimeoutMs),
+      remaining: this.clientOf(other, clientIds.remainingMember, probeTimeoutMs),
+      sleep: (ms) => world.sleep(ms),
+      isOver: () => world.nowMs >= (this.#probeEndsMs.get(machine) ?? 0),
+    }).then(() => this.#probeEndsMs.delete(machine));
+  }
+
+  close(): void {
+    for (const { client } of this.#clients.values()) client.close();
+  }
+
+  async #runKvClient(seed: number, id: number): Promise<void> {
+    await this.#parts.world.sleep(startDelayMs);
+    const parts = this.#workloadParts(id, seed);
+    // Timeouts differ, so that some clients receive very late responses.
+    const timeoutMs = [800, 3_000, 8_000][parts.random.below(3)];
+    await new KvClient({ ...parts, connect: this.#connector(id, timeoutMs) }).run();
+  }
+
+  /** The reserve is part of the quota; it cannot help on a full disk. */
+  #useReserve({ seed, liveBytesMax }: NonNullable<Plan["reserveUser"]>): Promise<void> {
+    const { plan, world, state } = this.#parts;
+    const report = (violation: Violation): void => {
+      const mayBeDisk = plan.faults.some(({ kind, atMs }) => kind === "fullDisk" && atMs <= world.nowMs);
+      if (!mayBeDisk) state.report(violation);
+    };
+    return useReserve({ ...this.#workloadParts(clientIds.reserveUser, seed), liveBytesMax, report });
+  }
+
+  /** The dependencies of a workload that moves between members and runs until the faults end. */
+  #workloadParts(id: number, seed: number): KvClientParts {
+    const { plan, world } = this.#parts;
+    return {
+      id,
+      random: new SeededRandom(seed),
+      connect: this.#connector(id),
+      sleep: (ms) => world.sleep(ms),
+      isOver: () => world.nowMs >= plan.durationMs,
+    };
+  }
+
+  #connector(id: number, timeoutMs?: number): (choice: number) => RecordingClient {
+    return (choice) => {
+      const machines = this.#parts.machines();
+      return this.clientOf(machines[choice % machines.length], id, timeoutMs);
+    };
+  }
+}
