@@ -114,8 +114,9 @@ export class Nemesis {
       case "slow": {
         const clock = machine.platform?.clock;
         if (clock === undefined) return;
-        Object.assign(clock, { turnCostMs: fault.turnCostMs, lookCostMs: fault.lookCostMs });
-        return this.#revertAfter(fault.forMs, () => Object.assign(clock, { turnCostMs: 0, lookCostMs: 0 }));
+        clock.turnCostMs = fault.turnCostMs;
+        clock.lookCostMs = fault.lookCostMs;
+        return this.#revertAfter(fault.forMs, () => (clock.turnCostMs = clock.lookCostMs = 0));
       }
       case "drift":
         machine.rate = fault.rate;
