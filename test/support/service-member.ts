@@ -111,7 +111,7 @@ export class TypedStream<Request, Response> {
 
   async next(): Promise<Response> {
     const { value, done } = await this.#messages.next();
-    if (done === true) throw new Error("the stream has ended");
+    if (done === true) throw new Error("the stream is over");
     return this.#method.response.decode(value);
   }
 }
