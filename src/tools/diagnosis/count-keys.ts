@@ -1,21 +1,21 @@
 /**
- * Keys by prefix, counted with ordinary requests that carry no values: for members that cannot say what takes how much.
+ * Counts keys by prefix with count-only and keys-only Range requests, for members that do not report their space usage.
  *
- * A folder that has nearly all keys (`/registry/`) says nothing, so it is looked into. Each folder below is found by asking
- * for the first key behind the one before, and counted.
+ * If one folder holds nearly all keys (`/registry/`), its subfolders are counted instead. Each folder is found by
+ * requesting the first key after the previous folder.
  */
 import { emptyBytes, prefixEnd } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { methods } from "../../client/methods.ts";
 
 const slash = 0x2f;
-/** As a key the first there can be, as an end the end of all. */
+/** As `key`, the smallest possible key; as `range_end`, the end of the key space. */
 const zero = new Uint8Array(1);
-const nearlyAll = 0.9;
+const dominantShare = 0.9;
 const levelsMax = 8;
-/** Folders counted, with two requests each. Kubernetes has some 60. */
+/** Each folder costs two requests. Kubernetes has about 60. */
 const foldersMax = 200;
-/** So many keys in a row that are in no folder, and the rest is not looked at. */
+/** The scan stops after this many consecutive keys outside any folder. */
 const plainKeysMax = 10;
 
 export interface KeyCount {
@@ -25,13 +25,13 @@ export interface KeyCount {
 
 export interface KeyCounts {
   readonly keys: number;
-  /** Those with the most keys first. */
+  /** By descending key count. */
   readonly prefixes: readonly KeyCount[];
-  /** False when there may be more of them. */
+  /** False if there may be more prefixes. */
   readonly isComplete: boolean;
 }
 
-/** @throws {ClientError} by rejection. */
+/** @throws {ClientError} */
 export async function countKeys(client: Pick<Client, "call">, timeoutMs: number): Promise<KeyCounts> {
   const counter = new Counter(client, timeoutMs);
   const keys = await counter.count(zero, zero);
@@ -39,7 +39,7 @@ export async function countKeys(client: Pick<Client, "call">, timeoutMs: number)
   for (let level = 0; level < levelsMax; level++) {
     const { prefixes, isComplete } = await counter.foldersOf(parent.prefix);
     if (prefixes.length === 0) break;
-    if (prefixes[0].keys < keys * nearlyAll) return { keys, prefixes, isComplete };
+    if (prefixes[0].keys < keys * dominantShare) return { keys, prefixes, isComplete };
     parent = prefixes[0];
   }
   return { keys, prefixes: parent.prefix.length === 0 ? [] : [parent], isComplete: true };

@@ -13,7 +13,7 @@ interface Row {
   readonly bytes: number[];
 }
 
-/** @param reported - of all members, in any order. */
+/** @param reported - the minutes of all members, in any order. */
 export function mergeHeat(reported: readonly HeatMinute[]): PrefixHeatMap {
   if (reported.length === 0) return { minutes: [], rows: [] };
   const starts = reported.map(({ start }) => start);

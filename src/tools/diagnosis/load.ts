@@ -14,7 +14,7 @@ export interface MemberLoad {
   readonly name: string;
   readonly access: StatisticsAccess;
   readonly response: pb.LoadResponse | undefined;
-  /** These two stand in for a missing response. */
+  /** `increase` and `metrics` are the fallback when there is no response. */
   readonly increase: Increase | undefined;
   readonly metrics: Metrics | undefined;
 }

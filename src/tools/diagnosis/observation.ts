@@ -13,12 +13,12 @@ export interface ObservedMember extends SurveyedMember {
   readonly access: StatisticsAccess;
   readonly health: HealthResponse | undefined;
   readonly metrics: Metrics | undefined;
-  /** Those of the window. */
+  /** The history points within the observation window. */
   readonly points: readonly HistoryPoint[];
   readonly clockOffset: ClockOffset | undefined;
   /** From a TLS handshake, for a member without `health`. */
   readonly servedCertificate: CertificateExpiry | undefined;
-  /** Whether it knows a leader and, if it may be asked, has served a linearizable read. */
+  /** Whether it has a leader and, where it can be probed, has served a linearizable read. */
   readonly hasQuorum: boolean;
 }
 

@@ -9,7 +9,7 @@ import { mayServeHttp, type SurveyedMember } from "./survey.ts";
 import type { HistoryPoint } from "./types.ts";
 
 const sampleIntervalMinMs = 1_000;
-const keptMs = 3_600_000;
+const retentionMs = 3_600_000;
 /** `Date` is truncated to whole seconds, and Go's server may format it a moment early. */
 const dateErrorMs = 500;
 
@@ -98,7 +98,7 @@ export class Scraper {
     const { clock } = this.#access;
     const now = countersOf(metrics, clock.monotonic());
     const samples = (this.#samples.get(key) ?? []).filter(
-      ({ startedAt, monotonicMs }) => startedAt === now.startedAt && now.monotonicMs - monotonicMs < keptMs,
+      ({ startedAt, monotonicMs }) => startedAt === now.startedAt && now.monotonicMs - monotonicMs < retentionMs,
     );
     const last = samples.at(-1);
     if (last !== undefined && now.monotonicMs - last.monotonicMs < sampleIntervalMinMs) return;

@@ -1,4 +1,7 @@
-/** What one member says of its space: ours everything, Go's etcd the size of its file and how many keys there are. */
+/**
+ * Reads one member's space usage. quorate reports it in detail; upstream etcd provides only the file size and key
+ * counts.
+ */
 import { ClientError } from "../../client/client-error.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { type Method, methods } from "../../client/methods.ts";
@@ -19,9 +22,9 @@ const usageMethod: Method<UsageRequest, UsageResponse> = {
 export interface MemberSpace {
   readonly endpoint: string;
   readonly status: StatusResponse;
-  /** Infinity without one; undefined when the member does not tell it (before 3.6). */
+  /** Infinity if there is no quota; undefined if the member does not report it (before 3.6). */
   readonly quotaBytes: number | undefined;
-  /** Exactly one of the two is there. */
+  /** Exactly one of `usage` and `counts` is set. */
   readonly usage: UsageResponse | undefined;
   readonly counts: KeyCounts | undefined;
   readonly filling: UsageSummary | undefined;
@@ -29,43 +32,43 @@ export interface MemberSpace {
 
 export interface Question {
   readonly endpoint: string;
-  /** Prefixes and keys to name. */
+  /** The maximum number of prefixes and keys to report. */
   readonly limit: number;
   readonly timeoutMs: number;
 }
 
-/** @throws {ClientError} by rejection. */
+/** @throws {ClientError} */
 export async function askMember(
   client: Pick<Client, "call">,
   { endpoint, limit, timeoutMs }: Question,
 ): Promise<MemberSpace> {
   const status = await client.call(methods.status, {}, { timeoutMs });
-  const told = Number(status.dbSizeQuota);
-  const quotaBytes = told === 0 ? undefined : told < 0 ? Infinity : told;
+  const reportedQuota = Number(status.dbSizeQuota);
+  const quotaBytes = reportedQuota === 0 ? undefined : reportedQuota < 0 ? Infinity : reportedQuota;
   const known = { endpoint, status, quotaBytes };
   try {
     const usage = await client.call(usageMethod, { limit }, { timeoutMs, mayBeMissing: true });
-    return { ...known, usage, counts: undefined, filling: fillingOfUsage(usage, leftBytes(status, quotaBytes, usage)) };
+    return { ...known, usage, counts: undefined, filling: summarize(usage, remainingBytes(status, quotaBytes, usage)) };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== Code.Unimplemented) throw error;
     return { ...known, usage: undefined, counts: await countKeys(client, timeoutMs), filling: undefined };
   }
 }
 
-/** By the quota, and by the volume, where the file can only grow after its free pages are used up. */
-function leftBytes({ dbSize, dbSizeInUse }: StatusResponse, quotaBytes = Infinity, usage: UsageResponse): number {
+/** The space left under the quota and on the volume, whichever is less. Free pages are reused before the file grows. */
+function remainingBytes({ dbSize, dbSizeInUse }: StatusResponse, quotaBytes = Infinity, usage: UsageResponse): number {
   const free = Number(dbSize - dbSizeInUse);
   const onVolume = usage.volumeBytes === 0n ? Infinity : Number(usage.volumeFreeBytes) + free;
   return Math.min(quotaBytes - Number(dbSizeInUse), onVolume);
 }
 
-function fillingOfUsage({ total, bytesPerMinute, prefixes, mainPrefix }: UsageResponse, left: number): UsageSummary {
+function summarize({ total, bytesPerMinute, prefixes, mainPrefix }: UsageResponse, remaining: number): UsageSummary {
   // Older members do not report the main prefix.
   const largest = mainPrefix ?? prefixes.find(({ prefix }) => !isContainer(prefix));
   return summarizeUsage({
     bytes: bytesOfRows(total),
     bytesPerMinute: numberOf(bytesPerMinute),
-    leftBytes: left,
+    leftBytes: remaining,
     largest: largest && {
       prefix: largest.prefix,
       bytes: bytesOfRows(largest.rows),

@@ -74,9 +74,9 @@ export class Surveyor {
     const sources = new Set([...given, ...this.#known.flatMap(({ clientURLs }) => clientURLs)]);
     this.#known = await Promise.any([...sources].map(listFrom)).catch(() => this.#known);
     if (this.#known.length === 0) {
-      return { members: await Promise.all(given.map((one) => unlisted(one, contact(one)))), isComplete: false };
+      return { members: await Promise.all(given.map((one) => surveyEndpoint(one, contact(one)))), isComplete: false };
     }
-    const members = await Promise.all(this.#known.map((member) => listed(member, given, contact)));
+    const members = await Promise.all(this.#known.map((member) => surveyListedMember(member, given, contact)));
     return { members: members.sort((one, other) => one.name.localeCompare(other.name, "en")), isComplete: true };
   }
 
@@ -108,7 +108,7 @@ export class Surveyor {
 }
 
 /** The user's endpoints count too: an advertised URL may not be reachable from here. */
-async function listed(
+async function surveyListedMember(
   { ID, name, clientURLs, isLearner }: Member,
   given: readonly string[],
   contact: (endpoint: string) => Promise<Contact>,
@@ -130,7 +130,7 @@ async function listed(
   }
 }
 
-async function unlisted(endpoint: string, contact: Promise<Contact>): Promise<SurveyedMember> {
+async function surveyEndpoint(endpoint: string, contact: Promise<Contact>): Promise<SurveyedMember> {
   const name = printableEndpoint(endpoint);
   try {
     const { status } = await contact;

@@ -184,11 +184,11 @@ export interface HistoryPoint {
   readonly errors: number;
   readonly receivedBytes: number;
   readonly sentBytes: number;
-  /** Of unary requests; undefined without any. */
+  /** Covers unary requests; undefined if there were none. */
   readonly latencyMeanMs?: number | undefined;
   readonly latencyP99Ms?: number | undefined;
   readonly fsyncs: number;
-  /** Those that took longer than 512 ms. */
+  /** Fsyncs that took longer than 512 ms. */
   readonly slowFsyncs: number;
   readonly fsyncMeanMs?: number | undefined;
   readonly fsyncP99Ms?: number | undefined;

@@ -108,21 +108,22 @@ async function watchUntil(
   let timer: Timer | undefined;
   try {
     await new Promise<void>((resolve, reject) => {
-      let heardAt = clock.monotonic();
-      let isOver = false;
+      let lastResponseMs = clock.monotonic();
+      let isFinished = false;
       const poll = (): void => {
         const text = `the member sent no history for ${silenceMs / 1000} s`;
-        if (clock.monotonic() - heardAt > silenceMs) return reject(new ClientError(Code.DeadlineExceeded, text, text));
+        if (clock.monotonic() - lastResponseMs > silenceMs)
+          return reject(new ClientError(Code.DeadlineExceeded, text, text));
         void watches.requestProgress();
         timer = clock.setTimer(poll, progressIntervalMs);
       };
       const response = (each: WatchResponse): void => {
-        heardAt = clock.monotonic();
+        lastResponseMs = clock.monotonic();
         try {
-          isOver ||= isDone(each);
-          if (isOver) resolve();
+          isFinished ||= isDone(each);
+          if (isFinished) resolve();
         } catch (error) {
-          isOver = true;
+          isFinished = true;
           reject(error);
         }
       };

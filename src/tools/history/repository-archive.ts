@@ -63,7 +63,7 @@ export class RepositoryArchive implements Archive {
   async revisionAt(timeMs: number): Promise<bigint> {
     const { repository } = this.#options;
     const plan = await planRestore(repository, { kind: "time", timeMs });
-    if (!this.#isOwn(plan)) throw this.#foreign();
+    if (!this.#isOwn(plan)) throw this.#foreignClusterError();
     const revision = await predictRevision(repository, plan);
     if (revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
     return BigInt(revision);
@@ -86,7 +86,7 @@ export class RepositoryArchive implements Archive {
     this.close();
     await tryRemoveAsync(platform.disk, path);
     const plan = await planRestore(repository, { kind: "revision", revision });
-    if (!this.#isOwn(plan)) throw this.#foreign();
+    if (!this.#isOwn(plan)) throw this.#foreignClusterError();
     report(`Reading the backup up to revision ${revision}`);
     await materialize(platform, repository, plan, { path, keepHistory: true, onWarning: report });
     const db = BoltDb.open(platform.disk, path, { readOnly: true });
@@ -107,7 +107,7 @@ export class RepositoryArchive implements Archive {
     ];
     if (all.length === 0) throw new Error(`${store.url} holds no backup`);
     const own = all.filter((span) => this.#isOwn(span));
-    if (own.length === 0) throw this.#foreign();
+    if (own.length === 0) throw this.#foreignClusterError();
     return own;
   }
 
@@ -115,7 +115,7 @@ export class RepositoryArchive implements Archive {
     return this.#options.repository.timeline !== undefined || BigInt(`0x${clusterId}`) === this.#options.clusterId;
   }
 
-  #foreign(): Error {
+  #foreignClusterError(): Error {
     const { repository, clusterId } = this.#options;
     return new Error(
       `the backup in ${repository.store.url} is not of this cluster (${clusterId.toString(16)}); ` +

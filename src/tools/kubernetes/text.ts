@@ -1,4 +1,4 @@
-/** Tells text from binary data. */
+/** Distinguishes text from binary data. */
 import { isUtf8 } from "node:buffer";
 import { asBuffer } from "../../base/bytes.ts";
 

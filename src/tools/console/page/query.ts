@@ -5,7 +5,7 @@ import { type RequestError, requestErrorOf } from "./client.ts";
 const retryMs = 2_000;
 
 export interface Query<Data> {
-  /** Undefined while loading. It remains after an error that may pass. */
+  /** Undefined while loading. Kept after a transient error. */
   readonly data: Data | undefined;
   readonly error: RequestError | undefined;
 }
@@ -13,7 +13,7 @@ export interface Query<Data> {
 export interface QueryOptions<Data> {
   /** Milliseconds between loads, or a function that resolves when it is time to load again. Default: load once. */
   readonly refresh?: number | ((data: Data, signal: AbortSignal) => Promise<void>) | undefined;
-  /** A change loads again while the present data stays on the screen. */
+  /** Changing it reloads the data while the current data stays on the screen. */
   readonly generation?: unknown;
 }
 
@@ -50,9 +50,14 @@ export function useQuery<Data>(
       } catch (thrown) {
         if (signal.aborted) return false;
         const error = requestErrorOf(thrown);
-        const mayPass = error.kind === "unreachable" || error.kind === "offline";
-        setState((old) => ({ id, data: mayPass && old?.id === id ? old.data : undefined, error, isComplete: false }));
-        if (!mayPass && refresh === undefined) return false;
+        const isTransient = error.kind === "unreachable" || error.kind === "offline";
+        setState((old) => ({
+          id,
+          data: isTransient && old?.id === id ? old.data : undefined,
+          error,
+          isComplete: false,
+        }));
+        if (!isTransient && refresh === undefined) return false;
         await pause(retryMs);
       }
       return !signal.aborted;

@@ -1,8 +1,9 @@
 /**
  * Pages of the key tree and of search results.
  *
- * The tree is read by a skip scan: one batch of keys, then on from the end of the last folder in it. Upstream etcd visits
- * the whole remaining range for each request, so a call also ends after a time budget and returns where to continue.
+ * The tree is read by a skip scan: read one batch of keys, then continue after the last folder in it. Upstream etcd
+ * visits the whole remaining range for each request, so a call also ends after a time budget and returns where to
+ * continue.
  */
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import type { ByteString, Entry, Listing, ListRequest, Name } from "../api.ts";

@@ -104,7 +104,7 @@ export async function readHistory(reader: Reader, key: ByteString, before: numbe
   };
 }
 
-/** What the change at `revision` did. */
+/** The diff between the version written at `revision` and the previous version. */
 export async function readDiff(
   reader: Reader,
   { key, revision, ...options }: { key: ByteString; revision: number } & ViewOptions,

@@ -13,7 +13,7 @@ export class Reader {
   readonly options: { readonly timeoutMs: number; readonly signal: AbortSignal };
   /** Whether a member responded without confirming that its data is current. */
   isStale = false;
-  /** Of the first response. Later responses may include later changes. */
+  /** The revision of the first response. Later responses may include later changes. */
   revision = 0;
 
   private constructor(client: Client, timeoutMs: number, signal: AbortSignal) {

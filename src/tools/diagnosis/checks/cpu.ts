@@ -9,7 +9,7 @@ const lateHeartbeats = 2;
 const stallsMin = 3;
 const stalledShareMax = 0.02;
 const runQueueShareMax = 0.5;
-/** A start is busy, and says little about the machine. */
+/** Startup is CPU-heavy, so a shorter observation is not representative. */
 const observedSecondsMin = 10;
 
 export function checkCpu(observation: Observation): Finding[] {

@@ -6,7 +6,7 @@ import type { Finding } from "../types.ts";
 import { moveLeaderCommands, replaceCommand } from "./remedies.ts";
 
 const meanMaxMs = 50;
-/** Fewer say nothing about the disk. */
+/** Fewer fsyncs are not a meaningful sample. */
 const fsyncsMin = 5;
 /** Upstream's alert fires when the 99th percentile exceeds half a second. */
 const slowShareMax = 0.01;

@@ -8,7 +8,7 @@ const periodMs = 15 * 60_000;
 const listedChangesMax = 5;
 
 interface Elections {
-  /** In one period. */
+  /** Leader changes within `periodMs`. */
   readonly count: number;
   readonly losers: readonly string[];
   readonly evidence: readonly string[];
@@ -18,7 +18,9 @@ export function checkElections(observation: Observation): Finding[] {
   // A member's own record is preferred to an average.
   const recorded = observation.members.filter(({ health }) => health !== undefined);
   const [most] = (recorded.length > 0 ? recorded : observation.members)
-    .map((member) => (member.health === undefined ? averaged(member, observation) : listed(member, observation)))
+    .map((member) =>
+      member.health === undefined ? averageElections(member, observation) : recordedElections(member, observation),
+    )
     .sort((one, other) => other.count - one.count);
   if (most === undefined || most.count < changesMin) return [];
   const losers = most.losers.length === 0 ? "" : `; ${listNames(most.losers)} lost leadership most often`;
@@ -37,7 +39,7 @@ export function checkElections(observation: Observation): Finding[] {
   ];
 }
 
-function listed({ health }: ObservedMember, observation: Observation): Elections {
+function recordedElections({ health }: ObservedMember, observation: Observation): Elections {
   const changes = health!.leaderChanges
     .filter(({ at }) => at > health!.now - periodMs)
     .map(({ at, from, to }) => ({ at, from: nameOf(from, observation), to: nameOf(to, observation) }));
@@ -52,7 +54,7 @@ function listed({ health }: ObservedMember, observation: Observation): Elections
 }
 
 /** The counter includes the first leader that the member saw. */
-function averaged(member: ObservedMember, observation: Observation): Elections {
+function averageElections(member: ObservedMember, observation: Observation): Elections {
   const changes = (member.metrics?.value("etcd_server_leader_changes_seen_total") ?? 1) - 1;
   const uptimeMs = nowOf(member, observation) - (startedAtOf(member) ?? 0);
   return {

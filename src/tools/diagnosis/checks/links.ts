@@ -5,7 +5,7 @@ import { duration } from "../text.ts";
 import type { Finding } from "../types.ts";
 import { moveLeaderCommands } from "./remedies.ts";
 
-/** Upstream members do not report theirs. */
+/** Upstream members do not report their heartbeat interval. */
 const defaultHeartbeatMs = 100;
 const probesMin = 2;
 

@@ -1,4 +1,4 @@
-/** Who uses the cluster, and what is slow? */
+/** The Load screen: traffic by client, prefix and method, slow requests and watchers. */
 import { useState } from "preact/hooks";
 import type { LoadOrder, LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";

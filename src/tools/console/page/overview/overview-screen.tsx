@@ -1,4 +1,4 @@
-/** Is the cluster healthy? Findings first, then members, charts and backups. */
+/** The Overview screen: findings first, then members, charts and backups. */
 import type { Diagnosis, Finding, MemberSummary } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
 import { Badge, Bar, Card, Command } from "../components/controls.tsx";

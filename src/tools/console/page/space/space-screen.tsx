@@ -1,4 +1,7 @@
-/** What fills the database, and when will it be full? Members scan their index for this, so it is loaded on request. */
+/**
+ * The Space screen: what fills the database and when it will be full. Members scan their index for this, so it does not
+ * refresh automatically.
+ */
 import { useState } from "preact/hooks";
 import type { Space, SpacePart } from "../../api.ts";
 import { call } from "../client.ts";
