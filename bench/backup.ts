@@ -33,7 +33,7 @@ const writesPerSecond = 1_000;
 const warmUpMs = 10_000;
 const keys = 5_000;
 const compactionWrites = 10_000;
-const within = { timeoutMs: 60_000 };
+const callOptions = { timeoutMs: 60_000 };
 const noise = randomBytes(1 << 20).toString("hex");
 
 /** 1 KiB values that compress to about half. */
@@ -43,10 +43,10 @@ async function write(client: Client, number: number): Promise<number> {
     key: Buffer.from(`/registry/pods/default/pod-${number % keys}`),
     value: Buffer.from(noise.slice(start, start + 1024)),
   };
-  return Number((await client.call(methods.put, pair, within)).header?.revision);
+  return Number((await client.call(methods.put, pair, callOptions)).header?.revision);
 }
 
-export async function measureBackup(ours: Contender, options: BackupOptions, note: Note): Promise<void> {
+export async function measureBackup(quorate: Contender, options: BackupOptions, note: Note): Promise<void> {
   const { store } = options;
   if (store !== "directory" && store !== "SeaweedFS") throw new Error("--backup-store is directory or SeaweedFS");
   const work = mkdtempSync(join(options.work, "backup-"));
@@ -54,33 +54,33 @@ export async function measureBackup(ours: Contender, options: BackupOptions, not
   if (server !== undefined) Object.assign(process.env, awsEnvironment, { AWS_ENDPOINT_URL: server.endpoint });
   const root = server === undefined ? work : `s3://${bucket}`;
   try {
-    await measureCost(ours, { ...options, work }, `${root}/cost`, note);
-    await measureReplay(ours, { ...options, work }, `${root}/replay`, note);
+    await measureCost(quorate, { ...options, work }, `${root}/cost`, note);
+    await measureReplay(quorate, { ...options, work }, `${root}/replay`, note);
   } finally {
     await server?.stop();
     rmSync(work, { recursive: true });
   }
 }
 
-function withBackup(ours: Contender, url: string): Contender {
-  return { ...ours, args: [`--quorate-backup-url=${url}`] };
+function withBackup(quorate: Contender, url: string): Contender {
+  return { ...quorate, args: [`--quorate-backup-url=${url}`] };
 }
 
-async function measureCost(ours: Contender, options: BackupOptions, url: string, note: Note): Promise<void> {
-  const plain = await steadyLoad(ours, options);
-  const backed = await steadyLoad(withBackup(ours, url), options);
-  note("writes per second", backed.rate);
+async function measureCost(quorate: Contender, options: BackupOptions, url: string, note: Note): Promise<void> {
+  const plain = await steadyLoad(quorate, options);
+  const backedUp = await steadyLoad(withBackup(quorate, url), options);
+  note("writes per second", backedUp.rate);
   note("CPU µs per write, without", plain.cpuPerWrite);
-  note("CPU µs per write, with", backed.cpuPerWrite);
-  note("CPU, % more (aim: 10)", 100 * (backed.cpuPerWrite / plain.cpuPerWrite - 1), 1);
+  note("CPU µs per write, with", backedUp.cpuPerWrite);
+  note("CPU, % increase (target: 10)", 100 * (backedUp.cpuPerWrite / plain.cpuPerWrite - 1), 1);
   note("p99 ms, without", plain.p99, 2);
-  note("p99 ms, with", backed.p99, 2);
-  note("p99, % more (aim: 10)", 100 * (backed.p99 / plain.p99 - 1), 1);
+  note("p99 ms, with", backedUp.p99, 2);
+  note("p99, % increase (target: 10)", 100 * (backedUp.p99 / plain.p99 - 1), 1);
   const { revision } = await restore(url, options.work, []);
-  const lost = backed.acknowledged.find((each) => each.revision > revision);
+  const lost = backedUp.acknowledged.find((each) => each.revision > revision);
   note(
-    "seconds of acknowledged writes lost (aim: 2)",
-    lost === undefined ? 0 : (backed.killedMs - lost.atMs) / 1000,
+    "seconds of acknowledged writes lost (target: 2)",
+    lost === undefined ? 0 : (backedUp.killedMs - lost.atMs) / 1000,
     2,
   );
 }
@@ -92,13 +92,13 @@ async function steadyLoad(contender: Contender, { work, seconds }: BackupOptions
   const acknowledged: { revision: number; atMs: number; tookMs: number }[] = [];
   const periodMs = (1000 * streams) / writesPerSecond;
   let number = 0;
-  let isOver = false;
+  let isStopped = false;
   const stream = async (position: number): Promise<void> => {
-    for (let dueMs = performance.now() + (position * periodMs) / streams; !isOver; dueMs += periodMs) {
+    for (let dueMs = performance.now() + (position * periodMs) / streams; !isStopped; dueMs += periodMs) {
       await sleep(Math.max(0, dueMs - performance.now()));
       const startedMs = performance.now();
       const revision = await write(client, number++).catch((error: unknown) => {
-        if (!isOver) throw error;
+        if (!isStopped) throw error;
       });
       if (revision !== undefined)
         acknowledged.push({ revision, atMs: performance.now(), tookMs: performance.now() - startedMs });
@@ -115,7 +115,7 @@ async function steadyLoad(contender: Contender, { work, seconds }: BackupOptions
     .sort((a, b) => a - b);
   // The kill falls anywhere between two uploads.
   await sleep(Math.random() * 1000);
-  isOver = true;
+  isStopped = true;
   const killedMs = performance.now();
   await cluster.stop("SIGKILL");
   client.close();
@@ -130,8 +130,13 @@ async function steadyLoad(contender: Contender, { work, seconds }: BackupOptions
   };
 }
 
-async function measureReplay(ours: Contender, { work, writes }: BackupOptions, url: string, note: Note): Promise<void> {
-  const server = await RunningServer.start(withBackup(ours, url), work);
+async function measureReplay(
+  quorate: Contender,
+  { work, writes }: BackupOptions,
+  url: string,
+  note: Note,
+): Promise<void> {
+  const server = await RunningServer.start(withBackup(quorate, url), work);
   const client = connect(server.port);
   const gauge = async (name: string): Promise<number> => {
     const text = await (await fetch(`http://127.0.0.1:${server.port}/metrics`)).text();
@@ -142,7 +147,8 @@ async function measureReplay(ours: Contender, { work, writes }: BackupOptions, u
   const fill = async (): Promise<void> => {
     while (next < writes) {
       const revision = await write(client, next++);
-      if (revision % compactionWrites === 0) await client.call(methods.compact, { revision: BigInt(revision) }, within);
+      if (revision % compactionWrites === 0)
+        await client.call(methods.compact, { revision: BigInt(revision) }, callOptions);
     }
   };
   await Promise.all(Array.from({ length: 256 }, fill));
@@ -151,21 +157,21 @@ async function measureReplay(ours: Contender, { work, writes }: BackupOptions, u
   await server.stop();
   const quarter = await restore(url, work, [`--to-revision=${Math.floor(writes / 4)}`]);
   const all = await restore(url, work, []);
-  note("replay, writes per second (aim: 20000)", all.replayed / all.seconds);
+  note("replay, writes per second (target: 20000)", all.replayed / all.seconds);
   note("replay, writes per CPU second", all.replayed / all.cpuSeconds);
   note("restore of a quarter of the changes, peak MB", quarter.peakBytes / 2 ** 20);
   note("restore of all changes, peak MB", all.peakBytes / 2 ** 20);
 }
 
-/** Measures the whole command, with its start and the download of the base. */
+/** Measures the whole command, including its startup and the download of the base snapshot. */
 async function restore(url: string, work: string, flags: readonly string[]) {
   const dataDir = join(work, "restored");
   const startedMs = performance.now();
   const args = ["bin/quorate", "restore", `--from=${url}`, `--data-dir=${dataDir}`, "-w=json", ...flags];
   const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe"] });
-  const printed = { stdout: "", stderr: "" };
+  const output = { stdout: "", stderr: "" };
   for (const name of ["stdout", "stderr"] as const)
-    child[name].on("data", (chunk: Buffer) => (printed[name] += chunk.toString()));
+    child[name].on("data", (chunk: Buffer) => (output[name] += chunk.toString()));
   let [peakBytes, cpuSeconds] = [0, 0];
   const sampler = setInterval(() => {
     const peak = /VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${child.pid}/status`, "utf8"));
@@ -176,8 +182,8 @@ async function restore(url: string, work: string, flags: readonly string[]) {
   child.once("exit", () => clearInterval(sampler));
   await once(child, "close");
   const seconds = (performance.now() - startedMs) / 1000;
-  if (child.exitCode !== 0) throw new Error(printed.stderr);
+  if (child.exitCode !== 0) throw new Error(output.stderr);
   rmSync(dataDir, { recursive: true });
-  const { revision, base } = JSON.parse(printed.stdout) as { revision: number; base: { revision: number } };
+  const { revision, base } = JSON.parse(output.stdout) as { revision: number; base: { revision: number } };
   return { revision, replayed: revision - base.revision, seconds, cpuSeconds, peakBytes };
 }

@@ -107,7 +107,7 @@ async function measure(library: string, endpoint: string): Promise<Rates[]> {
 }
 
 async function compare(command: string): Promise<void> {
-  const server = await RunningServer.start({ name: "ours", command, args: [] }, tmpdir());
+  const server = await RunningServer.start({ name: "quorate", command, args: [] }, tmpdir());
   const results = libraries.map((): Rates[][] => []);
   try {
     for (let round = 0; round < rounds; round++) {
@@ -123,10 +123,10 @@ async function compare(command: string): Promise<void> {
   console.log("|---|---|---|---|---|---|---|");
   for (const [index, { name }] of workloads.entries()) {
     const cells = (["perSecond", "perCpuSecond"] as const).flatMap((rate) => {
-      const [ours, theirs] = results.map(
+      const [quorate, etcd3] = results.map(
         (runs) => runs.map((run) => run[index][rate]).sort((a, b) => a - b)[rounds >> 1],
       );
-      return [Math.round(ours), Math.round(theirs), (ours / theirs).toFixed(1)];
+      return [Math.round(quorate), Math.round(etcd3), (quorate / etcd3).toFixed(1)];
     });
     console.log(`| ${[name, ...cells].join(" | ")} |`);
   }

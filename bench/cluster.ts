@@ -1,4 +1,4 @@
-/** A cluster under test: members of one contender on this machine, its leader known, and how long it is without one. */
+/** A local cluster of one contender. Tracks the leader and measures failover time. */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -9,9 +9,9 @@ import { connect } from "./connect.ts";
 import { type Contender, type Servers, type Place, RunningServer, type TlsFiles } from "./servers.ts";
 import { freePorts } from "../test/support/process.ts";
 
-/** Longest time until a new leader is waited for. */
+/** The maximum wait for a new leader. */
 const leaderTimeoutMs = 30_000;
-/** Between two attempts to write while there is no leader, and the time that each has. */
+/** The interval between write attempts while there is no leader, and the timeout of each attempt. */
 const attemptEveryMs = 10;
 const attemptTimeoutMs = 300;
 
@@ -32,14 +32,14 @@ interface Member {
 export class RunningCluster {
   readonly startMs: number;
   readonly #contender: Contender;
-  readonly #doors: Servers;
+  readonly #listeners: Servers;
   readonly #folder: string;
   /** The leader comes first as of the last {@link findLeader}. */
   #members: Member[];
 
-  private constructor(contender: Contender, doors: Servers, folder: string, members: Member[], startMs: number) {
+  private constructor(contender: Contender, listeners: Servers, folder: string, members: Member[], startMs: number) {
     this.#contender = contender;
-    this.#doors = doors;
+    this.#listeners = listeners;
     this.#folder = folder;
     this.#members = members;
     this.startMs = startMs;
@@ -49,12 +49,12 @@ export class RunningCluster {
     contender: Contender,
     base: string,
     count: number,
-    doors: Servers,
+    listeners: Servers,
     seed?: Seed,
   ): Promise<RunningCluster> {
     const folder = mkdtempSync(join(base, `bench-${contender.name}-`));
     const ports = await freePorts(3 * count);
-    const scheme = doors.isMutual === true ? "https" : "http";
+    const scheme = listeners.isMutual === true ? "https" : "http";
     const peerUrls = ports.slice(2 * count).map((port) => `${scheme}://127.0.0.1:${port}`);
     const initialCluster = peerUrls.map((url, index) => `m${index}=${url}`).join(",");
     const started = performance.now();
@@ -68,17 +68,19 @@ export class RunningCluster {
           peerUrl,
           initialCluster,
         };
-        const own = join(folder, place.name);
-        if (seed !== undefined) await restore(seed, own, place);
+        const memberFolder = join(folder, place.name);
+        if (seed !== undefined) await restore(seed, memberFolder, place);
         return {
           place,
-          folder: own,
-          server: await RunningServer.startAt(contender, own, place, doors, (server) => spawned.push(server)),
+          folder: memberFolder,
+          server: await RunningServer.startAt(contender, memberFolder, place, listeners, (server) =>
+            spawned.push(server),
+          ),
         };
       }),
     );
     try {
-      const cluster = new RunningCluster(contender, doors, folder, await starting, performance.now() - started);
+      const cluster = new RunningCluster(contender, listeners, folder, await starting, performance.now() - started);
       await cluster.findLeader();
       return cluster;
     } catch (error) {
@@ -110,45 +112,45 @@ export class RunningCluster {
     const member = this.#members[1];
     await member.server.stop({ keep: true, signal: "SIGKILL" });
     const adopt = (server: RunningServer): void => void (member.server = server);
-    return () => RunningServer.startAt(this.#contender, member.folder, member.place, this.#doors, adopt);
+    return () => RunningServer.startAt(this.#contender, member.folder, member.place, this.#listeners, adopt);
   }
 
-  /** Of all members together. */
+  /** The sum over all members. */
   cpuSeconds(): number {
     return this.#members.reduce((sum, { server }) => sum + server.cpuSeconds(), 0);
   }
 
-  /** Of the member that holds most. */
+  /** The maximum over all members. */
   memory(): { now: number; peak: number; anonymous: number } {
     const all = this.#members.map(({ server }) => server.memory());
     const largest = (name: keyof (typeof all)[number]): number => Math.max(...all.map((each) => each[name]));
     return { now: largest("now"), peak: largest("peak"), anonymous: largest("anonymous") };
   }
 
-  /** Kills the leader, measures until another member has acknowledged a write, and starts the killed one again. */
+  /** Kills the leader and later restarts it. @returns the milliseconds until another member acknowledged a write. */
   async failOver(): Promise<number> {
     await this.findLeader();
     const [leader, ...others] = this.#members;
-    const clients = others.map(({ place }) => connect(place.port, { tls: this.#doors.tls }));
-    // They are connected: what is measured is the cluster.
+    const clients = others.map(({ place }) => connect(place.port, { tls: this.#listeners.tls }));
+    // Connect first, so that connection setup is not measured.
     await Promise.all(clients.map((client) => client.call(methods.status, {})));
     const killed = leader.server.stop({ keep: true, signal: "SIGKILL" });
     const started = performance.now();
-    const over = new AbortController();
-    const tookMs = await Promise.any(clients.map((client) => untilWritten(client, started, over.signal)));
-    over.abort();
+    const finished = new AbortController();
+    const tookMs = await Promise.any(clients.map((client) => timeToFirstWrite(client, started, finished.signal)));
+    finished.abort();
     await killed;
     for (const client of clients) client.close();
-    leader.server = await RunningServer.startAt(this.#contender, leader.folder, leader.place, this.#doors);
+    leader.server = await RunningServer.startAt(this.#contender, leader.folder, leader.place, this.#listeners);
     return tookMs;
   }
 
   async findLeader(): Promise<void> {
     const deadline = performance.now() + leaderTimeoutMs;
     while (performance.now() < deadline) {
-      const { tls } = this.#doors;
-      const leads = await Promise.all(this.ports.map((port) => isLeader(port, tls).catch(() => false)));
-      const index = leads.indexOf(true);
+      const { tls } = this.#listeners;
+      const leaderFlags = await Promise.all(this.ports.map((port) => isLeader(port, tls).catch(() => false)));
+      const index = leaderFlags.indexOf(true);
       if (index >= 0) {
         this.#members = [this.#members[index], ...this.#members.filter((_, other) => other !== index)];
         return;
@@ -186,15 +188,18 @@ async function isLeader(port: number, tls: TlsFiles | undefined): Promise<boolea
   }
 }
 
-/** Milliseconds since `started` when a write was acknowledged. Attempts overlap: one that came too early hangs or fails. */
-function untilWritten(client: Client, started: number, over: AbortSignal): Promise<number> {
+/**
+ * @returns the milliseconds from `started` to the first acknowledged write. Attempts overlap because an early one can
+ * hang.
+ */
+function timeToFirstWrite(client: Client, started: number, finished: AbortSignal): Promise<number> {
   const pair = { key: Buffer.from("failover"), value: Buffer.from("v") };
   return new Promise((resolve, reject) => {
     const timer = setInterval(() => {
-      if (over.aborted) return clearInterval(timer);
+      if (finished.aborted) return clearInterval(timer);
       if (performance.now() - started > leaderTimeoutMs) {
         clearInterval(timer);
-        reject(new Error("nothing could be written after the leader was killed"));
+        reject(new Error("no write succeeded after the leader was killed"));
       }
       client.call(methods.put, pair, { timeoutMs: attemptTimeoutMs }).then(
         () => {

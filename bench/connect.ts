@@ -1,4 +1,4 @@
-/** A client of ours to a member on this machine, which is not shown what the client logs. The caller closes it. */
+/** Creates a quorate client, with logging off, for a local member. The caller closes it. */
 import { Client } from "../src/client/tools/client.ts";
 import { createNodePlatform, createStderrLogger } from "../src/platform/node/index.ts";
 import type { TlsFiles } from "./servers.ts";

@@ -1,6 +1,6 @@
 /**
- * What grows with what: keys, watchers, members. The figure is the CPU of the server (of all members together) per request or
- * event, which a busy machine moves least; beside it memory, and what a start costs.
+ * How cost scales with the number of keys, watchers and members. The main figure is server CPU time (summed over all
+ * members) per request or event, which other load on the machine affects least. Also reports memory and startup cost.
  */
 import type { Job, Result } from "./load.ts";
 import { RunningCluster } from "./cluster.ts";
@@ -10,7 +10,7 @@ import { type Contender, type Servers, RunningServer } from "./servers.ts";
 export interface GrowthOptions {
   readonly contenders: readonly Contender[];
   readonly folder: string;
-  readonly doors: Servers;
+  readonly listeners: Servers;
   readonly seconds: number;
   readonly drive: (job: Job) => Promise<Result>;
   readonly keyCounts: readonly number[];
@@ -20,9 +20,9 @@ export interface GrowthOptions {
 
 type Server = Pick<RunningServer, "ports" | "cpuSeconds" | "memory">;
 
-/** Keys of the tables that do not vary them. */
+/** The key count for the tables that do not vary it. */
 const fewKeys = 20_000;
-/** Until memory has settled after a load. */
+/** The wait for memory to settle after loading. */
 const settleMs = 3_000;
 
 export async function growth(options: GrowthOptions): Promise<void> {
@@ -32,13 +32,23 @@ export async function growth(options: GrowthOptions): Promise<void> {
 }
 
 async function byKeys(options: GrowthOptions): Promise<void> {
-  const { drive, folder, doors } = options;
+  const { drive, folder, listeners } = options;
   const lines = [
-    ["keys", "server", "load µs", "put µs", "range µs", "list-200 µs", "RSS MB", "start CPU ms", "RSS MB, started"],
+    [
+      "keys",
+      "server",
+      "load µs",
+      "put µs",
+      "range µs",
+      "list-200 µs",
+      "RSS MB",
+      "start CPU ms",
+      "RSS MB after restart",
+    ],
   ];
   for (const keys of options.keyCounts) {
     for (const contender of options.contenders) {
-      const server = await RunningServer.start(contender, folder, undefined, doors);
+      const server = await RunningServer.start(contender, folder, undefined, listeners);
       const loaded = await load(server, keys, drive);
       await new Promise((resolve) => setTimeout(resolve, settleMs));
       const rss = server.memory().now;
@@ -47,10 +57,10 @@ async function byKeys(options: GrowthOptions): Promise<void> {
       const range = await measure({ operation: "range" });
       const list = await measure({ operation: "list", streams: 10, limit: 200 });
       await server.stop({ keep: true });
-      const again = await RunningServer.start(contender, folder, server.folder, doors);
-      const startMs = again.cpuSeconds() * 1000;
-      const rssStarted = again.memory().now;
-      await again.stop();
+      const restarted = await RunningServer.start(contender, folder, server.folder, listeners);
+      const startMs = restarted.cpuSeconds() * 1000;
+      const rssStarted = restarted.memory().now;
+      await restarted.stop();
       const counts = [String(keys), contender.name, loaded.toFixed(1), put, range, list];
       lines.push([...counts, mebibytes(rss), startMs.toFixed(0), mebibytes(rssStarted)]);
       console.log(`  ${lines.at(-1)?.join(" ")}`);
@@ -59,16 +69,16 @@ async function byKeys(options: GrowthOptions): Promise<void> {
   print(lines);
 }
 
-/** `to all`: every watcher gets every event. `beside`: each watches a key of its own that nobody writes. */
+/** `fan-out`: every watcher receives every event. `idle`: each watcher watches its own key, which is never written. */
 async function byWatchers(options: GrowthOptions): Promise<void> {
-  const lines = [["watchers", "server", "to all: µs an event", "beside: µs a put", "RSS MB at most"]];
+  const lines = [["watchers", "server", "fan-out: µs per event", "idle: µs per put", "peak RSS MB"]];
   for (const watchers of options.watcherCounts) {
     for (const contender of options.contenders) {
-      const server = await RunningServer.start(contender, options.folder, undefined, options.doors);
+      const server = await RunningServer.start(contender, options.folder, undefined, options.listeners);
       await load(server, fewKeys, options.drive);
-      const toAll = await cost(options, server, { operation: "watch", streams: watchers }, fewKeys);
-      const beside = await cost(options, server, { operation: "put", watchers }, fewKeys);
-      lines.push([String(watchers), contender.name, toAll, beside, mebibytes(server.memory().peak)]);
+      const fanOut = await cost(options, server, { operation: "watch", streams: watchers }, fewKeys);
+      const idle = await cost(options, server, { operation: "put", watchers }, fewKeys);
+      lines.push([String(watchers), contender.name, fanOut, idle, mebibytes(server.memory().peak)]);
       console.log(`  ${lines.at(-1)?.join(" ")}`);
       await server.stop();
     }
@@ -77,10 +87,10 @@ async function byWatchers(options: GrowthOptions): Promise<void> {
 }
 
 async function byMembers(options: GrowthOptions): Promise<void> {
-  const lines = [["members", "server", "put µs", "range µs", "RSS MB at most"]];
+  const lines = [["members", "server", "put µs", "range µs", "peak RSS MB"]];
   for (const members of options.memberCounts) {
     for (const contender of options.contenders) {
-      const cluster = await RunningCluster.start(contender, options.folder, members, options.doors);
+      const cluster = await RunningCluster.start(contender, options.folder, members, options.listeners);
       await load(cluster, fewKeys, options.drive);
       const put = await cost(options, cluster, { operation: "put" }, fewKeys);
       const range = await cost(options, cluster, { operation: "range" }, fewKeys);
@@ -92,14 +102,17 @@ async function byMembers(options: GrowthOptions): Promise<void> {
   print(lines);
 }
 
-/** Microseconds of CPU per key. */
+/** @returns microseconds of CPU per key. */
 async function load(server: Server, keys: number, drive: GrowthOptions["drive"]): Promise<number> {
   const before = server.cpuSeconds();
   await drive({ operation: "load", ports: server.ports, streams: 500, connections: 10, seconds: 0, keys });
   return ((server.cpuSeconds() - before) * 1e6) / keys;
 }
 
-/** Microseconds of the server's CPU per operation. The load's warm-up costs as much per second as the rest. */
+/**
+ * @returns microseconds of server CPU per operation. Assumes that the warm-up costs as much per second as the measured
+ * time.
+ */
 async function cost(
   { drive, seconds }: GrowthOptions,
   server: Server,
@@ -107,7 +120,7 @@ async function cost(
   keys: number,
 ): Promise<string> {
   const before = server.cpuSeconds();
-  const all: Job = {
+  const fullJob: Job = {
     ports: server.ports,
     streams: 100,
     connections: Math.min(10, job.streams ?? 10),
@@ -115,7 +128,7 @@ async function cost(
     keys,
     ...job,
   };
-  const result = await drive(all);
+  const result = await drive(fullJob);
   const cpu = server.cpuSeconds() - before;
   return ((cpu * (result.seconds / (result.seconds + 0.5)) * 1e6) / result.count).toFixed(1);
 }

@@ -1,9 +1,10 @@
 /**
- * Cost of the gRPC layer alone, compared with node:http2: a unary echo server in this process, driven by a raw HTTP/2 load in a child process.
+ * Cost of the gRPC layer alone, compared with node:http2: a unary echo server in this process, driven by a raw HTTP/2
+ * load in a child process.
  *
  *     node scripts/run-ts.mjs bench/grpc-echo.ts [seconds]
  *
- * Prints requests per second, and microseconds of this process' CPU per request, which is the number that counts.
+ * Prints requests per second and, as the main figure, microseconds of this process's CPU per request.
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
@@ -98,7 +99,7 @@ async function measure(server: EchoServer, seconds: number): Promise<void> {
   await server.close();
 }
 
-/** One request at a time; the next one starts when the answer is complete. */
+/** One request at a time; the next one starts when the response is complete. */
 class EchoStream extends Http2Stream {
   readonly #next: () => void;
 

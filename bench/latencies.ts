@@ -1,4 +1,4 @@
-/** Latencies of one run: counts per microsecond up to 200 ms, then per millisecond, so that recording costs an increment. */
+/** The latency histogram of one run: 1 µs buckets up to 200 ms, then 1 ms buckets, so that recording costs one increment. */
 const fineMax = 200_000;
 const coarseMax = 60_000;
 
@@ -14,7 +14,7 @@ export class Latencies {
     this.count++;
   }
 
-  /** Milliseconds below which `share` of the values lie. */
+  /** In milliseconds. `share` is between 0 and 1. */
   percentile(share: number): number {
     let left = Math.ceil(this.count * share);
     for (let us = 0; us < fineMax; us++) {

@@ -1,6 +1,6 @@
 /**
- * npm run bench:limits: what the machine allows, beside what a member does in the same minutes: appends with fdatasync as fast
- * as the disk takes them, one after the other; and the echo of frames without anything behind (bench/grpc-echo.ts).
+ * npm run bench:limits: the machine's upper bounds, to compare with a member measured at about the same time:
+ * sequential appends with fdatasync, and a gRPC echo without a store (bench/grpc-echo.ts).
  *
  *     npm run bench:limits -- [--folder DIR] [--seconds N]
  */
@@ -18,36 +18,36 @@ mkdirSync(options.folder, { recursive: true });
 const work = mkdtempSync(join(options.folder, "quorate-limits-"));
 process.on("exit", () => rmSync(work, { recursive: true, force: true }));
 
-/** One write behind the other, each with its sync, as a log with one client at a time does. */
-async function syncs(bytes: number): Promise<void> {
+/** Sequential writes, each followed by fdatasync, as the WAL does for a single client. */
+async function measureFsyncs(bytes: number): Promise<void> {
   const file = openSync(join(work, "log"), "w");
   const data = Buffer.alloc(bytes, 1);
   const latencies = new Latencies();
-  // The place is allocated beforehand, as a segment's is: what is synced is data alone.
+  // Preallocate the file like a WAL segment, so that fdatasync has no metadata to flush.
   const positions = 1024;
-  for (let at = 0; at < positions; at++) await written(file, data, at * bytes);
-  await synced(file);
-  const until = performance.now() + Number(options.seconds) * 1000;
-  for (let count = 0; performance.now() < until; count++) {
+  for (let at = 0; at < positions; at++) await writeAt(file, data, at * bytes);
+  await dataSync(file);
+  const deadline = performance.now() + Number(options.seconds) * 1000;
+  for (let count = 0; performance.now() < deadline; count++) {
     const started = performance.now();
-    await written(file, data, (count % positions) * bytes);
-    await synced(file);
+    await writeAt(file, data, (count % positions) * bytes);
+    await dataSync(file);
     latencies.record(performance.now() - started);
   }
   closeSync(file);
   const rate = latencies.count / Number(options.seconds);
-  const [median, high] = [0.5, 0.99].map((share) => latencies.percentile(share).toFixed(2));
-  console.log(`write of ${bytes} bytes and fdatasync: ${rate.toFixed(0)}/s, median ${median} ms, p99 ${high} ms`);
+  const [median, p99] = [0.5, 0.99].map((share) => latencies.percentile(share).toFixed(2));
+  console.log(`write of ${bytes} bytes and fdatasync: ${rate.toFixed(0)}/s, median ${median} ms, p99 ${p99} ms`);
 }
 
-function written(file: number, data: Buffer, position: number): Promise<void> {
+function writeAt(file: number, data: Buffer, position: number): Promise<void> {
   return new Promise((resolve, reject) =>
     write(file, data, 0, data.length, position, (error) => (error === null ? resolve() : reject(error))),
   );
 }
 
-function synced(file: number): Promise<void> {
+function dataSync(file: number): Promise<void> {
   return new Promise((resolve, reject) => fdatasync(file, (error) => (error === null ? resolve() : reject(error))));
 }
 
-for (const bytes of [512, 4096, 65_536]) await syncs(bytes);
+for (const bytes of [512, 4096, 65_536]) await measureFsyncs(bytes);

@@ -1,7 +1,7 @@
 /**
- * npm run bench -- --lists: long lists, as API servers ask for them when they start. `RangeStream` of many small and of fewer large pairs, and
- * keys without values. One client at a time, that takes what comes. The memory is what the server had more, at most, than before the first list; and once more
- * for a client that takes 32 MB a second.
+ * npm run bench -- --lists: large lists, as API servers request at startup: `RangeStream` over many small and over
+ * fewer large values, and a keys-only range. One client reads as fast as it can. Memory is the server's peak growth
+ * since before the first list; it is also measured for a client that reads 32 MB per second.
  */
 import type { Job, Result } from "./load.ts";
 import { median, print } from "./report.ts";
@@ -12,7 +12,7 @@ export interface ListsOptions {
   readonly folder: string;
   readonly seconds: number;
   readonly rounds: number;
-  /** Share of the keys that lists are made of; 1 for figures that count. */
+  /** Multiplies the number of keys. Use 1 for figures to publish. */
   readonly scale: number;
   readonly drive: (job: Job, atEdge?: () => void) => Promise<Result>;
 }
@@ -38,15 +38,17 @@ interface Run {
   readonly slowMemoryMb: number;
 }
 
-/** After the load: the server writes on for a moment. */
+/** The wait after loading, during which the server is still writing. */
 const quietMs = 3000;
 const sampleMs = 10;
 const slowSecondsMax = 120;
 
 export async function lists(options: ListsOptions): Promise<void> {
-  const lines = [["list", "ms", "Go", "ratio", "CPU ms", "Go", "memory MB", "Go", "ratio", "slow reader", "Go"]];
-  for (const whole of shapes) {
-    const shape = { ...whole, keys: Math.round(whole.keys * options.scale) };
+  const lines = [
+    ["list", "ms", "etcd", "ratio", "CPU ms", "etcd", "memory MB", "etcd", "ratio", "slow reader", "etcd"],
+  ];
+  for (const fullShape of shapes) {
+    const shape = { ...fullShape, keys: Math.round(fullShape.keys * options.scale) };
     const name = `${shape.operation}, ${shape.keys} of ${shape.valueBytes} bytes`;
     const runs: Run[] = [];
     for (let round = 1; round <= options.rounds; round++) {
@@ -57,25 +59,25 @@ export async function lists(options: ListsOptions): Promise<void> {
         const { msPerList, cpuMsPerList, memoryMb, slowMemoryMb } = run;
         const figures = [msPerList, cpuMsPerList, memoryMb, slowMemoryMb].map((figure) => figure.toFixed(0));
         console.log(
-          `  ${contender.name.padEnd(4)} ${name}: ${figures[0]} ms, CPU ${figures[1]} ms, ${figures[2]} MB more, ${figures[3]} for a slow reader`,
+          `  ${contender.name.padEnd(7)} ${name}: ${figures[0]} ms, CPU ${figures[1]} ms, ${figures[2]} MB of growth, ${figures[3]} for a slow reader`,
         );
       }
     }
     lines.push([name, ...row(runs)]);
   }
   print(lines);
-  console.log("ratio: Go/ours, above 1 is better for ours");
+  console.log("ratio: etcd/quorate; above 1 is better for quorate");
 }
 
 function row(runs: readonly Run[]): string[] {
   const both = (figure: Exclude<keyof Run, "contender">): [number, number] => {
-    const of = (name: Contender["name"]): number =>
+    const medianOf = (name: Contender["name"]): number =>
       median(runs.filter(({ contender }) => contender === name).map((run) => run[figure]));
-    return [of("ours"), of("go")];
+    return [medianOf("quorate"), medianOf("etcd")];
   };
   const [times, cpu, memory] = [both("msPerList"), both("cpuMsPerList"), both("memoryMb")];
   const show = (figures: readonly number[]): string[] => figures.map((figure) => figure.toFixed(0));
-  const ratio = ([ours, go]: readonly number[]): string => `${(go / ours).toFixed(1)}x`;
+  const ratio = ([quorate, etcd]: readonly number[]): string => `${(etcd / quorate).toFixed(1)}x`;
   return [...show(times), ratio(times), ...show(cpu), ...show(memory), ratio(memory), ...show(both("slowMemoryMb"))];
 }
 
@@ -109,14 +111,14 @@ async function measure(options: ListsOptions, shape: Shape, contender: Contender
   }
 }
 
-/** How far the resident memory of the server goes above `before` meanwhile. */
+/** The peak growth of the server's resident memory above `before` while `work` runs. */
 async function growthDuring(
   server: RunningServer,
   before: number,
   work: () => Promise<Result>,
 ): Promise<{ result: Result; memoryMb: number }> {
-  let most = before;
-  const sampler = setInterval(() => (most = Math.max(most, server.memory().now)), sampleMs);
+  let peak = before;
+  const sampler = setInterval(() => (peak = Math.max(peak, server.memory().now)), sampleMs);
   const result = await work().finally(() => clearInterval(sampler));
-  return { result, memoryMb: (most - before) / 2 ** 20 };
+  return { result, memoryMb: (peak - before) / 2 ** 20 };
 }

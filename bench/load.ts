@@ -1,7 +1,7 @@
 /**
- * The load generator, a process of its own: closed loops on raw HTTP/2 streams. One job comes as JSON in the first
- * argument, its result goes as JSON to standard output, in the last line; `measuring` and `measured` stand before it when
- * measuring begins and ends.
+ * The load generator, a separate process that runs closed loops on raw HTTP/2 streams. It takes one job as JSON in the
+ * first argument and prints the result as JSON in the last line of standard output. Before that it prints `measuring`
+ * and `measured` at the start and end of the measurement.
  */
 import { Latencies } from "./latencies.ts";
 import { clock, RawClient } from "./raw-client.ts";
@@ -23,20 +23,20 @@ export interface Job {
     | "keys-only"
     | "slow-list"
     | "slow-range-stream";
-  /** Of the member, or of all members of a cluster, its leader first: connections go to them in turn. */
+  /** The client ports of all members, the leader's first. Connections are distributed round-robin. */
   readonly ports: readonly number[];
   readonly tls?: TlsFiles | undefined;
   readonly streams: number;
   readonly connections: number;
   readonly seconds: number;
   readonly warmUpSeconds?: number | undefined;
-  /** Keys that exist (or are to be made by `load`). */
+  /** The number of keys that exist, or that `load` creates. */
   readonly keys: number;
-  /** Pairs of a `list`. */
+  /** The range limit of a `list`. */
   readonly limit?: number;
-  /** Of what `load` puts. Default: 256. */
+  /** The value size for `load`. Default: 256. */
   readonly valueBytes?: number;
-  /** Of a `put`: so many watchers beside it, each of a key of its own that nobody writes. */
+  /** For `put`: the number of idle watchers, each on its own key that is never written. */
   readonly watchers?: number;
 }
 
@@ -49,31 +49,33 @@ export interface Result {
   readonly max: number;
 }
 
-/** Time before measuring begins, if the job says nothing. */
 const defaultWarmUpSeconds = 0.5;
-/** Different requests made beforehand, spread over all keys; enough not to favour a cache. */
+/**
+ * The maximum number of requests encoded in advance. They are spread over all keys, and numerous enough not to favour a
+ * cache.
+ */
 const poolMax = 100_000;
 
 const kv = (method: string): string => `/etcdserverpb.KV/${method}`;
 
-/** Runs closed loops until told to stop; `issue` starts one operation and calls back when it is done. */
+/** Runs closed loops until the measurement ends. `issue` starts one operation and calls back when it is done. */
 class Loops {
   readonly latencies = new Latencies();
   #isMeasuring = false;
-  #isOver = false;
+  #isStopped = false;
   #measuredSince = 0;
   #measuredMs = 0;
 
   start(slots: number, issue: (slot: number, done: () => void) => void): void {
     for (let slot = 0; slot < slots; slot++) {
       let started = 0;
-      // Made once a loop, not once an operation.
+      // Allocated once per loop instead of once per operation.
       const done = (): void => {
         if (this.#isMeasuring) this.latencies.record(clock.monotonic() - started);
         next();
       };
       const next = (): void => {
-        if (this.#isOver) return;
+        if (this.#isStopped) return;
         started = clock.monotonic();
         issue(slot, done);
       };
@@ -89,7 +91,7 @@ class Loops {
     await sleep(seconds);
     this.#isMeasuring = false;
     this.#measuredMs = clock.monotonic() - this.#measuredSince;
-    this.#isOver = true;
+    this.#isStopped = true;
     process.stdout.write("measured\n");
   }
 
@@ -123,7 +125,7 @@ function pool(count: number, make: (index: number) => Uint8Array): Uint8Array[] 
 
 async function unary(job: Job, path: string, bodies: readonly Uint8Array[]): Promise<Result> {
   const clients = await connect(job);
-  await watchBeside(clients, job.watchers ?? 0);
+  await addIdleWatchers(clients, job.watchers ?? 0);
   const loops = new Loops();
   loops.start(job.streams, (slot, done) =>
     clients[slot % clients.length].unary(path, bodies[random(bodies.length)], done),
@@ -132,18 +134,18 @@ async function unary(job: Job, path: string, bodies: readonly Uint8Array[]): Pro
   return loops.result();
 }
 
-/** Resolves when all are answered. */
-async function watchBeside(clients: readonly RawClient[], count: number): Promise<void> {
-  const one = (index: number): Promise<void> =>
+/** Resolves when all watches are created. */
+async function addIdleWatchers(clients: readonly RawClient[], count: number): Promise<void> {
+  const createWatch = (index: number): Promise<void> =>
     new Promise((resolve) =>
       clients[index % clients.length]
         .stream("/etcdserverpb.Watch/Watch", () => resolve())
         .sendMessage(requests.watch(requests.keyOf(index, "/registry/beside")), false),
     );
-  await Promise.all(Array.from({ length: count }, (_, index) => one(index)));
+  await Promise.all(Array.from({ length: count }, (_, index) => createWatch(index)));
 }
 
-/** Creates a key, updates it four times under its revision, goes on to the next. */
+/** Each stream creates a key, updates it four times guarded by its mod revision, and moves on to the next key. */
 async function txn(job: Job): Promise<Result> {
   const clients = await connect(job);
   const loops = new Loops();
@@ -161,16 +163,16 @@ async function txn(job: Job): Promise<Result> {
     changes: new requests.GuardedPuts(),
   }));
   loops.start(job.streams, (slot, done) => {
-    const own = state[slot];
-    if (own.updates > updatesMax) {
-      own.round++;
-      own.updates = own.revision = 0;
-      own.key = keyIn(slot, own.round);
+    const writer = state[slot];
+    if (writer.updates > updatesMax) {
+      writer.round++;
+      writer.updates = writer.revision = 0;
+      writer.key = keyIn(slot, writer.round);
     }
-    const puts = own.revision === 0 ? own.creates : own.changes;
-    clients[slot % clients.length].write(kv("Txn"), puts.next(own.key, own.revision), (revision) => {
-      own.revision = revision;
-      own.updates++;
+    const puts = writer.revision === 0 ? writer.creates : writer.changes;
+    clients[slot % clients.length].write(kv("Txn"), puts.next(writer.key, writer.revision), (revision) => {
+      writer.revision = revision;
+      writer.updates++;
       done();
     });
   });
@@ -178,30 +180,30 @@ async function txn(job: Job): Promise<Result> {
   return loops.result();
 }
 
-/** One put at a time, over when every watcher has got it. */
+/** One put at a time; a put is complete when every watcher has received its event. */
 async function watch(job: Job): Promise<Result> {
   const clients = await connect(job);
   const key = requests.keyOf(0, "/registry/watched");
   let waiting = job.streams;
   let settle: (() => void) | undefined;
-  const arrived = (): void => {
+  const onEvent = (): void => {
     if (--waiting > 0) return;
     settle?.();
   };
   const created = new Promise<void>((resolve) => (settle = resolve));
   for (let index = 0; index < job.streams; index++) {
     clients[index % clients.length]
-      .stream("/etcdserverpb.Watch/Watch", arrived)
+      .stream("/etcdserverpb.Watch/Watch", onEvent)
       .sendMessage(requests.watch(key), false);
   }
   await created;
-  const putter = await RawClient.connect(job.ports[0], job.tls);
+  const putClient = await RawClient.connect(job.ports[0], job.tls);
   const body = requests.put(key);
   const loops = new Loops();
   loops.start(1, (_slot, done) => {
     waiting = job.streams;
     settle = done;
-    putter.unary(kv("Put"), body, () => undefined);
+    putClient.unary(kv("Put"), body, () => undefined);
   });
   await loops.run(job);
   return loops.result(job.streams);
@@ -218,14 +220,14 @@ async function keepAlive(job: Job): Promise<Result> {
       ),
   );
   await Promise.all(granted);
-  const answered: (() => void)[] = [];
+  const responseCallbacks: (() => void)[] = [];
   const streams = Array.from({ length: job.streams }, (_, slot) =>
-    clients[slot % clients.length].stream("/etcdserverpb.Lease/LeaseKeepAlive", () => answered[slot]()),
+    clients[slot % clients.length].stream("/etcdserverpb.Lease/LeaseKeepAlive", () => responseCallbacks[slot]()),
   );
   const bodies = streams.map((_, slot) => requests.keepAlive(base + BigInt(slot)));
   const loops = new Loops();
   loops.start(job.streams, (slot, done) => {
-    answered[slot] = done;
+    responseCallbacks[slot] = done;
     streams[slot].sendMessage(bodies[slot], false);
   });
   await loops.run(job);
@@ -266,7 +268,10 @@ async function load(job: Job): Promise<Result> {
   };
 }
 
-/** Linearizable ranges of a few clients while others write as fast as the disk lets them; only the ranges are measured. */
+/**
+ * Linearizable ranges from a few clients while other clients write as fast as the disk allows. Only the ranges are
+ * measured.
+ */
 async function rangeUnderWrites(job: Job): Promise<Result> {
   const clients = await connect(job);
   const writers = await connect(job);
@@ -284,20 +289,20 @@ async function rangeUnderWrites(job: Job): Promise<Result> {
   return reads.result();
 }
 
-/** One list of everything, taken at a tenth of what a local network carries; `count` is bytes. */
+/** One list of all keys, read at 32 MiB per second. `count` is in bytes. */
 async function slowList(job: Job, path: string): Promise<Result> {
   const bytesPerSecond = 32 << 20;
   const client = await RawClient.connect(job.ports[0], job.tls);
   const started = clock.monotonic();
   const stream = client.slowUnary(path, requests.list(requests.keyOf(0), 0), bytesPerSecond);
   while (!stream.isComplete && clock.monotonic() - started < job.seconds * 1000) await sleep(0.05);
-  return { count: stream.taken, seconds: (clock.monotonic() - started) / 1000, p50: 0, p99: 0, max: 0 };
+  return { count: stream.consumedBytes, seconds: (clock.monotonic() - started) / 1000, p50: 0, p99: 0, max: 0 };
 }
 
 /**
- * Lists one after the other, until `seconds` are over and there were three; the first one only warms up.
+ * Runs lists sequentially, after one to warm up, for at least `seconds` and at least three times.
  *
- * @param valueBytes - a list that has not so many for each key is not complete.
+ * @param valueBytes - a response with fewer value bytes per key is reported as incomplete.
  */
 async function lists(job: Job, path: string, request: Uint8Array, valueBytes: number): Promise<Result> {
   const [client] = await connect(job);

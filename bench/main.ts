@@ -10,10 +10,10 @@
  *     npm run bench -- --growth [--key-counts 10000,100000,1000000] [--watcher-counts 10,1000,10000] [--member-counts 1,3,5]
  *     npm run bench -- --capacity KEYS | --heartbeats KEYS | --lists
  *
- * All take --go PATH, --contender ours|go and --folder DIR; the default, --matrix and --stalls also take --json FILE.
+ * All take --go PATH, --contender quorate|etcd and --folder DIR; the default, --matrix and --stalls also take --json FILE.
  *
  * --connections each gives every stream its own connection. --split puts HTTP on another listener, which makes upstream's gRPC
- * faster; --tls implies it. With several members, connections go to all members in turn, starting with the leader; CPU time is
+ * faster; --tls implies it. With several members, connections are distributed round-robin, starting with the leader; CPU time is
  * the sum of all members and memory that of the largest. --matrix then kills the leader a few times.
  */
 import { spawn } from "node:child_process";
@@ -21,6 +21,7 @@ import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { contenderName } from "./contender-name.ts";
 import { growth } from "./growth.ts";
 import { heartbeats } from "./heartbeats.ts";
 import { compareNodes } from "./nodes/compare.ts";
@@ -81,20 +82,19 @@ const seconds = Number(options.seconds ?? (options.quick ? 1 : 3));
 const rounds = Number(options.rounds ?? (options.quick ? 1 : 3));
 const keys = Number(options.keys);
 const memberCount = Number(options.members ?? 1);
-/** Kills of the leader in a round. */
-const killsPerRound = 3;
+const leaderKillsPerRound = 3;
 const streamCounts = options.streams.split(",").map(Number);
 const folder = join(options.folder, "quorate-bench");
 mkdirSync(folder, { recursive: true });
 const tls = options.tls ? makeCertificate(folder) : undefined;
-const doors: Servers = { tls, isSplit: options.split || options.tls };
+const listeners: Servers = { tls, isSplit: options.split || options.tls };
 
 interface Scenario {
   readonly name: string;
   readonly operation: Job["operation"];
   readonly streams: readonly number[];
   readonly limit?: number;
-  /** Milliseconds added to every sync of the server. */
+  /** Milliseconds added to every fsync of the server. */
   readonly syncDelayMs?: number;
 }
 
@@ -117,30 +117,30 @@ function contenders(): Contender[] {
 }
 
 function available(peer: string): Contender[] {
-  const ours: Contender = { name: "ours", command: join(options.root, "bin", "etcd"), args: [] };
-  if (options.contender === "ours") return [ours];
+  const quorate: Contender = { name: "quorate", command: join(options.root, "bin", "etcd"), args: [] };
+  if (contenderName(options.contender) === "quorate") return [quorate];
   const path =
     options.go ?? join(process.env["QUORATE_PEERS"] ?? join(options.root, "node_modules", ".cache", "peers"), peer);
   if (!existsSync(path)) {
     console.log(
-      `Go etcd is not at ${path}: run "node scripts/fetch-peers.mjs" or give --go PATH. Measuring ours alone.`,
+      `etcd is not at ${path}: run "node scripts/fetch-peers.mjs" or pass --go PATH. Measuring only quorate.`,
     );
-    return [ours];
+    return [quorate];
   }
-  const go: Contender = { name: "go", command: path, args: [] };
-  return options.contender === "go" ? [go] : [ours, go];
+  const etcd: Contender = { name: "etcd", command: path, args: [] };
+  return contenderName(options.contender) === "etcd" ? [etcd] : [quorate, etcd];
 }
 
 /**
- * Runs one job in a process of its own.
+ * Runs one job in a separate process.
  *
- * @param atEdge - called when the measured time begins, and when it ends.
+ * @param atEdge - called at the start and at the end of the measured time.
  */
 function drive(job: Job, atEdge?: () => void): Promise<Result> {
-  return driveBy("load.mjs", job, atEdge);
+  return runGenerator("load.mjs", job, atEdge);
 }
 
-function driveBy<Result>(generator: string, job: object, atEdge?: () => void): Promise<Result> {
+function runGenerator<Result>(generator: string, job: object, atEdge?: () => void): Promise<Result> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [new URL(generator, import.meta.url).pathname, JSON.stringify(job)], {
       stdio: ["ignore", "pipe", "inherit"],
@@ -155,7 +155,7 @@ function driveBy<Result>(generator: string, job: object, atEdge?: () => void): P
     });
     child.on("close", (code) => {
       if (code === 0) resolve(JSON.parse(output) as Result);
-      else reject(new Error(`the load generator ended with ${code} on ${JSON.stringify(job)}`));
+      else reject(new Error(`the load generator exited with ${code} on ${JSON.stringify(job)}`));
     });
   });
 }
@@ -165,14 +165,14 @@ async function measure(
   scenario: Scenario,
   streams: number,
 ): Promise<Row["runs"][number] | undefined> {
-  // A delay is for one process.
+  // The delay can be injected into a single process only.
   if (scenario.syncDelayMs !== undefined && server instanceof RunningCluster) return undefined;
   const delayed =
     scenario.syncDelayMs === undefined || server instanceof RunningCluster
       ? undefined
       : await delaySyncs(server.pid, scenario.syncDelayMs);
   if (scenario.syncDelayMs !== undefined && delayed === undefined) {
-    console.log("  slow-sync left out: strace is not here or may not trace");
+    console.log("  slow-sync skipped: strace is missing or not permitted to trace");
     return undefined;
   }
   const cpuAtEdges: number[] = [];
@@ -193,15 +193,15 @@ async function measure(
   return { ...result, cpuMicros: ((atEnd - atBegin) * 1e6) / result.count, rss: server.memory().peak };
 }
 
-/** By scenario and streams, as far as the run has come. */
+/** The results so far, by scenario and number of streams. */
 const measured = new Map<string, Row>();
 /** Milliseconds from the kill of a leader to the next acknowledged write, by contender. */
 const failOvers = new Map<string, number[]>();
 
 function start(contender: Contender): Promise<(RunningServer & { startMs: number }) | RunningCluster> {
   return memberCount === 1
-    ? RunningServer.start(contender, folder, undefined, doors)
-    : RunningCluster.start(contender, folder, memberCount, doors);
+    ? RunningServer.start(contender, folder, undefined, listeners)
+    : RunningCluster.start(contender, folder, memberCount, listeners);
 }
 
 async function compare(): Promise<Row[]> {
@@ -231,13 +231,13 @@ async function compare(): Promise<Row[]> {
           row.runs.push({ ...run, contender: contender.name });
           measured.set(id, row);
           console.log(
-            `  ${contender.name.padEnd(4)} ${id.padEnd(18)} ${Math.round(run.count / run.seconds)}/s p99 ${run.p99.toFixed(2)} ms`,
+            `  ${contender.name.padEnd(7)} ${id.padEnd(18)} ${Math.round(run.count / run.seconds)}/s p99 ${run.p99.toFixed(2)} ms`,
           );
         }
       }
       if (server instanceof RunningCluster) {
         const times = failOvers.get(contender.name) ?? [];
-        for (let kill = 0; kill < killsPerRound; kill++) times.push(await server.failOver());
+        for (let kill = 0; kill < leaderKillsPerRound; kill++) times.push(await server.failOver());
         failOvers.set(contender.name, times);
       }
       await server.stop();
@@ -246,11 +246,11 @@ async function compare(): Promise<Row[]> {
   return [...measured.values()];
 }
 
-/** Memory after loading many keys, and time to start on them again. */
+/** Measures memory after loading many keys, and the time to restart with them. */
 async function capacity(count: number): Promise<CapacityRow[]> {
   const rows: CapacityRow[] = [];
   for (const contender of contenders()) {
-    const server = await RunningServer.start(contender, folder, undefined, doors);
+    const server = await RunningServer.start(contender, folder, undefined, listeners);
     console.log(`capacity, ${contender.name}: loading ${count} keys`);
     const loaded = await drive({
       operation: "load",
@@ -264,26 +264,26 @@ async function capacity(count: number): Promise<CapacityRow[]> {
     await new Promise((resolve) => setTimeout(resolve, 3000));
     const memory = server.memory();
     await server.stop({ keep: true });
-    const again = await RunningServer.start(contender, folder, server.folder, doors);
-    const rssAfterStart = again.memory().now;
-    const slow = await slowList(again);
+    const restarted = await RunningServer.start(contender, folder, server.folder, listeners);
+    const rssAfterStart = restarted.memory().now;
+    const slow = await slowList(restarted);
     rows.push({
       contender: contender.name,
       keys: count,
       loadSeconds: loaded.seconds,
       rss: memory.now,
       rssPeak: memory.peak,
-      startMs: again.startMs,
+      startMs: restarted.startMs,
       rssAfterStart,
       slowListRss: slow.rss,
       slowListSeconds: slow.seconds,
     });
-    await again.stop();
+    await restarted.stop();
   }
   return rows;
 }
 
-/** A list of everything to a client that takes 32 MB a second: how long it took, and how far the memory grew meanwhile. */
+/** Lists all keys with a client that reads 32 MB per second. @returns the duration and the server's peak memory growth. */
 async function slowList(server: RunningServer): Promise<{ rss: number; seconds: number }> {
   const before = server.memory().now;
   let highest = before;
@@ -302,7 +302,7 @@ async function slowList(server: RunningServer): Promise<{ rss: number; seconds: 
   return { rss: highest - before, seconds: result.seconds };
 }
 
-// Leaves no server behind; and what was measured by then is worth seeing.
+// Print the partial results. Exiting normally also stops the servers.
 for (const signal of ["SIGINT", "SIGTERM"] as const) {
   process.once(signal, () => {
     printTable([...measured.values()]);
@@ -319,8 +319,8 @@ if (options.nodes !== undefined) {
     members: Number(options.members ?? 3),
     seconds: Number(options.seconds ?? 30),
     rounds,
-    beside: numbers(options.beside),
-    drive: (job, atEdge) => driveBy("nodes-load.mjs", job, atEdge),
+    busyProcessCounts: numbers(options.beside),
+    drive: (job, atEdge) => runGenerator("nodes-load.mjs", job, atEdge),
   });
 } else if (options.stalls) {
   const groups = { operations: Object.keys(operations), triggers: Object.keys(triggers) };
@@ -350,7 +350,7 @@ if (options.nodes !== undefined) {
   await growth({
     contenders: contenders(),
     folder,
-    doors,
+    listeners,
     seconds,
     drive,
     keyCounts: numbers(options["key-counts"]),
@@ -378,7 +378,7 @@ if (options.nodes !== undefined) {
     scale: options.quick ? 0.25 : 1,
     generator: options.generator,
     tracesTail: options.tail,
-    drive: (job) => driveBy("production-load.mjs", job),
+    drive: (job) => runGenerator("production-load.mjs", job),
   });
   if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(samples, null, 1));
 }

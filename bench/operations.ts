@@ -1,17 +1,18 @@
 /**
- * npm run bench:operations: what an operator does, quorate beside Go etcd in one run, interleaved over rounds:
+ * npm run bench:operations: maintenance operations on quorate and upstream etcd, interleaved over several rounds:
  *
- *     restore      etcdutl snapshot restore of one snapshot, each with its own program
- *     snapshot     etcdctl snapshot save (Go's, where it is there) while a client writes: throughput, memory of the server
- *                  beyond what it had, latency of the writes before and meanwhile
- *     defragment   after half of the database was deleted, while a client writes one put after the other: its longest wait
- *     reclaim      after the same, free pages go back while 10 clients write 1,000 puts a second: ours by itself, as the file is
- *                  near its quota, Go's by a defragmentation; latency of the puts before and meanwhile
- *     compaction   of many revisions while 50 clients write 1,000 puts a second: their latency before and meanwhile
+ *     restore      etcdutl snapshot restore of the same snapshot, each server with its own etcdutl
+ *     snapshot     etcdctl snapshot save (upstream's, if available) under writes: throughput, the server's memory
+ *                  growth, and put latency before and during
+ *     defragment   after deleting half of the database, while one client puts sequentially: its longest wait
+ *     reclaim      after the same deletion, free pages are released under 1,000 puts per second from 10 clients:
+ *                  automatically by quorate, as the file is near its quota, and by defragmentation for etcd
+ *     compaction   of many revisions under 1,000 puts per second from 50 clients: put latency before and during
  *     backup       quorate only: the cost, loss and replay speed of continuous backup; see backup.ts
  *
- *     npm run bench:operations -- [--megabytes 1024] [--revisions 1000000] [--rounds 3] [--only restore,snapshot,...]
- *                                 [--peers DIR] [--folder DIR] [--contender ours|go] [--backup-store directory|SeaweedFS]
+ *     npm run bench:operations -- [--megabytes 1024] [--revisions 1000000] [--rounds 3]
+ *                                 [--only restore,snapshot,...] [--peers DIR] [--folder DIR]
+ *                                 [--contender quorate|etcd] [--backup-store directory|SeaweedFS]
  *                                 [--backup-seconds 20] [--backup-writes 300000]
  */
 import { spawn } from "node:child_process";
@@ -23,6 +24,7 @@ import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { measureBackup } from "./backup.ts";
 import { connect } from "./connect.ts";
+import { contenderName } from "./contender-name.ts";
 import { type Contender, RunningServer } from "./servers.ts";
 
 const { values: options } = parseArgs({
@@ -44,8 +46,7 @@ const revisions = Number(options.revisions);
 const rounds = Number(options.rounds);
 const chosen = new Set(options.only.split(","));
 const valueBytes = 4096;
-/** Streams that fill a database. */
-const fillers = 256;
+const fillStreams = 256;
 
 interface Programs extends Contender {
   readonly etcdctl: string;
@@ -55,24 +56,25 @@ interface Programs extends Contender {
 const bin = (name: string): string => join(process.cwd(), "bin", name);
 const peer = (name: string): string => join(options.peers, `${name}36`);
 const all: Programs[] = [
-  { name: "ours", command: bin("etcd"), args: [], etcdctl: bin("etcdctl"), etcdutl: bin("etcdutl") },
-  { name: "go", command: peer("etcd"), args: [], etcdctl: peer("etcdctl"), etcdutl: peer("etcdutl") },
+  { name: "quorate", command: bin("etcd"), args: [], etcdctl: bin("etcdctl"), etcdutl: bin("etcdutl") },
+  { name: "etcd", command: peer("etcd"), args: [], etcdctl: peer("etcdctl"), etcdutl: peer("etcdutl") },
 ];
 const contenders = all.filter(
-  ({ name, command }) => existsSync(command) && (options.contender === undefined || options.contender === name),
+  ({ name, command }) =>
+    existsSync(command) && (options.contender === undefined || contenderName(options.contender) === name),
 );
 
-/** One figure of one contender, a value for each round. */
-const figures = new Map<string, { ours: number[]; go: number[]; digits: number }>();
+/** For each figure and contender, one value per round. */
+const figures = new Map<string, { quorate: number[]; etcd: number[]; digits: number }>();
 
 function note(figure: string, contender: Contender["name"], value: number, digits = 0): void {
-  const values = figures.get(figure) ?? { ours: [], go: [], digits };
+  const values = figures.get(figure) ?? { quorate: [], etcd: [], digits };
   values[contender].push(value);
   figures.set(figure, values);
-  console.log(`  ${contender.padEnd(4)} ${figure}: ${value.toFixed(digits)}`);
+  console.log(`  ${contender.padEnd(7)} ${figure}: ${value.toFixed(digits)}`);
 }
 
-const within = { timeoutMs: 600_000 };
+const callOptions = { timeoutMs: 600_000 };
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 function keyOf(number: number): Uint8Array {
@@ -83,22 +85,22 @@ async function fill(client: Client, count: number, bytes: number, keys = count):
   let next = 0;
   const value = Buffer.alloc(bytes);
   for (let at = 0; at < bytes; at++) value[at] = (at * 31) & 0xff;
-  const one = async (): Promise<void> => {
+  const putAll = async (): Promise<void> => {
     while (next < count) {
       const number = next++;
-      const own = Buffer.from(value);
-      if (bytes >= 8) own.writeDoubleLE(number, 0);
-      await client.call(methods.put, { key: keyOf(number % keys), value: own }, within);
+      const copy = Buffer.from(value);
+      if (bytes >= 8) copy.writeDoubleLE(number, 0);
+      await client.call(methods.put, { key: keyOf(number % keys), value: copy }, callOptions);
     }
   };
-  await Promise.all(Array.from({ length: fillers }, one));
+  await Promise.all(Array.from({ length: fillStreams }, putAll));
 }
 
-/** Puts one after the other (or several streams at a pace), noting how long each took. */
+/** Streams of sequential, optionally paced puts. Records the latency of each put. */
 class Writers {
-  #isOver = false;
+  #isStopped = false;
   readonly #done: Promise<unknown>;
-  /** Of the puts that ended in etcd's `request timed out` as well. */
+  /** Includes the puts that failed with `request timed out`. */
   readonly latencies: number[] = [];
   timeouts = 0;
 
@@ -107,7 +109,7 @@ class Writers {
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await this.#done;
   }
 
@@ -121,9 +123,9 @@ class Writers {
     const value = Buffer.alloc(256, number);
     await sleep((pauseMs * number) / 50);
     let due = performance.now();
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       const started = performance.now();
-      await client.call(methods.put, { key, value }, within).catch((error: unknown) => {
+      await client.call(methods.put, { key, value }, callOptions).catch((error: unknown) => {
         if (!(error instanceof Error && error.message.includes("request timed out"))) throw error;
         this.timeouts++;
       });
@@ -136,7 +138,7 @@ class Writers {
   }
 }
 
-/** Runs a program to its end; seconds. */
+/** Runs a program to completion. @returns its duration in seconds. */
 function run(command: string, args: readonly string[]): Promise<number> {
   const started = performance.now();
   return new Promise((resolve, reject) => {
@@ -146,7 +148,7 @@ function run(command: string, args: readonly string[]): Promise<number> {
     child.once("error", reject);
     child.once("close", (code) => {
       if (code === 0) resolve((performance.now() - started) / 1000);
-      else reject(new Error(`${command} ${args.join(" ")} ended with ${code}: ${errors.slice(-2000)}`));
+      else reject(new Error(`${command} ${args.join(" ")} exited with ${code}: ${errors.slice(-2000)}`));
     });
   });
 }
@@ -156,7 +158,7 @@ process.on("exit", () => rmSync(work, { recursive: true, force: true }));
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => process.exit(1));
 const image = join(work, "image.db");
 
-async function restored({ name, etcdutl }: Programs): Promise<{ folder: string; seconds: number }> {
+async function restoreImage({ name, etcdutl }: Programs): Promise<{ folder: string; seconds: number }> {
   const folder = mkdtempSync(join(work, `${name}-`));
   const seconds = await run(etcdutl, [
     "snapshot",
@@ -173,7 +175,7 @@ async function restored({ name, etcdutl }: Programs): Promise<{ folder: string; 
 }
 
 async function withRestored(programs: Programs, use: (server: RunningServer, client: Client) => Promise<void>) {
-  const { folder } = await restored(programs);
+  const { folder } = await restoreImage(programs);
   const server = await RunningServer.start(programs, work, folder);
   const client = connect(server.port);
   try {
@@ -192,11 +194,11 @@ async function makeImage(): Promise<void> {
   await run(first.etcdctl, ["--endpoints", `127.0.0.1:${server.port}`, "snapshot", "save", image]);
   client.close();
   await server.stop();
-  console.log(`the database has ${(statSync(image).size / 2 ** 20).toFixed(0)} MB`);
+  console.log(`the database is ${(statSync(image).size / 2 ** 20).toFixed(0)} MB`);
 }
 
 async function restore(programs: Programs): Promise<void> {
-  const { folder, seconds } = await restored(programs);
+  const { folder, seconds } = await restoreImage(programs);
   note("restore, MB/s", programs.name, statSync(image).size / 2 ** 20 / seconds);
   rmSync(folder, { recursive: true });
 }
@@ -208,7 +210,7 @@ async function snapshot(programs: Programs): Promise<void> {
     await before.stop();
     const base = server.memory().now;
     let peak = base;
-    const meanwhile = new Writers(client, 10, 10);
+    const during = new Writers(client, 10, 10);
     const sampler = setInterval(() => (peak = Math.max(peak, server.memory().now)), 20);
     const file = join(work, `${programs.name}.snapshot`);
     const etcdctl = existsSync(peer("etcdctl")) ? peer("etcdctl") : programs.etcdctl;
@@ -217,21 +219,21 @@ async function snapshot(programs: Programs): Promise<void> {
     note("snapshot, MB/s", programs.name, statSync(file).size / 2 ** 20 / seconds);
     note("snapshot, server CPU s", programs.name, server.cpuSeconds() - cpu, 2);
     clearInterval(sampler);
-    await meanwhile.stop();
-    note("snapshot, MB of memory more", programs.name, (peak - base) / 2 ** 20);
+    await during.stop();
+    note("snapshot, memory growth, MB", programs.name, (peak - base) / 2 ** 20);
     note("snapshot, p99 of puts before, ms", programs.name, before.percentile(0.99), 1);
-    note("snapshot, p99 of puts meanwhile, ms", programs.name, meanwhile.percentile(0.99), 1);
-    note("snapshot, longest put meanwhile, ms", programs.name, meanwhile.percentile(1), 1);
+    note("snapshot, p99 of puts during, ms", programs.name, during.percentile(0.99), 1);
+    note("snapshot, longest put during, ms", programs.name, during.percentile(1), 1);
     rmSync(file);
   });
 }
 
-/** Half of the pages are free after it. */
+/** Afterwards half of the pages are free. */
 async function deleteHalf(client: Client): Promise<void> {
   const half = Math.round((megabytes * 2 ** 20) / (valueBytes + 150) / 2);
   const range = { key: keyOf(0), rangeEnd: keyOf(half) };
-  const { header } = await client.call(methods.deleteRange, range, within);
-  await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true }, within);
+  const { header } = await client.call(methods.deleteRange, range, callOptions);
+  await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true }, callOptions);
 }
 
 async function defragment(programs: Programs): Promise<void> {
@@ -241,26 +243,26 @@ async function defragment(programs: Programs): Promise<void> {
     const before = new Writers(client, 1, 0);
     await sleep(3_000);
     await before.stop();
-    const meanwhile = new Writers(client, 1, 0);
+    const during = new Writers(client, 1, 0);
     const base = server.memory().now;
     let peak = base;
     const sampler = setInterval(() => (peak = Math.max(peak, server.memory().now)), 20);
     const started = performance.now();
-    await client.call(methods.defragment, {}, within);
+    await client.call(methods.defragment, {}, callOptions);
     note("defragment, seconds", programs.name, (performance.now() - started) / 1000, 1);
     clearInterval(sampler);
-    await meanwhile.stop();
-    note("defragment, MB of memory more", programs.name, (peak - base) / 2 ** 20);
+    await during.stop();
+    note("defragment, memory growth, MB", programs.name, (peak - base) / 2 ** 20);
     note("defragment, longest put before, ms", programs.name, before.percentile(1), 1);
-    note("defragment, p99 of puts meanwhile, ms", programs.name, meanwhile.percentile(0.99), 1);
-    note("defragment, longest put meanwhile, ms", programs.name, meanwhile.percentile(1), 1);
+    note("defragment, p99 of puts during, ms", programs.name, during.percentile(0.99), 1);
+    note("defragment, longest put during, ms", programs.name, during.percentile(1), 1);
   });
 }
 
 async function reclaim(programs: Programs): Promise<void> {
   const sizeOf = async (client: Client): Promise<number> =>
-    Number((await client.call(methods.status, {}, within)).dbSize);
-  // The file is at 90 % of it: from 80 % on, ours looks after itself.
+    Number((await client.call(methods.status, {}, callOptions)).dbSize);
+  // The file is at 90 % of the quota; quorate reclaims space automatically from 80 % on.
   const quotaBytes = Math.round(statSync(image).size / 0.9);
   await withRestored({ ...programs, quotaBytes }, async (_, client) => {
     const before = new Writers(client, 10, 10);
@@ -268,35 +270,35 @@ async function reclaim(programs: Programs): Promise<void> {
     await before.stop();
     const size = await sizeOf(client);
     await deleteHalf(client);
-    if (programs.name === "ours") await untilBelow(size, () => sizeOf(client));
-    const meanwhile = new Writers(client, 10, 10);
+    if (programs.name === "quorate") await untilBelow(size, () => sizeOf(client));
+    const during = new Writers(client, 10, 10);
     const started = performance.now();
-    if (programs.name === "go") await client.call(methods.defragment, {}, within);
+    if (programs.name === "etcd") await client.call(methods.defragment, {}, callOptions);
     else await untilSteady(() => sizeOf(client));
     note("reclaim, seconds", programs.name, (performance.now() - started) / 1000, 1);
-    await meanwhile.stop();
-    note("reclaim, MB given back", programs.name, (size - (await sizeOf(client))) / 2 ** 20);
+    await during.stop();
+    note("reclaim, MB released", programs.name, (size - (await sizeOf(client))) / 2 ** 20);
     note("reclaim, p99 of puts before, ms", programs.name, before.percentile(0.99), 1);
-    note("reclaim, p99 of puts meanwhile, ms", programs.name, meanwhile.percentile(0.99), 1);
-    note("reclaim, longest put meanwhile, ms", programs.name, meanwhile.percentile(1), 1);
-    note("reclaim, puts that timed out", programs.name, meanwhile.timeouts);
+    note("reclaim, p99 of puts during, ms", programs.name, during.percentile(0.99), 1);
+    note("reclaim, longest put during, ms", programs.name, during.percentile(1), 1);
+    note("reclaim, puts that timed out", programs.name, during.timeouts);
   });
 }
 
 async function untilBelow(size: number, sizeNow: () => Promise<number>): Promise<void> {
   const deadline = performance.now() + 60_000;
   while ((await sizeNow()) >= size) {
-    if (performance.now() > deadline) throw new Error("no free pages were given back within a minute");
+    if (performance.now() > deadline) throw new Error("no free pages were released within a minute");
     await sleep(20);
   }
 }
 
-/** Resolves once a size has not fallen for a second. */
+/** Resolves once the size has not decreased for a second. */
 async function untilSteady(sizeNow: () => Promise<number>): Promise<void> {
   let lowest = Infinity;
-  for (let same = 0; same < 10; same++) {
+  for (let unchangedPolls = 0; unchangedPolls < 10; unchangedPolls++) {
     const size = await sizeNow();
-    if (size < lowest) same = 0;
+    if (size < lowest) unchangedPolls = 0;
     lowest = Math.min(lowest, size);
     await sleep(100);
   }
@@ -308,26 +310,26 @@ async function compaction(programs: Programs): Promise<void> {
   await fill(client, revisions, 128, Math.max(1, revisions / 10));
   const before = new Writers(client, 50, 50);
   await sleep(10_000);
-  const { header } = await client.call(methods.range, { key: keyOf(0) }, within);
+  const { header } = await client.call(methods.range, { key: keyOf(0) }, callOptions);
   await before.stop();
-  const meanwhile = new Writers(client, 50, 50);
+  const during = new Writers(client, 50, 50);
   const started = performance.now();
-  await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true }, within);
+  await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true }, callOptions);
   note("compaction, seconds", programs.name, (performance.now() - started) / 1000, 1);
-  await meanwhile.stop();
+  await during.stop();
   note("compaction, p99 of puts before, ms", programs.name, before.percentile(0.99), 1);
-  note("compaction, p99 of puts meanwhile, ms", programs.name, meanwhile.percentile(0.99), 1);
-  note("compaction, longest put meanwhile, ms", programs.name, meanwhile.percentile(1), 1);
+  note("compaction, p99 of puts during, ms", programs.name, during.percentile(0.99), 1);
+  note("compaction, longest put during, ms", programs.name, during.percentile(1), 1);
   client.close();
   await server.stop();
 }
 
 async function backup(programs: Programs): Promise<void> {
-  if (programs.name !== "ours") return;
+  if (programs.name !== "quorate") return;
   const [seconds, writes] = [Number(options["backup-seconds"]), Number(options["backup-writes"])];
   const store = options["backup-store"];
   await measureBackup(programs, { work, store, seconds, writes }, (figure, value, digits) =>
-    note(`backup, ${figure}`, "ours", value, digits),
+    note(`backup, ${figure}`, "quorate", value, digits),
   );
 }
 
@@ -345,8 +347,8 @@ for (let round = 1; round <= rounds; round++) {
     for (const programs of contenders) await step(programs);
   }
 }
-console.log(`\n| medians of ${rounds} rounds | ours | Go |\n|---|---|---|`);
-for (const [figure, { ours, go, digits }] of figures) {
-  console.log(`| ${figure} | ${median(ours).toFixed(digits)} | ${median(go).toFixed(digits)} |`);
+console.log(`\n| medians of ${rounds} rounds | quorate | etcd |\n|---|---|---|`);
+for (const [figure, { quorate, etcd, digits }] of figures) {
+  console.log(`| ${figure} | ${median(quorate).toFixed(digits)} | ${median(etcd).toFixed(digits)} |`);
 }
 process.exit(0);

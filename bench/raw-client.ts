@@ -1,4 +1,4 @@
-/** gRPC calls as cheap as a load generator needs them: raw HTTP/2 streams, encoded requests, answers as bytes. */
+/** A minimal gRPC client for load generators: raw HTTP/2 streams, pre-encoded requests, and undecoded responses. */
 import { emptyBytes } from "../src/base/bytes.ts";
 import { prefixSize, writePrefix } from "../src/grpc/message-reader.ts";
 import { Http2Client, PreparedHeaders } from "../src/http2/client.ts";
@@ -16,10 +16,13 @@ export const clock = new NodeClock();
 const network = new NodeNetwork();
 const log = createStderrLogger("error");
 
-/** Called with the message of a unary answer; the bytes are the caller's. `size` is that of all messages with their prefixes. */
-export type Answered = (message: Uint8Array, size: number) => void;
+/**
+ * Receives the message of a unary response; the callee owns the bytes. `size` covers all messages with their length
+ * prefixes.
+ */
+export type ResponseCallback = (message: Uint8Array, size: number) => void;
 
-export type Failed = (status: string) => void;
+export type FailureCallback = (status: string) => void;
 
 export class RawClient {
   readonly #client: Http2Client;
@@ -40,24 +43,30 @@ export class RawClient {
   }
 
   /**
-   * @param keepsBody - false: `answered` gets nothing, and the bytes of the answer are only counted off.
-   * @param failed - gets the status of a call that failed; without it this process ends.
+   * @param keepsBody - if false, `onResponse` receives an empty message and the response bytes are only counted.
+   * @param failed - receives the status of a failed call. Without it, a failure ends this process.
    */
-  unary(path: string, request: Uint8Array, answered: Answered, keepsBody = false, failed?: Failed): void {
-    const stream = new RawStream(this.#client, answered, keepsBody);
+  unary(
+    path: string,
+    request: Uint8Array,
+    onResponse: ResponseCallback,
+    keepsBody = false,
+    failed?: FailureCallback,
+  ): void {
+    const stream = new RawStream(this.#client, onResponse, keepsBody);
     stream.failed = failed;
     this.#client.sendRequest(stream, this.#prepared(path), false);
     stream.sendMessage(request, true);
   }
 
-  /** A small write, of whose answer only the revision is wanted: read where it lies. */
-  write(path: string, request: Uint8Array, answered: (revision: number) => void): void {
-    const stream = new WriteStream(this.#client, answered);
+  /** A small write. Only the revision is read from the response, in place. */
+  write(path: string, request: Uint8Array, onResponse: (revision: number) => void): void {
+    const stream = new WriteStream(this.#client, onResponse);
     this.#client.sendRequest(stream, this.#prepared(path), false);
     stream.sendMessage(request, true);
   }
 
-  /** A unary call whose answer is taken at `bytesPerSecond`, whatever the server could send. Ends when this connection does. */
+  /** A unary call whose response is consumed at `bytesPerSecond`. Ends with the connection. */
   slowUnary(path: string, request: Uint8Array, bytesPerSecond: number): SlowStream {
     const stream = new SlowStream(this.#client, bytesPerSecond);
     this.#client.sendRequest(stream, this.#prepared(path), false);
@@ -65,9 +74,9 @@ export class RawClient {
     return stream;
   }
 
-  /** A stream whose messages are only counted: `arrived` is called once for each. */
-  stream(path: string, arrived: () => void): CountedStream {
-    const stream = new CountedStream(this.#client, arrived);
+  /** A stream whose messages are not decoded: `onMessage` is called once for each. */
+  stream(path: string, onMessage: () => void): CountedStream {
+    const stream = new CountedStream(this.#client, onMessage);
     this.#client.sendRequest(stream, this.#prepared(path), false);
     return stream;
   }
@@ -95,7 +104,7 @@ export class RawClient {
 }
 
 abstract class SendingStream extends Http2Stream {
-  failed: Failed | undefined;
+  failed: FailureCallback | undefined;
   #endsWithQueue = false;
 
   constructor(client: Http2Client) {
@@ -113,7 +122,7 @@ abstract class SendingStream extends Http2Stream {
     output.position = at + message.length;
   }
 
-  /** Larger than a frame, or than what the server takes now. */
+  /** Queues a message that exceeds the frame size or the flow-control window. */
   #queue(message: Uint8Array, last: boolean): void {
     const prefix = new Uint8Array(prefixSize);
     writePrefix(prefix, 0, message.length);
@@ -142,19 +151,19 @@ abstract class SendingStream extends Http2Stream {
     if (this.#endsWithQueue) this.session.endStream(this);
   }
 
-  /** With status OK. */
+  /** Called when the call ends with status OK. */
   protected abstract ended(): void;
 }
 
 export class RawStream extends SendingStream {
-  readonly #answered: Answered;
+  readonly #onResponse: ResponseCallback;
   readonly #keepsBody: boolean;
   #body: Uint8Array = emptyBytes;
   #size = 0;
 
-  constructor(client: Http2Client, answered: Answered, keepsBody: boolean) {
+  constructor(client: Http2Client, onResponse: ResponseCallback, keepsBody: boolean) {
     super(client);
-    this.#answered = answered;
+    this.#onResponse = onResponse;
     this.#keepsBody = keepsBody;
   }
 
@@ -167,19 +176,19 @@ export class RawStream extends SendingStream {
   }
 
   protected ended(): void {
-    this.#answered(this.#body.subarray(prefixSize), this.#size);
+    this.#onResponse(this.#body.subarray(prefixSize), this.#size);
   }
 }
 
-/** Its answer is so small that the header, with the revision, comes in one frame. */
+/** The response is so small that its header, with the revision, arrives in one frame. */
 class WriteStream extends SendingStream {
-  readonly #answered: (revision: number) => void;
+  readonly #onResponse: (revision: number) => void;
   #revision = 0;
   #size = 0;
 
-  constructor(client: Http2Client, answered: (revision: number) => void) {
+  constructor(client: Http2Client, onResponse: (revision: number) => void) {
     super(client);
-    this.#answered = answered;
+    this.#onResponse = onResponse;
   }
 
   onData(bytes: Uint8Array, start: number, end: number): void {
@@ -190,78 +199,78 @@ class WriteStream extends SendingStream {
   }
 
   protected ended(): void {
-    this.#answered(this.#revision);
+    this.#onResponse(this.#revision);
   }
 }
 
-/** Counts messages where they lie, without a view or a copy, or it is the load generator that is measured. */
+/** Counts messages in place, without a view or a copy, so that the load generator is not the bottleneck. */
 export class CountedStream extends SendingStream {
-  readonly #arrived: () => void;
-  /** Of the message under way: bytes that are to come, and of its prefix those that have come. */
-  #left = 0;
-  #prefixHave = 0;
+  readonly #onMessage: () => void;
+  /** For the current message: the bytes still to come, and the bytes of its length prefix received so far. */
+  #remainingBytes = 0;
+  #prefixBytes = 0;
   #length = 0;
 
-  constructor(client: Http2Client, arrived: () => void) {
+  constructor(client: Http2Client, onMessage: () => void) {
     super(client);
-    this.#arrived = arrived;
+    this.#onMessage = onMessage;
   }
 
   onData(bytes: Uint8Array, start: number, end: number): void {
     this.session.consumed(this, end - start);
     const size = end - start - prefixSize;
     // Usually one whole message.
-    const isBetween = this.#left === 0 && this.#prefixHave === 0;
-    if (isBetween && size >= 0 && readUint32(bytes, start + 1) === size) this.#arrived();
+    const isAtBoundary = this.#remainingBytes === 0 && this.#prefixBytes === 0;
+    if (isAtBoundary && size >= 0 && readUint32(bytes, start + 1) === size) this.#onMessage();
     else this.#count(bytes, start, end);
   }
 
   #count(bytes: Uint8Array, start: number, end: number): void {
     let position = start;
     while (position < end) {
-      if (this.#prefixHave < prefixSize) {
-        // The flag comes first, and is 0.
+      if (this.#prefixBytes < prefixSize) {
+        // The first byte is the compression flag, which is 0.
         this.#length = this.#length * 256 + bytes[position++];
-        if (++this.#prefixHave < prefixSize) continue;
-        this.#left = this.#length;
+        if (++this.#prefixBytes < prefixSize) continue;
+        this.#remainingBytes = this.#length;
         this.#length = 0;
       }
-      const take = Math.min(this.#left, end - position);
-      this.#left -= take;
+      const take = Math.min(this.#remainingBytes, end - position);
+      this.#remainingBytes -= take;
       position += take;
-      if (this.#left > 0) return;
-      this.#prefixHave = 0;
-      this.#arrived();
+      if (this.#remainingBytes > 0) return;
+      this.#prefixBytes = 0;
+      this.#onMessage();
     }
   }
 
   protected ended(): void {
-    // Nobody waits for it.
+    // No caller waits for the end of this stream.
   }
 }
 
-/** Gives the flow-control window back at a steady pace. */
+/** Releases the flow-control window at a fixed rate. */
 export class SlowStream extends RawStream {
-  /** Bytes that the reader has taken. */
-  taken = 0;
+  /** Bytes consumed so far. */
+  consumedBytes = 0;
   isComplete = false;
-  #waiting = 0;
+  #pendingBytes = 0;
 
   constructor(client: Http2Client, bytesPerSecond: number) {
     super(client, () => (this.isComplete = true), false);
     const tickMs = 10;
-    clock.setTicker(() => this.#take((bytesPerSecond / 1000) * tickMs), tickMs);
+    clock.setTicker(() => this.#consume((bytesPerSecond / 1000) * tickMs), tickMs);
   }
 
   override onData(_bytes: Uint8Array, start: number, end: number): void {
-    this.#waiting += end - start;
+    this.#pendingBytes += end - start;
   }
 
-  #take(most: number): void {
-    const size = Math.min(this.#waiting, Math.floor(most));
+  #consume(maxBytes: number): void {
+    const size = Math.min(this.#pendingBytes, Math.floor(maxBytes));
     if (size === 0 || this.isComplete) return;
-    this.#waiting -= size;
-    this.taken += size;
+    this.#pendingBytes -= size;
+    this.consumedBytes += size;
     this.session.consumed(this, size);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * npm run bench:reads: reads of pages that the kernel has cached and the member has not. The database is ten times the member's
- * page cache. All servers run at once and take turns, so that they meet the same noise.
+ * npm run bench:reads: reads of pages that are in the kernel's cache but not in the member's. The database is ten times
+ * the member's page cache. All servers run concurrently and are measured alternately, so that they see the same noise.
  *
  *     npm run bench:reads -- [--baseline BIN/etcd] [--go PATH] [--only TEXT] [--seconds 2] [--rounds 3]
  */
@@ -26,9 +26,9 @@ const { values: options } = parseArgs({
 const keyCount = 200_000;
 const value = Buffer.alloc(1_024, "v");
 const pageKeys = 500;
-/** The first half of the keys is written in another order than it sorts in. */
+/** The first half of the keys is written out of key order. */
 const half = keyCount / 2;
-const below = (limit: number): number => Math.floor(Math.random() * limit);
+const randomBelow = (limit: number): number => Math.floor(Math.random() * limit);
 
 interface Workload {
   readonly streams: number;
@@ -37,29 +37,29 @@ interface Workload {
   readonly isWatched?: boolean;
 }
 
-const get = (): Uint8Array => range(keyOf(below(keyCount)), false);
+const get = (): Uint8Array => range(keyOf(randomBelow(keyCount)), false);
 const workloads: Record<string, Workload> = {
   "get, 1 client": { streams: 1, method: "Range", request: get },
   "get, 100 clients": { streams: 100, method: "Range", request: get },
   "scattered list, 1 client": {
     streams: 1,
     method: "Range",
-    request: () => list(keyOf(below(half - pageKeys)), pageKeys),
+    request: () => list(keyOf(randomBelow(half - pageKeys)), pageKeys),
   },
   "scattered list, 8 clients": {
     streams: 8,
     method: "Range",
-    request: () => list(keyOf(below(half - pageKeys)), pageKeys),
+    request: () => list(keyOf(randomBelow(half - pageKeys)), pageKeys),
   },
   "sequential list, 1 client": {
     streams: 1,
     method: "Range",
-    request: () => list(keyOf(half + below(half - pageKeys)), pageKeys),
+    request: () => list(keyOf(half + randomBelow(half - pageKeys)), pageKeys),
   },
   "put watched with prev_kv, 100 clients": {
     streams: 100,
     method: "Put",
-    request: () => put(keyOf(below(half)), value),
+    request: () => put(keyOf(randomBelow(half)), value),
     isWatched: true,
   },
 };
@@ -95,7 +95,7 @@ const servers: { name: string; server: RunningServer; client: RawClient }[] = []
 for (const [name, command] of Object.entries(commands)) {
   if (command === undefined || command === "") continue;
   const server = await RunningServer.start(
-    atEqualPriority({ name: name === "etcd" ? "go" : "ours", command, args: [] }),
+    atEqualPriority({ name: name === "etcd" ? "etcd" : "quorate", command, args: [] }),
     tmpdir(),
   );
   await fill(server);

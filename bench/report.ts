@@ -1,10 +1,14 @@
-/** The tables of the benchmark. Figures are medians over rounds; a ratio above 1 means that ours is better. */
+/** The tables of the benchmark. Figures are medians over rounds; a ratio above 1 means that quorate is better. */
 import type { Result } from "./load.ts";
 
 export interface Row {
   readonly name: string;
   readonly streams: number;
-  readonly runs: (Result & { readonly contender?: "ours" | "go"; readonly cpuMicros: number; readonly rss: number })[];
+  readonly runs: (Result & {
+    readonly contender?: "quorate" | "etcd";
+    readonly cpuMicros: number;
+    readonly rss: number;
+  })[];
 }
 
 export interface CapacityRow {
@@ -15,7 +19,7 @@ export interface CapacityRow {
   readonly rssPeak: number;
   readonly startMs: number;
   readonly rssAfterStart: number;
-  /** Growth of the resident memory while one client took a list of everything slowly. */
+  /** Growth of the resident memory while one client slowly read a list of all keys. */
   readonly slowListRss: number;
   readonly slowListSeconds: number;
 }
@@ -33,7 +37,7 @@ const figures = {
   rss: (run: Row["runs"][number]) => run.rss / 2 ** 20,
 };
 
-function of(row: Row, contender: "ours" | "go", figure: (run: Row["runs"][number]) => number): number {
+function medianOf(row: Row, contender: "quorate" | "etcd", figure: (run: Row["runs"][number]) => number): number {
   return median(row.runs.filter((run) => run.contender === contender).map(figure));
 }
 
@@ -41,43 +45,43 @@ export function printTable(rows: readonly Row[]): void {
   const header = [
     "operation",
     "streams",
-    "ours/s",
-    "go/s",
+    "quorate/s",
+    "etcd/s",
     "ratio",
     "p50 ms",
-    "go",
+    "etcd",
     "p99 ms",
-    "go",
+    "etcd",
     "p99 ratio",
     "CPU µs",
-    "go",
+    "etcd",
     "CPU ratio",
     "RSS MB",
-    "go",
+    "etcd",
   ];
   const lines = rows.map((row) => {
-    const ours = (figure: keyof typeof figures) => of(row, "ours", figures[figure]);
-    const go = (figure: keyof typeof figures) => of(row, "go", figures[figure]);
+    const quorate = (figure: keyof typeof figures) => medianOf(row, "quorate", figures[figure]);
+    const etcd = (figure: keyof typeof figures) => medianOf(row, "etcd", figures[figure]);
     return [
       row.name,
       String(row.streams),
-      String(Math.round(ours("rate"))),
-      String(Math.round(go("rate"))),
-      ratio(ours("rate"), go("rate")),
-      ours("p50").toFixed(2),
-      go("p50").toFixed(2),
-      ours("p99").toFixed(2),
-      go("p99").toFixed(2),
-      ratio(go("p99"), ours("p99")),
-      ours("cpu").toFixed(1),
-      go("cpu").toFixed(1),
-      ratio(go("cpu"), ours("cpu")),
-      String(Math.round(ours("rss"))),
-      String(Math.round(go("rss"))),
+      String(Math.round(quorate("rate"))),
+      String(Math.round(etcd("rate"))),
+      ratio(quorate("rate"), etcd("rate")),
+      quorate("p50").toFixed(2),
+      etcd("p50").toFixed(2),
+      quorate("p99").toFixed(2),
+      etcd("p99").toFixed(2),
+      ratio(etcd("p99"), quorate("p99")),
+      quorate("cpu").toFixed(1),
+      etcd("cpu").toFixed(1),
+      ratio(etcd("cpu"), quorate("cpu")),
+      String(Math.round(quorate("rss"))),
+      String(Math.round(etcd("rss"))),
     ];
   });
   print([header, ...lines]);
-  console.log("ratio: throughput ours/Go; p99 and CPU ratio: Go/ours. Above 1 is better for ours throughout.");
+  console.log("ratio: throughput quorate/etcd; p99 and CPU ratio: etcd/quorate. Above 1 is always better for quorate.");
 }
 
 export function printCapacity(rows: readonly CapacityRow[]): void {
@@ -91,7 +95,7 @@ export function printCapacity(rows: readonly CapacityRow[]): void {
       "restart ms",
       "RSS MB after restart",
       "slow list s",
-      "RSS MB more",
+      "RSS growth MB",
     ],
     ...rows.map((row) => [
       row.contender,
@@ -111,7 +115,7 @@ export function printCapacity(rows: readonly CapacityRow[]): void {
 export function printFailOvers(times: ReadonlyMap<string, readonly number[]>): void {
   if (times.size === 0) return;
   print([
-    ["leader killed", "times", "median ms", "most ms"],
+    ["leader killed", "times", "median ms", "max ms"],
     ...[...times].map(([contender, all]) => [
       contender,
       String(all.length),

@@ -16,7 +16,7 @@ import { sizeOfVarint, writeVarint } from "../src/wire/hot/wire-writer.ts";
 
 const valueBytes = 256;
 
-/** `/registry/pods/bench-0000000000/key-00000000000000000042`-like, 55 bytes. */
+/** A 55-byte key such as `/registry/pods/bench/00…042`. */
 export function keyOf(index: number, prefix = "/registry/pods/bench"): Uint8Array {
   return Buffer.from(`${prefix}/${String(index).padStart(54 - prefix.length, "0")}`);
 }
@@ -31,7 +31,7 @@ export function range(key: Uint8Array, serializable: boolean): Uint8Array {
   return RangeRequest.encode(RangeRequest.create({ key, serializable })).finish();
 }
 
-/** `limit` keys from `key` on; 0: all of them. */
+/** Lists `limit` keys starting at `key`. A limit of 0 lists all. */
 export function list(key: Uint8Array, limit: number, keysOnly = false): Uint8Array {
   const rangeEnd = Buffer.from("/registry/pods/bench0");
   return RangeRequest.encode(RangeRequest.create({ key, rangeEnd, limit: BigInt(limit), keysOnly })).finish();
@@ -48,8 +48,9 @@ const guarded = decodeTxnRequest(
 );
 
 /**
- * What the Kubernetes API server does to create (revision 0) or update an object. The revision differs from request to request,
- * so it is encoded each time, by the hand-written codec: with the generated one the load generator costs as much as a server.
+ * The transaction with which the Kubernetes API server creates (revision 0) or updates an object. It is encoded for
+ * each request because the revision changes. Uses the specialized codec: with the generated one, the load generator
+ * costs as much as the server.
  */
 export function guardedPut(key: Uint8Array, modRevision: number, content = value, lease = 0n): Uint8Array {
   const [compare] = guarded.compare;
@@ -63,15 +64,15 @@ export function guardedPut(key: Uint8Array, modRevision: number, content = value
 }
 
 /**
- * Guarded puts of objects whose keys are equally long, one after the other: most of a request stays as it is, and encoding all of it
- * took a quarter of the load generator's time. What is given out is written over by the next.
+ * Guarded puts for keys of equal length. Patches the key and revision into the previous request, because full encoding
+ * costs a quarter of the load generator's time. Each call overwrites the buffer returned by the previous call.
  */
 export class GuardedPuts {
   #request = emptyBytes;
   #key = emptyBytes;
-  #keyPlaces: number[] = [];
+  #keyOffsets: number[] = [];
   #revisionBytes = 0;
-  /** Behind the revision, which comes last in the comparison, and that first in the request. */
+  /** The offset after the revision, which is the last field of the comparison, itself the first field of the request. */
   #revisionEnd = 0;
 
   next(key: Uint8Array, modRevision: number): Uint8Array {
@@ -80,7 +81,7 @@ export class GuardedPuts {
       this.#encode(key, modRevision, revisionBytes);
       return this.#request;
     }
-    if (key !== this.#key) for (const place of this.#keyPlaces) this.#request.set(key, place);
+    if (key !== this.#key) for (const offset of this.#keyOffsets) this.#request.set(key, offset);
     this.#key = key;
     writeVarint(this.#request, this.#revisionEnd - revisionBytes, modRevision);
     return this.#request;
@@ -92,8 +93,8 @@ export class GuardedPuts {
     reader.tag();
     this.#revisionEnd = reader.length() + reader.at;
     const request = Buffer.from(this.#request.buffer, this.#request.byteOffset, this.#request.length);
-    this.#keyPlaces = [];
-    for (let at = request.indexOf(key); at >= 0; at = request.indexOf(key, at + 1)) this.#keyPlaces.push(at);
+    this.#keyOffsets = [];
+    for (let at = request.indexOf(key); at >= 0; at = request.indexOf(key, at + 1)) this.#keyOffsets.push(at);
     this.#key = key;
     this.#revisionBytes = revisionBytes;
   }
@@ -107,9 +108,9 @@ export function leaseGrant(id: bigint, seconds = 600n): Uint8Array {
   return LeaseGrantRequest.encode({ ID: id, TTL: seconds }).finish();
 }
 
-/** Revision in the header of any answer, which begins at `start`. */
-export function revisionOf(answer: Uint8Array, start = 0): number {
-  const reader = new WireReader(answer, start);
+/** The revision in the header of the response that begins at `start`. */
+export function revisionOf(response: Uint8Array, start = 0): number {
+  const reader = new WireReader(response, start);
   if (reader.tag() !== 0x0a) return 0;
   reader.enter();
   while (reader.hasMore) {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { freePorts, inheritedEnv, memberFlags, ServerProcess } from "../test/support/process.ts";
 
 export interface Contender {
-  readonly name: "ours" | "go";
+  readonly name: "quorate" | "etcd";
   readonly command: string;
   readonly args: readonly string[];
   /** `--quota-backend-bytes`; the default is large enough for any benchmark. */

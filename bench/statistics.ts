@@ -101,10 +101,10 @@ async function timeMember(
   const clients = await Promise.all(Array.from({ length: connections }, () => RawClient.connect(server.port)));
   const before = await cpuSeconds();
   await new Promise<void>((resolve) => {
-    let [sent, answered] = [0, 0];
+    let [sent, responses] = [0, 0];
     const send = (client: RawClient): void =>
       client.unary(path, request(sent++), () => {
-        if (++answered === memberRequests) resolve();
+        if (++responses === memberRequests) resolve();
         else if (sent < memberRequests) send(client);
       });
     for (let count = 0; count < concurrency; count++) send(clients[count % connections]);

@@ -16,7 +16,7 @@ export interface NodesOptions {
   readonly members: number;
   readonly seconds: number;
   readonly rounds: number;
-  readonly beside: readonly number[];
+  readonly busyProcessCounts: readonly number[];
   readonly drive: (job: NodesJob, atEdge?: () => void) => Promise<NodesResult>;
 }
 
@@ -24,7 +24,7 @@ const busySecondsMax = 600;
 
 interface Run extends NodesResult {
   readonly contender: string;
-  readonly beside: number;
+  readonly busyProcesses: number;
   readonly cpuSeconds: number;
   readonly residentBytes: number;
   readonly writtenBytes: number;
@@ -38,28 +38,28 @@ export async function compareNodes(options: NodesOptions): Promise<void> {
     for (const contender of round % 2 === 0 ? contenders : contenders.toReversed()) {
       const cluster = await RunningCluster.start(contender, folder, members, { tls, isMutual: true, isSplit: false });
       await options.drive({ operation: "fill", ports: cluster.ports, tls, nodes, seconds: 0 });
-      for (const beside of options.beside) {
-        const run = await measure(options, contender, { cluster, tls }, beside);
+      for (const busyProcesses of options.busyProcessCounts) {
+        const run = await measure(options, contender, { cluster, tls }, busyProcesses);
         runs.push(run);
         console.log(
-          `round ${round + 1}/${options.rounds}, ${contender.name}, ${beside} beside: ` +
+          `round ${round + 1}/${options.rounds}, ${contender.name}, ${busyProcesses} busy processes: ` +
             `p50 ${run.p50.toFixed(2)} p99 ${run.p99.toFixed(2)} ms, CPU ${run.cpuSeconds.toFixed(1)} s, ${run.failed} failed`,
         );
       }
       await cluster.stop("SIGKILL");
     }
   }
-  console.log(`${nodes} nodes: ${Math.round(runs[0].count / runs[0].seconds)} writes a second`);
-  printRuns(runs, options.beside);
+  console.log(`${nodes} nodes: ${Math.round(runs[0].count / runs[0].seconds)} writes per second`);
+  printRuns(runs, options.busyProcessCounts);
 }
 
 async function measure(
   { folder, nodes, seconds, drive }: NodesOptions,
   contender: Contender,
   { cluster, tls }: { cluster: RunningCluster; tls: TlsFiles },
-  beside: number,
+  busyProcesses: number,
 ): Promise<Run> {
-  const others = Array.from({ length: beside }, keepACoreBusy);
+  const children = Array.from({ length: busyProcesses }, spawnBusyProcess);
   const edges: { cpu: number; written: number }[] = [];
   try {
     const result = await drive({ operation: "run", ports: cluster.ports, tls, nodes, seconds }, () =>
@@ -69,25 +69,25 @@ async function measure(
     return {
       ...result,
       contender: contender.name,
-      beside,
+      beside: busyProcesses,
       cpuSeconds: end.cpu - begin.cpu,
       writtenBytes: end.written - begin.written,
       residentBytes: cluster.memory().now,
     };
   } finally {
-    for (const other of others) other.kill("SIGKILL");
+    for (const child of children) child.kill("SIGKILL");
   }
 }
 
-/** Ends by itself should nobody end it. */
-function keepACoreBusy(): ChildProcess {
+/** The process exits after `busySecondsMax` if it is not killed. */
+function spawnBusyProcess(): ChildProcess {
   const program = `const until = Date.now() + ${busySecondsMax * 1_000}; while (Date.now() < until);`;
   return spawn(process.execPath, ["-e", program], { stdio: "ignore" });
 }
 
 /**
- * What the device of a folder has been sent so far, by whomever. What Linux counts for a process is what it made dirty, in
- * units that grow with the file.
+ * The bytes written so far to the folder's block device, by all processes. Linux's per-process counter is unsuitable:
+ * it counts dirtied memory, in units that grow with the file.
  */
 function writtenBytes(folder: string): number {
   const { dev } = statSync(folder);
@@ -97,23 +97,28 @@ function writtenBytes(folder: string): number {
   return sectors === undefined ? NaN : Number(sectors) * 512;
 }
 
-function printRuns(runs: readonly Run[], besides: readonly number[]): void {
+function printRuns(runs: readonly Run[], busyProcessCounts: readonly number[]): void {
   const figures: [string, (run: Run) => number, number][] = [
     ["p50 ms", (run) => run.p50, 2],
     ["p90 ms", (run) => run.p90, 2],
     ["p99 ms", (run) => run.p99, 1],
     ["p99.9 ms", (run) => run.p999, 1],
-    ["CPU µs a write", (run) => (run.cpuSeconds * 1e6) / run.count, 0],
+    ["CPU µs per write", (run) => (run.cpuSeconds * 1e6) / run.count, 0],
     ["resident MB", (run) => run.residentBytes / 2 ** 20, 0],
     ["written MB/s", (run) => run.writtenBytes / 2 ** 20 / run.seconds, 1],
   ];
-  const rows = besides.flatMap((beside) =>
+  const rows = busyProcessCounts.flatMap((busyProcesses) =>
     figures.map(([name, figure, digits]) => {
-      const of = (contender: string): number =>
-        median(runs.filter((run) => run.contender === contender && run.beside === beside).map(figure));
-      const [ours, go] = [of("ours"), of("go")];
-      return [`${beside} beside, ${name}`, ours.toFixed(digits), go.toFixed(digits), `${(go / ours).toFixed(2)}x`];
+      const medianOf = (contender: string): number =>
+        median(runs.filter((run) => run.contender === contender && run.busyProcesses === busyProcesses).map(figure));
+      const [quorate, etcd] = [medianOf("quorate"), medianOf("etcd")];
+      return [
+        `${busyProcesses} busy processes, ${name}`,
+        quorate.toFixed(digits),
+        etcd.toFixed(digits),
+        `${(etcd / quorate).toFixed(2)}x`,
+      ];
     }),
   );
-  print([["medians", "ours", "Go", "ratio"], ...rows]);
+  print([["medians", "quorate", "etcd", "ratio"], ...rows]);
 }

@@ -1,8 +1,8 @@
 /**
- * The load generator of `--nodes`, a process of its own: writes at the rate of a cluster, each due at its moment and counted from
- * there, however late it could be sent. Beside them run a watch on every prefix, a list of all nodes each minute, and the
- * compactor. One job comes as JSON in the first argument, the result goes to standard output, in the last line; `measuring` and
- * `measured` stand before it.
+ * The load generator of `--nodes`, a separate process that writes at the rate of a Kubernetes cluster. The loop is
+ * open: latency counts from a write's scheduled time, however late it is sent. A watch on every prefix, a list of all
+ * nodes each minute and the compactor run concurrently. Takes one job as JSON in the first argument and prints the
+ * result in the last line of standard output, after the lines `measuring` and `measured`.
  */
 import { setPriority } from "node:os";
 import { Worker } from "node:worker_threads";
@@ -29,22 +29,25 @@ export interface NodesResult {
   readonly p90: number;
   readonly p99: number;
   readonly p999: number;
-  /** Writes whose object still had one under way: they went to the next object. */
+  /** How often an object was skipped because its previous write was still in flight. */
   readonly skipped: number;
-  /** A machine that is too busy. They count with the time until then. */
+  /** Failed writes, a sign of an overloaded machine. Their time until the failure counts as latency. */
   readonly failed: number;
 }
 
-/** A member runs for months: what it does in its first seconds is another figure. */
+/** A member runs for months, so its first seconds are not measured. */
 const warmUpMs = 20_000;
-/** The first list and the first compaction come early, so that short runs have them too. Both warm up as well. */
+/**
+ * The first list and the first compaction start early, so that short runs include them. Both also run during the
+ * warm-up.
+ */
 const listAfterMs = 5_000;
 const listEveryMs = 60_000;
 const compactAfterMs = 12_000;
 const compactEveryMs = 300_000;
 const leaseSeconds = 3_600n;
 
-/** All objects of a kind: which is next, and at which revision each was written last. */
+/** All objects of one kind, with their mod revisions. Writes them round-robin. */
 class Objects {
   readonly kind: Kind;
   readonly #keys: Uint8Array[] = [];
@@ -64,7 +67,7 @@ class Objects {
     this.#value = Buffer.alloc(kind.valueBytes, kind.name);
   }
 
-  /** Learns what is there. */
+  /** Loads the existing keys and their mod revisions. */
   async read(): Promise<void> {
     const { prefix } = this.kind;
     const range = RangeRequest.encode(
@@ -88,13 +91,13 @@ class Objects {
       this.kind.perNode === 0 ? this.#lease : 0n,
     );
     this.#isBusy[at] = true;
-    const answer = await new Promise<Uint8Array | undefined>((resolve) =>
+    const response = await new Promise<Uint8Array | undefined>((resolve) =>
       this.#client.unary("/etcdserverpb.KV/Txn", request, resolve, true, () => resolve(undefined)),
     );
-    // Nobody knows at which revision an object is whose write failed: it stays busy.
-    if (answer === undefined) return false;
+    // After a failed write the object's revision is unknown, so it stays busy.
+    if (response === undefined) return false;
     this.#isBusy[at] = false;
-    this.#revisions[at] = this.revision = requests.revisionOf(answer);
+    this.#revisions[at] = this.revision = requests.revisionOf(response);
     return true;
   }
 
@@ -111,7 +114,7 @@ class Objects {
       if (!this.#isBusy[at]) return at;
       this.skipped++;
     }
-    throw new Error(`every ${this.kind.name} has a write under way: the server does not keep up`);
+    throw new Error(`every ${this.kind.name} has a write in flight: the server is too slow for this rate`);
   }
 
   #call(path: string, request: Uint8Array): Promise<Uint8Array> {
@@ -129,14 +132,14 @@ function call(client: RawClient, path: string, request: Uint8Array): Promise<Uin
   return new Promise((resolve) => client.unary(path, request, resolve, true));
 }
 
-/** As an API server watches a kind: with what was there before, and signs of progress. */
+/** Watches a kind as an API server does: with `prev_kv` and progress notifications. */
 function watch(client: RawClient, { prefix }: Kind): void {
   const createRequest = { key: Buffer.from(prefix), rangeEnd: endOf(prefix), prevKv: true, progressNotify: true };
   const message = WatchRequest.encode(WatchRequest.create({ createRequest })).finish();
-  client.stream("/etcdserverpb.Watch/Watch", ignored).sendMessage(message, false);
+  client.stream("/etcdserverpb.Watch/Watch", ignore).sendMessage(message, false);
 }
 
-/** Makes every object of a cluster once. */
+/** Creates every object of the cluster. */
 async function fill({ ports, tls, nodes }: NodesJob): Promise<void> {
   const client = await RawClient.connect(ports[0], tls);
   const streams = 50;
@@ -157,25 +160,25 @@ async function run(job: NodesJob): Promise<NodesResult> {
   const lease = BigInt(1 + Math.floor(Math.random() * 2 ** 40));
   await call(reader, "/etcdserverpb.Lease/LeaseGrant", requests.leaseGrant(lease, leaseSeconds));
   const connect = async (kind: Kind, index: number): Promise<Objects> => {
-    // An API server has a client for each kind of object, which writes and watches on one connection.
-    const own = await client(index);
-    const objects = new Objects(kind, own, lease);
+    // An API server has one client per kind, which writes and watches on one connection.
+    const kindClient = await client(index);
+    const objects = new Objects(kind, kindClient, lease);
     await objects.read();
-    watch(own, kind);
+    watch(kindClient, kind);
     return objects;
   };
   const all = await Promise.all(kinds.map(connect));
-  listBeside(job);
+  listInWorker(job);
 
   const latencies = new Latencies();
   const started = clock.monotonic() + warmUpMs;
-  const ends = started + job.seconds * 1000;
-  let waiting = 0;
+  const endMs = started + job.seconds * 1000;
+  let inFlight = 0;
   let failed = 0;
   const write = async (objects: Objects, due: number): Promise<void> => {
-    waiting++;
+    inFlight++;
     if (!(await objects.write())) failed++;
-    waiting--;
+    inFlight--;
     if (due >= started) latencies.record(clock.monotonic() - due);
   };
   for (const objects of all) {
@@ -183,21 +186,21 @@ async function run(job: NodesJob): Promise<NodesResult> {
     let due = started - warmUpMs + Math.random() * everyMs;
     const timer = clock.setTicker(() => {
       const now = clock.monotonic();
-      for (; due <= now && due < ends; due += everyMs) void write(objects, due);
-      if (due >= ends) timer.cancel();
+      for (; due <= now && due < endMs; due += everyMs) void write(objects, due);
+      if (due >= endMs) timer.cancel();
     }, 1);
   }
   repeat(compactAfterMs, compactEveryMs, () => {
     const revision = BigInt(Math.max(...all.map((objects) => objects.revision)));
     const compaction = CompactionRequest.encode(CompactionRequest.create({ revision })).finish();
-    reader.unary("/etcdserverpb.KV/Compact", compaction, ignored, false, ignored);
+    reader.unary("/etcdserverpb.KV/Compact", compaction, ignore, false, ignore);
   });
 
   await sleep(warmUpMs);
   process.stdout.write("measuring\n");
   await sleep(job.seconds * 1000);
   process.stdout.write("measured\n");
-  while (waiting > 0) await sleep(20);
+  while (inFlight > 0) await sleep(20);
   return {
     count: latencies.count,
     seconds: job.seconds,
@@ -210,8 +213,8 @@ async function run(job: NodesJob): Promise<NodesResult> {
   };
 }
 
-/** In a thread of its own: a gigabyte at once would hold back the answers that are measured. */
-function listBeside(job: NodesJob): void {
+/** Lists in a worker thread: receiving a gigabyte would delay the responses that are measured. */
+function listInWorker(job: NodesJob): void {
   const list: NodesJob = { ...job, operation: "list" };
   new Worker(new URL(import.meta.url), { argv: [JSON.stringify(list)] }).unref();
 }
@@ -221,13 +224,13 @@ async function listNodes({ ports, tls }: NodesJob): Promise<never> {
   const client = await RawClient.connect(ports[2 % ports.length], tls);
   const { prefix } = kinds[1];
   const list = RangeRequest.encode(RangeRequest.create({ key: Buffer.from(prefix), rangeEnd: endOf(prefix) })).finish();
-  repeat(listAfterMs, listEveryMs, () => client.unary("/etcdserverpb.KV/Range", list, ignored, false, ignored));
+  repeat(listAfterMs, listEveryMs, () => client.unary("/etcdserverpb.KV/Range", list, ignore, false, ignore));
   return new Promise(() => undefined);
 }
 
-const ignored = (): void => undefined;
+const ignore = (): void => undefined;
 
-/** Once while everything warms up, and from `firstMs` of the measured time on. */
+/** Runs `work` once during the warm-up, then every `everyMs`, starting `firstMs` into the measurement. */
 function repeat(firstMs: number, everyMs: number, work: () => void): void {
   clock.setTimer(work, firstMs);
   clock.setTimer(() => {
@@ -241,11 +244,11 @@ function sleep(ms: number): Promise<void> {
 }
 
 const job = JSON.parse(process.argv[2]) as NodesJob;
-// It is the server that is measured, not how long this process waits for a core. Only root may ask for it. Who lists is like others.
+// Raise the priority so that this process's wait for a core is not measured. The list thread keeps the normal priority.
 try {
   setPriority(job.operation === "list" ? 0 : -20);
 } catch {
-  // As everybody else, then.
+  // Only root may raise the priority.
 }
 const operations = { fill, run, list: listNodes };
 const result = await operations[job.operation](job);

@@ -1,15 +1,15 @@
 /**
- * What a Kubernetes cluster of so many nodes writes, by kind, as published for 25,000 simulated nodes (NVIDIA/NVSentinel,
- * tests/scale-tests/scale-test-report.md, September 2026): 1,279 writes and 7 MB a second.
+ * The writes of a Kubernetes cluster by kind, as published for 25,000 simulated nodes (NVIDIA/NVSentinel,
+ * tests/scale-tests/scale-test-report.md, September 2026): 1,279 writes and 7 MB per second.
  */
 export interface Kind {
   readonly name: string;
   /** Ends with a slash. */
   readonly prefix: string;
-  /** Writes a second for each node. */
+  /** Writes per second per node. */
   readonly ratePerNode: number;
   readonly valueBytes: number;
-  /** Objects that exist for each node; 0: each write makes a new one, with a lease of an hour. */
+  /** Objects per node. If 0, each write creates a new object with a one-hour lease. */
   readonly perNode: number;
 }
 

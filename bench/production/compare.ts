@@ -71,7 +71,7 @@ async function* runRound(
   const { folder, only, scale } = options;
   const server = contender.name;
   const tls = makeCertificate(folder);
-  const trace = options.tracesTail && server === "ours" ? new TailTrace(folder) : undefined;
+  const trace = options.tracesTail && server === "quorate" ? new TailTrace(folder) : undefined;
   const started = trace?.traced(contender) ?? contender;
   const cluster = await RunningCluster.start(started, folder, 3, { tls, isMutual: true, isSplit: false });
   try {
@@ -104,11 +104,11 @@ async function* runRound(
 function printMedians(samples: readonly Sample[]): void {
   const rows = [...new Set(samples.map(({ load }) => load))].flatMap((load) =>
     figures.flatMap((figure) => {
-      const of = (server: Sample["server"]): number[] =>
+      const valuesOf = (server: Sample["server"]): number[] =>
         samples.flatMap((each) => (each.load === load && each.server === server ? (each.values[figure] ?? []) : []));
-      const [ours, upstream] = [of("ours"), of("go")];
-      if (ours.length + upstream.length === 0) return [];
-      return [[`${load}, ${figure}`, summary(ours), summary(upstream), format(median(ours) / median(upstream))]];
+      const [quorate, upstream] = [valuesOf("quorate"), valuesOf("etcd")];
+      if (quorate.length + upstream.length === 0) return [];
+      return [[`${load}, ${figure}`, summary(quorate), summary(upstream), format(median(quorate) / median(upstream))]];
     }),
   );
   print([["median (range)", "quorate", "etcd", "quorate/etcd"], ...rows]);

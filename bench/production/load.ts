@@ -1,4 +1,4 @@
-/** The load generator of the default benchmark, a process of its own. Takes a {@link LoadJob} as JSON and prints the result. */
+/** The load generator of the default benchmark, a separate process. Takes a {@link LoadJob} as JSON and prints the result. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { WatchRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { RawClient } from "../raw-client.ts";

@@ -43,7 +43,7 @@ function traceImmediates(): void {
   Reflect.set(globalThis, "setImmediate", traced);
 }
 
-/** The WAL has a thread of its own, so these calls are the database's. */
+/** The WAL has its own thread, so these calls come from the backend. */
 function traceFileCalls(): void {
   for (const name of ["fdatasync", "fsync", "ftruncate"] as const) {
     const original = fs[name] as (...args: unknown[]) => void;

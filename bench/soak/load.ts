@@ -1,6 +1,6 @@
 /**
- * Mixed load at a given rate, whatever the servers make of it: what control planes do, and what tends to leak when it is
- * done often: watches opened and closed, leases that expire, connections that come and go, tokens.
+ * An open-loop mixed load at a fixed rate: a control plane's operations, and those that tend to leak when repeated
+ * often: opening and closing watches, expiring leases, short-lived connections and tokens.
  */
 import { messageOf } from "../../src/base/errors.ts";
 import type { Client } from "../../src/client/tools/client.ts";
@@ -15,17 +15,17 @@ import {
 import { Latencies } from "../latencies.ts";
 
 export interface SoakClients {
-  /** For the load; the user may read and write below `/soak/`. */
+  /** The clients that run the load. Their user may read and write under `/soak/`. */
   readonly users: readonly Client[];
-  /** One more such client, connected and with a token, to be closed by the caller. */
+  /** Connects and authenticates another such client. The caller closes it. */
   connect(): Promise<Client>;
 }
 
-/** Of the puts and the reads of an interval. */
+/** The statistics of one interval. Latencies cover puts and reads. */
 export interface Measured {
   readonly operations: number;
   readonly failed: number;
-  /** Not begun, as too many were under way. */
+  /** Operations not started because too many were in flight. */
   readonly skipped: number;
   readonly putP50: number;
   readonly putP99: number;
@@ -43,15 +43,15 @@ const tickMs = 20;
 const timeoutMs = 60_000;
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-const below = (count: number): number => Math.floor(Math.random() * count);
+const randomBelow = (count: number): number => Math.floor(Math.random() * count);
 const keyOf = (index: number): Uint8Array => Buffer.from(`${prefix}keys/${String(index).padStart(9, "0")}`);
-const randomKey = (): Uint8Array => keyOf(below(keyCount));
-const randomValue = (): Uint8Array => Buffer.alloc(100 + below(2_000), below(256));
+const randomKey = (): Uint8Array => keyOf(randomBelow(keyCount));
+const randomValue = (): Uint8Array => Buffer.alloc(100 + randomBelow(2_000), randomBelow(256));
 const prefixEnd = Buffer.from("/soak0");
 
 type Kind = "put" | "txn" | "range" | "list" | "remove" | "watch" | "lease" | "session";
 
-/** How many of a thousand operations are of each kind. */
+/** The share of each kind, per thousand operations. */
 const shares: Readonly<Record<Kind, number>> = {
   put: 400,
   txn: 200,
@@ -64,7 +64,7 @@ const shares: Readonly<Record<Kind, number>> = {
 };
 
 export class SoakLoad {
-  /** Texts of failures, and how often. */
+  /** Counts by error message. */
   readonly failures = new Map<string, number>();
   /** Highest revision seen, for compactions. */
   revision = 0n;
@@ -82,7 +82,7 @@ export class SoakLoad {
   #ranges = new Latencies();
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param rate - operations a second. */
+  /** @param rate - operations per second. */
   constructor(clients: SoakClients, rate: number) {
     this.#clients = clients;
     this.#perTick = (rate * tickMs) / 1000;
@@ -95,13 +95,13 @@ export class SoakLoad {
     }, tickMs);
   }
 
-  /** Resolves when nothing is under way any more. */
+  /** Resolves when no operation is in flight. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     while (this.#outstanding > 0) await pause(tickMs);
   }
 
-  /** What was measured since the last call. */
+  /** Returns and resets the statistics. */
   take(): Measured {
     const measured = {
       operations: this.#operations,
@@ -118,7 +118,7 @@ export class SoakLoad {
     return measured;
   }
 
-  /** Runs something of the operator's and counts how it ended. */
+  /** Runs an operation and counts it, and its failure if it fails. */
   async count(work: () => Promise<void>): Promise<void> {
     this.#operations++;
     this.#outstanding++;
@@ -138,12 +138,12 @@ export class SoakLoad {
       this.#skipped++;
       return;
     }
-    const client = this.#clients.users[below(this.#clients.users.length)];
-    const kind = this.#kinds[below(this.#kinds.length)];
-    void this.count(() => this.#carryOut(kind, client));
+    const client = this.#clients.users[randomBelow(this.#clients.users.length)];
+    const kind = this.#kinds[randomBelow(this.#kinds.length)];
+    void this.count(() => this.#execute(kind, client));
   }
 
-  async #carryOut(kind: Kind, client: Client): Promise<void> {
+  async #execute(kind: Kind, client: Client): Promise<void> {
     switch (kind) {
       case "put":
         return this.#put(client);
@@ -154,7 +154,7 @@ export class SoakLoad {
       case "list":
         return list(client);
       case "remove":
-        await client.call(methods.deleteRange, { key: randomKey(), prevKv: below(2) === 0 }, { timeoutMs });
+        await client.call(methods.deleteRange, { key: randomKey(), prevKv: randomBelow(2) === 0 }, { timeoutMs });
         return;
       case "watch":
         return this.#watch(client);
@@ -174,30 +174,33 @@ export class SoakLoad {
 
   async #range(client: Client): Promise<void> {
     const started = performance.now();
-    await client.call(methods.range, { key: randomKey(), serializable: below(4) === 0 }, { timeoutMs });
+    await client.call(methods.range, { key: randomKey(), serializable: randomBelow(4) === 0 }, { timeoutMs });
     this.#ranges.record(performance.now() - started);
   }
 
-  /** A stream of its own for up to ten seconds, now and then from a revision of the past, or cancelled without a word. */
+  /**
+   * Watches on a new stream for up to ten seconds, sometimes from a past revision. May close the stream without a
+   * cancel request.
+   */
   async #watch(client: Client): Promise<void> {
     if (this.#watches >= watchesMax) return;
     this.#watches++;
     try {
       const stream = await client.open(methods.watch);
-      const isOfAll = below(10) === 0;
-      const from = below(keyCount - keyCount / 10);
+      const watchesAllKeys = randomBelow(10) === 0;
+      const from = randomBelow(keyCount - keyCount / 10);
       const createRequest: WatchCreateRequest = {
-        key: isOfAll ? Buffer.from(prefix) : keyOf(from),
-        rangeEnd: isOfAll ? prefixEnd : keyOf(from + keyCount / 10),
-        startRevision: below(4) === 0 && this.revision > 500n ? this.revision - 500n : 0n,
-        progressNotify: below(2) === 0,
+        key: watchesAllKeys ? Buffer.from(prefix) : keyOf(from),
+        rangeEnd: watchesAllKeys ? prefixEnd : keyOf(from + keyCount / 10),
+        startRevision: randomBelow(4) === 0 && this.revision > 500n ? this.revision - 500n : 0n,
+        progressNotify: randomBelow(2) === 0,
         filters: [],
-        prevKv: below(4) === 0,
+        prevKv: randomBelow(4) === 0,
         watchId: 0n,
         fragment: false,
       };
       await stream.send({ createRequest });
-      const end = setTimeout(() => stream.cancel(), 100 + below(10_000));
+      const end = setTimeout(() => stream.cancel(), 100 + randomBelow(10_000));
       let received = 0;
       try {
         for await (const response of stream) {
@@ -206,7 +209,7 @@ export class SoakLoad {
           if (received > 3_000) await stream.send({ cancelRequest: { watchId: response.watchId } });
         }
       } catch {
-        // Our own cancellation ends the iteration so.
+        // Cancelling the stream makes the iteration throw.
       }
       clearTimeout(end);
       stream.cancel();
@@ -215,19 +218,22 @@ export class SoakLoad {
     }
   }
 
-  /** Granted with a key; then kept for some seconds, or revoked, or forgotten. All end, most by expiring. */
+  /**
+   * Grants a lease with one key, then renews it for a few seconds, revokes it or abandons it. Most leases end by
+   * expiring.
+   */
   async #lease(client: Client): Promise<void> {
     if (this.#leases >= leasesMax) return;
     this.#leases++;
     try {
-      const { ID: lease } = await client.call(methods.leaseGrant, { TTL: BigInt(2 + below(4)) }, { timeoutMs });
+      const { ID: lease } = await client.call(methods.leaseGrant, { TTL: BigInt(2 + randomBelow(4)) }, { timeoutMs });
       await client.call(methods.put, { key: Buffer.from(`${prefix}leases/${lease}`), value: randomValue(), lease });
-      const fate = below(3);
-      if (fate === 0) {
+      const ending = randomBelow(3);
+      if (ending === 0) {
         const keeper = LeaseKeeper.start(client, lease, { response: () => undefined, ended: () => undefined });
-        await pause(2_000 + below(8_000));
+        await pause(2_000 + randomBelow(8_000));
         keeper.stop();
-      } else if (fate === 1) {
+      } else if (ending === 1) {
         await client.call(methods.leaseTimeToLive, { ID: lease, keys: true }, { timeoutMs });
         await client.call(methods.leaseRevoke, { ID: lease }, { timeoutMs });
       }
@@ -236,7 +242,7 @@ export class SoakLoad {
     }
   }
 
-  /** A connection of its own, with a token of its own. */
+  /** Uses a new connection with a new token. */
   async #session(): Promise<void> {
     const client = await this.#clients.connect();
     try {
@@ -248,7 +254,7 @@ export class SoakLoad {
   }
 }
 
-/** As an API server does: read, then write if nobody else did. */
+/** Reads a key, then writes it if its mod revision is unchanged, as an API server does. */
 async function guardedUpdate(client: Client): Promise<void> {
   const key = randomKey();
   const { kvs } = await client.call(methods.range, { key }, { timeoutMs });
@@ -263,7 +269,7 @@ async function guardedUpdate(client: Client): Promise<void> {
   await client.call(methods.txn, { compare: [compare], success: [{ requestPut }], failure: [] }, { timeoutMs });
 }
 
-/** Everything, in pages. */
+/** Lists up to four pages. */
 async function list(client: Client): Promise<void> {
   let key: Uint8Array = Buffer.from(prefix);
   for (let page = 0; page < 4; page++) {

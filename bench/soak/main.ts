@@ -1,14 +1,14 @@
 /**
- * npm run soak: mixed load on real processes for a long time, to see what grows.
+ * npm run soak: runs a mixed load against real processes for a long time to detect leaks.
  *
- *     npm run soak -- --minutes N [--members 1|3] [--folder DIR] [--interval SECONDS] [--rate OPERATIONS] [--tls] [--no-auth]
- *                     [--heap-limit MB] [--descriptor-limit N] [--latency-limit RATIO]
+ *     npm run soak -- --minutes N [--members 1|3] [--folder DIR] [--interval SECONDS] [--rate OPERATIONS] [--tls]
+ *                     [--no-auth] [--heap-limit MB] [--descriptor-limit N] [--latency-limit RATIO]
  *
- * Puts, guarded updates, reads, lists, deletes; watches opened and closed; leases kept, revoked and forgotten; connections and
- * tokens that come and go; compactions, defragmentations, snapshots, scrapes, and with three members a leader that moves. A row
- * of samples is printed every interval. At the end the growth per hour of each figure, by least squares over what comes after
- * the first third; exit code 1 when memory, descriptors or latency certainly grow by more than their limits, when too many
- * operations failed, or when a member ended.
+ * The load has puts, guarded updates, reads, lists, deletes, watches, leases, short-lived connections and tokens,
+ * compactions, defragmentations, snapshots, scrapes and, with three members, leadership transfers. Prints a row of
+ * samples per interval, and finally each figure's growth per hour: a least-squares fit over the last two thirds of the
+ * run. Exits with 1 if memory, descriptors or latency grow significantly faster than their limits, if too many
+ * operations failed, or if a member exited.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -42,15 +42,15 @@ const { values: options } = parseArgs({
 
 const MiB = 2 ** 20;
 const runSeconds = Number(options.minutes) * 60;
-/** At least a dozen samples, of which two thirds count. */
+/** Gives at least twelve samples, of which the last two thirds are evaluated. */
 const intervalSeconds = Number(options.interval ?? Math.min(15, runSeconds / 12));
 const timeoutMs = 120_000;
-/** Share of operations that may fail: a leader that moves leaves some behind. */
+/** The share of operations that may fail: a leadership transfer drops some. */
 const failureShareMax = 0.01;
-/** The page cache fills and the allocator settles over minutes: a shorter run judges neither RSS nor what is outside the heap. */
+/** The page cache and the allocator take minutes to settle, so a shorter run checks neither RSS nor off-heap memory. */
 const settledAfterMinutes = 10;
 
-/** Of the operator's works; a short run does each of them too. */
+/** Shortens a maintenance interval so that a short run also includes each task. */
 const every = (seconds: number): number => Math.min(seconds, runSeconds / 6) * 1000;
 const compactEveryMs = every(20);
 const defragmentEveryMs = every(60);
@@ -58,8 +58,8 @@ const snapshotEveryMs = every(45);
 const userEveryMs = every(30);
 const moveEveryMs = every(90);
 const scrapeEveryMs = 1_000;
-/** Revisions that a compaction leaves. */
-const historyKept = 2_000n;
+/** Revisions that a compaction retains. */
+const retainedRevisions = 2_000n;
 
 interface Row {
   readonly hours: number;
@@ -106,34 +106,34 @@ function connect(endpoints: readonly string[], user?: string): Client {
   });
 }
 
-async function connected(endpoints: readonly string[], user: string): Promise<Client> {
+async function connectAs(endpoints: readonly string[], user: string): Promise<Client> {
   const client = connect(endpoints, options["no-auth"] ? undefined : user);
   await client.authenticate(timeoutMs);
   return client;
 }
 
-/** A user `soak` with rights below /soak/, and authentication on. */
+/** Adds the user `soak` with permissions under /soak/, and enables authentication. */
 async function enableAuth(client: Client): Promise<void> {
-  const put = <Request, Response>(
+  const call = <Request, Response>(
     method: Parameters<typeof client.call<Request, Response>>[0],
     fields: Partial<Request>,
   ) => client.call(method, fields, { timeoutMs });
-  await put(methods.roleAdd, { name: "soak" });
+  await call(methods.roleAdd, { name: "soak" });
   const perm = { permType: Permission_Type.READWRITE, key: Buffer.from("/soak/"), rangeEnd: Buffer.from("/soak0") };
-  await put(methods.roleGrantPermission, { name: "soak", perm });
+  await call(methods.roleGrantPermission, { name: "soak", perm });
   for (const name of ["root", "soak"]) {
-    await put(methods.userAdd, { name, password: "soak" });
-    await put(methods.userGrantRole, { user: name, role: name });
+    await call(methods.userAdd, { name, password: "soak" });
+    await call(methods.userGrantRole, { user: name, role: name });
   }
-  await put(methods.authEnable, {});
+  await call(methods.authEnable, {});
 }
 
-/** What an operator's timers do, each over and over. */
+/** Runs the periodic maintenance tasks. */
 class Operator {
   readonly #timers: NodeJS.Timeout[] = [];
   readonly #members: readonly { readonly url: string; readonly client: Client }[];
   readonly #load: SoakLoad;
-  #turn = 0;
+  #counter = 0;
 
   constructor(members: readonly { readonly url: string; readonly client: Client }[], load: SoakLoad) {
     this.#members = members;
@@ -165,11 +165,11 @@ class Operator {
   }
 
   #next(): Client {
-    return this.#members[this.#turn++ % this.#members.length].client;
+    return this.#members[this.#counter++ % this.#members.length].client;
   }
 
   async #compact(): Promise<void> {
-    const revision = this.#load.revision - historyKept;
+    const revision = this.#load.revision - retainedRevisions;
     if (revision > 0n) await this.#next().call(methods.compact, { revision, physical: true }, { timeoutMs });
   }
 
@@ -181,13 +181,13 @@ class Operator {
     const stream = await this.#next().open(methods.snapshot, { timeoutMs });
     await stream.send({});
     stream.halfClose();
-    let left = 1n;
-    for await (const { remainingBytes } of stream) left = remainingBytes;
-    if (left !== 0n) throw new Error("a snapshot ended early");
+    let remaining = 1n;
+    for await (const { remainingBytes } of stream) remaining = remainingBytes;
+    if (remaining !== 0n) throw new Error("a snapshot ended early");
   }
 
   async #scrape(): Promise<void> {
-    const { url } = this.#members[this.#turn++ % this.#members.length];
+    const { url } = this.#members[this.#counter++ % this.#members.length];
     for (const path of ["/metrics", "/health", "/version"]) await (await fetch(url + path)).text();
     const key = Buffer.from("/soak/keys/000000001").toString("base64");
     await (await fetch(`${url}/v3/kv/range`, { method: "POST", body: JSON.stringify({ key }) })).text();
@@ -195,7 +195,7 @@ class Operator {
 
   async #user(): Promise<void> {
     const client = this.#next();
-    const name = `visitor-${this.#turn}`;
+    const name = `visitor-${this.#counter}`;
     await client.call(methods.userAdd, { name, password: "soak" }, { timeoutMs });
     await client.call(methods.userGrantRole, { user: name, role: "soak" }, { timeoutMs });
     await client.call(methods.userDelete, { name }, { timeoutMs });
@@ -209,8 +209,8 @@ class Operator {
       })),
     );
     const leader = all.find(({ status }) => status.header?.memberId === status.leader);
-    const others = all.filter((one) => one !== leader);
-    const targetID = others[this.#turn++ % others.length].status.header?.memberId ?? 0n;
+    const followers = all.filter((each) => each !== leader);
+    const targetID = followers[this.#counter++ % followers.length].status.header?.memberId ?? 0n;
     await leader?.client.call(methods.moveLeader, { targetID }, { timeoutMs });
   }
 }
@@ -258,45 +258,45 @@ const columns = [
 ];
 const latencyColumns = ["put p50", "p99", "get p50", "p99", "CPU µs"];
 
-/** Prints the growth of every figure. @returns the names of those beyond their limit. */
-function judge(rows: readonly Row[], members: readonly SoakMember[]): string[] {
-  const after = rows.slice(Math.floor(rows.length / 3));
+/** Prints the growth of every figure. @returns the names of the figures that exceed their limit. */
+function checkGrowth(rows: readonly Row[], members: readonly SoakMember[]): string[] {
+  const evaluated = rows.slice(Math.floor(rows.length / 3));
   const heapLimit: GrowthLimit = { perHour: Number(options["heap-limit"]) * MiB, atLeast: 4 * MiB };
-  const bad: string[] = [];
+  const violations: string[] = [];
   console.log(`\n${"figure".padEnd(26)}${["mean", "per hour", "± (1σ)"].map((text) => text.padStart(12)).join("")}`);
-  const look = (name: string, limit: GrowthLimit | undefined, unit: number, value: (row: Row) => number): void => {
-    const trend = trendOf(after.map((row) => ({ hours: row.hours, value: value(row) })));
-    const isBad = limit !== undefined && growsBeyond(trend, limit);
+  const check = (name: string, limit: GrowthLimit | undefined, unit: number, value: (row: Row) => number): void => {
+    const trend = trendOf(evaluated.map((row) => ({ hours: row.hours, value: value(row) })));
+    const exceedsLimit = limit !== undefined && growsBeyond(trend, limit);
     const cells = [trend.mean, trend.slope, trend.error].map((figure) => (figure / unit).toFixed(2).padStart(12));
-    console.log(`${name.padEnd(26)}${cells.join("")}${isBad ? "  GROWS" : ""}`);
-    if (isBad) bad.push(name);
+    console.log(`${name.padEnd(26)}${cells.join("")}${exceedsLimit ? "  GROWS" : ""}`);
+    if (exceedsLimit) violations.push(name);
   };
   for (const [number, { name }] of members.entries()) {
     const of = (figure: keyof MemberSample) => (row: Row) => row.members[number][figure];
-    look(`${name} heap held, MB`, heapLimit, MiB, of("heapUsed"));
-    const outerLimit = { perHour: 4 * heapLimit.perHour, atLeast: 8 * heapLimit.atLeast };
-    const settled = runSeconds / 60 < settledAfterMinutes ? undefined : outerLimit;
-    look(`${name} heap of V8 in all, MB`, undefined, MiB, of("heapTotal"));
-    look(`${name} outside the heap, MB`, settled, MiB, of("external"));
-    look(`${name} RSS, MB`, settled, MiB, of("rss"));
+    check(`${name} heap used, MB`, heapLimit, MiB, of("heapUsed"));
+    const offHeapLimit = { perHour: 4 * heapLimit.perHour, atLeast: 8 * heapLimit.atLeast };
+    const settled = runSeconds / 60 < settledAfterMinutes ? undefined : offHeapLimit;
+    check(`${name} heap total, MB`, undefined, MiB, of("heapTotal"));
+    check(`${name} off-heap, MB`, settled, MiB, of("external"));
+    check(`${name} RSS, MB`, settled, MiB, of("rss"));
     const descriptorLimit = Number(options["descriptor-limit"]);
-    look(`${name} descriptors`, { perHour: descriptorLimit, atLeast: descriptorLimit }, 1, of("descriptors"));
-    look(`${name} loop delay p99, ms`, undefined, 1, of("delayP99"));
-    look(`${name} database, MB`, undefined, MiB, of("databaseBytes"));
+    check(`${name} descriptors`, { perHour: descriptorLimit, atLeast: descriptorLimit }, 1, of("descriptors"));
+    check(`${name} loop delay p99, ms`, undefined, 1, of("delayP99"));
+    check(`${name} database, MB`, undefined, MiB, of("databaseBytes"));
   }
-  const middle = after.slice(0, Math.ceil(after.length / 4)).map(({ load }) => load.putP50);
-  const early = middle.reduce((sum, ms) => sum + ms, 0) / middle.length;
+  const earlyLatencies = evaluated.slice(0, Math.ceil(evaluated.length / 4)).map(({ load }) => load.putP50);
+  const early = earlyLatencies.reduce((sum, ms) => sum + ms, 0) / earlyLatencies.length;
   const latencyLimit = (Number(options["latency-limit"]) - 1) * early;
-  look("put p50, ms", { perHour: latencyLimit, atLeast: latencyLimit }, 1, ({ load }) => load.putP50);
-  look("put p99, ms", undefined, 1, ({ load }) => load.putP99);
-  look("range p50, ms", undefined, 1, ({ load }) => load.rangeP50);
-  look("CPU an operation, µs", undefined, 1, ({ cpuMicros }) => cpuMicros);
+  check("put p50, ms", { perHour: latencyLimit, atLeast: latencyLimit }, 1, ({ load }) => load.putP50);
+  check("put p99, ms", undefined, 1, ({ load }) => load.putP99);
+  check("range p50, ms", undefined, 1, ({ load }) => load.rangeP50);
+  check("CPU per operation, µs", undefined, 1, ({ cpuMicros }) => cpuMicros);
   const total = rows.reduce((sum, { load }) => sum + load.operations, 0);
   const failed = rows.reduce((sum, { load }) => sum + load.failed, 0);
   const skipped = rows.reduce((sum, { load }) => sum + load.skipped, 0);
-  console.log(`${total} operations, ${failed} failed, ${skipped} not begun as too many were under way`);
-  if (failed > total * failureShareMax) bad.push("failures");
-  return bad;
+  console.log(`${total} operations, ${failed} failed, ${skipped} skipped because too many were in flight`);
+  if (failed > total * failureShareMax) violations.push("failures");
+  return violations;
 }
 
 async function soak(): Promise<number> {
@@ -306,9 +306,9 @@ async function soak(): Promise<number> {
   await first.call(methods.status, {}, { timeoutMs });
   if (!options["no-auth"]) await enableAuth(first);
   first.close();
-  const users = await Promise.all(Array.from({ length: 4 }, () => connected(endpoints, "soak")));
-  const roots = await Promise.all(members.map(({ url }) => connected([url], "root")));
-  const load = new SoakLoad({ users, connect: () => connected(endpoints, "soak") }, Number(options.rate));
+  const users = await Promise.all(Array.from({ length: 4 }, () => connectAs(endpoints, "soak")));
+  const roots = await Promise.all(members.map(({ url }) => connectAs([url], "root")));
+  const load = new SoakLoad({ users, connect: () => connectAs(endpoints, "soak") }, Number(options.rate));
   const operator = new Operator(
     members.map(({ url }, number) => ({ url, client: roots[number] })),
     load,
@@ -338,12 +338,12 @@ async function soak(): Promise<number> {
   operator.stop();
   await load.stop();
   for (const client of [...users, ...roots]) client.close();
-  const bad = judge(rows, members);
+  const violations = checkGrowth(rows, members);
   for (const [text, times] of load.failures) console.log(`  ${times} × ${text}`);
   const codes = await Promise.all(members.map((member) => member.stop()));
-  if (codes.some((code) => code !== 0)) bad.push("a member's exit code");
-  console.log(bad.length === 0 ? "soak: nothing grows" : `soak: FAILED: ${bad.join(", ")}`);
-  return bad.length === 0 ? 0 : 1;
+  if (codes.some((code) => code !== 0)) violations.push("a member's exit code");
+  console.log(violations.length === 0 ? "soak: no growth detected" : `soak: FAILED: ${violations.join(", ")}`);
+  return violations.length === 0 ? 0 : 1;
 }
 
 process.exit(await soak());

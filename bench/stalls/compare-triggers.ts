@@ -42,7 +42,7 @@ interface TriggerRow extends Figures {
   readonly server: string;
 }
 
-/** @param options.seconds - of each of the two measurements. */
+/** @param options.seconds - the duration of each of the two measurements. */
 export async function compareTriggers(options: Omit<StallOptions, "sizes">): Promise<TriggerRow[]> {
   const latencies = ["p99 ms without", "p99 ms with", "longest ms"];
   const header = ["trigger", "server", ...latencies, "failures", "failed probes", "elections", "peak MiB", "outcome"];
@@ -54,7 +54,7 @@ export async function compareTriggers(options: Omit<StallOptions, "sizes">): Pro
       const figures = isSkipped
         ? { outcome: `skipped: ${slowFilesMissing}` }
         : await runOnCluster(triggers[trigger], contender, options);
-      rows.push({ trigger, server: contender.name === "ours" ? "quorate" : "etcd", ...figures });
+      rows.push({ trigger, server: contender.name, ...figures });
       console.log(cells(rows.at(-1)!).join(", "));
     }
   }

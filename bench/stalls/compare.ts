@@ -54,7 +54,7 @@ export async function compareStalls(options: StallOptions): Promise<StallRow[]> 
     for (const items of options.sizes) {
       for (const contender of options.contenders) {
         const measurement = await runOnCluster(operations[operation], items, contender, options);
-        const row = { operation, items, server: contender.name === "ours" ? "quorate" : "etcd", ...measurement };
+        const row = { operation, items, server: contender.name, ...measurement };
         console.log(cells(row).join(", "));
         rows.push(row);
       }

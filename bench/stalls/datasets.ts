@@ -29,7 +29,7 @@ const datasets = {
   *keys(count: number): Iterable<Row> {
     for (let index = 0; index < count; index++) yield keyRow(index, 0n);
   },
-  /** Values of 4 kB, written in another order than their keys sort in. */
+  /** Values of 4 kB, written out of key order. */
   *"scattered-values"(count: number): Iterable<Row> {
     for (let index = 0; index < count; index++) {
       yield keyRow(index, 0n, { key: keyAt((index * 7919) % count), value: Buffer.alloc(3900, index) });
@@ -78,7 +78,7 @@ export async function datasetFile(dataset: Dataset, count: number, root: string,
   const path = join(folder, `stalls-${dataset}-${count}.db`);
   if (existsSync(path)) return path;
   const partial = `${path}.${process.pid}`;
-  const server = await RunningServer.start({ name: "ours", command: join(root, "bin", "etcd"), args: [] }, folder);
+  const server = await RunningServer.start({ name: "quorate", command: join(root, "bin", "etcd"), args: [] }, folder);
   await server.stop({ keep: true });
   copyFileSync(join(server.folder, "data", "member", "snap", "db"), partial);
   rmSync(server.folder, { recursive: true });

@@ -22,7 +22,7 @@ type Run = () => Promise<unknown>;
 export interface Operation {
   readonly dataset: Dataset;
   readonly flags?: readonly string[];
-  /** Does what is not measured, and returns what is. */
+  /** Does the unmeasured setup, and returns the function to measure. */
   prepare(context: Context): Run | Promise<Run>;
 }
 

@@ -21,7 +21,7 @@ export interface TriggerContext {
   readonly disk: SlowFile;
   /** Aborted when the measurement ends. */
   readonly signal: AbortSignal;
-  /** Registers what ends with the cluster. */
+  /** Registers a cleanup function that runs when the cluster stops. */
   readonly defer: (close: () => unknown) => void;
 }
 
@@ -77,7 +77,8 @@ export const triggers: Readonly<Record<string, Trigger>> = {
           const revision = (await Promise.all(puts)).reduce((one, other) => (one > other ? one : other));
           await leader.call(methods.compact, { revision, physical: true });
         },
-        trigger: () => crowd(context, { kind: "Range", misbehaviour: "never reads", connections: 1, streams: 1 }),
+        trigger: () =>
+          openMisbehavingClients(context, { kind: "Range", misbehaviour: "never reads", connections: 1, streams: 1 }),
       };
     },
   },
@@ -155,12 +156,13 @@ function frozenWatchers(connections: number): Trigger {
   return {
     prepare: (context) => ({
       load: () => pacedPut(context.leader, 0, 50_000, 20),
-      trigger: () => crowd(context, { kind: "Watch", misbehaviour: "never reads", connections, streams: 1 }),
+      trigger: () =>
+        openMisbehavingClients(context, { kind: "Watch", misbehaviour: "never reads", connections, streams: 1 }),
     }),
   };
 }
 
-async function crowd({ cluster, defer }: TriggerContext, clients: Crowd): Promise<void> {
+async function openMisbehavingClients({ cluster, defer }: TriggerContext, clients: Crowd): Promise<void> {
   const sockets = await misbehave({ port: cluster.ports[0] }, clients);
   for (const socket of sockets) defer(() => socket.destroy());
 }
