@@ -296,7 +296,7 @@ async function slowList(job: Job, path: string): Promise<Result> {
   const started = clock.monotonic();
   const stream = client.slowUnary(path, requests.list(requests.keyOf(0), 0), bytesPerSecond);
   while (!stream.isComplete && clock.monotonic() - started < job.seconds * 1000) await sleep(0.05);
-  return { count: stream.consumedBytes, seconds: (clock.monotonic() - started) / 1000, p50: 0, p99: 0, max: 0 };
+  return { count: stream.readBytes, seconds: (clock.monotonic() - started) / 1000, p50: 0, p99: 0, max: 0 };
 }
 
 /**

@@ -252,7 +252,7 @@ export class CountedStream extends SendingStream {
 /** Releases the flow-control window at a fixed rate. */
 export class SlowStream extends RawStream {
   /** Bytes consumed so far. */
-  consumedBytes = 0;
+  readBytes = 0;
   isComplete = false;
   #pendingBytes = 0;
 
@@ -270,7 +270,7 @@ export class SlowStream extends RawStream {
     const size = Math.min(this.#pendingBytes, Math.floor(maxBytes));
     if (size === 0 || this.isComplete) return;
     this.#pendingBytes -= size;
-    this.consumedBytes += size;
+    this.readBytes += size;
     this.session.consumed(this, size);
   }
 }

@@ -95,7 +95,7 @@ const servers: { name: string; server: RunningServer; client: RawClient }[] = []
 for (const [name, command] of Object.entries(commands)) {
   if (command === undefined || command === "") continue;
   const server = await RunningServer.start(
-    atEqualPriority({ name: name === "etcd" ? "etcd" : "quorate", command, args: [] }),
+    atEqualPriority({ name: name === "etcd" ? name : "quorate", command, args: [] }),
     tmpdir(),
   );
   await fill(server);

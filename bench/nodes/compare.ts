@@ -69,7 +69,7 @@ async function measure(
     return {
       ...result,
       contender: contender.name,
-      beside: busyProcesses,
+      busyProcesses,
       cpuSeconds: end.cpu - begin.cpu,
       writtenBytes: end.written - begin.written,
       residentBytes: cluster.memory().now,
