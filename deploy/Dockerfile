@@ -1,5 +1,5 @@
-# Image of a member, laid out as etcd's own: programs in /usr/local/bin, no entry point. Built from a checkout, or from the unpacked
-# archive that `npm run package` makes; the image holds the content of that archive either way:
+# The image has the layout of upstream etcd's: programs in /usr/local/bin and no entry point. Build it from a checkout or from the
+# unpacked archive of `npm run package`; either way the image contains that archive's files:
 #     docker build -f deploy/Dockerfile -t registry.example.com/quorate/etcd:3.6.18-quorate.0.2.0 .
 
 FROM node:24-slim AS package
@@ -15,15 +15,15 @@ FROM node:24-slim
 ENV NODE_ENV=production
 COPY --from=package /opt/quorate /opt/quorate
 COPY --from=package /opt/executables/ /usr/local/bin/
-# Nothing here installs packages at run time.
+# Remove the package managers, which are not needed at run time.
 RUN rm -rf /usr/local/lib/node_modules /opt/yarn* /usr/local/bin/npm /usr/local/bin/npx /usr/local/bin/corepack /usr/local/bin/yarn* \
  && for name in etcd quorate; do ln -s "/opt/quorate/bin/$name" "/usr/local/bin/$name"; done \
  && groupadd --system --gid 65532 etcd \
  && useradd --system --uid 65532 --gid etcd --home-dir /var/lib/etcd --shell /usr/sbin/nologin etcd \
  && install -d -m 0700 -o etcd -g etcd /var/lib/etcd
-# Root, as in etcd's image: the files that kubeadm mounts are root's. Elsewhere run it as 65532 (docker run --user etcd,
-# securityContext.runAsUser).
-# Without --data-dir a member keeps its data in <name>.etcd of the folder it starts in: on the volume here.
+# Runs as root, like upstream's image, because root owns the files that kubeadm mounts. Elsewhere, run it as user 65532
+# (docker run --user etcd, or securityContext.runAsUser).
+# Without --data-dir a member stores its data in <name>.etcd in the working directory, so mount the data volume here.
 WORKDIR /var/lib/etcd
 EXPOSE 2379 2380
 CMD ["/usr/local/bin/etcd"]

@@ -1,9 +1,9 @@
-# Static pod of a member as kubeadm (1.34) writes it to /etc/kubernetes/manifests/etcd.yaml; only the image is ours. kubeadm
-# writes it so by itself with, in its ClusterConfiguration:
+# The static pod that kubeadm 1.34 writes to /etc/kubernetes/manifests/etcd.yaml; only the image differs. kubeadm generates this
+# manifest when its ClusterConfiguration contains:
 #
 #     etcd: {local: {imageRepository: registry.example.com/quorate, imageTag: 3.6.18-quorate.0.2.0}}
 #
-# Otherwise put in the node's name and address. A backup schedule is added with three flags more and a mount for its directory.
+# To use this file directly, fill in the node's name and address. Scheduled backups need three more flags and a mount for their directory.
 apiVersion: v1
 kind: Pod
 metadata:

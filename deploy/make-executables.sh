@@ -1,6 +1,6 @@
 #!/bin/sh
 # sh deploy/make-executables.sh NODE FOLDER PROGRAM...
-# Writes FOLDER/PROGRAM: a copy of the binary NODE with the program in it. Run it in a built checkout or the unpacked archive.
+# Writes FOLDER/PROGRAM: a copy of the NODE binary with the program embedded. Run it in a built checkout or the unpacked archive.
 # See https://nodejs.org/api/single-executable-applications.html
 set -eu
 node=$1 folder=$2
