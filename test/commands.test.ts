@@ -1,6 +1,6 @@
 /**
- * Every command and flag that etcdctl and etcdutl have in 3.6 and 3.7 (test/fixtures/commands: names as their help shows them, with
- * shorthands) is there, and no other.
+ * etcdctl and etcdutl have exactly the commands and flags of upstream 3.6 and 3.7. test/fixtures/commands lists the
+ * names and shorthands that upstream's help shows.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,8 +14,8 @@ import { program, runToEnd } from "./support/process.ts";
 const programs = { etcdctl, etcdutl } as const;
 const names = ["etcdctl", "etcdutl"] as const;
 
-/** Path of a command → its flags, `name` or `name/shorthand`. */
-function table(name: string): Record<string, string[]> {
+/** The recorded flags, as `name` or `name/shorthand`, by command path. */
+function recordedFlags(name: string): Record<string, string[]> {
   const path = join(import.meta.dirname, "fixtures", "commands", `${name}.json`);
   return JSON.parse(readFileSync(path, "utf8")) as Record<string, string[]>;
 }
@@ -29,16 +29,16 @@ function flagsOfTree(command: Command, path: string, found: Record<string, strin
   return found;
 }
 
-test.each(names)("the command tree of %s is etcd's", (name) => {
-  const wanted = table(name);
+test.each(names)("the command tree of %s matches upstream", (name) => {
+  const expected = recordedFlags(name);
   const found = flagsOfTree(programs[name].root, "", {});
-  // The shells of `completion` are commands there, and arguments here.
-  for (const path of Object.keys(wanted)) if (path.startsWith("completion ")) delete wanted[path];
-  expect(found).toEqual(wanted);
+  // The shells of `completion` are subcommands upstream, and arguments in quorate.
+  for (const path of Object.keys(expected)) if (path.startsWith("completion ")) delete expected[path];
+  expect(found).toEqual(expected);
 });
 
 test.each(names)("the help of every command of %s shows its flags", (name) => {
-  for (const [path, flags] of Object.entries(table(name))) {
+  for (const [path, flags] of Object.entries(recordedFlags(name))) {
     const help = helpText(programs[name], findCommand(programs[name].root, path.split(" ")).path);
     for (const flag of flags) {
       const [long, short] = flag.split("/");
@@ -47,19 +47,19 @@ test.each(names)("the help of every command of %s shows its flags", (name) => {
   }
 });
 
-test.each(names)("the built %s prints that help", (name) => {
+test.each(names)("the built %s prints the same help", (name) => {
   const { path } = findCommand(programs[name].root, ["snapshot"]);
   const { stdout } = runToEnd(program(name), ["snapshot", "--help"]);
   expect(stdout).toContain(helpText(programs[name], path).trim());
 });
 
-test("an unknown command is followed by those that may be meant, in the order of etcd", () => {
+test("an unknown command gets suggestions, in upstream's order", () => {
   const { code, stderr } = runToEnd(program("etcdctl"), ["set", "a", "b"]);
   expect(code).toBe(1);
   expect(stderr).toContain("Did you mean this?\n\tget\n\tput\n\tdel\n\tuser\n");
 });
 
-test("commands that etcdctl had in 3.5 are found by their whole name and not shown", () => {
+test("etcdctl 3.5's removed snapshot commands are found only by their full name", () => {
   for (const word of ["restore", "status"]) {
     expect(findCommand(etcdctl.root, ["snapshot", word]).path.at(-1)?.name).toBe(word);
     expect(findCommand(etcdctl.root, ["snapshot", word.slice(0, -1)]).path.at(-1)?.name).toBe("snapshot");
@@ -67,7 +67,7 @@ test("commands that etcdctl had in 3.5 are found by their whole name and not sho
   expect(findCommand(etcdctl.root, ["snapshot", "s"]).path.at(-1)?.name).toBe("save");
 });
 
-const completions: readonly [line: string, ...some: string[]][] = [
+const completions: readonly [line: string, ...candidates: string[]][] = [
   ["etcdctl ", "alarm", "watch"],
   ["etcdctl snap", "snapshot"],
   ["etcdctl member ", "add", "list", "promote", "remove", "update"],
@@ -80,12 +80,14 @@ const completions: readonly [line: string, ...some: string[]][] = [
   ["etcdctl get --order D", "DESCEND"],
 ];
 
-/** An alias, as `alias e=etcdctl; complete -F __start_etcdctl e` makes it, completes too. */
-const withAlias = completions.map(([line, ...some]) => [line.replace(/^etcd(ctl|utl)/, "e"), line, ...some] as const);
+/** Completion also works for an alias set up with `alias e=etcdctl; complete -F __start_etcdctl e`. */
+const withAlias = completions.map(
+  ([line, ...candidates]) => [line.replace(/^etcd(ctl|utl)/, "e"), line, ...candidates] as const,
+);
 
-test.each([...completions.map(([line, ...some]) => [line, line, ...some] as const), ...withAlias])(
+test.each([...completions.map(([line, ...candidates]) => [line, line, ...candidates] as const), ...withAlias])(
   "bash completes %j",
-  (typed, line, ...some) => {
+  (typed, line, ...candidates) => {
     const [name] = line.split(" ");
     const script = `
     PATH=${join(program("etcdctl"), "..")}:$PATH
@@ -96,27 +98,30 @@ test.each([...completions.map(([line, ...some]) => [line, line, ...some] as cons
     const { stdout, stderr } = runToEnd("bash", ["--norc", "--noprofile", "-c", script, "bash", typed]);
     expect(stderr).toBe("");
     const found = stdout.trim().split("\n");
-    expect(found).toEqual(expect.arrayContaining(some));
+    expect(found).toEqual(expect.arrayContaining(candidates));
     expect(found).not.toContain("restore");
     const partial = line.slice(line.lastIndexOf(" ") + 1);
     for (const word of found) expect(word.startsWith(partial), word).toBe(true);
   },
 );
 
-test("scripts of Go's program, and aliases with its function, complete with ours", () => {
-  const ask = (...words: string[]) => runToEnd(program("etcdctl"), ["__complete", ...words]).stdout;
-  expect(ask("get", "--pre")).toBe("--prefix\tGet keys with matching prefix\n:4\n");
-  expect(ask("get", "--write-out=t")).toBe("table\n:0\n");
-  expect(ask("get", "--cacert", "")).toBe(":0\n");
-  expect(ask("get", "")).toBe(":0\n");
+test("__complete and the bash function name are compatible with upstream's completion scripts", () => {
+  const complete = (...words: string[]) => runToEnd(program("etcdctl"), ["__complete", ...words]).stdout;
+  expect(complete("get", "--pre")).toBe("--prefix\tGet keys with matching prefix\n:4\n");
+  expect(complete("get", "--write-out=t")).toBe("table\n:0\n");
+  expect(complete("get", "--cacert", "")).toBe(":0\n");
+  expect(complete("get", "")).toBe(":0\n");
   expect(runToEnd(program("etcdctl"), ["__completeNoDesc", "get", "--pre"]).stdout).toBe("--prefix\n:4\n");
-  expect(ask("xx")).toBe(":4\n");
+  expect(complete("xx")).toBe(":4\n");
   expect(runToEnd(program("etcdctl"), ["completion", "bash"]).stdout).toContain("\n__start_etcdctl() {\n");
 });
 
-test.each(["zsh", "fish", "powershell"])("there is a script for %s, and none for another shell", (shell) => {
-  for (const name of names) {
-    expect(runToEnd(program(name), ["completion", shell]).stdout).toContain(`${name} __complete`.slice(-10));
-    expect(runToEnd(program(name), ["completion", "ksh"])).toMatchObject({ code: 1 });
-  }
-});
+test.each(["zsh", "fish", "powershell"])(
+  "generates a completion script for %s, and rejects an unknown shell",
+  (shell) => {
+    for (const name of names) {
+      expect(runToEnd(program(name), ["completion", shell]).stdout).toContain(`${name} __complete`.slice(-10));
+      expect(runToEnd(program(name), ["completion", "ksh"])).toMatchObject({ code: 1 });
+    }
+  },
+);

@@ -1,6 +1,6 @@
 /**
- * Data directories that etcd 3.5.30 has left (stopped, killed, damaged): ours starts on each and shows what etcd showed,
- * or refuses it as etcd did. After a stop and a second start it must still show the same.
+ * Data directories written by etcd 3.5.30 (stopped, killed or corrupted). quorate starts on each and serves the state
+ * that etcd served, or refuses to start as etcd did. The state must be the same after a restart.
  */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +21,7 @@ interface Failure {
   readonly message?: string;
 }
 
-interface Shows {
+interface ServedState {
   readonly cluster_id: string;
   readonly member_id: string;
   readonly revision: number;
@@ -40,10 +40,10 @@ interface Shows {
   readonly leases: readonly { readonly id: string; readonly granted_ttl: string; readonly keys: readonly string[] }[];
   readonly members: readonly object[];
   readonly alarms: readonly { readonly memberID: string; readonly alarm: string }[];
-  readonly auth: ShownAuth;
+  readonly auth: AuthState;
 }
 
-interface ShownAuth {
+interface AuthState {
   readonly enabled: boolean;
   readonly revision: string;
   readonly users: readonly { readonly name: string; readonly roles: readonly string[] }[];
@@ -55,7 +55,7 @@ interface Expected {
   readonly start_flags: readonly string[];
   readonly expect: {
     readonly outcome: "serves" | "refuses";
-    readonly shows: Shows;
+    readonly shows: ServedState;
     readonly after_stop: { readonly wal_segments: string[]; readonly snap_files: string[]; readonly broken: string[] };
   };
 }
@@ -63,7 +63,7 @@ interface Expected {
 const root = "data-dirs";
 const names = readdirSync(join(import.meta.dirname, "fixtures", root)).sort();
 
-const refused: Record<string, RegExp> = {
+const startErrors: Record<string, RegExp> = {
   "db-both-metas-bad": /member\/snap\/db/,
   "downgrade-enabled": /server version is not allowed to join when downgrade is enabled/,
   "torn-tail-crc-bad": /\.wal, offset \d+/,
@@ -106,8 +106,8 @@ function configOf(flags: readonly string[], work: string): Partial<MemberConfig>
   };
 }
 
-/** Runs a read and gives its result, or the error as the fixtures have it. */
-function outcome<T extends object>(read: () => T): T | Failure {
+/** Returns the result of a read, or its error in the fixtures' format. */
+function resultOrError<T extends object>(read: () => T): T | Failure {
   try {
     return read();
   } catch (error) {
@@ -116,7 +116,7 @@ function outcome<T extends object>(read: () => T): T | Failure {
   }
 }
 
-async function observe(member: Member, expected: Shows): Promise<Shows> {
+async function observe(member: Member, expected: ServedState): Promise<ServedState> {
   const { store, lessor, membership, alarms } = member;
   return {
     ...expected,
@@ -129,14 +129,14 @@ async function observe(member: Member, expected: Shows): Promise<Shows> {
         const { hash, compactRevision } = hashKv(member, revision);
         return { hash, compact_revision: String(compactRevision) };
       };
-      return { revision, ...outcome(read) } as Shows["hashkv"][number];
+      return { revision, ...resultOrError(read) } as ServedState["hashkv"][number];
     }),
     keyspace_at: expected.keyspace_at.map(({ revision }) => {
       const read = (): object => {
         const { keys, sha256 } = dumpSha256(member, revision);
         return { keys, dump_sha256: sha256 };
       };
-      return { revision, ...outcome(read) } as Shows["keyspace_at"][number];
+      return { revision, ...resultOrError(read) } as ServedState["keyspace_at"][number];
     }),
     history: { ...expected.history, ...historySha256(member, expected.history.from) },
     leases: runAtOnce(lessor.leaseIds())
@@ -144,7 +144,7 @@ async function observe(member: Member, expected: Shows): Promise<Shows> {
       .map((id) => ({
         id: String(id),
         granted_ttl: String(lessor.lookup(id)!.ttlSeconds),
-        keys: runAtOnce(lessor.keysOf(id)).map(base64).sort(), // as recorded: by text
+        keys: runAtOnce(lessor.keysOf(id)).map(base64).sort(), // sorted as strings, like the fixture
       })),
     members: membership.members().map((known) => ({
       ID: String(known.id),
@@ -161,31 +161,34 @@ async function observe(member: Member, expected: Shows): Promise<Shows> {
   };
 }
 
-async function observeAuth({ auth, passwords }: Member, expected: ShownAuth): Promise<ShownAuth> {
+async function observeAuth({ auth, passwords }: Member, expected: AuthState): Promise<AuthState> {
   const logins: object[] = [];
   for (const { name, password } of expected.logins ?? []) {
-    const stored = outcome(() => ({ hash: auth.passwordOf(name) }));
+    const stored = resultOrError(() => ({ hash: auth.passwordOf(name) }));
     const ok = "hash" in stored && (await passwords.matches(password, stored.hash, name));
     const failure = "hash" in stored ? new EtcdError("authFailed") : stored;
     logins.push({ name, password, ok, ...(ok ? {} : { code: failure.code, message: failure.message }) });
   }
-  const shown = {
+  const state = {
     enabled: auth.isEnabled,
     revision: String(auth.revision),
     users: runAtOnce(auth.userNames()).map((name) => ({ name, roles: auth.rolesOf(name) })),
     roles: runAtOnce(auth.roleNames()).map((name) => ({
       name,
-      // Since 3.6 the answer for this role does not come from its row; 3.5.30 shows the row, which grants nothing.
-      perm: name === "root" ? [] : runAtOnce(auth.permissionsOf(name)).map((one) => Permission.toJSON(one) as object),
+      // Since 3.6 RoleGet does not read the root role's row; 3.5.30 returns the row, which grants nothing.
+      perm:
+        name === "root"
+          ? []
+          : runAtOnce(auth.permissionsOf(name)).map((permission) => Permission.toJSON(permission) as object),
     })),
   };
-  return expected.logins === undefined ? shown : { ...shown, logins: logins as NonNullable<ShownAuth["logins"]> };
+  return expected.logins === undefined ? state : { ...state, logins: logins as NonNullable<AuthState["logins"]> };
 }
 
 describe.each(names)("%s", (name) => {
-  const reason = refused[name];
+  const reason = startErrors[name];
   if (reason !== undefined) {
-    test("is refused with a reason", async () => {
+    test("fails to start with a specific error", async () => {
       const { config, expected } = unpack(name);
       expect(expected.outcome).toBe("refuses");
       await expect(startMember(memberConfig(config), testPlatform([]))).rejects.toThrow(reason);
@@ -193,7 +196,7 @@ describe.each(names)("%s", (name) => {
     return;
   }
 
-  test("shows what etcd showed, also after another start", async () => {
+  test("serves the state that etcd served, also after a restart", async () => {
     const { config, expected } = unpack(name);
     expect(expected.outcome).toBe("serves");
     for (let start = 0; start < 2; start++) {

@@ -1,4 +1,4 @@
-/** The npm client `etcd3` (grpc-js underneath) against an etcd in the same process, as a Node developer would use both. */
+/** The npm client `etcd3`, which uses grpc-js, against an in-process member from `quorate/testing`. */
 import { Etcd3, EtcdLockFailedError, type Watcher } from "etcd3";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { startEtcd, type TestEtcd } from "../src/testing/index.ts";
@@ -32,10 +32,10 @@ test("ranges by prefix, sorted and limited", async () => {
 
 test("a conditional transaction takes one branch", async () => {
   await client.put("account").value("10");
-  const taken = await client.if("account", "Value", "==", "10").then(client.put("account").value("5")).commit();
-  expect(taken.succeeded).toBe(true);
-  const refused = await client.if("account", "Value", "==", "10").then(client.put("account").value("0")).commit();
-  expect(refused.succeeded).toBe(false);
+  const first = await client.if("account", "Value", "==", "10").then(client.put("account").value("5")).commit();
+  expect(first.succeeded).toBe(true);
+  const second = await client.if("account", "Value", "==", "10").then(client.put("account").value("0")).commit();
+  expect(second.succeeded).toBe(false);
   expect(await client.get("account").string()).toBe("5");
 });
 
@@ -57,7 +57,7 @@ test("a watcher sees puts and deletes in order", async () => {
   await watcher.cancel();
 });
 
-test("keys of a lease go when it is revoked", async () => {
+test("revoking a lease deletes its keys", async () => {
   const lease = client.lease(30);
   await lease.put("leased").value("x");
   expect(await client.get("leased").string()).toBe("x");
@@ -66,24 +66,24 @@ test("keys of a lease go when it is revoked", async () => {
 });
 
 test("only one of many contenders holds a lock", async () => {
-  let inside = 0;
-  let most = 0;
+  let holders = 0;
+  let maxHolders = 0;
   await Promise.all(
     Array.from({ length: 5 }, () =>
       client.lock("mutex").do(async () => {
-        most = Math.max(most, ++inside);
+        maxHolders = Math.max(maxHolders, ++holders);
         await client.get("mutex-work").string();
-        inside--;
+        holders--;
       }),
     ),
   ).catch((error: unknown) => {
-    // etcd3's lock gives up when it is held; those who got it were alone.
+    // etcd3's lock fails instead of waiting when it is held.
     expect(error).toBeInstanceOf(EtcdLockFailedError);
   });
-  expect(most).toBe(1);
+  expect(maxHolders).toBe(1);
 });
 
-test("an election has a leader, and an observer learns of it", async () => {
+test("a campaign wins an election and is reported as the leader", async () => {
   const election = client.election("singleton", 5);
   const campaign = election.campaign("candidate-1");
   await new Promise<void>((resolve, reject) => {
@@ -94,17 +94,17 @@ test("an election has a leader, and an observer learns of it", async () => {
   await campaign.resign();
 });
 
-test("a namespace keeps its keys, locks and leases apart", async () => {
-  const space = client.namespace("tenant/");
-  await space.put("name").value("ours");
+test("a namespace prefixes its keys and locks", async () => {
+  const namespaced = client.namespace("tenant/");
+  await namespaced.put("name").value("ours");
   expect(await client.get("tenant/name").string()).toBe("ours");
-  expect(await space.getAll().strings()).toEqual({ name: "ours" });
-  await space.lock("job").do(async () => {
+  expect(await namespaced.getAll().strings()).toEqual({ name: "ours" });
+  await namespaced.lock("job").do(async () => {
     expect(await client.getAll().prefix("tenant/job").count()).toBe(1);
   });
 });
 
-test("a software transaction is repeated when another writer was faster", async () => {
+test("an STM transaction is retried after a conflicting write", async () => {
   await client.put("stm").value("1");
   let attempts = 0;
   await client.stm().transact(async (tx) => {
@@ -117,7 +117,7 @@ test("a software transaction is repeated when another writer was faster", async 
   expect(await client.get("stm").number()).toBe(11);
 });
 
-test("a lease that is lost is told", async () => {
+test('a lease that another client revokes emits "lost"', async () => {
   const lease = client.lease(60);
   await lease.put("leased-until-lost").value("x");
   const lost = new Promise<string>((resolve) => lease.on("lost", ({ message }) => resolve(message)));
@@ -127,7 +127,7 @@ test("a lease that is lost is told", async () => {
   expect(await client.get("leased-until-lost").string()).toBeNull();
 });
 
-test("a watcher goes on after a power failure and sees each change once", async () => {
+test("a watcher resumes after a crash and receives each change once", async () => {
   const watcher = await client.watch().prefix("survivor/").create();
   const seen: string[] = [];
   watcher.on("put", ({ value }) => void seen.push(value.toString()));
@@ -140,22 +140,22 @@ test("a watcher goes on after a power failure and sees each change once", async 
   await watcher.cancel();
 });
 
-test("users may do what their roles allow and no more", async () => {
-  await using locked = await startEtcd();
-  const root = new Etcd3({ hosts: locked.endpoint, auth: { username: "root", password: "admin" } });
-  const open = new Etcd3({ hosts: locked.endpoint });
-  await open.role("root").create();
-  await open.user("root").create("admin");
-  await open.user("root").addRole("root");
-  await open.role("reader").create();
-  await open.role("reader").grant({ permission: "Read", range: open.range({ prefix: "public/" }) });
-  await open.user("guest").create("secret");
-  await open.user("guest").addRole("reader");
-  await open.auth.authEnable();
-  const guest = new Etcd3({ hosts: locked.endpoint, auth: { username: "guest", password: "secret" } });
+test("users have exactly the permissions of their roles", async () => {
+  await using secured = await startEtcd();
+  const root = new Etcd3({ hosts: secured.endpoint, auth: { username: "root", password: "admin" } });
+  const anonymous = new Etcd3({ hosts: secured.endpoint });
+  await anonymous.role("root").create();
+  await anonymous.user("root").create("admin");
+  await anonymous.user("root").addRole("root");
+  await anonymous.role("reader").create();
+  await anonymous.role("reader").grant({ permission: "Read", range: anonymous.range({ prefix: "public/" }) });
+  await anonymous.user("guest").create("secret");
+  await anonymous.user("guest").addRole("reader");
+  await anonymous.auth.authEnable();
+  const guest = new Etcd3({ hosts: secured.endpoint, auth: { username: "guest", password: "secret" } });
   await root.put("public/a").value("1");
   expect(await guest.get("public/a").string()).toBe("1");
   await expect(guest.put("public/a").value("2")).rejects.toThrow("permission denied");
   await expect(guest.get("private").string()).rejects.toThrow("permission denied");
-  for (const each of [root, open, guest]) each.close();
+  for (const each of [root, anonymous, guest]) each.close();
 });

@@ -1,4 +1,4 @@
-/** What the launchers in bin/ say when they cannot run their program: one line, with the way out. */
+/** The launchers in bin/. When one cannot run its program, it prints a single line with the remedy. */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -14,7 +14,7 @@ beforeAll(() => {
 
 afterAll(() => removeFolder(folder));
 
-test("a package without its programs is to be installed again", () => {
+test("an incomplete installation asks for a reinstall", () => {
   const { code, stdout, stderr } = runToEnd(join(folder, "bin", "etcdctl"), ["version"]);
   expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
   expect(stderr).toMatch(
@@ -22,17 +22,17 @@ test("a package without its programs is to be installed again", () => {
   );
 });
 
-test("a checkout that was not built says how", () => {
+test("an unbuilt checkout prints the build command", () => {
   mkdirSync(join(folder, "src"));
   const { code, stderr } = runToEnd(join(folder, "bin", "etcd"), []);
   expect(code).toBe(1);
   expect(stderr).toMatch(/^etcd: quorate is not built: run `npm ci && npm run build` in .*\n$/);
 });
 
-test("a Node that is too old is named with its version", () => {
-  const pretend = 'Object.defineProperty(process.versions, "node", { value: "18.20.8" });';
+test("an unsupported Node.js version is reported", () => {
+  const fakeVersion = 'Object.defineProperty(process.versions, "node", { value: "18.20.8" });';
   const start = `require(${JSON.stringify(join(root, "bin", "run-tool.cjs"))})("etcd")`;
-  const { code, stderr } = runToEnd(process.execPath, ["-e", pretend + start]);
+  const { code, stderr } = runToEnd(process.execPath, ["-e", fakeVersion + start]);
   expect(code).toBe(1);
   expect(stderr).toMatch(/^etcd: quorate needs Node\.js 20\.19 or newer; .* is v\d+\..*\n$/);
 });
@@ -54,7 +54,7 @@ test.each(Object.values(bin))("%s runs without a shell, as npm's Windows shims r
 
 const launchers = new Set(Object.entries(bin).flatMap(([name, path]) => [`bin/${name}`, path]));
 
-test.each([...launchers])("%s copied alone explains itself in one line", (path) => {
+test.each([...launchers])("%s copied without the package fails with a one-line error", (path) => {
   const copy = join(folder, "alone", path);
   cpSync(join(root, path), copy);
   const { code, stderr } = runToEnd(copy, ["version"]);
@@ -78,7 +78,7 @@ test.each(["./bin/run-tool.cjs", "./dist/library/testing.cjs"])("%s loads only t
   expect([usesCache(process.platform), usesCache("aix")]).toEqual(["cached", ""]);
 });
 
-test("quorate says its own version, that of the package, beside etcd's", () => {
+test("quorate --version prints the package version and the etcd version", () => {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
   expect(quorateVersion).toBe(version);
   const { stdout } = runToEnd(program("quorate"), ["--version"]);

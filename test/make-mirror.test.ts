@@ -1,4 +1,4 @@
-/** Where `etcdctl make-mirror` puts what it copies, and what it leaves alone. */
+/** The destination keys of `etcdctl make-mirror`. */
 import { spawn } from "node:child_process";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { startEtcd, type TestEtcd } from "../src/testing/index.ts";
@@ -18,15 +18,15 @@ test.each([
   [["--prefix=app/", "--rev=3", "--dest-prefix=copy/"], "copy/key"],
   [["--prefix=app/", "--rev=3", "--no-dest-prefix"], "key"],
   [["--rev=3"], "app/key"],
-])("with %j the key becomes %s, and no other is touched", async (flags, copied) => {
+])("with %j the key is copied to %s, and other keys are unchanged", async (flags, copied) => {
   await using destination = await startEtcd();
   const others = ["app/key", "copy/key", "key"].filter((key) => key !== copied);
-  for (const key of others) await destination.client.put(key, "another's");
+  for (const key of others) await destination.client.put(key, "untouched");
   const args = [`--endpoints=${source.endpoint}`, "make-mirror", ...flags, destination.endpoint];
   const mirror = spawn(program("etcdctl"), args, { stdio: "ignore" });
   try {
     await expect.poll(() => destination.client.get(copied), { timeout: 30_000 }).toBe("new");
-    expect(await Promise.all(others.map((key) => destination.client.get(key)))).toEqual(["another's", "another's"]);
+    expect(await Promise.all(others.map((key) => destination.client.get(key)))).toEqual(["untouched", "untouched"]);
   } finally {
     mirror.kill();
   }

@@ -1,4 +1,4 @@
-/** Passwords typed on a terminal (util-linux' `script` makes one) and read from pipes, as Go's etcdctl reads them. */
+/** Passwords are read from a terminal (provided by util-linux's `script`) and from pipes as upstream etcdctl reads them. */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -31,69 +31,76 @@ describe.skipIf(!hasScript)("passwords on a terminal (skipped without util-linux
 
   const etcdctl = (args: string): string => `'${program("etcdctl")}' --endpoints=${server.endpoint} ${args}`;
 
-  /** Runs a line of shell on a terminal of its own; each answer is typed when its prompt is seen. */
-  function typed(line: string, answers: readonly (readonly [prompt: string, answer: string])[]): Promise<string> {
+  /**
+   * Runs a shell command on a new terminal, and types each input when its prompt appears. @returns the terminal's
+   * output.
+   */
+  function runOnTerminal(line: string, inputs: readonly (readonly [prompt: string, input: string])[]): Promise<string> {
     const child = spawn("script", ["-qec", line, "/dev/null"], { stdio: ["pipe", "pipe", "inherit"] });
-    let seen = "";
+    let output = "";
     let from = 0;
     let next = 0;
     child.stdout.setEncoding("utf8").on("data", (text: string) => {
-      seen += text;
-      const answer = answers[next];
-      if (answer === undefined || !seen.includes(answer[0], from)) return;
-      from = seen.length;
+      output += text;
+      const input = inputs[next];
+      if (input === undefined || !output.includes(input[0], from)) return;
+      from = output.length;
       next++;
-      child.stdin.write(answer[1]);
+      child.stdin.write(input[1]);
     });
     return new Promise((resolve) => {
-      child.on("close", () => resolve(seen.replaceAll("\r", "")));
+      child.on("close", () => resolve(output.replaceAll("\r", "")));
     });
   }
 
-  test("are asked for twice and not shown", { timeout: patienceMs }, async () => {
-    const seen = await typed(etcdctl("user add ann"), [
+  test("are prompted for twice and not echoed", { timeout: patienceMs }, async () => {
+    const output = await runOnTerminal(etcdctl("user add ann"), [
       ["Password of ann: ", "secret\n"],
       ["again for confirmation: ", "secret\n"],
     ]);
-    expect(seen).toContain("User ann created");
-    expect(seen).not.toContain("secret");
+    expect(output).toContain("User ann created");
+    expect(output).not.toContain("secret");
   });
 
   test("are hidden without a shell, as on Windows", { timeout: patienceMs }, async () => {
-    const seen = await typed(`PATH=${folder} '${process.execPath}' ${etcdctl("user add dan")}`, [
+    const output = await runOnTerminal(`PATH=${folder} '${process.execPath}' ${etcdctl("user add dan")}`, [
       ["Password of dan: ", "secrex\u007ft\r"],
       ["again for confirmation: ", "secret\r"],
     ]);
-    expect(seen).toContain("User dan created");
-    expect(seen).not.toContain("secre");
+    expect(output).toContain("User dan created");
+    expect(output).not.toContain("secre");
   });
 
-  test("end with their line when they are not asked for", { timeout: patienceMs }, async () => {
-    const seen = await typed(`echo go; ${etcdctl("user add ben --interactive=false")}`, [["go", "secret\n"]]);
-    expect(seen).toContain("User ben created");
+  test("are read up to the newline with --interactive=false", { timeout: patienceMs }, async () => {
+    const output = await runOnTerminal(`echo go; ${etcdctl("user add ben --interactive=false")}`, [["go", "secret\n"]]);
+    expect(output).toContain("User ben created");
   });
 
-  test("leave the terminal its echo when Ctrl-C ends the question", { timeout: patienceMs }, async () => {
+  test("restore the terminal's echo when Ctrl-C interrupts the prompt", { timeout: patienceMs }, async () => {
     const line = `trap : INT; ${etcdctl("user add cat")}; until stty -a | grep -q ' echo '; do sleep 0.1; done; echo echoes`;
-    const seen = await typed(line, [["Password of cat: ", "\u0003"]]);
-    expect(seen).toContain("echoes");
-    expect(seen).not.toContain("created");
+    const output = await runOnTerminal(line, [["Password of cat: ", "\u0003"]]);
+    expect(output).toContain("echoes");
+    expect(output).not.toContain("created");
   });
 
-  test("and a snapshot without the right one ends with Go's code and words", { timeout: patienceMs }, () => {
-    const run = (...args: string[]): Finished =>
-      runToEnd(program("etcdctl"), [`--endpoints=${server.endpoint}`, ...args], { cwd: folder });
-    for (const line of ["user add root:pw", "user grant-role root root", "auth enable"]) {
-      expect(run(...line.split(" ")).code).toBe(0);
-    }
-    const refused = "Error: rpc error: code = InvalidArgument desc = etcdserver: user name is empty\n";
-    const unknown = "Error: etcdserver: authentication failed, invalid user ID or password\n";
-    const save = ["snapshot", "save", "refused.db"];
-    expect(run(...save)).toMatchObject({ code: 5, stderr: expect.stringContaining(`\n${refused}`) as string });
-    expect(run("--user=root:bad", ...save)).toMatchObject({
-      code: 5,
-      stderr: expect.stringContaining(unknown) as string,
-    });
-    expect(existsSync(join(folder, "refused.db.part"))).toBe(false);
-  });
+  test(
+    "snapshot save without valid credentials fails with upstream's exit code and message",
+    { timeout: patienceMs },
+    () => {
+      const run = (...args: string[]): Finished =>
+        runToEnd(program("etcdctl"), [`--endpoints=${server.endpoint}`, ...args], { cwd: folder });
+      for (const line of ["user add root:pw", "user grant-role root root", "auth enable"]) {
+        expect(run(...line.split(" ")).code).toBe(0);
+      }
+      const noUser = "Error: rpc error: code = InvalidArgument desc = etcdserver: user name is empty\n";
+      const wrongPassword = "Error: etcdserver: authentication failed, invalid user ID or password\n";
+      const save = ["snapshot", "save", "refused.db"];
+      expect(run(...save)).toMatchObject({ code: 5, stderr: expect.stringContaining(`\n${noUser}`) as string });
+      expect(run("--user=root:bad", ...save)).toMatchObject({
+        code: 5,
+        stderr: expect.stringContaining(wrongPassword) as string,
+      });
+      expect(existsSync(join(folder, "refused.db.part"))).toBe(false);
+    },
+  );
 });

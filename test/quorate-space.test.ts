@@ -29,13 +29,13 @@ function space(...args: string[]): Finished {
   return runToEnd(program("quorate"), ["space", ...args], { env: { ETCDCTL_ENDPOINTS: server.endpoint } });
 }
 
-/** What does not change by itself. */
+/** The JSON report without the fields that vary between runs. */
 function dataOf({ stdout }: Finished): unknown {
-  const growing = ["endpoint", "bytesPerMinute", "minutesUntilFull", "size", "free", "volumeFree"];
-  return JSON.parse(stdout, (key, value: unknown) => (growing.includes(key) ? undefined : value));
+  const varying = ["endpoint", "bytesPerMinute", "minutesUntilFull", "size", "free", "volumeFree"];
+  return JSON.parse(stdout, (key, value: unknown) => (varying.includes(key) ? undefined : value));
 }
 
-test("it says first what fills the database, and a key with control characters does nothing to the terminal", () => {
+test("the first line names the largest prefix, and control characters in keys are escaped", () => {
   const { code, stdout, stderr } = space("--limit=2");
   expect(code, stderr).toBe(0);
   expect(stderr).toBe("");
@@ -44,7 +44,7 @@ test("it says first what fills the database, and a key with control characters d
   expect(stdout).toMatch(/^\/registry\/pods\/default\/ /m);
   expect(stdout).toMatch(/^"\\x1b\[2J\\a" +4\.0 kB$/m);
   expect(stdout).toMatch(/^\/registry\/leases\/kube-system\/lead +19 +\d/m);
-  // eslint-disable-next-line no-control-regex -- they are what must not be there
+  // eslint-disable-next-line no-control-regex -- asserts that there are no control characters
   expect(stdout).toMatch(/^[\n\x20-\x7e]+$/);
 });
 
@@ -56,7 +56,7 @@ test("the metrics name the largest prefixes, with valid labels", async () => {
   ]);
 });
 
-test("its figures outlast a killed process, and a compaction takes the history away", async () => {
+test("the figures survive a kill, and a compaction removes the history", async () => {
   const before = dataOf(space("-w=json"));
   expect(before).toMatchObject([{ keys: 92, oldRevisions: 19, volume: expect.any(Number) as unknown }]);
   await server.kill();
@@ -66,7 +66,7 @@ test("its figures outlast a killed process, and a compaction takes the history a
   expect(dataOf(space("-w=json"))).toMatchObject([{ keys: 92, oldRevisions: 0, history: 0, mostRevisedKeys: [] }]);
 });
 
-test("with authentication on it is for root alone, and the metrics name no keys", async () => {
+test("with authentication only root may read usage, and the metrics name no prefixes", async () => {
   const as = (user: string): Finished => space(`--user=${user}:secret`);
   await withClient(server.endpoint, async (client) => {
     await addUser(client, "root");
@@ -75,10 +75,10 @@ test("with authentication on it is for root alone, and the metrics name no keys"
     await client.call(methods.authEnable, {});
   });
   expect(as("root").stdout).toContain("/registry/minions/");
-  const refused = as("guest");
-  expect(refused.code).toBe(1);
-  expect(refused.stdout).toBe("");
-  expect(refused.stderr).toContain("etcdserver: permission denied");
+  const denied = as("guest");
+  expect(denied.code).toBe(1);
+  expect(denied.stdout).toBe("");
+  expect(denied.stderr).toContain("etcdserver: permission denied");
   expect((await usageMetrics()).filter((line) => line.includes("prefix="))).toEqual([]);
 });
 

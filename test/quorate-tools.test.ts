@@ -28,7 +28,7 @@ function run(name: "etcdctl" | "quorate" | "etcdutl", ...args: string[]): Finish
   return runToEnd(program(name), args, { env, cwd: folder });
 }
 
-test("a backup is verified, listed, and as good as a snapshot", () => {
+test("a backup is verified, listed, and restorable with etcdutl", () => {
   const saved = run("quorate", "backup", "save", "--dir=plain");
   expect(saved.code, saved.stderr).toBe(0);
   expect(saved.stdout).toMatch(
@@ -45,25 +45,25 @@ test("a backup is verified, listed, and as good as a snapshot", () => {
   expect(restored.code, restored.stderr).toBe(0);
 });
 
-test("a member that was compacted up to its last revision and is idle since can be backed up", () => {
+test("an idle member that is compacted to its last revision can be backed up", () => {
   expect(run("etcdctl", "compaction", "--physical", "4").code).toBe(0);
   const saved = run("quorate", "backup", "save", "--dir=compacted");
   expect(saved.code, saved.stderr).toBe(0);
   expect(saved.stdout).toContain("at revision 4, as the member");
 });
 
-test("tools that ask a member that says nothing end with a word about it, and leave nothing", async () => {
+test("backup and preflight time out on an unresponsive member and leave no files", async () => {
   const silent = createServer().listen(0, "127.0.0.1");
   await once(silent, "listening");
   const env = { ETCDCTL_ENDPOINTS: `127.0.0.1:${(silent.address() as AddressInfo).port}` };
-  const ask = (...args: string[]) =>
+  const runAgainstSilent = (...args: string[]) =>
     runToEnd(program("quorate"), [...args, "--dir=silent", "--command-timeout=300ms"], { env, cwd: folder });
   try {
-    const saved = ask("backup", "save");
+    const saved = runAgainstSilent("backup", "save");
     expect(saved.code).toBe(1);
     expect(saved.stderr).toMatch(/^Error: context deadline exceeded$/m);
     expect(readdirSync(join(folder, "silent"))).toEqual([]);
-    const checked = ask("preflight");
+    const checked = runAgainstSilent("preflight");
     expect(checked.code).toBe(1);
     expect(checked.stdout).toContain("context deadline exceeded");
   } finally {
@@ -71,14 +71,14 @@ test("tools that ask a member that says nothing end with a word about it, and le
   }
 });
 
-test("an encrypted backup leaves nothing in the clear, and its identity opens it", async () => {
+test("an encrypted backup leaves no plaintext, and its identity decrypts it", async () => {
   const identity = await generateX25519Identity();
   const recipient = await identityToRecipient(identity);
   writeFileSync(join(folder, "recipients.txt"), `# operators\n${recipient}\n`);
   for (let round = 0; round < 2; round++) {
     const saved = run("quorate", "backup", "save", "--dir=sealed", "--recipients-file=recipients.txt", "--keep=1");
     expect(saved.code, saved.stderr).toBe(0);
-    // A write in between gives the second one another name, even within one second.
+    // The write gives the second backup a different name, even within the same second.
     run("etcdctl", "put", "a", String(round));
   }
   const names = readdirSync(join(folder, "sealed"));
@@ -91,12 +91,12 @@ test("an encrypted backup leaves nothing in the clear, and its identity opens it
   expect(JSON.parse(status.stdout)).toMatchObject({ revision: 5, totalKey: 3 });
 });
 
-test("flags may stand before the command, as with etcdctl", () => {
+test("flags may precede the command, as with etcdctl", () => {
   const listed = run("quorate", "--write-out=json", "backup", "list", "--dir=plain");
   expect(JSON.parse(listed.stdout)).toMatchObject([{ facts: { revision: 4 } }]);
 });
 
-test("a wrong recipient or an empty list of them saves nothing, rather than something in the clear", () => {
+test("an invalid recipient or an empty recipients file saves nothing instead of plaintext", () => {
   writeFileSync(join(folder, "empty.txt"), "# nobody\n");
   expect(run("quorate", "backup", "save", "--dir=none", "--recipients-file=empty.txt").code).toBe(128);
   const wrong = run("quorate", "backup", "save", "--dir=none", "--recipient=age1nonsense");
@@ -105,7 +105,7 @@ test("a wrong recipient or an empty list of them saves nothing, rather than some
   expect(existsSync(join(folder, "none"))).toBe(false);
 });
 
-test("defrag follows its rule, and a dry run does nothing", () => {
+test("defrag obeys --defrag-rule, and a dry run defragments nothing", () => {
   const skipped = run("quorate", "defrag", "--cluster", "--defrag-rule=dbQuotaUsage > 0.8");
   expect(skipped.code, skipped.stderr).toBe(0);
   expect(skipped.stdout).toContain(`Evaluation result is false, so skipping endpoint: ${server.endpoint}\n`);
@@ -120,7 +120,7 @@ test("defrag follows its rule, and a dry run does nothing", () => {
   expect(wrong).toMatchObject({ code: 128, stderr: 'Error: the rule "dbSize" is a number, not true or false\n' });
 });
 
-test("preflight asks for a backup, and says what it found", () => {
+test("preflight requires a backup and reports each check", () => {
   const without = run("quorate", "preflight");
   expect(without).toMatchObject({ code: 1, stderr: "Error: 1 check(s) failed: do not proceed\n" });
   expect(without.stdout).toContain(

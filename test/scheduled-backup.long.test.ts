@@ -1,4 +1,4 @@
-/** Backups that a member takes by itself: what is in them, what stays, and what happens when one fails. */
+/** A member's scheduled backups: their contents, retention and failures. */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -48,7 +48,7 @@ function job(changes: Partial<BackupJob> = {}): BackupJob {
   };
 }
 
-/** Due at every turn of the clock. */
+/** A schedule that is due every millisecond. */
 function settings(changes: Partial<BackupSettings> = {}): BackupSettings {
   return {
     schedule: { next: (after) => after + 1 },
@@ -63,14 +63,14 @@ function backups(): string[] {
   return readdirSync(join(folder, "backups")).sort();
 }
 
-test("one after the other is taken while writes go on, and the last ones stay", async () => {
+test("backups are taken under concurrent writes, and the newest are retained", async () => {
   const scheduler = new BackupScheduler(settings(), member, realTool);
   scheduler.start();
   let written = 0;
   while (scheduler.successes < 3) await put(member, "written", String(++written));
   await scheduler.stop();
   expect(scheduler.failures).toBe(0);
-  // Those of one second have the order of their revisions.
+  // Backups from the same second sort by revision.
   const names = backups().filter((name) => name.endsWith(".db"));
   expect(names).toHaveLength(2);
   expect(backups()).toHaveLength(4);
@@ -92,7 +92,7 @@ class StoppedClock extends NodeClock {
   }
 }
 
-test("backups of one second and revision, as of members that share a directory, do not replace each other", async () => {
+test("backups with the same second and revision, as from members that share a directory, do not overwrite each other", async () => {
   const platform = { ...member.platform, clock: new StoppedClock() };
   const stopped = Object.create(member, { platform: { value: platform } }) as Member;
   const names: string[] = [];
@@ -102,7 +102,7 @@ test("backups of one second and revision, as of members that share a directory, 
   expect(backups()).toEqual(names.flatMap((name) => [name, `${name}.json`]));
 });
 
-test("the metrics tell of the last one, also after a restart", async () => {
+test("the metrics describe the last backup, also after a restart", async () => {
   const scheduler = new BackupScheduler(settings(), member, realTool);
   scheduler.start();
   await eventually("a backup is taken", () => scheduler.successes >= 1);
@@ -123,7 +123,7 @@ test("the metrics tell of the last one, also after a restart", async () => {
   expect(text(restarted)).toContain('quorate_backup_runs_total{result="success"} 0\n');
 });
 
-test("with recipients, which may stand in a file, nothing stays in the clear", async () => {
+test("with a recipients file, backups are encrypted and no plaintext remains", async () => {
   const identity = await generateX25519Identity();
   const file = join(folder, "recipients.txt");
   writeFileSync(file, `# operators\n${await identityToRecipient(identity)}\n`);
@@ -140,18 +140,23 @@ test("with recipients, which may stand in a file, nothing stays in the clear", a
   const status = runToEnd(program("etcdutl"), ["snapshot", "status", join(folder, "plain.db"), "-w", "json"]);
   expect(JSON.parse(status.stdout)).toMatchObject({ totalKey: 50 });
   writeFileSync(join(folder, "identity.txt"), `${identity}\n`);
-  const sealed = join(folder, "backups", name);
-  const verified = runToEnd(program("quorate"), ["backup", "verify", sealed, `--identity-file=${folder}/identity.txt`]);
+  const encrypted = join(folder, "backups", name);
+  const verified = runToEnd(program("quorate"), [
+    "backup",
+    "verify",
+    encrypted,
+    `--identity-file=${folder}/identity.txt`,
+  ]);
   expect(verified.stdout).toContain("as noted");
 });
 
-test("a member that is compacted meanwhile is backed up again", async () => {
+test("a backup is retried after a concurrent compaction", async () => {
   let calls = 0;
   const tool: BackupTool = {
     ...realTool,
     async verify(...args) {
       const output = await realTool.verify(...args);
-      // As if the copy had been made at a time between two compactions.
+      // Simulates a copy that was made before the latest compaction.
       return ++calls === 1 ? { ...output, compactRevision: 1 } : output;
     },
   };
@@ -162,7 +167,7 @@ test("a member that is compacted meanwhile is backed up again", async () => {
   expect(facts).toMatchObject({ revision: 51, compactRevision: 20 });
 });
 
-test("a copy that is not what the member has is no backup", async () => {
+test("a copy whose hash differs from the member's is discarded", async () => {
   const tool: BackupTool = {
     ...realTool,
     verify: async (...args) => ({ ...(await realTool.verify(...args)), hash: 1 }),
@@ -174,7 +179,7 @@ test("a copy that is not what the member has is no backup", async () => {
   expect(backups()).toEqual([]);
 });
 
-test("a disk that is too full is left alone", async () => {
+test("no backup is started without enough free space", async () => {
   vi.spyOn(member.platform.disk, "volume").mockResolvedValue({ freeBytes: 1 << 20, totalBytes: 1 << 30 });
   await expect(takeBackup(job())).rejects.toThrow(
     /^no space for a backup in .*: 1048576 bytes are free, \d+ are required/,
@@ -182,18 +187,18 @@ test("a disk that is too full is left alone", async () => {
   expect(backups()).toEqual([]);
 });
 
-/** A file system of 64 KiB; undefined where we may not mount one. */
+/** Mounts a 64 KiB file system. Undefined if mounting is not permitted. */
 function smallDisk(): string | undefined {
   const path = join(folder, "small");
   mkdirSync(path);
   return spawnSync("mount", ["-t", "tmpfs", "-o", "size=64k", "tmpfs", path]).status === 0 ? path : undefined;
 }
 
-test("a disk that becomes full meanwhile ends the backup alone, and leaves it as it was (skipped without mount)", async (context) => {
+test("a disk that fills up during a backup fails only that backup, and no files remain (skipped without mount)", async (context) => {
   const directory = smallDisk();
   if (directory === undefined) return context.skip();
   try {
-    // More than the disk holds, although it was said to have room.
+    // Write more than the disk holds, and make the free-space check pass.
     for (let index = 0; index < 200; index++) await put(member, `more${index}`, "x".repeat(1000));
     vi.spyOn(member.platform.disk, "volume").mockResolvedValue({ freeBytes: 1 << 30, totalBytes: 1 << 30 });
     await expect(takeBackup(job({ directory }))).rejects.toThrow(/no space left on device/);
@@ -205,7 +210,7 @@ test("a disk that becomes full meanwhile ends the backup alone, and leaves it as
   }
 });
 
-test("a directory that cannot be written is an error in the log and in the count; the member and the next backup are well", async () => {
+test("an unwritable directory is logged and counted as a failure; the member and the next backup are unaffected", async () => {
   writeFileSync(join(folder, "backups"), "a file");
   const scheduler = new BackupScheduler(settings(), member, realTool);
   scheduler.start();
@@ -218,27 +223,27 @@ test("a directory that cannot be written is an error in the log and in the count
   await scheduler.stop();
 });
 
-test("what a killed member left behind is removed by its next backup", async () => {
-  const remains = join(folder, "backups", `.saving-${member.memberId.toString(16)}.part`);
-  mkdirSync(`${remains}.scratch/.verifying-1.drill/member`, { recursive: true });
-  for (const name of [remains, `${remains}.age`]) writeFileSync(name, "half of a secret");
+test("the next backup removes the temporary files of a killed member", async () => {
+  const leftover = join(folder, "backups", `.saving-${member.memberId.toString(16)}.part`);
+  mkdirSync(`${leftover}.scratch/.verifying-1.drill/member`, { recursive: true });
+  for (const name of [leftover, `${leftover}.age`]) writeFileSync(name, "half of a secret");
   const { name } = await takeBackup(job());
   expect(backups()).toEqual([name, `${name}.json`]);
 });
 
-test("stopping the member ends a backup that is under way, and another is not begun beside it", async () => {
-  let begun = false;
+test("backups do not overlap, and stopping the scheduler aborts the running one", async () => {
+  let hasStarted = false;
   const tool: BackupTool = {
     ...realTool,
     verify: (_path, _scratch, signal) =>
       new Promise((_, reject) => {
-        begun = true;
+        hasStarted = true;
         signal.addEventListener("abort", () => reject(signal.reason as Error));
       }),
   };
   const scheduler = new BackupScheduler(settings(), member, tool);
   scheduler.start();
-  await eventually("two backups were left out", () => begun && scheduler.skipped >= 2);
+  await eventually("two backups are skipped", () => hasStarted && scheduler.skipped >= 2);
   expect(scheduler.isRunning).toBe(true);
   await scheduler.stop();
   expect(scheduler).toMatchObject({ isRunning: false, failures: 0, successes: 0 });

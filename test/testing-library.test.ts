@@ -1,19 +1,19 @@
-/** `quorate/testing` as its users have it: installed beside other packages, loaded by Node.js, by test runners and by tsc. */
+/** `quorate/testing` as an installed package, loaded by Node.js, by test runners and by tsc. */
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Finished, program, removeFolder, root, runBeside, temporaryFolder } from "./support/process.ts";
 
-/** Several runs of test runners, one after the other. */
+/** The examples run several test runners sequentially. */
 const examplesMs = 240_000;
 
 let project: string;
 
 beforeAll(() => {
-  program("etcd"); // Says so when nothing is built.
+  program("etcd"); // Throws if the project is not built.
   project = temporaryFolder();
   const modules = join(project, "node_modules");
-  // Copied: what a link leads to is not taken for an installed package.
+  // Copied, because the target of a symlink is not treated as an installed package.
   for (const part of ["package.json", "dist/library"]) {
     cpSync(join(root, part), join(modules, "quorate", part), { recursive: true });
   }
@@ -28,7 +28,7 @@ function node(...args: string[]): Promise<Finished> {
   return runBeside(process.execPath, args, { HOME: project });
 }
 
-test("every example of its page works as it stands", { timeout: examplesMs }, async () => {
+test("every example in the reference page runs unchanged", { timeout: examplesMs }, async () => {
   const page = join(root, "docs", "reference", "testing-library.md");
   const { code, stdout, stderr } = await node(join(root, "scripts", "page-examples.mjs"), page, project);
   expect(stderr).toBe("");
@@ -36,31 +36,31 @@ test("every example of its page works as it stands", { timeout: examplesMs }, as
   expect(stdout.match(/: works$/gm)?.length).toBeGreaterThanOrEqual(4);
 });
 
-const forgotten = {
+const leaks = {
   "an etcd with a watch and a lease that is renewed": `
     const etcd = await startEtcd();
     etcd.client.watch("k", () => undefined);
     etcd.client.keepAlive(await etcd.client.grant(60));
     await etcd.client.put("k", "v");`,
-  "a cluster that has lost its majority, and a watch on it": `
+  "a cluster that has lost quorum, and a watch on it": `
     const cluster = await startCluster();
     cluster.client.watch("k", () => undefined);
     await cluster.client.put("k", "v");
     for (const member of cluster.members.slice(1)) cluster.crash(member);`,
-  "a call that nobody will answer": `
+  "a call that never gets a response": `
     const etcd = await startEtcd();
     etcd.crash();
     etcd.client.get("k").catch(() => undefined);`,
 };
 
-test.concurrent.each(Object.entries(forgotten))("a process ends although it has forgotten %s", async (_, text) => {
+test.concurrent.each(Object.entries(leaks))("the process exits without closing %s", async (_, text) => {
   const name = join(project, `${text.length}.mjs`);
-  writeFileSync(name, `import { startCluster, startEtcd } from "quorate/testing";${text}\nconsole.log("over");\n`);
-  expect(await node(name)).toEqual({ code: 0, stdout: "over\n", stderr: "" });
+  writeFileSync(name, `import { startCluster, startEtcd } from "quorate/testing";${text}\nconsole.log("done");\n`);
+  expect(await node(name)).toEqual({ code: 0, stdout: "done\n", stderr: "" });
 });
 
-test.concurrent("a process waits for news that its own calls cause", async () => {
-  const name = join(project, "news.cjs");
+test.concurrent("the process stays alive for watch events that its own calls cause", async () => {
+  const name = join(project, "watch-events.cjs");
   writeFileSync(
     name,
     `const { methods, startEtcd } = require("quorate/testing");
@@ -73,14 +73,14 @@ test.concurrent("a process waits for news that its own calls cause", async () =>
       await stream.send(methods.watch.request.fromPartial({ createRequest: { key: Buffer.from("k") } }));
       void client.put("k", "again");
       for await (const { events } of stream) if (events.length > 0) break;
-      console.log("told");
+      console.log("received");
     })();`,
   );
-  expect(await node(name)).toEqual({ code: 0, stdout: "delete\ntold\n", stderr: "" });
+  expect(await node(name)).toEqual({ code: 0, stdout: "delete\nreceived\n", stderr: "" });
 });
 
-/** Older ways to find them are tried by `npm run test:installation`, with the TypeScript that knows them. */
-test("it has types for every kind of module", async () => {
+/** `npm run test:installation` covers the older module resolution modes, with a TypeScript version that supports them. */
+test("has type declarations for ESM, CommonJS and bundlers", async () => {
   const text = `
     import { methods, startCluster, startEtcd, type Change, type Entry, type TestEtcd } from "quorate/testing";
     export async function use(): Promise<string> {
@@ -89,7 +89,7 @@ test("it has types for every kind of module", async () => {
       etcd.client.watch("k", (change: Change) => change.key);
       const { kvs } = await etcd.client.call(methods.range, { key: new Uint8Array(1) });
       await etcd.close();
-      // @ts-expect-error: there is no such option, and it is known.
+      // @ts-expect-error: unknown options are type errors.
       await startEtcd({ nothing: 1 });
       return entries[0].value + kvs.length + (await (await startCluster()).waitForLeader()).name;
     }`;

@@ -1,4 +1,4 @@
-/** The built command lines against a built member: what a bundle could break that the units do not see. */
+/** The built command-line tools against a built member, to catch bundling errors that unit tests miss. */
 import { spawnSync } from "node:child_process";
 import {
   existsSync,
@@ -42,15 +42,15 @@ test("etcdctl puts and gets", () => {
   expect(etcdctl("put", "foo", "bar")).toMatchObject({ code: 0, stdout: "OK\n" });
   expect(etcdctl("get", "foo")).toMatchObject({ code: 0, stdout: "foo\nbar\n" });
   expect(etcdctl("get", "nothing")).toMatchObject({ code: 0, stdout: "" });
-  const one = ["get", "--prefix", "f", "-w", "json"];
-  expect(etcdctl(...one, "--stream")).toEqual(etcdctl(...one));
+  const listArgs = ["get", "--prefix", "f", "-w", "json"];
+  expect(etcdctl(...listArgs, "--stream")).toEqual(etcdctl(...listArgs));
   expect(etcdctl("get", "foo", "--stream", "--order", "DESCEND")).toMatchObject({
     code: 1,
     stderr: expect.stringContaining("RangeStream does not support custom sort orders") as string,
   });
 });
 
-test("what --debug shows can be sent to others", () => {
+test("--debug redacts passwords", () => {
   const endpoint = `http://root:s3cret@${server.endpoint.replace(/^http:\/\//, "")}`;
   const flags = ["--debug", `--endpoints=${endpoint}`, "--password=s3cret", "--user=root:s3cret"];
   const { stderr: shown } = runToEnd(program("etcdctl"), [...flags, "get", "foo"]);
@@ -59,7 +59,7 @@ test("what --debug shows can be sent to others", () => {
   expect(shown).not.toContain("s3cret");
 });
 
-test("etcdctl saves a snapshot that etcdutl reads, and leaves no part behind", () => {
+test("etcdctl saves a snapshot that etcdutl reads, and leaves no .part file", () => {
   const path = join(folder, "backup.db");
   expect(etcdctl("snapshot", "save", path)).toMatchObject({ code: 0 });
   expect(statSync(path).mode & 0o777).toBe(0o600);
@@ -69,7 +69,7 @@ test("etcdctl saves a snapshot that etcdutl reads, and leaves no part behind", (
   expect(JSON.parse(status.stdout)).toMatchObject({ revision: 2, totalKey: 1 });
 });
 
-test("the commands of Kubernetes' documentation, which 3.6 has in etcdutl, work in etcdctl too", () => {
+test("snapshot status and restore, which Kubernetes' documentation uses and 3.6 moved to etcdutl, also work in etcdctl", () => {
   expect(etcdctl("snapshot", "save", "snapshotdb").code).toBe(0);
   const status = etcdctl("--write-out=table", "snapshot", "status", "snapshotdb");
   expect(status).toMatchObject({ code: 0, stderr: "Deprecated: Use `etcdutl snapshot status` instead.\n\n" });
@@ -93,27 +93,30 @@ test("the commands of Kubernetes' documentation, which 3.6 has in etcdutl, work 
 
 const hasScript = spawnSync("script", ["--version"]).error === undefined;
 
-test.skipIf(!hasScript)("on a terminal a bar moves (skipped without util-linux' script)", () => {
-  const line = `'${program("etcdctl")}' --endpoints=${server.endpoint} snapshot save seen.db`;
-  const seen = runToEnd("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
-  expect(seen).toMatch(/\r(\d+) \/ \1 \[-{60}\] 100\.00%\r?\n/);
-  expect(seen).toContain("Snapshot saved at seen.db");
-  expect(etcdctl("snapshot", "save", "unseen.db").stderr).not.toContain("100.00%");
-});
+test.skipIf(!hasScript)(
+  "snapshot save shows a progress bar only on a terminal (skipped without util-linux' script)",
+  () => {
+    const line = `'${program("etcdctl")}' --endpoints=${server.endpoint} snapshot save seen.db`;
+    const output = runToEnd("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
+    expect(output).toMatch(/\r(\d+) \/ \1 \[-{60}\] 100\.00%\r?\n/);
+    expect(output).toContain("Snapshot saved at seen.db");
+    expect(etcdctl("snapshot", "save", "unseen.db").stderr).not.toContain("100.00%");
+  },
+);
 
 test.skipIf(!hasScript)(
-  "on a terminal a downgrade is told to have a backup (skipped without util-linux' script)",
+  "on a terminal downgrade validate advises a backup (skipped without util-linux' script)",
   () => {
     const line = `'${program("etcdctl")}' --endpoints=${server.endpoint} downgrade validate 3.5`;
-    const seen = runToEnd("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
-    expect(seen).toMatch(
+    const output = runToEnd("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
+    expect(output).toMatch(
       /^Hint: have a backup from before the downgrade .*\r?\nDowngrade validate success, cluster version 3\.6/,
     );
     expect(etcdctl("downgrade", "validate", "3.5")).toMatchObject({ code: 0, stderr: "" });
   },
 );
 
-test("Kubernetes' data is restored with a hint about revisions, unless they are bumped", () => {
+test("restoring Kubernetes data suggests --bump-revision unless it is given", () => {
   expect(etcdctl("put", "/registry/leases/kube-system/x", "1").code).toBe(0);
   expect(etcdctl("snapshot", "save", "kubernetes.db").code).toBe(0);
   const restore = (...args: string[]): string =>
@@ -128,7 +131,7 @@ test("Kubernetes' data is restored with a hint about revisions, unless they are 
   expect(other.stderr).not.toContain("hint");
 });
 
-test("a member keeps its peer URLs when others would make Go members end", async () => {
+test("member update rejects peer URLs that would crash upstream members", async () => {
   const memberId = etcdctl("member", "list").stdout.split(",")[0];
   const before = etcdctl("member", "list").stdout;
   const update = (urls: string) => etcdctl("member", "update", memberId, `--peer-urls=${urls}`);
@@ -142,7 +145,7 @@ test("a member keeps its peer URLs when others would make Go members end", async
   expect(etcdctl("member", "list").stdout).toBe(before);
 });
 
-test("the member's log says why a downgrade is refused", async () => {
+test("the server log states why a downgrade is rejected", async () => {
   expect(etcdctl("downgrade", "enable", "3.1").code).toBe(1);
   await server.waitForLine("reject downgrade request");
   expect(server.lines.find((line) => line.includes("reject downgrade request"))).toContain(
@@ -150,7 +153,7 @@ test("the member's log says why a downgrade is refused", async () => {
   );
 });
 
-test("a job under a lock that a signal ended has Go's words and exit code", () => {
+test("lock reports a failed or killed command with upstream's message and exit code", () => {
   expect(etcdctl("lock", "job", "--", "sh", "-c", "kill -KILL $$")).toMatchObject({
     code: 255,
     stderr: "Error: signal: killed\n",
@@ -166,7 +169,7 @@ test("watch runs a command for each event", () => {
   expect(result.stdout).toContain('seen "foo"');
 });
 
-test("an endpoint where nobody listens is an error within the time given", async () => {
+test("an endpoint that refuses connections fails within the command timeout", async () => {
   const { port, close } = await refusingPort();
   const result = runToEnd(program("etcdctl"), [`--endpoints=127.0.0.1:${port}`, "--command-timeout=300ms", "get", "x"]);
   close();
@@ -174,7 +177,7 @@ test("an endpoint where nobody listens is an error within the time given", async
   expect(result.stderr).toContain("context deadline exceeded");
 });
 
-describe("a snapshot is saved only where a file may be", () => {
+describe("snapshot save's target file", () => {
   test.each([
     ["pipe", "pipe is a pipe, not a file; it stays as it is"],
     ["to-pipe", "to-pipe is a pipe, not a file; it stays as it is"],
@@ -182,7 +185,7 @@ describe("a snapshot is saved only where a file may be", () => {
     ["place/", "place/ is a directory, not a file; it stays as it is"],
     ["", "the name of the file is empty"],
     ["nowhere/x.db", "could not open nowhere/x.db.part (open nowhere/x.db.part: no such file or directory)"],
-  ])("not as %j", (name, reason) => {
+  ])("rejects %j", (name, reason) => {
     const targets = join(folder, "targets");
     if (!existsSync(targets)) {
       mkdirSync(join(targets, "place"), { recursive: true });
@@ -202,7 +205,7 @@ describe("a snapshot is saved only where a file may be", () => {
     expect(lstatSync(join(targets, "pipe")).isFIFO()).toBe(true);
   });
 
-  test("an older file is replaced, a link to one is not followed, and what a killed try left behind is no hindrance", () => {
+  test("replaces an older file or a symlink without following it, and ignores a stale .part file", () => {
     writeFileSync(join(folder, "january.db"), "older");
     writeFileSync(join(folder, "latest.db.part"), "left behind");
     symlinkSync("january.db", join(folder, "latest.db"));
@@ -216,7 +219,7 @@ describe("a snapshot is saved only where a file may be", () => {
     expect(existsSync(join(folder, "latest.db.part"))).toBe(false);
   });
 
-  test("a file system that is full keeps the older file and no part", () => {
+  test("a failed write keeps the older file and leaves no .part file", () => {
     writeFileSync(join(folder, "kept.db"), "older");
     const line = `ulimit -f 4; '${program("etcdctl")}' --endpoints=${server.endpoint} snapshot save kept.db`;
     const { code, stderr } = runToEnd("bash", ["--norc", "-c", line], { cwd: folder });

@@ -56,7 +56,7 @@ async function startMember(flagsOf: (repository: string) => string[]) {
 const namespace = (deletionTimestamp?: string): string =>
   JSON.stringify({ apiVersion: "v1", kind: "Namespace", metadata: { name: "shop", deletionTimestamp } });
 
-test("history and a deletion that spans several bases and the cluster's own history", async () => {
+test("history and undelete span several bases and the cluster's own history", async () => {
   const { client, repository, quorate, metric, remove, backedUp, compact, undelete } = await startMember((url) => [
     `--quorate-backup-url=${url}`,
     "--quorate-backup-interval=100ms",
@@ -101,7 +101,7 @@ test("history and a deletion that spans several bases and the cluster's own hist
   await expect(undelete("/none/")).rejects.toThrow("found no deleted key");
 });
 
-test("saved snapshots give the last state before the deletion, and only to their own cluster", async () => {
+test("saved snapshots provide the last state before the deletion, but only for their own cluster", async () => {
   const { client, repository, quorate, remove, compact, undelete } = await startMember(() => []);
   await put(client, "/config/a", "saved");
   await quorate("backup", "save", `--dir=${repository}`);

@@ -1,4 +1,4 @@
-/** Failures that other continuous backup tools have had. Each store runs all of them. */
+/** Failures known from other continuous backup tools. The tests run against each kind of store. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type Segment, segmentKey } from "../../src/backup/repository/keys.ts";
@@ -41,7 +41,7 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     return key;
   }
 
-  test("overlapping uploads of two members are compared, and one replaces a corrupt other", async () => {
+  test("overlapping segments of two members are compared, and an intact one substitutes for a corrupt one", async () => {
     const [a, b, c] = [await scenario.write("a"), await scenario.write("b"), await scenario.write("c")];
     await scenario.stop();
     const [first, second, third] = await Promise.all([a, b, c].map((revision) => scenario.segmentOf(revision)));
@@ -108,7 +108,7 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     expect(latest).toEqual([["a", "b"], last]);
   });
 
-  test("the quota does not stop a replay, and the old cluster's alarm is gone", async () => {
+  test("the quota does not stop a replay, and the old cluster's alarm is not restored", async () => {
     await scenario.stop();
     await scenario.start({ quotaBackendBytes: 100_000 });
     const { member } = scenario;
@@ -124,7 +124,7 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     ]);
   });
 
-  test("a restored cluster is backed up at once, on a new timeline that records its parent", async () => {
+  test("a restored cluster is backed up immediately, on a new timeline that records its parent", async () => {
     const a = await scenario.write("a");
     for (const key of ["b", "c", "d", "e", "f"]) await scenario.write(key);
     await scenario.stop();

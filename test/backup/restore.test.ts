@@ -44,7 +44,7 @@ test("the latest state has the member's hash, leases, users and roles", async ()
     each.lessor.has(5n),
   ];
   const expected = stateOf(member);
-  // A graceful stop uploads what is left.
+  // A graceful stop uploads the remaining changes.
   await scenario.stop();
   expect(await scenario.inspect(["--bump-revision=0"], stateOf)).toEqual(expected);
   const raised = await scenario.inspect([], ({ store }) => [store.currentRevision, store.compactRevision]);
@@ -88,7 +88,7 @@ test("members that were restored to different states get different cluster IDs",
   expect((await restore(2, `--to-revision=${a}`)).clusterId).not.toBe(first.clusterId);
 });
 
-test("an encrypted repository needs the identity, which no message repeats", async () => {
+test("an encrypted repository needs the identity, and no message prints it", async () => {
   const [identity, other] = [await generateIdentity(), await generateIdentity()];
   const [right, wrong, broken] = [identity, other, identity.slice(0, -1)].map((text, at) => {
     writeFileSync(join(scenario.folder, `key${at}`), `${text}\n`);
@@ -129,7 +129,7 @@ test("a truncated or foreign object is named with the last restorable point, and
   }
   expect(await scenario.restoredKeys(`--to-index=${a.index}`)).toEqual(["a"]);
   await scenario.replace(b.key, intact);
-  // What a killed restore leaves.
+  // The files that a killed restore leaves behind.
   mkdirSync(join(dataDir, "member.restoring", "snap"), { recursive: true });
   writeFileSync(join(dataDir, "member.restoring", "snap", "db"), "partial");
   await scenario.succeed(...args);

@@ -104,7 +104,7 @@ export class Scenario {
     );
   }
 
-  /** Writes one key into a segment of its own. @returns its revision. */
+  /** Writes one key and uploads it in a separate segment. @returns its revision. */
   async write(key: string, value = key): Promise<number> {
     await put(this.member, key, value);
     await this.uploaded();

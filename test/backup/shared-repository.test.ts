@@ -1,4 +1,4 @@
-/** Several histories in one repository: neither retention nor a restore may take one for another. */
+/** Several histories in one repository: neither retention nor a restore may confuse them. */
 import { renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -82,7 +82,7 @@ test("a restored cluster deletes its parent's backup only once the parent is kno
   expect(await pruneAfter(3_600_000)).toBe(1);
 });
 
-test("of two timelines with one history, a restore uses the one that reaches further", async () => {
+test("a restore uses the longer of two timelines that share a history", async () => {
   await backUpOneHistoryTwice();
   expect(await listTimelineIds(scenario.store)).toHaveLength(2);
   expect(await scenario.restoredKeys()).toEqual(["a", "b", "c"]);

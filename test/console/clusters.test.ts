@@ -37,9 +37,9 @@ async function startCluster(
 }
 
 async function openConsole(client: Client, flags: readonly string[] = []): Promise<[Page, ConsoleProcess]> {
-  const served = await ConsoleProcess.start(client.endpoints, flags);
-  onTestFinished(async () => void (await served.stop()));
-  return [await openPage(browser, served.url), served];
+  const consoleProcess = await ConsoleProcess.start(client.endpoints, flags);
+  onTestFinished(async () => void (await consoleProcess.stop()));
+  return [await openPage(browser, consoleProcess.url), consoleProcess];
 }
 
 function memberRow(page: Page, { endpoint }: ClusterMember): Locator {
@@ -88,9 +88,9 @@ test("the Overview shows the restorable window of a continuous backup", async ()
   onTestFinished(() => removeFolder(repository));
   const [, client] = await startCluster([undefined], [`--quorate-backup-url=${repository}`]);
   const revision = await put(client, "last", "");
-  const [page, served] = await openConsole(client);
+  const [page, consoleProcess] = await openConsole(client);
   const isBackedUp = async (): Promise<boolean> =>
-    (await served.call("backups")).continuous?.window?.toRevision === revision;
+    (await consoleProcess.call("backups")).continuous?.window?.toRevision === revision;
   await eventually("the last write is backed up", isBackedUp, { pauseMs: 500 });
   await page.reload();
   await shows(region(page, "Backups"), `revision ${revision}`);
@@ -99,7 +99,7 @@ test("the Overview shows the restorable window of a continuous backup", async ()
 
 test("the page follows a killed leader, the loss of quorum, an outage and the recovery", async () => {
   const [cluster, client] = await startCluster([undefined, undefined, undefined]);
-  const [page, served] = await openConsole(client, ["--command-timeout=2s"]);
+  const [page, consoleProcess] = await openConsole(client, ["--command-timeout=2s"]);
   const leader = await cluster.leader();
   await shows(memberRow(page, leader), "leader");
   await page.getByRole("img", { name: /Database size, latest: m1 \d/ }).waitFor();
@@ -126,11 +126,11 @@ test("the page follows a killed leader, the loss of quorum, an outage and the re
   await Promise.all(cluster.members.map((member) => cluster.start(member)));
   await shows(page, "30 keys");
 
-  await served.stop();
+  await consoleProcess.stop();
   await shows(page, "The console is not responding");
 });
 
-test("a restricted user sees their keys, and what is not permitted is named as such", async () => {
+test("a restricted user sees their keys, and denied screens say so", async () => {
   const [cluster, client] = await startCluster([undefined]);
   await restrictUsers(client);
   const [page] = await openConsole(client, ["--user=alice:alice", "--dial-timeout=60s"]);
@@ -148,7 +148,7 @@ test("a restricted user sees their keys, and what is not permitted is named as s
   await expectAccessible(page);
 });
 
-test("every screen works against upstream etcd, and says what it lacks", async () => {
+test("every screen works against upstream etcd, and reports what is unavailable", async () => {
   const { etcd } = theGoEtcd("3.6");
   const [cluster, client] = await startCluster([etcd, etcd, etcd]);
   const [page] = await openConsole(client);

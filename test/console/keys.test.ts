@@ -12,24 +12,24 @@ import { expectAccessible, launchChromium, navigate, openPage, press, region, sh
 let browser: Browser;
 let cluster: TestCluster;
 let client: Client;
-let served: ConsoleProcess;
+let consoleProcess: ConsoleProcess;
 
 beforeAll(async () => {
   [browser, cluster] = await Promise.all([launchChromium(), TestCluster.found([undefined])]);
   client = connect(cluster.members[0].endpoint);
-  served = await ConsoleProcess.start(client.endpoints, ["--allow-writes", "--command-timeout=60s"]);
+  consoleProcess = await ConsoleProcess.start(client.endpoints, ["--allow-writes", "--command-timeout=60s"]);
 });
 
 afterAll(async () => {
   client.close();
-  await Promise.all([browser.close(), served.stop(), cluster.close()]);
+  await Promise.all([browser.close(), consoleProcess.stop(), cluster.close()]);
 });
 
-const open = (query: string): Promise<Page> => openPage(browser, served.url, `keys?${query}`);
+const open = (query: string): Promise<Page> => openPage(browser, consoleProcess.url, `keys?${query}`);
 const rows = (page: Page): Locator => page.getByRole("list", { name: "Keys", exact: true }).getByRole("link");
 const focused = (page: Page, text: string): Promise<void> => page.locator(":focus", { hasText: text }).waitFor();
 
-test("an empty cluster says so, and keys appear, change and disappear live", async () => {
+test("an empty cluster shows the empty state, and keys appear, change and disappear live", async () => {
   const page = await open("");
   await shows(page, "No keys here");
   await put(client, "greeting", "hello");
@@ -68,7 +68,7 @@ test("the tree has counts and pages, and finds keys by name or by path", async (
 
 test("the keyboard alone reaches a value", async () => {
   for (const key of ["a/x", "b/first", "b/second"]) await put(client, `/typed/${key}`, `value of ${key}`);
-  const page = await openPage(browser, served.url);
+  const page = await openPage(browser, consoleProcess.url);
   await shows(page, "Members");
   await page.keyboard.press("2");
   await page.getByRole("searchbox").waitFor();
@@ -209,11 +209,11 @@ test("a write under /registry needs a second confirmation", async () => {
 });
 
 test("the page needs the token, removes it from the address, and remembers the theme", async () => {
-  const page = await openPage(browser, served.origin);
+  const page = await openPage(browser, consoleProcess.origin);
   await shows(page, "Access token required");
-  await page.goto(served.url);
+  await page.goto(consoleProcess.url);
   await shows(page, "Writes allowed");
-  expect(page.url()).not.toContain(served.token);
+  expect(page.url()).not.toContain(consoleProcess.token);
   const background = (): Promise<string> => page.evaluate("getComputedStyle(document.documentElement).backgroundColor");
   const light = await background();
   await press(page, "Switch to the dark theme");

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import type { ApiClient } from "../kubernetes/api-client.ts";
 import { ApiServer } from "../kubernetes/api-server.ts";
 import { Members } from "../kubernetes/members.ts";
-import { patiently } from "../kubernetes/patiently.ts";
-import { built } from "../kubernetes/programs.ts";
+import { retryUntil } from "../kubernetes/retry-until.ts";
+import { kubernetesProgram } from "../kubernetes/programs.ts";
 import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 export interface ControlPlaneOptions {
@@ -39,7 +39,7 @@ export class ControlPlane {
       members = await Members.start(folder, memberFlags);
       const apiServer = await ApiServer.start(folder, members, apiServerFlags);
       plane = new ControlPlane(folder, members, apiServer, controllers || ["*"]);
-      await patiently("the default namespace exists", () => apiServer.client.do("GET", "/api/v1/namespaces/default"));
+      await retryUntil("the default namespace exists", () => apiServer.client.do("GET", "/api/v1/namespaces/default"));
       if (controllers !== false) await plane.startControllers();
       return plane;
     } catch (error) {
@@ -65,13 +65,13 @@ export class ControlPlane {
       "--kube-api-qps=200",
       "--kube-api-burst=400",
     ];
-    const command = built("kube-controller-manager");
+    const command = kubernetesProgram("kube-controller-manager");
     const manager = ServerProcess.spawn({ command, flags, env: {}, port: 0, peerUrl: "" });
     this.#controllerManager = manager;
     let hasExited = false;
     void manager.exit().then(() => (hasExited = true));
     const isReady = (): boolean => manager.lines.some((line) => line.includes("Caches are synced"));
-    await patiently("the controller manager runs", () => hasExited || isReady());
+    await retryUntil("the controller manager runs", () => hasExited || isReady());
     if (hasExited) throw new Error(`the controller manager exited:\n${manager.lines.slice(-30).join("\n")}`);
   }
 
@@ -85,7 +85,7 @@ export class ControlPlane {
     const flags = [`--kubeconfig=${this.apiServer.kubeconfig}`, `--cache-dir=${join(this.folder, "kubectl-cache")}`];
     const options = { env: { HOME: this.folder }, maxBuffer: 256 << 20, timeout: 300_000 };
     return new Promise((resolve, reject) => {
-      const child = execFile(built("kubectl"), [...flags, ...args], options, (error, stdout) =>
+      const child = execFile(kubernetesProgram("kubectl"), [...flags, ...args], options, (error, stdout) =>
         error === null ? resolve(stdout) : reject(error),
       );
       child.stdin?.on("error", () => undefined).end(input);

@@ -1,6 +1,6 @@
 /** A namespace with workloads, configuration, a volume claim and custom resources, and ways to compare it over time. */
 import type { KubeObject } from "../kubernetes/api-client.ts";
-import { patiently } from "../kubernetes/patiently.ts";
+import { retryUntil } from "../kubernetes/retry-until.ts";
 import { eventually } from "../support/eventually.ts";
 import type { ControlPlane } from "./control-plane.ts";
 
@@ -49,7 +49,7 @@ export function ownedBy({ apiVersion, kind, metadata: { name, uid } }: KubeObjec
 export async function createShop(plane: ControlPlane, namespace: string, size: ShopSize): Promise<void> {
   await plane.api.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", widgetDefinition);
   await plane.api.create("/api/v1/namespaces", { metadata: { name: namespace } });
-  const widget = await patiently("widgets are served", () =>
+  const widget = await retryUntil("widgets are served", () =>
     plane.api.do("POST", `/apis/example.com/v1/namespaces/${namespace}/widgets`, {
       apiVersion: "example.com/v1",
       kind: "Widget",
@@ -131,7 +131,7 @@ export async function createShop(plane: ControlPlane, namespace: string, size: S
     endpointslices: size.services,
     serviceaccounts: 1,
   };
-  await settled("the controllers have created their objects", async () => {
+  await pollUntil("the controllers have created their objects", async () => {
     const keys = Object.keys(await inventory(plane, namespace));
     const hasAll = Object.entries(expected).every(
       ([resource, count]) => keys.filter((key) => key.startsWith(`${resource}/`)).length === count,
@@ -141,11 +141,14 @@ export async function createShop(plane: ControlPlane, namespace: string, size: S
 }
 
 /** Polls once a second, because each attempt lists many objects. */
-export function settled<T>(what: string, attempt: () => Promise<T>): Promise<Exclude<T, false>> {
+export function pollUntil<T>(what: string, attempt: () => Promise<T>): Promise<Exclude<T, false>> {
   return eventually(what, attempt, { limitMs: 300_000, pauseMs: 1000 });
 }
 
-/** By `resource/name`: what must be the same after an undelete. The creation time tells a restored object from a replacement. */
+/**
+ * The fields that an undelete must preserve, by `resource/name`. The creation time distinguishes a restored object from
+ * a replacement.
+ */
 export async function inventory(plane: ControlPlane, namespace: string): Promise<Record<string, object>> {
   const found: Record<string, object> = {};
   for (const [group, names] of Object.entries(resources)) {
@@ -172,7 +175,10 @@ export async function inventory(plane: ControlPlane, namespace: string): Promise
   return found;
 }
 
-/** Deletes the namespace in steps: everything else goes, `whileHeld` runs, and then the Widget's finalizer is removed. */
+/**
+ * Deletes the namespace in steps: waits until only the Widget is left, runs `whileHeld`, then removes the Widget's
+ * finalizer.
+ */
 export async function deleteShop(
   plane: ControlPlane,
   namespace: string,
@@ -180,14 +186,14 @@ export async function deleteShop(
 ): Promise<void> {
   const path = `/apis/example.com/v1/namespaces/${namespace}/widgets/gear`;
   await plane.api.do("DELETE", `/api/v1/namespaces/${namespace}`);
-  await settled("only the Widget is left", async () => Object.keys(await inventory(plane, namespace)).length === 1);
+  await pollUntil("only the Widget is left", async () => Object.keys(await inventory(plane, namespace)).length === 1);
   await whileHeld?.();
-  const widget = await settled("the Widget is terminating", async () => {
+  const widget = await pollUntil("the Widget is terminating", async () => {
     const current = await plane.api.do("GET", path);
     return current.metadata.deletionTimestamp !== undefined && current;
   });
   await plane.api.do("PUT", path, { ...widget, metadata: { ...widget.metadata, finalizers: [] } });
-  await settled(
+  await pollUntil(
     "the namespace is gone",
     async () => (await plane.api.call("GET", `/api/v1/namespaces/${namespace}`)).status === 404,
   );
@@ -204,7 +210,7 @@ export async function provokeCollector(plane: ControlPlane, namespace: string): 
     /^replicasets\/|\/owned$|\/db-0$/.test(key),
   );
   await plane.kubectl(["patch", "-n", namespace, "--type=json", "-p", patch, ...owned]);
-  await settled(
+  await pollUntil(
     "the collector has examined them",
     async () => !JSON.stringify(await inventory(plane, namespace)).includes('"absent"'),
   );

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import type { UndeleteJson } from "../support/undelete-cases.ts";
 import { ControlPlane } from "./control-plane.ts";
-import { createShop, deleteShop, inventory, provokeCollector, settled } from "./shop.ts";
+import { createShop, deleteShop, inventory, provokeCollector, pollUntil } from "./shop.ts";
 
 /** No event marks the point after which controllers leave a restored namespace alone, so it is observed for a time. */
 const observedMs = 120_000;
@@ -36,14 +36,14 @@ async function replicaSetSurvives(namespace: string, ...flags: string[]): Promis
   const pods = async (): Promise<number> => (await api.list(`/api/v1/namespaces/${namespace}/pods`)).items.length;
   await api.create("/api/v1/namespaces", { metadata: { name: namespace } });
   await plane.kubectl(["create", "deployment", "web", "--image=example.invalid/app", "--replicas=3", "-n", namespace]);
-  await settled("the Pods exist", async () => (await pods()) === 3);
+  await pollUntil("the Pods exist", async () => (await pods()) === 3);
   const [created] = await replicaSets();
-  // Creation times have whole seconds, and must tell the ReplicaSet from a replacement.
-  await settled("a second has passed", async () => Date.now() > Date.parse(created) + 1000);
+  // Creation times have one-second resolution, and must distinguish the ReplicaSet from a replacement.
+  await pollUntil("a second has passed", async () => Date.now() > Date.parse(created) + 1000);
   await api.do("DELETE", `/apis/apps/v1/namespaces/${namespace}/deployments/web`);
-  await settled("the Pods are collected", async () => (await pods()) === 0);
+  await pollUntil("the Pods are collected", async () => (await pods()) === 0);
   expect(await undelete(namespace, ...flags)).toMatchObject({ restored: 5, transactions: 1 });
-  await settled("the collector has examined the ReplicaSet", () => provokeCollector(plane, namespace));
+  await pollUntil("the collector has examined the ReplicaSet", () => provokeCollector(plane, namespace));
   return (await replicaSets()).includes(created);
 }
 

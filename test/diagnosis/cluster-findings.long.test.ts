@@ -123,7 +123,7 @@ test("frequent elections name the member that lost leadership most often", async
   await expectFindings("frequent-elections", [{ members }], m1.endpoint);
 });
 
-test("a member behind a slow link is named", async () => {
+test("a member with a slow link is named", async () => {
   const [port] = await freePorts(1);
   await m3.kill();
   const relay = await delayingRelay(m3.ports.peer, port, 120);

@@ -124,13 +124,13 @@ test.skipIf(certificatesMissing)(
   async () => {
     const authority = new CertificateAuthority(folder);
     // These are valid for 30 days, and the authority for a year.
-    const own = authority.sign("member", { usage: ["serverAuth"], names: ["IP:127.0.0.1"] });
+    const serverCertificate = authority.sign("member", { usage: ["serverAuth"], names: ["IP:127.0.0.1"] });
     const user = authority.sign("kube-apiserver");
     const member = await TlsMember.start({
       folder,
       flags: [
-        `--cert-file=${own.cert}`,
-        `--key-file=${own.key}`,
+        `--cert-file=${serverCertificate.cert}`,
+        `--key-file=${serverCertificate.key}`,
         `--trusted-ca-file=${authority.cert}`,
         "--client-cert-auth",
       ],

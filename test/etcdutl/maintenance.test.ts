@@ -1,4 +1,7 @@
-/** `etcdutl defrag`, `migrate`, `version` and `hashkv` on recorded data directories; words are those of Go's etcdutl 3.6. */
+/**
+ * `etcdutl defrag`, `migrate`, `version` and `hashkv` on recorded data directories. The messages match upstream etcdutl
+ * 3.6.
+ */
 import { readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -37,7 +40,7 @@ test("defrag makes the file smaller and keeps every row", async () => {
   expect(readdirSync(join(dataDir, "member/snap")).filter((name) => name.includes("tmp"))).toEqual([]);
 });
 
-test("defrag says what is missing", async () => {
+test("defrag reports a missing database and a missing --data-dir", async () => {
   expect(await etcdutl("defrag")).toEqual({
     exit: 1,
     stderr:
@@ -46,14 +49,14 @@ test("defrag says what is missing", async () => {
   expect((await run(["defrag"])).stderr).toContain('Error: required flag(s) "data-dir" not set\n');
 });
 
-test("what is not to be reached is not called missing", async () => {
+test("ENOTDIR is not reported as a missing file", async () => {
   writeFileSync(dataDir, "");
   const reason = `stat ${dataDir}/member/snap/db: not a directory`;
   expect((await run(["defrag", `--data-dir=${dataDir}`])).stderr).toContain(`(${reason})`);
   expect((await run(["hashkv", `${dataDir}/member/snap/db`])).stderr).toBe(`Error: ${reason}\n`);
 });
 
-test("migrate goes from 3.5 to 3.6 and back, row for row", async () => {
+test("migrating from 3.5 to 3.6 and back restores every row", async () => {
   const database = unpack("random-compacted");
   const original = bucketFacts(database);
   const line = (level: string, text: string): string => `<TS>\t${level}\t<CALLER>\t${text}\n`;
@@ -66,7 +69,7 @@ test("migrate goes from 3.5 to 3.6 and back, row for row", async () => {
     stderr: line("info", 'updated storage version\t{"new-storage-version": "3.6.0"}'),
   });
   expect(bucketFacts(database)["meta"].keys).toBe(original["meta"].keys + 1);
-  // A member of ours takes it as it is, and the way back leads to the same rows.
+  // A quorate member starts on the migrated directory. Migrating a fresh copy up and down restores the original rows.
   await (await startReadyMember({ dataDir })).stop();
   unpack("random-compacted");
   expect((await etcdutl("migrate", "--target-version=3.6")).exit).toBe(0);
@@ -77,13 +80,15 @@ test("migrate goes from 3.5 to 3.6 and back, row for row", async () => {
   expect(bucketFacts(database)).toEqual(original);
 });
 
-test("migrate reads a log that is in a directory of its own, and says how to name it", async () => {
+test("migrate reads a separate WAL directory, and suggests --wal-dir when it is omitted", async () => {
   unpack("random-compacted");
   const walDir = join(work, "log");
   renameSync(join(dataDir, "member/wal"), walDir);
-  const unnamed = await etcdutl("migrate", "--target-version=3.6");
-  expect(unnamed.exit).toBe(1);
-  expect(unnamed.stderr).toMatch(/^Error: failed to read wal: .*member\/wal: .*name its directory in --wal-dir$/m);
+  const withoutWalDir = await etcdutl("migrate", "--target-version=3.6");
+  expect(withoutWalDir.exit).toBe(1);
+  expect(withoutWalDir.stderr).toMatch(
+    /^Error: failed to read wal: .*member\/wal: .*name its directory in --wal-dir$/m,
+  );
   expect((await etcdutl("migrate", "--target-version=3.6", `--wal-dir=${work}/nowhere`)).exit).toBe(1);
   expect(await etcdutl("migrate", "--target-version=3.6", `--wal-dir=${walDir}`)).toMatchObject({
     exit: 0,
@@ -91,10 +96,10 @@ test("migrate reads a log that is in a directory of its own, and says how to nam
   });
 });
 
-test("migrate refuses versions that it does not know, unless forced", async () => {
+test("migrate rejects unknown versions unless forced", async () => {
   const database = unpack("random-compacted");
-  const refused = await etcdutl("migrate", "--target-version=3.8");
-  expect(refused).toEqual({
+  const rejected = await etcdutl("migrate", "--target-version=3.8");
+  expect(rejected).toEqual({
     exit: 1,
     stderr: 'Error: cannot create migration plan: version "3.8.0" is not supported\n',
   });
@@ -113,7 +118,7 @@ test.each([
   ["3.6.0", 'wrong target version format, expected "X.Y", got "3.6.0"'],
   ["a.b", 'failed to parse target version: strconv.ParseInt: parsing "a": invalid syntax'],
   ["3.4", 'target version "3.4" not supported. Minimal "3.5"'],
-])("a target of %s is no version to migrate to", (target, reason) => {
+])("rejects the target version %s", (target, reason) => {
   expect(() => parseTarget(target)).toThrow(reason);
 });
 
@@ -124,11 +129,18 @@ interface Recorded {
   };
 }
 
-/** Their databases hold everything that the member showed: all were committed at a graceful stop. */
-const stopped = ["random-2000", "random-compacted", "wal-segments", "many-leases", "member-churn", "with-learner"];
+/** These members stopped gracefully, so their databases contain everything that they served. */
+const gracefullyStopped = [
+  "random-2000",
+  "random-compacted",
+  "wal-segments",
+  "many-leases",
+  "member-churn",
+  "with-learner",
+];
 
-// Go's etcdutl 3.6 panics on a database with leases attached to keys ("no lessor to attach lease").
-test.each(stopped)("hashkv gives what the HashKV of the member gave: %s", async (name) => {
+// Upstream etcdutl 3.6 panics on a database with leases attached to keys ("no lessor to attach lease").
+test.each(gracefullyStopped)("hashkv matches the member's recorded HashKV: %s", async (name) => {
   const database = unpack(name);
   const recorded = JSON.parse(fixtureText(`data-dirs/${name}/expected.json`)) as Recorded;
   for (const { revision, hash, compact_revision: compactRevision } of recorded.expect.shows!.hashkv) {

@@ -1,4 +1,4 @@
-/** What files say without a server, in the form in which the fixtures record it of Go's. */
+/** Reads data directories without a server, in the format in which the fixtures record upstream's. */
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { Metadata } from "../../src/wire/gen/etcdserverpb/etcdserver.ts";
 export const platform = createNodePlatform({ log: createStderrLogger("fatal") });
 const { disk } = platform;
 
-/** Rows by bucket: how many, and the SHA-256 over length and bytes of every key and value. */
+/** For each bucket: the row count, and the SHA-256 over the length and bytes of every key and value. */
 export function bucketFacts(path: string): Record<string, { keys: number; sha256: string }> {
   const db = BoltDb.open(disk, path, { readOnly: true });
   const tx = db.begin(false);
@@ -36,7 +36,7 @@ export function bucketFacts(path: string): Record<string, { keys: number; sha256
   return facts;
 }
 
-/** Files below a data directory, sorted; those of a WAL elsewhere are marked as the fixtures do. */
+/** The files under a data directory, sorted. Files in a separate WAL directory are prefixed as in the fixtures. */
 export function filesOf(dataDir: string, walDir?: string): string[] {
   const inside = readdirSync(dataDir, { recursive: true })
     .map(String)
@@ -45,7 +45,7 @@ export function filesOf(dataDir: string, walDir?: string): string[] {
   return walDir === undefined ? inside : [...inside, ...readdirSync(walDir).map((name) => `(wal-dir) ${name}`)];
 }
 
-/** Of the log of a restored member: everything that its records say. */
+/** The IDs, hard state, entry count and snapshots in the WAL of a restored member, and its snapshot file's metadata. */
 export function logFacts(dataDir: string, walDir: string): object {
   const snapshots = readValidSnapshots(disk, walDir);
   const { contents } = readWal(disk, walDir, { index: 0, term: 0 });
@@ -56,7 +56,7 @@ export function logFacts(dataDir: string, walDir: string): object {
     ids: [String(NodeID), String(ClusterID)],
     hardState: { ...contents.hardState, vote: String(contents.hardState.vote) },
     entries: contents.entries.length,
-    // That of index 0 is not a valid snapshot to start from, and always there.
+    // The snapshot record at index 0 is always present, and is not a snapshot to start from.
     snapshots: snapshots.filter((each) => each.index > 0).map((each) => ({ index: each.index, term: each.term })),
     snap: { index, term, voters: confState.voters.map(String) },
   };
@@ -66,7 +66,6 @@ export function sha256OfFile(path: string): string {
   return createHash("sha256").update(readFileSync(path)).digest("hex");
 }
 
-/** Nothing, or files that are no member. */
 export function holdsMember(dataDir: string): boolean {
   return existsSync(join(dataDir, "member"));
 }

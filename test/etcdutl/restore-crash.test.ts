@@ -1,6 +1,6 @@
 /**
- * The power fails at every disk operation of a restore in turn. Whatever the drive keeps: there is no member, or there is
- * the whole one; and in the first case the same restore then succeeds.
+ * Injects a power failure at each disk operation of a restore. Whichever unsynced writes survive, the data directory
+ * holds either a complete member or none; if none, repeating the restore succeeds.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,15 +17,14 @@ import { VirtualMachine } from "../support/virtual-machine.ts";
 const path = join(import.meta.dirname, "../fixtures/snapshots/with-members/snapshot.db.gz");
 const snapshot = new Uint8Array(gunzipSync(readFileSync(path)));
 
-/** Where the log is. */
-const places = {
-  "in its usual place": undefined,
-  "deep in the member": "/lib/data/member/logs/of/wal",
-  "beside the member": "/lib/data/wal",
-  elsewhere: "/logs/wal",
+const walDirs = {
+  "in the default directory": undefined,
+  "nested in the member directory": "/lib/data/member/logs/of/wal",
+  "next to the member directory": "/lib/data/wal",
+  "outside the data directory": "/logs/wal",
 };
 
-async function keepSnapshot({ disk }: VirtualPlatform): Promise<void> {
+async function writeSnapshot({ disk }: VirtualPlatform): Promise<void> {
   const file = disk.open("/snapshot.db", "createNew");
   await file.write(snapshot, 0);
   await file.sync();
@@ -47,8 +46,8 @@ function restore(platform: VirtualPlatform, walDir: string | undefined): Promise
   });
 }
 
-/** Starts the member and looks whether all is there. */
-async function hashOfMember(platform: VirtualPlatform, walDir: string | undefined): Promise<number> {
+/** Starts the member and checks its revision. @returns its HashKV. */
+async function startAndHash(platform: VirtualPlatform, walDir: string | undefined): Promise<number> {
   const member = await startMember(memberConfig({ dataDir: "/lib/data", walDir }), platform);
   await member.whenReady();
   expect(member.store.currentRevision).toBe(300);
@@ -57,7 +56,7 @@ async function hashOfMember(platform: VirtualPlatform, walDir: string | undefine
   return hash;
 }
 
-/** @returns what was left: undefined when the restore was over before `operation`. */
+/** @returns what the crash left, or undefined if the restore finished before `operation`. */
 async function crashAt(
   operation: number,
   walDir: string | undefined,
@@ -65,33 +64,33 @@ async function crashAt(
 ): Promise<"nothing" | "member" | undefined> {
   const machine = new VirtualMachine(seed);
   const platform = machine.boot();
-  await machine.scheduler.run(keepSnapshot(platform));
+  await machine.scheduler.run(writeSnapshot(platform));
   const hasCrashed = await machine.crashDuring(platform, operation, () => restore(platform, walDir));
   if (!hasCrashed) return undefined;
-  const survivor = machine.boot();
-  const { disk } = survivor;
+  const rebooted = machine.boot();
+  const { disk } = rebooted;
   const hasMember = disk.exists("/lib/data/member");
   if (!hasMember) {
-    // Nothing is taken for a member that is none: an empty one would look like all was lost.
+    // A partial restore must not start as an empty member, which would look like total data loss.
     if (disk.exists("/lib/data/member.restoring")) {
-      await expect(machine.scheduler.run(hashOfMember(survivor, walDir))).rejects.toThrow("run the restore again");
+      await expect(machine.scheduler.run(startAndHash(rebooted, walDir))).rejects.toThrow("run the restore again");
     }
-    await machine.scheduler.run(restore(survivor, walDir));
+    await machine.scheduler.run(restore(rebooted, walDir));
   }
-  expect(await machine.scheduler.run(hashOfMember(survivor, walDir)), `operation ${operation}`).toBe(wholeHash);
+  expect(await machine.scheduler.run(startAndHash(rebooted, walDir)), `operation ${operation}`).toBe(expectedHash);
   return hasMember ? "member" : "nothing";
 }
 
-let wholeHash = 0;
+let expectedHash = 0;
 
-test.each(Object.entries(places))(
-  "power fails at every operation of a restore, its log %s",
+test.each(Object.entries(walDirs))(
+  "survives a power failure at every operation of a restore, with the WAL %s",
   async (_, walDir) => {
     const machine = new VirtualMachine(0);
     const platform = machine.boot();
-    await machine.scheduler.run(keepSnapshot(platform));
+    await machine.scheduler.run(writeSnapshot(platform));
     await machine.scheduler.run(restore(platform, walDir));
-    wholeHash = await machine.scheduler.run(hashOfMember(platform, walDir));
+    expectedHash = await machine.scheduler.run(startAndHash(platform, walDir));
 
     const outcomes: string[] = [];
     for (let operation = 1; ; operation++) {
@@ -102,29 +101,29 @@ test.each(Object.entries(places))(
     expect(outcomes.length).toBeGreaterThan(25);
     expect(outcomes[0]).toBe("nothing");
     const last = outcomes.length;
-    // At the very end chance decides whether the drive keeps the last name.
-    for (let seed = 100; seed < 108; seed++) outcomes.push((await crashAt(last, walDir, seed)) ?? "over");
+    // At the last operation, the seed decides whether the final rename is durable.
+    for (let seed = 100; seed < 108; seed++) outcomes.push((await crashAt(last, walDir, seed)) ?? "finished");
     expect(outcomes).toContain("member");
   },
   240_000,
 );
 
-test("a disk that fills up is reported, nothing stays, and the restore succeeds once there is room", async () => {
+test("a full disk is reported and leaves no files, and the restore succeeds once there is space", async () => {
   const machine = new VirtualMachine(1);
   const platform = machine.boot();
-  await machine.scheduler.run(keepSnapshot(platform));
+  await machine.scheduler.run(writeSnapshot(platform));
   machine.drive.capacity = snapshot.length * 1.5;
   await expect(machine.scheduler.run(restore(platform, undefined))).rejects.toThrow("no space left on device");
   expect(platform.disk.exists("/lib")).toBe(false);
   machine.drive.capacity = Infinity;
   await machine.scheduler.run(restore(platform, undefined));
-  expect(await machine.scheduler.run(hashOfMember(platform, undefined))).toBe(wholeHash);
+  expect(await machine.scheduler.run(startAndHash(platform, undefined))).toBe(expectedHash);
 });
 
-test("what stops a restore is told, also when its remains cannot be removed", async () => {
+test("reports the original error even if the cleanup fails too", async () => {
   const machine = new VirtualMachine(1);
   const platform = machine.boot();
-  await machine.scheduler.run(keepSnapshot(platform));
+  await machine.scheduler.run(writeSnapshot(platform));
   machine.drive.fault = (operation, at) => {
     if (operation === "rename") throw new DiskError("ENOSPC", at, "no space left on device");
     if (operation === "remove") throw new DiskError("EPERM", at, "operation not permitted");

@@ -1,6 +1,6 @@
 /**
- * `etcdutl snapshot restore` of every recorded snapshot leaves what Go's left: the same rows in every bucket, the same
- * `.snap` file, the same log; and it refuses what Go's refused, in the same words, leaving nothing behind.
+ * `etcdutl snapshot restore` of every recorded snapshot produces what upstream's did: the same rows in every bucket,
+ * the same `.snap` file and the same WAL. It rejects the same inputs with the same messages, and then leaves no files.
  */
 import {
   chmodSync,
@@ -52,10 +52,10 @@ interface RestoredMember {
 
 interface Expected {
   readonly restores: readonly { readonly variant: string; readonly members: readonly RestoredMember[] }[];
-  readonly errors?: { readonly results: readonly Refusal[] };
+  readonly errors?: { readonly results: readonly RecordedFailure[] };
 }
 
-interface Refusal {
+interface RecordedFailure {
   readonly argv: readonly string[];
   readonly exit: number;
   readonly stdout: string;
@@ -82,7 +82,7 @@ describe.each(snapshots)("%s", (name) => {
   test.each(expectedOf(name).restores.map((restore) => [restore.variant, restore] as const))(
     "restored as %s",
     async (variant, { members }) => {
-      // Recorded with the snapshot in the current directory, once without its digest.
+      // The fixtures were recorded with the snapshot in the current directory; `raw-db` has no trailing digest.
       const fileName = variant === "raw-db" ? "raw.db" : "snapshot.db";
       const file = join(work, fileName);
       const bytes = unpack(name, file);
@@ -119,7 +119,7 @@ describe.each(snapshots)("%s", (name) => {
 
         const database = join(dataDir, "member/snap/db");
         expect(bucketFacts(database)).toEqual(offline.db.buckets);
-        // A defragmented file has no free page for the new rows: it grows, by no more than Go's does.
+        // A defragmented file has no free page for the new rows, so it grows, but by no more than upstream's.
         expect(statSync(database).size).toBeLessThanOrEqual(offline.db.size);
         expect(statSync(database).mode & 0o777).toBe(0o600);
         expectHashes(database, shows.hashkv);
@@ -140,19 +140,19 @@ function expectHashes(database: string, recorded: RestoredMember["shows"]["hashk
   db.close();
 }
 
-/** Refusals that are another matter here, with the reason; the words expected of us. */
-const ownWords: Readonly<Record<string, RegExp>> = {
+/** The expected output where quorate deliberately differs from the recording, by command line. */
+const knownDifferences: Readonly<Record<string, RegExp>> = {
   // 3.6 counts keys, not rows.
   "snapshot status raw.db -w json": /"totalKey":195,/,
   "snapshot status flipped.db -w json": /"totalKey":195,/,
-  // Go opens it for writing by mistake.
+  // Upstream opens the file for writing by mistake.
   "snapshot status empty.db": /^Error: empty.db, offset 0: invalid database/,
   "snapshot status text.db": /invalid database/,
-  // Not a required flag any more in 3.6.
+  // --data-dir is not a required flag in 3.6.
   "snapshot restore": /^Error: snapshot restore requires exactly one argument\n$/,
 };
 
-test("restores that cannot be done are refused in Go's words, and leave nothing behind", async () => {
+test("invalid restores fail with upstream's messages and leave no files", async () => {
   const good = unpack("plain", join(work, "good.db"));
   const flip = (offset: number): Uint8Array => {
     const bytes = new Uint8Array(good);
@@ -172,15 +172,15 @@ test("restores that cannot be done are refused in Go's words, and leave nothing 
   writeFileSync(join(work, "full/x"), "");
   mkdirSync(join(work, "emptydir"));
   const before = readdirSync(work);
-  // The recording names files in the current directory, as a relative path.
+  // The recorded commands use paths relative to the current directory.
   const previous = process.cwd();
   process.chdir(work);
   try {
     for (const { argv, exit, stderr, stdout } of expectedOf("plain").errors!.results) {
       const line = argv.join(" ");
       const result = await run(argv);
-      const own = ownWords[line];
-      if (own !== undefined) expect(result.stdout + result.stderr, line).toMatch(own);
+      const differingOutput = knownDifferences[line];
+      if (differingOutput !== undefined) expect(result.stdout + result.stderr, line).toMatch(differingOutput);
       else if (line.includes("unknown-flag")) expect(result.stderr, line).toContain("Error: unknown flag");
       else
         expect({ line, ...result, stderr: comparableLog(result.stderr, work) }).toEqual({
@@ -197,7 +197,7 @@ test("restores that cannot be done are refused in Go's words, and leave nothing 
   expect(readdirSync(join(work, "full"))).toEqual(["x"]);
 });
 
-test("a member's address may be written differently in the list of the cluster", async () => {
+test("the peer URL may be spelled differently in --initial-cluster", async () => {
   unpack("plain", join(work, "good.db"));
   const restore = (url: string): ReturnType<typeof run> =>
     run([
@@ -215,7 +215,7 @@ test("a member's address may be written differently in the list of the cluster",
   expect((await restore("http://[FD00:0::1]:2380")).exit).toBe(0);
 });
 
-test("a damaged file that has no digest is not restored", async () => {
+test("a corrupt file without a digest is not restored", async () => {
   const bytes = unpack("plain", join(work, "good.db")).subarray(0, -32);
   bytes.fill(0xff, 5 * 4096, 6 * 4096);
   writeFileSync(join(work, "bad.db"), bytes);
@@ -231,7 +231,7 @@ test("a damaged file that has no digest is not restored", async () => {
 });
 
 test.each(["dangling", "file/wal"])(
-  "a log that cannot be put at %s is refused before there is a member",
+  "an unusable WAL directory %s is rejected before anything is written",
   async (name) => {
     unpack("plain", join(work, "good.db"));
     writeFileSync(join(work, "file"), "");
@@ -252,7 +252,7 @@ test.each([
   ["missing/../data", "data/member/wal/"],
   ["data", "data/member/logs/wal"],
   ["data", "data/member-wal"],
-])("a member is restored into %s with its log in %s", async (dataDir, walDir) => {
+])("restores into %s with the WAL in %s", async (dataDir, walDir) => {
   unpack("plain", join(work, "good.db"));
   const flags = [`--data-dir=${work}/${dataDir}`, `--wal-dir=${work}/${walDir}`];
   expect(await run(["snapshot", "restore", join(work, "good.db"), ...flags])).toMatchObject({ exit: 0 });
@@ -268,7 +268,7 @@ test.each([
   ["lib/data", "lib", "the WAL needs a separate directory"],
   ["data", "data/member", "the WAL needs a separate directory"],
   ["data", "data/member/snap", "the WAL needs a separate directory"],
-])("a restore into %s with its log in %s is refused, and changes nothing", async (dataDir, walDir, reason) => {
+])("a restore into %s with the WAL in %s is rejected and changes nothing", async (dataDir, walDir, reason) => {
   unpack("plain", join(work, "good.db"));
   mkdirSync(join(work, "full", "x"), { recursive: true });
   const before = readdirSync(work, { recursive: true });
@@ -279,7 +279,7 @@ test.each([
   expect(readdirSync(work, { recursive: true })).toEqual(before);
 });
 
-test("an empty directory that is there already, such as a mounted volume, is used and keeps its place", async () => {
+test("an existing empty directory, such as a mount point, is reused with its inode and mode", async () => {
   unpack("with-auth", join(work, "good.db"));
   const dataDir = join(work, "volume");
   mkdirSync(dataDir);

@@ -1,4 +1,4 @@
-/** etcdutl within the test's process. */
+/** Runs etcdutl inside the test process. */
 import { program } from "../../src/cli/etcdutl/program.ts";
 import { runHere } from "../support/command-line.ts";
 
@@ -7,8 +7,10 @@ export async function run(args: readonly string[]): Promise<{ exit: number; stdo
   return { exit, stdout: stdout.toString("utf8"), stderr: stderr.toString("utf8") };
 }
 
-/** Log lines without what differs between runs and programs: time, place in the source, and what `ETCD_VERIFY` adds. */
+/** Normalizes log lines for comparison: removes timestamps, callers and the lines that `ETCD_VERIFY` adds. */
 export function comparableLog(stderr: string, work: string): string {
-  const said = stderr.replace(/^.*\tverification.*\n/gm, "");
-  return said.replaceAll(work, "${WORK}").replace(/^[^\t\n]+\t(\w+)\t[^\t\n]+\t/gm, "<TS>\t$1\t<CALLER>\t");
+  const withoutVerification = stderr.replace(/^.*\tverification.*\n/gm, "");
+  return withoutVerification
+    .replaceAll(work, "${WORK}")
+    .replace(/^[^\t\n]+\t(\w+)\t[^\t\n]+\t/gm, "<TS>\t$1\t<CALLER>\t");
 }

@@ -1,8 +1,8 @@
-/** A plain client of an API server: requests with JSON bodies, and watches. It repeats nothing by itself. */
+/** A minimal client for the Kubernetes API server: JSON requests and watches. Only `create` retries. */
 import { Agent, request, type RequestOptions } from "node:https";
 import type { IncomingMessage } from "node:http";
 import { patienceMs } from "../support/process.ts";
-import { patiently } from "./patiently.ts";
+import { retryUntil } from "./retry-until.ts";
 
 export interface KubeObject {
   readonly apiVersion?: string;
@@ -29,30 +29,30 @@ export interface KubeList {
 
 export interface WatchEvent {
   readonly type: "ADDED" | "MODIFIED" | "DELETED" | "BOOKMARK" | "ERROR";
-  /** Of an error: a status with its code. */
+  /** For an ERROR event, a Status object with its code. */
   readonly object: KubeObject & { readonly code?: number; readonly message?: string };
 }
 
-export interface Answer {
+export interface ApiResponse {
   readonly status: number;
   readonly text: string;
 }
 
 export interface Access {
   readonly port: number;
-  /** Certificate of the authority that signed the server's, as PEM. */
+  /** The CA certificate that signed the server's certificate, as PEM. */
   readonly authority: string;
   readonly token: string;
 }
 
-/** Requests at a time; more wait for their turn. */
+/** The limit of concurrent requests; further requests are queued. */
 const maxSockets = 20;
 
-/** The server answered, and not with what was asked for. */
-export class RefusedError extends Error {
+/** The server responded with an error status. */
+export class HttpStatusError extends Error {
   readonly status: number;
 
-  constructor(what: string, { status, text }: Answer) {
+  constructor(what: string, { status, text }: ApiResponse) {
     super(`${what}: ${status} ${text.slice(0, 500)}`);
     this.status = status;
   }
@@ -66,26 +66,29 @@ export class ApiClient {
     this.#access = access;
   }
 
-  /** @throws what the connection fails with: then nobody knows whether the server did it. */
-  async call(method: string, path: string, body?: object): Promise<Answer> {
+  /** @throws on a connection error, after which the outcome of the request is unknown. */
+  async call(method: string, path: string, body?: object): Promise<ApiResponse> {
     const response = await this.#send(method, path, { body, timeout: patienceMs });
     let text = "";
     for await (const chunk of response.setEncoding("utf8")) text += chunk as string;
     return { status: response.statusCode ?? 0, text };
   }
 
-  /** The answer's body. @throws {RefusedError} */
+  /** @returns the parsed response body. @throws {HttpStatusError} */
   async do<T = KubeObject>(method: string, path: string, body?: object): Promise<T> {
-    const answer = await this.call(method, path, body);
-    if (answer.status >= 300) throw new RefusedError(`${method} ${path}`, answer);
-    return JSON.parse(answer.text) as T;
+    const result = await this.call(method, path, body);
+    if (result.status >= 300) throw new HttpStatusError(`${method} ${path}`, result);
+    return JSON.parse(result.text) as T;
   }
 
-  /** Makes an object that nobody else makes, however often a member or this server fails meanwhile. */
+  /**
+   * Creates an object, retrying across member and API server failures. A 409 counts as success, so the name must be
+   * unique.
+   */
   async create(path: string, object: KubeObject): Promise<void> {
-    await patiently(`${object.metadata.name} is made`, async () => {
-      const answer = await this.call("POST", path, object);
-      if (answer.status !== 409 && answer.status >= 300) throw new RefusedError(`POST ${path}`, answer);
+    await retryUntil(`${object.metadata.name} is created`, async () => {
+      const result = await this.call("POST", path, object);
+      if (result.status !== 409 && result.status >= 300) throw new HttpStatusError(`POST ${path}`, result);
     });
   }
 
@@ -93,12 +96,15 @@ export class ApiClient {
     return this.do<KubeList>("GET", path);
   }
 
-  /** Events after a version, until the server ends the stream. @throws what the connection fails with; {RefusedError} */
+  /**
+   * Yields the events after a resource version until the server ends the stream. @throws {HttpStatusError} or a
+   * connection error.
+   */
   async *watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncGenerator<WatchEvent> {
     const query = `watch=1&allowWatchBookmarks=true&resourceVersion=${resourceVersion}`;
     const response = await this.#send("GET", `${path}?${query}`, { signal, agent: false });
     if (response.statusCode !== 200) {
-      throw new RefusedError(`watch ${path}`, { status: response.statusCode ?? 0, text: "" });
+      throw new HttpStatusError(`watch ${path}`, { status: response.statusCode ?? 0, text: "" });
     }
     let rest = "";
     for await (const chunk of response.setEncoding("utf8")) {
@@ -115,22 +121,31 @@ export class ApiClient {
   #send(
     method: string,
     path: string,
-    { body, ...more }: RequestOptions & { body?: object | undefined },
+    { body, ...extraOptions }: RequestOptions & { body?: object | undefined },
   ): Promise<IncomingMessage> {
     const { port, authority, token } = this.#access;
     const text = body === undefined ? "" : JSON.stringify(body);
     const headers = {
       authorization: `Bearer ${token}`,
       "content-type": "application/json",
-      // Node leaves it out of a DELETE, and what follows would be taken for the next request.
+      // Node.js omits this header from a DELETE, so the body would be parsed as the next request.
       "content-length": Buffer.byteLength(text),
     };
     return new Promise((resolve, reject) => {
-      const options = { host: "127.0.0.1", port, ca: authority, agent: this.#agent, method, path, headers, ...more };
-      const sent = request(options, resolve);
-      sent.on("timeout", () => sent.destroy(new Error(`${method} ${path} was not answered`)));
-      sent.on("error", reject);
-      sent.end(text);
+      const options = {
+        host: "127.0.0.1",
+        port,
+        ca: authority,
+        agent: this.#agent,
+        method,
+        path,
+        headers,
+        ...extraOptions,
+      };
+      const outgoing = request(options, resolve);
+      outgoing.on("timeout", () => outgoing.destroy(new Error(`${method} ${path} timed out`)));
+      outgoing.on("error", reject);
+      outgoing.end(text);
     });
   }
 }

@@ -1,4 +1,4 @@
-/** Kubernetes' API server on members of ours, as a process that may be killed and started again. */
+/** A Kubernetes API server process on quorate members, which can be killed and restarted. */
 import { generateKeyPairSync } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,21 +6,21 @@ import { CertificateAuthority } from "../support/certificates.ts";
 import { freePorts, ServerProcess } from "../support/process.ts";
 import { type Access, ApiClient } from "./api-client.ts";
 import type { Members } from "./members.ts";
-import { built } from "./programs.ts";
-import { patiently } from "./patiently.ts";
+import { kubernetesProgram } from "./programs.ts";
+import { retryUntil } from "./retry-until.ts";
 
 const token = "administrator-of-the-test";
 
-/** Watches of it come from the members themselves: the API server keeps nothing of its own that a kill would lose. */
+/** This resource has no watch cache: its watches are served by the members, so killing the API server loses no events. */
 export const uncached = "leases.coordination.k8s.io";
 
-/** Lines of its log that an error shows. */
+/** The number of log lines to include in an error. */
 const lastLines = 30;
 
 export class ApiServer {
   readonly access: Access;
   readonly client: ApiClient;
-  /** For programs with Kubernetes' own client. */
+  /** The path of a kubeconfig, for programs that use client-go. */
   readonly kubeconfig: string;
   readonly #flags: readonly string[];
   #process: ServerProcess | undefined;
@@ -41,7 +41,7 @@ export class ApiServer {
       "--bind-address=127.0.0.1",
       "--advertise-address=127.0.0.1",
       "--delete-collection-workers=10",
-      // It would tell pods of an address, and none of this machine is of use to them.
+      // The reconciler would publish the advertised address, and a loopback address is useless to pods.
       "--endpoint-reconciler-type=none",
       `--secure-port=${port}`,
       `--tls-cert-file=${server.cert}`,
@@ -52,7 +52,7 @@ export class ApiServer {
       "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
       `--service-account-key-file=${accounts}`,
       `--service-account-signing-key-file=${accounts}`,
-      // Nobody makes accounts for the pods here.
+      // No controller creates ServiceAccounts for the pods here.
       "--disable-admission-plugins=ServiceAccount",
       `--etcd-servers=${members.endpoints.join(",")}`,
       `--etcd-cafile=${members.authority.cert}`,
@@ -74,18 +74,20 @@ export class ApiServer {
     return server;
   }
 
-  /** Starts it, and waits until it is ready. */
+  /** Starts the process and waits until it is ready. */
   async restart(flags: readonly string[] = []): Promise<void> {
-    const command = built("kube-apiserver");
+    const command = kubernetesProgram("kube-apiserver");
     const { port } = this.access;
     const process = ServerProcess.spawn({ command, flags: [...this.#flags, ...flags], env: {}, port, peerUrl: "" });
     this.#process = process;
-    const ready = patiently("the API server is ready", () => this.#checkReady());
-    const ended = process.exit().then((code) => Promise.reject(new Error(`the API server ended with ${code}`)));
+    const ready = retryUntil("the API server is ready", () => this.#checkReady());
+    const ended = process.exit().then((code) => Promise.reject(new Error(`the API server exited with ${code}`)));
     try {
       await Promise.race([ready, ended]);
     } catch (error) {
-      throw new Error(`it logged last:\n${process.lines.slice(-lastLines).join("\n")}`, { cause: error });
+      throw new Error(`the API server's last log lines:\n${process.lines.slice(-lastLines).join("\n")}`, {
+        cause: error,
+      });
     }
   }
 
@@ -105,7 +107,7 @@ export class ApiServer {
   }
 }
 
-/** YAML has room for JSON. */
+/** Written as JSON, which is valid YAML. */
 function kubeconfig(port: number, authority: string): string {
   const [cluster, user, name] = ["members", "administrator", "test"];
   return JSON.stringify({

@@ -1,6 +1,6 @@
 /** Kubernetes' controller manager, with leader election and the controllers that carry out deletions. */
 import { ServerProcess } from "../support/process.ts";
-import { built } from "./programs.ts";
+import { kubernetesProgram } from "./programs.ts";
 
 export const controllerManagerLease =
   "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager";
@@ -15,5 +15,11 @@ export function startControllerManager(kubeconfig: string): ServerProcess {
     "--leader-elect-renew-deadline=4m",
     "--leader-elect-lease-duration=5m",
   ];
-  return ServerProcess.spawn({ command: built("kube-controller-manager"), flags, env: {}, port: 0, peerUrl: "" });
+  return ServerProcess.spawn({
+    command: kubernetesProgram("kube-controller-manager"),
+    flags,
+    env: {},
+    port: 0,
+    peerUrl: "",
+  });
 }

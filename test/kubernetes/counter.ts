@@ -1,20 +1,20 @@
 /**
- * A client that owns one object: it makes it, counts it up, deletes it, and begins again. When a request fails, nobody knows
- * whether it was carried out; the counter reads the object and repeats what is missing, as controllers do. So each step happens
- * once, whatever is killed meanwhile, and {@link Witness} can check that it is seen once.
+ * A client that owns one object: it creates it, increments its count, deletes it and starts over. After a failed
+ * request the outcome is unknown, so the counter reads the object and retries if necessary, as controllers do. Each
+ * step therefore takes effect exactly once, whatever is killed, and {@link WatchChecker} can check that it is seen
+ * exactly once.
  */
 import { setTimeout } from "node:timers/promises";
-import { type ApiClient, type KubeObject, RefusedError } from "./api-client.ts";
+import { type ApiClient, type KubeObject, HttpStatusError } from "./api-client.ts";
 import type { Kind } from "./kinds.ts";
-import { patiently } from "./patiently.ts";
+import { retryUntil } from "./retry-until.ts";
 
-const countName = "quorate.test/count";
+const countAnnotation = "quorate.test/count";
 
-/** Updates until the object is deleted. */
-const updatesOfLife = 10;
+const updatesBeforeDelete = 10;
 
 export function countOf(object: KubeObject): number {
-  return Number(object.metadata.annotations?.[countName]);
+  return Number(object.metadata.annotations?.[countAnnotation]);
 }
 
 export class Counter {
@@ -22,9 +22,9 @@ export class Counter {
   readonly #client: ApiClient;
   readonly #kind: Kind;
   #object: KubeObject | undefined;
-  /** Steps that happened. */
+  /** The number of completed steps. */
   writes = 0;
-  /** Longest time that a step took. */
+  /** The duration of the slowest step. */
   slowestMs = 0;
 
   constructor(client: ApiClient, kind: Kind, name: string) {
@@ -33,12 +33,12 @@ export class Counter {
     this.name = name;
   }
 
-  /** Newest version of the object; 0 while there is none. */
+  /** The object's latest resource version; 0 while it does not exist. */
   get version(): number {
     return Number(this.#object?.metadata.resourceVersion ?? 0);
   }
 
-  /** Goes on until the signal, and leaves an object. */
+  /** Runs until the signal is aborted and the object exists. */
   async run(signal: AbortSignal, pauseMs = 0): Promise<void> {
     while (!signal.aborted || this.#object === undefined) {
       const start = performance.now();
@@ -51,48 +51,58 @@ export class Counter {
 
   async #step(): Promise<void> {
     const object = this.#object;
-    const place = `${this.#kind.path}/${this.name}`;
+    const objectPath = `${this.#kind.path}/${this.name}`;
     if (object === undefined) {
-      this.#object = await this.#settle("POST", this.#kind.path, this.#next(0), (now) => now !== undefined);
-    } else if (countOf(object) < updatesOfLife) {
+      this.#object = await this.#retryUntilApplied(
+        "POST",
+        this.#kind.path,
+        this.#next(0),
+        (current) => current !== undefined,
+      );
+    } else if (countOf(object) < updatesBeforeDelete) {
       const count = countOf(object) + 1;
       const body = this.#next(count, object.metadata.resourceVersion);
-      this.#object = await this.#settle("PUT", place, body, (now) => now !== undefined && countOf(now) === count);
+      this.#object = await this.#retryUntilApplied(
+        "PUT",
+        objectPath,
+        body,
+        (current) => current !== undefined && countOf(current) === count,
+      );
     } else {
-      // The condition keeps an attempt that is still on its way from the next object of this name.
+      // The precondition keeps a delayed attempt from deleting the next object with this name.
       const body = { preconditions: { uid: object.metadata.uid } };
-      this.#object = await this.#settle("DELETE", place, body, (now) => now === undefined);
+      this.#object = await this.#retryUntilApplied("DELETE", objectPath, body, (current) => current === undefined);
     }
   }
 
-  /** Repeats a request until the object is as it should be. */
-  #settle(
+  /** Retries a request until `isDone` holds for the stored object. */
+  #retryUntilApplied(
     method: string,
     path: string,
     body: object,
-    isDone: (now: KubeObject | undefined) => boolean,
+    isDone: (current: KubeObject | undefined) => boolean,
   ): Promise<KubeObject | undefined> {
-    return patiently(`${method} ${path} is done`, async () => {
-      const answer = await this.#client.call(method, path, body).catch(() => undefined);
-      if (answer !== undefined && answer.status < 300) {
-        return method === "DELETE" ? undefined : (JSON.parse(answer.text) as KubeObject);
+    return retryUntil(`${method} ${path} is done`, async () => {
+      const response = await this.#client.call(method, path, body).catch(() => undefined);
+      if (response !== undefined && response.status < 300) {
+        return method === "DELETE" ? undefined : (JSON.parse(response.text) as KubeObject);
       }
-      const now = await this.#read();
-      if (isDone(now)) return now;
-      throw answer === undefined ? new Error("no answer") : new RefusedError(`${method} ${path}`, answer);
+      const current = await this.#read();
+      if (isDone(current)) return current;
+      throw response === undefined ? new Error("no response") : new HttpStatusError(`${method} ${path}`, response);
     });
   }
 
   async #read(): Promise<KubeObject | undefined> {
-    const answer = await this.#client.call("GET", `${this.#kind.path}/${this.name}`);
-    if (answer.status === 404) return undefined;
-    if (answer.status !== 200) throw new RefusedError(`GET ${this.name}`, answer);
-    return JSON.parse(answer.text) as KubeObject;
+    const response = await this.#client.call("GET", `${this.#kind.path}/${this.name}`);
+    if (response.status === 404) return undefined;
+    if (response.status !== 200) throw new HttpStatusError(`GET ${this.name}`, response);
+    return JSON.parse(response.text) as KubeObject;
   }
 
   #next(count: number, resourceVersion?: string): KubeObject {
     const version = resourceVersion === undefined ? {} : { resourceVersion };
-    const metadata = { name: this.name, annotations: { [countName]: String(count) }, ...version };
+    const metadata = { name: this.name, annotations: { [countAnnotation]: String(count) }, ...version };
     return { ...this.#kind.template, metadata };
   }
 }

@@ -11,9 +11,9 @@ import { Counter } from "./counter.ts";
 import { leases, widgetDefinition, widgets } from "./kinds.ts";
 import { MemberReader } from "./member-reader.ts";
 import { Members } from "./members.ts";
-import { patiently } from "./patiently.ts";
+import { retryUntil } from "./retry-until.ts";
 import { Reader } from "./reader.ts";
-import { Witness } from "./witness.ts";
+import { WatchChecker } from "./watch-checker.ts";
 
 const namespaces = "/api/v1/namespaces";
 const configMapsOf = (namespace: string): string => `${namespaces}/${namespace}/configmaps`;
@@ -30,7 +30,7 @@ let members: Members;
 let server: ApiServer;
 let controllers: ServerProcess;
 let counter: Counter;
-let witness: Witness;
+let watchChecker: WatchChecker;
 let reader: Reader;
 let memberReaders: MemberReader[];
 let writes: Promise<void>;
@@ -43,16 +43,16 @@ beforeAll(async () => {
   for (const name of ["kept", "bulk", "small"]) await client.create(namespaces, { metadata: { name } });
   controllers = startControllerManager(server.kubeconfig);
   counter = new Counter(client, leases, "counter");
-  witness = new Witness(client, leases.path);
+  watchChecker = new WatchChecker(client, leases.path);
   reader = new Reader(client, leases.path, () => counter.version);
   memberReaders = [0, 1, 2].map((index) => new MemberReader(members, index, () => counter.version));
-  for (const each of [witness, reader, ...memberReaders]) void each.run(reading.signal);
+  for (const each of [watchChecker, reader, ...memberReaders]) void each.run(reading.signal);
   writes = counter.run(writing.signal, 100);
   await expectProgress();
 });
 
 afterEach(() => {
-  expect([witness, reader, ...memberReaders].flatMap(({ faults }) => faults)).toEqual([]);
+  expect([watchChecker, reader, ...memberReaders].flatMap(({ violations }) => violations)).toEqual([]);
   expect(controllers.lines.filter((line) => line.includes("leaderelection") && line.includes(noSpace))).toEqual([]);
   expect(members.logged("message exceeded backend quota; raising alarm")).toEqual([]);
 });
@@ -84,7 +84,7 @@ test("full of live data: leader election, compaction and deletions work", async 
     (await members.call(0, "kv/range", { key: btoa("key") })).header.revision,
   );
   // The members may first have to shrink files that these rewrites have fragmented.
-  await patiently("live data fills the quota again", async () => {
+  await retryUntil("live data fills the quota again", async () => {
     await untilRejected(create(megabyte));
     expect((await members.run("quorate", "space")).match(/Why: .*/g)).toEqual([
       expect.stringContaining("in use and ordinary writes are limited"),
@@ -97,7 +97,7 @@ test("a namespace of 60 MB is deleted; the command from `quorate space` ends the
   expect(await store("POST", "kept", "after-deletion", megabyte)).toBe(false);
   const text = await members.run("quorate", "space");
   expect(text).toMatch(/Why: .* [67]\d MB are history.*\n +Until: +the automatic compaction, due by /);
-  await patiently("the log explains it", () =>
+  await retryUntil("the log explains it", () =>
     members
       .logged("refused to store more: the database has no space left")
       .some((line) => /^the automatic.*etcdctl compaction/.test([line["until"], line["to-end-it-now"]].join())),
@@ -105,7 +105,7 @@ test("a namespace of 60 MB is deleted; the command from `quorate space` ends the
   for (const command of /To end it now: +(.*)/.exec(text)![1].split(" && ")) {
     await members.run("etcdctl", ...command.split(" ").slice(1));
   }
-  await patiently("writes are accepted", () => store("POST", "kept", "after-deletion", megabyte));
+  await retryUntil("writes are accepted", () => store("POST", "kept", "after-deletion", megabyte));
 });
 
 test("full of history: leader election, deletions and the API server's compaction work", async () => {
@@ -121,7 +121,7 @@ test("full of history: leader election, deletions and the API server's compactio
   await server.kill();
   await server.restart([compactOften]);
   await expectCompaction();
-  await patiently("writes are accepted", rewrite);
+  await retryUntil("writes are accepted", rewrite);
 });
 
 test("the leader's database is corrupted, and the member repairs itself", async () => {
@@ -131,8 +131,8 @@ test("the leader's database is corrupted, and the member repairs itself", async 
   await expectProgress();
   await members.restart(leader);
   const { reads } = memberReaders[leader];
-  await patiently("the repaired member serves reads", () => memberReaders[leader].reads > reads);
-  await patiently("all members have the same hash", async () => {
+  await retryUntil("the repaired member serves reads", () => memberReaders[leader].reads > reads);
+  await retryUntil("all members have the same hash", async () => {
     const { revision } = (await members.call(leader, "kv/range", { key: btoa("key") })).header;
     const hashes = await Promise.all(
       [0, 1, 2].map((index) => members.call<{ hash: number }>(index, "maintenance/hashkv", { revision })),
@@ -148,9 +148,9 @@ test("the leader is removed twice, and the last member has every acknowledged wr
   }
   writing.abort();
   await writes;
-  await patiently("the last write is seen", () => witness.hasSeen(counter));
+  await retryUntil("the last write is seen", () => watchChecker.hasSeen(counter));
 
-  // From the member itself: the API server might respond from its cache.
+  // Read from the member directly: the API server might respond from its cache.
   const range = {
     key: btoa("/registry/configmaps/kept/"),
     range_end: btoa("/registry/configmaps/kept0"),
@@ -164,16 +164,16 @@ test("the leader is removed twice, and the last member has every acknowledged wr
   expect(new Map(kvs.map((kv) => [atob(kv.key).split("/").at(-1), kv.mod_revision]))).toEqual(acknowledged);
   expect((await server.client.do("GET", controllerManagerLease)).spec?.["leaseTransitions"]).toBe(0);
   const reads = memberReaders.map((each) => each.reads);
-  expect(Math.min(...reads, reader.lists, witness.events)).toBeGreaterThan(0);
+  expect(Math.min(...reads, reader.lists, watchChecker.events)).toBeGreaterThan(0);
   console.log(
-    `${counter.writes} writes, ${witness.events} events, ${reader.lists} lists, ${reads.join(" + ")} direct reads`,
+    `${counter.writes} writes, ${watchChecker.events} events, ${reader.lists} lists, ${reads.join(" + ")} direct reads`,
   );
 });
 
 /** Writes a ConfigMap; repeats the request while its outcome is unknown. @returns false if it is rejected for lack of space. */
 async function store(method: "POST" | "PUT", namespace: string, name: string, text: string): Promise<boolean> {
   const path = `${configMapsOf(namespace)}/${name}`;
-  const stored = await patiently(`${name} is stored or rejected`, async () => {
+  const stored = await retryUntil(`${name} is stored or rejected`, async () => {
     const response = await server.client.call(method, method === "PUT" ? path : configMapsOf(namespace), {
       metadata: { name },
       data: { text },
@@ -215,14 +215,14 @@ async function deleteWithFinalizers(path: string): Promise<void> {
 async function deleteNamespace(name: string): Promise<void> {
   const path = `${namespaces}/${name}`;
   await server.client.do("DELETE", path);
-  await patiently(`the namespace ${name} is gone`, async () => (await server.client.call("GET", path)).status === 404);
+  await retryUntil(`the namespace ${name} is gone`, async () => (await server.client.call("GET", path)).status === 404);
 }
 
 /** The counter advances, and the controller manager renews its lease. */
 async function expectProgress(): Promise<void> {
   const before = counter.writes;
   const renewals = new Set<unknown>();
-  const progress = patiently("the lease is renewed and the counter advances", async () => {
+  const progress = retryUntil("the lease is renewed and the counter advances", async () => {
     renewals.add((await server.client.do("GET", controllerManagerLease)).spec?.["renewTime"]);
     return renewals.size >= 3 && counter.writes >= before + 5;
   });
@@ -233,7 +233,7 @@ async function expectProgress(): Promise<void> {
 async function expectCompaction(): Promise<void> {
   const key = btoa("compact_rev_key");
   const { revision } = (await members.call(0, "kv/range", { key })).header;
-  await patiently("the API server compacts", async () => {
+  await retryUntil("the API server compacts", async () => {
     const { kvs } = await members.call<{ kvs: { value: string }[] }>(0, "kv/range", { key });
     expect(Number(atob(kvs[0].value))).toBeGreaterThan(Number(revision));
     await expect(members.call(0, "kv/range", { key, revision })).rejects.toThrow("has been compacted");

@@ -1,10 +1,10 @@
-/** Kinds of objects that tests write, with where they live and what one looks like. */
+/** The kinds of objects that the tests write, each with its API path and a template. */
 import type { KubeObject } from "./api-client.ts";
 
 export interface Kind {
-  /** The collection. */
+  /** The path of the collection. */
   readonly path: string;
-  /** Without its name. */
+  /** An object without metadata. */
   readonly template: Omit<KubeObject, "metadata">;
 }
 
@@ -23,7 +23,7 @@ export const widgets: Kind = {
   template: { apiVersion: "quorate.test/v1", kind: "Widget", spec: { size: 1 } },
 };
 
-/** What makes the API server know {@link widgets}. */
+/** The CustomResourceDefinition of {@link widgets}. */
 export const widgetDefinition = {
   apiVersion: "apiextensions.k8s.io/v1",
   kind: "CustomResourceDefinition",

@@ -1,12 +1,12 @@
-/** kwok plays nodes and their kubelets, with Kubernetes' own client: pods become ready, and go when they are deleted. */
+/** kwok simulates nodes and their kubelets using client-go: pods become ready, and disappear when they are deleted. */
 import { ServerProcess } from "../support/process.ts";
-import { built } from "./programs.ts";
+import { kubernetesProgram } from "./programs.ts";
 
-/** @param folder - it finds no settings of yours in it. */
+/** @param folder - used as `HOME`, so that the user's own kwok configuration is ignored. */
 export function startKwok(kubeconfig: string, folder: string): ServerProcess {
   return ServerProcess.spawn({
-    command: built("kwok"),
-    flags: [`--kubeconfig=${kubeconfig}`, `--config=${built("kwok-stages.yaml")}`, "--manage-all-nodes"],
+    command: kubernetesProgram("kwok"),
+    flags: [`--kubeconfig=${kubeconfig}`, `--config=${kubernetesProgram("kwok-stages.yaml")}`, "--manage-all-nodes"],
     env: { HOME: folder },
     port: 0,
     peerUrl: "",

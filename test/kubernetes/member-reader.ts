@@ -5,8 +5,8 @@ import type { Members } from "./members.ts";
 const pauseMs = 100;
 
 export class MemberReader {
-  /** Stale reads; empty when all is well. */
-  readonly faults: string[] = [];
+  /** One message per stale read. */
+  readonly violations: string[] = [];
   reads = 0;
   readonly #members: Members;
   readonly #index: number;
@@ -21,12 +21,13 @@ export class MemberReader {
 
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      const least = this.#acknowledged();
+      const minimum = this.#acknowledged();
       const response = await this.#members.call(this.#index, "kv/range", { key: btoa("key") }).catch(() => undefined);
       if (response !== undefined) {
         this.reads++;
         const { revision } = response.header;
-        if (Number(revision) < least) this.faults.push(`m${this.#index} served revision ${revision} after ${least}`);
+        if (Number(revision) < minimum)
+          this.violations.push(`m${this.#index} served revision ${revision} after ${minimum}`);
       }
       await setTimeout(pauseMs);
     }

@@ -1,15 +1,15 @@
-/** Three members of ours under TLS on all sides, with the certificates that kubeadm gives them. */
+/** Three quorate members with client and peer TLS, and certificates like kubeadm's. */
 import { writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { join } from "node:path";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
 import { freePorts, program, removeFolder, runBeside } from "../support/process.ts";
 import { clientFlags, fetchPage, memberFiles, TlsMember } from "../support/tls-member.ts";
-import { patiently } from "./patiently.ts";
+import { retryUntil } from "./retry-until.ts";
 
 const memberCount = 3;
 
-interface StatusOfEndpoint {
+interface EndpointStatus {
   readonly Endpoint: string;
   readonly Status: { readonly header: { readonly member_id: number }; readonly leader?: number };
 }
@@ -20,7 +20,7 @@ interface GatewayResponse {
 
 export class Members {
   readonly authority: CertificateAuthority;
-  /** What an API server shows to them. */
+  /** The API server's client certificate and key. */
   readonly client: Pair;
   readonly #folder: string;
   readonly #ports: readonly number[];
@@ -56,18 +56,18 @@ export class Members {
     return this.#running.filter((_, index) => !this.#removed.has(index)).map(({ endpoint }) => endpoint);
   }
 
-  /** Flags of etcdctl for all of them. */
+  /** The etcdctl flags for connecting to all members. */
   get clientFlags(): string[] {
     return [`--endpoints=${this.endpoints.join(",")}`, ...clientFlags(this.authority, this.client)];
   }
 
-  /** Which one leads. */
+  /** Waits until all members agree on a leader. @returns its index. */
   leader(): Promise<number> {
-    return patiently("the members agree on a leader", async () => {
-      const all = JSON.parse(await this.run("etcdctl", "endpoint", "status", "-w", "json")) as StatusOfEndpoint[];
+    return retryUntil("the members agree on a leader", async () => {
+      const all = JSON.parse(await this.run("etcdctl", "endpoint", "status", "-w", "json")) as EndpointStatus[];
       const found = all.find(({ Status }) => Status.leader === Status.header.member_id);
       if (found === undefined || all.some(({ Status }) => Status.leader !== found.Status.leader)) {
-        throw new Error("not yet");
+        throw new Error("no agreed leader yet");
       }
       return this.#running.findIndex(({ endpoint }) => endpoint === found.Endpoint);
     });
@@ -116,7 +116,7 @@ export class Members {
     const { member_id: ID } = (await this.call(index, "maintenance/status", {})).header;
     this.#removed.add(index);
     const other = this.#running.findIndex((_, each) => !this.#removed.has(each));
-    await patiently(`m${index} is removed`, () =>
+    await retryUntil(`m${index} is removed`, () =>
       this.call(other, "cluster/member/remove", { ID }).catch((error: unknown) => {
         if (!String(error).includes("member not found")) throw error;
       }),
@@ -141,7 +141,7 @@ export class Members {
     ];
   }
 
-  /** Goes on with its data. */
+  /** Restarts a stopped member on its data directory. */
   async restart(index: number): Promise<void> {
     this.#running[index] = await this.#launch(index);
     await this.#running[index].ready();
@@ -153,12 +153,12 @@ export class Members {
   }
 
   #launch(index: number): Promise<TlsMember> {
-    const pairOf = (index: number): [number, number] => [this.#ports[2 * index], this.#ports[2 * index + 1]];
-    const all = Array.from({ length: memberCount }, (_, index) => `m${index}=https://127.0.0.1:${pairOf(index)[1]}`);
+    const portsOf = (index: number): [number, number] => [this.#ports[2 * index], this.#ports[2 * index + 1]];
+    const all = Array.from({ length: memberCount }, (_, index) => `m${index}=https://127.0.0.1:${portsOf(index)[1]}`);
     return TlsMember.launch({
       folder: this.#folder,
       name: `m${index}`,
-      ports: pairOf(index),
+      ports: portsOf(index),
       peerScheme: "https",
       initialCluster: all.join(","),
       flags: this.#flags,

@@ -1,25 +1,25 @@
 /**
- * Watches a collection of {@link Counter}s' objects across broken connections, and checks what it is told: each step of each
- * object once and in order, and versions that only grow. When the API server no longer has what came after the last event, it
- * lists anew, as Kubernetes' own clients do; steps in between are then not seen, but nothing may have gone back.
+ * Watches the objects of {@link Counter}s across broken connections, and checks that each step of each object arrives
+ * exactly once and in order, with increasing resource versions. After 410 Gone it relists, as Kubernetes' clients do;
+ * the steps in between are then missed, but the version must not decrease.
  */
 import type { ApiClient, KubeObject, WatchEvent } from "./api-client.ts";
 import { type Counter, countOf } from "./counter.ts";
 
 const pauseMs = 50;
-const gone = 410;
+const statusGone = 410;
 
-export class Witness {
-  /** What was wrong; empty when all is well. */
-  readonly faults: string[] = [];
+export class WatchChecker {
+  /** One message per failed check. */
+  readonly violations: string[] = [];
   events = 0;
-  /** Lists after the first one. */
+  /** The number of lists after the initial one. */
   relists = -1;
   readonly #client: ApiClient;
   readonly #path: string;
-  /** As they are now, by name. */
+  /** The current objects, by name. */
   readonly #objects = new Map<string, KubeObject>();
-  /** Of the last thing that it was told. */
+  /** The resource version of the last event or list. */
   #version = 0;
   #mustList = true;
 
@@ -28,7 +28,7 @@ export class Witness {
     this.#path = path;
   }
 
-  /** It has seen the last step of this counter. */
+  /** Whether the counter's latest write has been observed. */
   hasSeen({ name, version }: Counter): boolean {
     return Number(this.#objects.get(name)?.metadata.resourceVersion) === version;
   }
@@ -37,9 +37,10 @@ export class Witness {
     while (!signal.aborted) {
       try {
         if (this.#mustList) await this.#list();
-        for await (const event of this.#client.watch(this.#path, String(this.#version), signal)) this.#take(event);
+        for await (const event of this.#client.watch(this.#path, String(this.#version), signal))
+          this.#handleEvent(event);
       } catch {
-        // The API server or the connection is gone: it goes on from the last event.
+        // The API server or the connection failed. Resume after the last event.
       }
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
@@ -54,9 +55,9 @@ export class Witness {
     this.relists++;
   }
 
-  #take({ type, object }: WatchEvent): void {
+  #handleEvent({ type, object }: WatchEvent): void {
     if (type === "ERROR") {
-      if (object.code === gone) this.#mustList = true;
+      if (object.code === statusGone) this.#mustList = true;
       return;
     }
     this.#advance(Number(object.metadata.resourceVersion), `${type} ${object.metadata.name}`, type === "BOOKMARK");
@@ -67,18 +68,18 @@ export class Witness {
 
   #advance(version: number, what: string, mayRepeat: boolean): void {
     if (version < this.#version || (version === this.#version && !mayRepeat)) {
-      this.faults.push(`${what}: version ${version} after ${this.#version}`);
+      this.violations.push(`${what}: version ${version} after ${this.#version}`);
     }
     this.#version = version;
   }
 
-  /** After nothing comes 0, after a count the next one; what is deleted has the last count. */
+  /** An added object has count 0, a modification increments the count, and a deletion carries the last count. */
   #check(type: "ADDED" | "MODIFIED" | "DELETED", object: KubeObject): void {
     const { name = "", resourceVersion } = object.metadata;
     const known = this.#objects.get(name);
     const [last, count] = [known && countOf(known), countOf(object)];
     const expected = { ADDED: last === undefined ? 0 : NaN, MODIFIED: (last ?? NaN) + 1, DELETED: last }[type];
-    if (count !== expected) this.faults.push(`${type} ${name} ${count} at ${resourceVersion} after ${last}`);
+    if (count !== expected) this.violations.push(`${type} ${name} ${count} at ${resourceVersion} after ${last}`);
     if (type === "DELETED") this.#objects.delete(name);
     else this.#objects.set(name, object);
   }

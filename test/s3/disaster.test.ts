@@ -5,7 +5,7 @@ import { generateIdentity, identityToRecipient } from "age-encryption";
 import { expect, onTestFinished, test } from "vitest";
 import { ApiServer } from "../kubernetes/api-server.ts";
 import { Members } from "../kubernetes/members.ts";
-import { patiently } from "../kubernetes/patiently.ts";
+import { retryUntil } from "../kubernetes/retry-until.ts";
 import { program, removeFolder, runBeside, temporaryFolder } from "../support/process.ts";
 import { awsEnvironment, bucket, startS3Server } from "./servers.ts";
 
@@ -36,7 +36,7 @@ test("the restored cluster serves the API server, has every write up to the rest
     return JSON.parse(stdout);
   };
   const backedUp = (revision: number): Promise<ListedTimeline> =>
-    patiently(`revision ${revision} is restorable`, async () => {
+    retryUntil(`revision ${revision} is restorable`, async () => {
       const timeline = ((await quorate("backup", "list", `--dir=${url}`)) as ListedTimeline[]).at(-1)!;
       expect(timeline.windows[0].to.revision).toBeGreaterThanOrEqual(revision);
       return timeline;
@@ -55,7 +55,7 @@ test("the restored cluster serves the API server, has every write up to the rest
     return Number(created.metadata.resourceVersion);
   };
 
-  await patiently("the default namespace exists", () => apiServer.client.do("GET", "/api/v1/namespaces/default"));
+  await retryUntil("the default namespace exists", () => apiServer.client.do("GET", "/api/v1/namespaces/default"));
   const acknowledged = new Map<string, number>();
   let isLost = false;
   const load = (async () => {
@@ -65,7 +65,7 @@ test("the restored cluster serves the API server, has every write up to the rest
       if (revision !== undefined) acknowledged.set(`load-${number}`, revision);
     }
   })();
-  await patiently("the load runs", async () => expect(acknowledged.size).toBeGreaterThan(50));
+  await retryUntil("the load runs", async () => expect(acknowledged.size).toBeGreaterThan(50));
   const safeRevision = Math.max(...acknowledged.values());
   await backedUp(safeRevision);
   isLost = true;
@@ -88,7 +88,7 @@ test("the restored cluster serves the API server, has every write up to the rest
   const found = new Map(items.map(({ metadata }) => [metadata.name, Number(metadata.resourceVersion)]));
   const expected = [...acknowledged].filter(([, revision]) => revision <= restored.revision);
   expect(expected.map(([name]) => [name, found.get(name)])).toEqual(expected);
-  const revision = await patiently("a write succeeds", () => create(`after-${Date.now()}`));
+  const revision = await retryUntil("a write succeeds", () => create(`after-${Date.now()}`));
   expect(revision).toBeGreaterThan(Math.max(...acknowledged.values()));
   expect((await backedUp(revision)).parent?.reason).toBe("restore");
   expect(await quorate("backup", "verify", url, identityFlag)).toMatchObject({ problems: [] });

@@ -60,7 +60,7 @@ describe.each(serverNames)("%s", (name) => {
     const quorate = (args: readonly string[], env: Record<string, string> = {}) =>
       runBeside(program("quorate"), args, { ...awsEnvironment, ...env });
 
-    test("a multipart object returns intact, and an interrupted upload leaves nothing", async () => {
+    test("a multipart object is read back intact, and an interrupted upload leaves nothing", async () => {
       const { store } = scenario;
       const bytes = randomBytes(17 << 20);
       await scenario.replace("large", bytes);

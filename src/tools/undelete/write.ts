@@ -43,7 +43,7 @@ export class Writer {
 
   /** @returns the candidates that were not written. @throws {ClientError} */
   async write(candidates: readonly Candidate[]): Promise<Skipped[]> {
-    // Ends, because each further round has fewer absent keys or lower limits.
+    // The loop terminates, because each further round has fewer absent keys or lower limits.
     for (;;) {
       const plan = makePlan(candidates, this.#live, this.#options);
       const { contents, namespaces } = makeBatches(plan, this.#limits);

@@ -1,5 +1,5 @@
-// Package embed takes the place of etcd's package of that name in tests that run a member inside themselves: it starts the
-// program that QUORATE_ETCD names, as a process. It has what the tests of k8s.io/apiserver use.
+// Package embed replaces etcd's embed package: instead of running a member in-process, it starts the program named by
+// QUORATE_ETCD. It implements only what the tests of k8s.io/apiserver use.
 package embed
 
 import (
@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Config has the names of etcd's own Config. Zero leaves a setting at the program's default.
+// Config uses the field names of etcd's Config. A zero value selects the program's default.
 type Config struct {
 	Name                string
 	Dir                 string
@@ -21,12 +21,12 @@ type Config struct {
 	AdvertisePeerUrls   []url.URL
 	ListenClientUrls    []url.URL
 	AdvertiseClientUrls []url.URL
-	// ClientTLSInfo counts when a client URL is https.
+	// ClientTLSInfo applies when a client URL is https.
 	ClientTLSInfo               transport.TLSInfo
 	UnsafeNoFsync               bool
 	QuotaBackendBytes           int64
 	WatchProgressNotifyInterval time.Duration
-	// ZapLoggerBuilder is called as etcd does; the process keeps a log of its own.
+	// ZapLoggerBuilder is accepted and ignored; the process writes its own log.
 	ZapLoggerBuilder func(*Config) error
 }
 

@@ -11,10 +11,10 @@ import (
 	"syscall"
 )
 
-// What a member logs when it serves.
+// The message that a member logs when it is ready.
 const readyLine = "ready to serve client requests"
 
-// Lines of its log that an error shows.
+// The number of log lines to include in an error.
 const lastLines = 30
 
 // Etcd is one running member.
@@ -23,7 +23,7 @@ type Etcd struct {
 	errors chan error
 }
 
-// Server has what the tests ask of the member itself.
+// Server has the methods of EtcdServer that the tests call.
 type Server struct {
 	clientURLs []string
 	process    *os.Process
@@ -33,14 +33,14 @@ type Server struct {
 	isStopped  chan struct{}
 }
 
-// Cluster knows where the members serve.
+// Cluster provides the client URLs.
 type Cluster struct{ clientURLs []string }
 
-// StartEtcd starts the program and does not wait until it serves.
+// StartEtcd starts the program without waiting for readiness.
 func StartEtcd(config *Config) (*Etcd, error) {
 	program := os.Getenv("QUORATE_ETCD")
 	if program == "" {
-		return nil, errors.New("QUORATE_ETCD names no etcd program")
+		return nil, errors.New("QUORATE_ETCD is not set")
 	}
 	command := exec.Command(program, config.flags()...)
 	log, err := command.StderrPipe()
@@ -64,7 +64,7 @@ func StartEtcd(config *Config) (*Etcd, error) {
 		select {
 		case <-server.isStopped:
 		default:
-			etcd.errors <- fmt.Errorf("%s ended by itself: %v\n%s", program, err, strings.Join(last, ""))
+			etcd.errors <- fmt.Errorf("%s exited unexpectedly: %v\n%s", program, err, strings.Join(last, ""))
 		}
 		close(etcd.errors)
 		close(server.ended)
@@ -72,10 +72,10 @@ func StartEtcd(config *Config) (*Etcd, error) {
 	return etcd, nil
 }
 
-// Err gives an error when the member ends by itself, and is closed when it has ended.
+// Err receives an error if the member exits unexpectedly, and is closed after any exit.
 func (e *Etcd) Err() <-chan error { return e.errors }
 
-// Close stops the member and waits for its end.
+// Close stops the member and waits for it to exit.
 func (e *Etcd) Close() {
 	e.Server.Stop()
 	<-e.Server.ended
