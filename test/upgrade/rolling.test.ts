@@ -133,7 +133,7 @@ class Load {
     const { signal } = this.#abort;
     try {
       for await (const event of await client.watch({ prefix: "" }, { fromRevision: 2, signal }))
-        this.watchedRevisions.push(event.revision);
+        this.watchedRevisions.push(event.modRevision);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
