@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { connect } from "./connect.ts";
-import { type Contender, type Servers, type Place, RunningServer, type TlsFiles } from "./servers.ts";
+import { type Contender, type ListenerOptions, type MemberAddresses, RunningServer, type TlsFiles } from "./servers.ts";
 import { freePorts } from "../test/support/process.ts";
 
 /** The maximum wait for a new leader. */
@@ -24,7 +24,7 @@ interface Seed {
 }
 
 interface Member {
-  readonly place: Required<Place>;
+  readonly place: Required<MemberAddresses>;
   readonly folder: string;
   server: RunningServer;
 }
@@ -32,12 +32,18 @@ interface Member {
 export class RunningCluster {
   readonly startMs: number;
   readonly #contender: Contender;
-  readonly #listeners: Servers;
+  readonly #listeners: ListenerOptions;
   readonly #folder: string;
   /** The leader comes first as of the last {@link findLeader}. */
   #members: Member[];
 
-  private constructor(contender: Contender, listeners: Servers, folder: string, members: Member[], startMs: number) {
+  private constructor(
+    contender: Contender,
+    listeners: ListenerOptions,
+    folder: string,
+    members: Member[],
+    startMs: number,
+  ) {
     this.#contender = contender;
     this.#listeners = listeners;
     this.#folder = folder;
@@ -49,7 +55,7 @@ export class RunningCluster {
     contender: Contender,
     base: string,
     count: number,
-    listeners: Servers,
+    listeners: ListenerOptions,
     seed?: Seed,
   ): Promise<RunningCluster> {
     const folder = mkdtempSync(join(base, `bench-${contender.name}-`));
@@ -166,7 +172,7 @@ export class RunningCluster {
   }
 }
 
-async function restore({ database, etcdutl, restored }: Seed, folder: string, place: Place): Promise<void> {
+async function restore({ database, etcdutl, restored }: Seed, folder: string, place: MemberAddresses): Promise<void> {
   const flags = [
     "--skip-hash-check",
     `--data-dir=${join(folder, "data")}`,

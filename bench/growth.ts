@@ -5,12 +5,12 @@
 import type { Job, Result } from "./load.ts";
 import { RunningCluster } from "./cluster.ts";
 import { print } from "./report.ts";
-import { type Contender, type Servers, RunningServer } from "./servers.ts";
+import { type Contender, type ListenerOptions, RunningServer } from "./servers.ts";
 
 export interface GrowthOptions {
   readonly contenders: readonly Contender[];
   readonly folder: string;
-  readonly listeners: Servers;
+  readonly listeners: ListenerOptions;
   readonly seconds: number;
   readonly drive: (job: Job) => Promise<Result>;
   readonly keyCounts: readonly number[];

@@ -36,7 +36,7 @@ import {
   makeCertificate,
   RunningServer,
   type Contender,
-  type Servers,
+  type ListenerOptions,
 } from "./servers.ts";
 import { compareStalls } from "./stalls/compare.ts";
 import { compareTriggers } from "./stalls/compare-triggers.ts";
@@ -87,7 +87,7 @@ const streamCounts = options.streams.split(",").map(Number);
 const folder = join(options.folder, "quorate-bench");
 mkdirSync(folder, { recursive: true });
 const tls = options.tls ? makeCertificate(folder) : undefined;
-const listeners: Servers = { tls, isSplit: options.split || options.tls };
+const listeners: ListenerOptions = { tls, isSplit: options.split || options.tls };
 
 interface Scenario {
   readonly name: string;

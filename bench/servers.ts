@@ -16,7 +16,7 @@ const clockTicksPerSecond = 100;
 const readyTimeoutMs = 120_000;
 
 /** The listeners that the load generator connects to. */
-export interface Servers {
+export interface ListenerOptions {
   /** Serves clients over TLS with this self-signed certificate. */
   readonly tls?: TlsFiles | undefined;
   /** Clients and peers must present the certificate too. */
@@ -31,7 +31,7 @@ export interface TlsFiles {
 }
 
 /** A member's addresses and initial cluster. */
-export interface Place {
+export interface MemberAddresses {
   readonly name: string;
   readonly port: number;
   readonly peerUrl: string;
@@ -58,7 +58,7 @@ export class RunningServer {
     contender: Contender,
     base: string,
     keep?: string,
-    listeners: Servers = { isSplit: false },
+    listeners: ListenerOptions = { isSplit: false },
   ): Promise<RunningServer & { startMs: number }> {
     const folder = keep ?? mkdtempSync(join(base, `bench-${contender.name}-`));
     const [port, peer] = await freePorts(2);
@@ -73,8 +73,8 @@ export class RunningServer {
   static async startAt(
     contender: Contender,
     folder: string,
-    place: Place,
-    { tls, isSplit, isMutual = false }: Servers,
+    place: MemberAddresses,
+    { tls, isSplit, isMutual = false }: ListenerOptions,
     onSpawned?: (server: RunningServer) => void,
   ): Promise<RunningServer> {
     const [http, spare] = await freePorts(2);

@@ -5,7 +5,7 @@ import { messageOf } from "../src/base/errors.ts";
 import { type Options, parseOptions, usage } from "./cli/options.ts";
 import { planOf, runPlan, runTask, type Summary, type Task } from "./cli/run-seed.ts";
 import { shrink } from "./cli/shrink.ts";
-import { tellStory } from "./cli/story.ts";
+import { formatReport } from "./cli/story.ts";
 import { runSwarm } from "./cli/swarm.ts";
 import { type MutationName, mutations } from "./mutations/mutations.ts";
 import { readPlan, saveFailingPlan } from "./plan/plan-file.ts";
@@ -69,7 +69,7 @@ async function runOne(options: Options): Promise<number> {
     print("the second run has the same trace");
   }
   if (result.violations.length === 0) {
-    if (verbose) print(tellStory(plan, result, true));
+    if (verbose) print(formatReport(plan, result, true));
     return 0;
   }
   const deadline = performance.now() + options.shrinkMs;
@@ -77,7 +77,7 @@ async function runOne(options: Options): Promise<number> {
   print(
     `FAILED; minimized to ${shortest.plan.faults.length} of ${plan.faults.length} faults (${shortest.runs} runs to shrink):`,
   );
-  print(tellStory(shortest.plan, shortest.result, verbose));
+  print(formatReport(shortest.plan, shortest.result, verbose));
   const planFile = saveFailingPlan(shortest.plan);
   const mutationFlag = mutation === undefined ? "" : ` --mutation ${mutation}`;
   print(

@@ -9,7 +9,7 @@ import { type Command, findCommand, shownCommands, shownFlags } from "../src/cli
 import { helpText } from "../src/cli/shared/usage.ts";
 import { program as etcdctl } from "../src/cli/etcdctl/program.ts";
 import { program as etcdutl } from "../src/cli/etcdutl/program.ts";
-import { program, runToEnd } from "./support/process.ts";
+import { program, runSync } from "./support/process.ts";
 
 const programs = { etcdctl, etcdutl } as const;
 const names = ["etcdctl", "etcdutl"] as const;
@@ -49,12 +49,12 @@ test.each(names)("the help of every command of %s shows its flags", (name) => {
 
 test.each(names)("the built %s prints the same help", (name) => {
   const { path } = findCommand(programs[name].root, ["snapshot"]);
-  const { stdout } = runToEnd(program(name), ["snapshot", "--help"]);
+  const { stdout } = runSync(program(name), ["snapshot", "--help"]);
   expect(stdout).toContain(helpText(programs[name], path).trim());
 });
 
 test("an unknown command gets suggestions, in upstream's order", () => {
-  const { code, stderr } = runToEnd(program("etcdctl"), ["set", "a", "b"]);
+  const { code, stderr } = runSync(program("etcdctl"), ["set", "a", "b"]);
   expect(code).toBe(1);
   expect(stderr).toContain("Did you mean this?\n\tget\n\tput\n\tdel\n\tuser\n");
 });
@@ -95,7 +95,7 @@ test.each([...completions.map(([line, ...candidates]) => [line, line, ...candida
     COMP_LINE="$1"; COMP_POINT=\${#COMP_LINE}
     eval "$(complete -p ${name} | sed 's/.*-F \\([^ ]*\\).*/\\1/')"
     printf '%s\\n' "\${COMPREPLY[@]}"`;
-    const { stdout, stderr } = runToEnd("bash", ["--norc", "--noprofile", "-c", script, "bash", typed]);
+    const { stdout, stderr } = runSync("bash", ["--norc", "--noprofile", "-c", script, "bash", typed]);
     expect(stderr).toBe("");
     const found = stdout.trim().split("\n");
     expect(found).toEqual(expect.arrayContaining(candidates));
@@ -106,22 +106,22 @@ test.each([...completions.map(([line, ...candidates]) => [line, line, ...candida
 );
 
 test("__complete and the bash function name are compatible with upstream's completion scripts", () => {
-  const complete = (...words: string[]) => runToEnd(program("etcdctl"), ["__complete", ...words]).stdout;
+  const complete = (...words: string[]) => runSync(program("etcdctl"), ["__complete", ...words]).stdout;
   expect(complete("get", "--pre")).toBe("--prefix\tGet keys with matching prefix\n:4\n");
   expect(complete("get", "--write-out=t")).toBe("table\n:0\n");
   expect(complete("get", "--cacert", "")).toBe(":0\n");
   expect(complete("get", "")).toBe(":0\n");
-  expect(runToEnd(program("etcdctl"), ["__completeNoDesc", "get", "--pre"]).stdout).toBe("--prefix\n:4\n");
+  expect(runSync(program("etcdctl"), ["__completeNoDesc", "get", "--pre"]).stdout).toBe("--prefix\n:4\n");
   expect(complete("xx")).toBe(":4\n");
-  expect(runToEnd(program("etcdctl"), ["completion", "bash"]).stdout).toContain("\n__start_etcdctl() {\n");
+  expect(runSync(program("etcdctl"), ["completion", "bash"]).stdout).toContain("\n__start_etcdctl() {\n");
 });
 
 test.each(["zsh", "fish", "powershell"])(
   "generates a completion script for %s, and rejects an unknown shell",
   (shell) => {
     for (const name of names) {
-      expect(runToEnd(program(name), ["completion", shell]).stdout).toContain(`${name} __complete`.slice(-10));
-      expect(runToEnd(program(name), ["completion", "ksh"])).toMatchObject({ code: 1 });
+      expect(runSync(program(name), ["completion", shell]).stdout).toContain(`${name} __complete`.slice(-10));
+      expect(runSync(program(name), ["completion", "ksh"])).toMatchObject({ code: 1 });
     }
   },
 );

@@ -5,7 +5,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
-import { runAtOnce } from "../src/base/steps.ts";
+import { runToCompletion } from "../src/base/steps.ts";
 import { AlarmType } from "../src/alarm/alarm-store.ts";
 import type { MemberConfig } from "../src/server/contract/config.ts";
 import type { Member } from "../src/server/contract/member.ts";
@@ -139,12 +139,12 @@ async function observe(member: Member, expected: ServedState): Promise<ServedSta
       return { revision, ...resultOrError(read) } as ServedState["keyspace_at"][number];
     }),
     history: { ...expected.history, ...historySha256(member, expected.history.from) },
-    leases: runAtOnce(lessor.leaseIds())
+    leases: runToCompletion(lessor.leaseIds())
       .sort((a, b) => (a < b ? -1 : 1))
       .map((id) => ({
         id: String(id),
         granted_ttl: String(lessor.lookup(id)!.ttlSeconds),
-        keys: runAtOnce(lessor.keysOf(id)).map(base64).sort(), // sorted as strings, like the fixture
+        keys: runToCompletion(lessor.keysOf(id)).map(base64).sort(), // sorted as strings, like the fixture
       })),
     members: membership.members().map((known) => ({
       ID: String(known.id),
@@ -164,7 +164,7 @@ async function observe(member: Member, expected: ServedState): Promise<ServedSta
 async function observeAuth({ auth, passwords }: Member, expected: AuthState): Promise<AuthState> {
   const logins: object[] = [];
   for (const { name, password } of expected.logins ?? []) {
-    const stored = resultOrError(() => ({ hash: auth.passwordOf(name) }));
+    const stored = resultOrError(() => ({ hash: auth.passwordHashOf(name) }));
     const ok = "hash" in stored && (await passwords.matches(password, stored.hash, name));
     const failure = "hash" in stored ? new EtcdError("authFailed") : stored;
     logins.push({ name, password, ok, ...(ok ? {} : { code: failure.code, message: failure.message }) });
@@ -172,14 +172,14 @@ async function observeAuth({ auth, passwords }: Member, expected: AuthState): Pr
   const state = {
     enabled: auth.isEnabled,
     revision: String(auth.revision),
-    users: runAtOnce(auth.userNames()).map((name) => ({ name, roles: auth.rolesOf(name) })),
-    roles: runAtOnce(auth.roleNames()).map((name) => ({
+    users: runToCompletion(auth.userNames()).map((name) => ({ name, roles: auth.rolesOf(name) })),
+    roles: runToCompletion(auth.roleNames()).map((name) => ({
       name,
       // Since 3.6 RoleGet does not read the root role's row; 3.5.30 returns the row, which grants nothing.
       perm:
         name === "root"
           ? []
-          : runAtOnce(auth.permissionsOf(name)).map((permission) => Permission.toJSON(permission) as object),
+          : runToCompletion(auth.permissionsOf(name)).map((permission) => Permission.toJSON(permission) as object),
     })),
   };
   return expected.logins === undefined ? state : { ...state, logins: logins as NonNullable<AuthState["logins"]> };

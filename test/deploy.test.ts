@@ -8,7 +8,7 @@ import { parseArguments } from "../src/embed/settings/parse.ts";
 import { quorateVersion } from "../src/embed/version.ts";
 import { etcdVersion } from "../src/membership/version.ts";
 import { CertificateAuthority, certificatesMissing } from "./support/certificates.ts";
-import { freePorts, program, removeFolder, root, runToEnd, temporaryFolder } from "./support/process.ts";
+import { freePorts, program, removeFolder, root, runSync, temporaryFolder } from "./support/process.ts";
 
 interface Probe {
   readonly httpGet: { readonly host: string; readonly path: string; readonly port: number; readonly scheme: string };
@@ -105,7 +105,7 @@ test.skipIf(certificatesMissing !== undefined)(
       const options = ["--cacert", "--cert", "--key"].map((each, index) => `${each}=${tls[index]}`);
       for (const port of [local, client]) {
         const health = ["endpoint", "health", `--endpoints=https://127.0.0.1:${port}`, ...options];
-        expect(runToEnd(program("etcdctl"), health)).toMatchObject({ code: 0 });
+        expect(runSync(program("etcdctl"), health)).toMatchObject({ code: 0 });
       }
       child.kill("SIGTERM");
       expect(await ended).toBe(0);
@@ -134,7 +134,7 @@ test.skipIf(!hasSystemd)("systemd finds nothing wrong with the unit (skipped wit
     // The program is where this tree has it, and the user one that exists.
     const unit = file("deploy/etcd.service").replaceAll("/usr/local/bin/etcd", program("etcd"));
     writeFileSync(path, unit.replace("User=etcd", "User=root").replace("Group=etcd", "Group=root"));
-    const verified = runToEnd("systemd-analyze", ["verify", "--man=no", path]);
+    const verified = runSync("systemd-analyze", ["verify", "--man=no", path]);
     // It reads all units of the machine; what it says of others does not count.
     const own = (verified.stdout + verified.stderr).split("\n").filter((line) => line.includes("etcd.service"));
     expect(own).toEqual([]);
@@ -161,7 +161,7 @@ test("the image is built from what the build needs, and has the programs where t
 });
 
 test("the package holds what it needs to run, and the files to deploy it", () => {
-  const { stdout } = runToEnd("npm", ["pack", "--dry-run", "--json", "--ignore-scripts"], {
+  const { stdout } = runSync("npm", ["pack", "--dry-run", "--json", "--ignore-scripts"], {
     cwd: root,
     env: { HOME: process.env["HOME"] ?? "" },
   });

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { quorateVersion } from "../src/embed/version.ts";
-import { program, removeFolder, root, runToEnd, temporaryFolder } from "./support/process.ts";
+import { program, removeFolder, root, runSync, temporaryFolder } from "./support/process.ts";
 
 let folder: string;
 
@@ -15,7 +15,7 @@ beforeAll(() => {
 afterAll(() => removeFolder(folder));
 
 test("an incomplete installation asks for a reinstall", () => {
-  const { code, stdout, stderr } = runToEnd(join(folder, "bin", "etcdctl"), ["version"]);
+  const { code, stdout, stderr } = runSync(join(folder, "bin", "etcdctl"), ["version"]);
   expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
   expect(stderr).toMatch(
     /^etcdctl: the installation in .* is not complete \(.*etcdctl\.cjs is missing\): install quorate again\n$/,
@@ -24,7 +24,7 @@ test("an incomplete installation asks for a reinstall", () => {
 
 test("an unbuilt checkout prints the build command", () => {
   mkdirSync(join(folder, "src"));
-  const { code, stderr } = runToEnd(join(folder, "bin", "etcd"), []);
+  const { code, stderr } = runSync(join(folder, "bin", "etcd"), []);
   expect(code).toBe(1);
   expect(stderr).toMatch(/^etcd: quorate is not built: run `npm ci && npm run build` in .*\n$/);
 });
@@ -32,7 +32,7 @@ test("an unbuilt checkout prints the build command", () => {
 test("an unsupported Node.js version is reported", () => {
   const fakeVersion = 'Object.defineProperty(process.versions, "node", { value: "18.20.8" });';
   const start = `require(${JSON.stringify(join(root, "bin", "run-tool.cjs"))})("etcd")`;
-  const { code, stderr } = runToEnd(process.execPath, ["-e", fakeVersion + start]);
+  const { code, stderr } = runSync(process.execPath, ["-e", fakeVersion + start]);
   expect(code).toBe(1);
   expect(stderr).toMatch(/^etcd: quorate needs Node\.js 20\.19 or newer; .* is v\d+\..*\n$/);
 });
@@ -41,7 +41,7 @@ test("a shell launcher passes its arguments unchanged", () => {
   const probe = join(folder, "probe.cjs");
   writeFileSync(probe, "console.log(JSON.stringify(process.argv.slice(2))); process.exit(0);");
   const args = ["--name=a  b", "$HOME", "`'\"*\\", ""];
-  const { stdout } = runToEnd(join(folder, "bin", "etcdctl"), args, { env: { NODE_OPTIONS: `--require=${probe}` } });
+  const { stdout } = runSync(join(folder, "bin", "etcdctl"), args, { env: { NODE_OPTIONS: `--require=${probe}` } });
   expect(JSON.parse(stdout)).toEqual(args);
 });
 
@@ -49,7 +49,7 @@ const { bin } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as 
 
 test.each(Object.values(bin))("%s runs without a shell, as npm's Windows shims require", (path) => {
   expect(readFileSync(join(root, path), "utf8")).toMatch(/^#!\/usr\/bin\/env node\n/);
-  expect(runToEnd(join(root, path), ["--help"]).code).toBe(0);
+  expect(runSync(join(root, path), ["--help"]).code).toBe(0);
 });
 
 const launchers = new Set(Object.entries(bin).flatMap(([name, path]) => [`bin/${name}`, path]));
@@ -57,13 +57,13 @@ const launchers = new Set(Object.entries(bin).flatMap(([name, path]) => [`bin/${
 test.each([...launchers])("%s copied without the package fails with a one-line error", (path) => {
   const copy = join(folder, "alone", path);
   cpSync(join(root, path), copy);
-  const { code, stderr } = runToEnd(copy, ["version"]);
+  const { code, stderr } = runSync(copy, ["version"]);
   expect(code).toBe(1);
   expect(stderr).toMatch(/^\w+: this launcher cannot load the rest of quorate; .*\n$/);
 });
 
 test("a launcher reports a missing Node.js", () => {
-  const { stderr } = runToEnd(program("etcdctl"), ["version"], { env: { PATH: folder } });
+  const { stderr } = runSync(program("etcdctl"), ["version"], { env: { PATH: folder } });
   expect(stderr).toMatch(/^etcdctl: this launcher needs Node\.js in PATH.*\n$/);
 });
 
@@ -73,7 +73,7 @@ test.each(["./bin/run-tool.cjs", "./dist/library/testing.cjs"])("%s loads only t
       Object.defineProperty(process, "platform", { value: "${platform}" });
       require("node:vm").Script = function (_, { cachedData }) { console.log(cachedData ? "cached" : ""); process.exit(); };
       require("${path}").call?.(undefined, "etcdctl");`;
-    return runToEnd(process.execPath, ["-e", probe], { cwd: root }).stdout.trim();
+    return runSync(process.execPath, ["-e", probe], { cwd: root }).stdout.trim();
   };
   expect([usesCache(process.platform), usesCache("aix")]).toEqual(["cached", ""]);
 });
@@ -81,7 +81,7 @@ test.each(["./bin/run-tool.cjs", "./dist/library/testing.cjs"])("%s loads only t
 test("quorate --version prints the package version and the etcd version", () => {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
   expect(quorateVersion).toBe(version);
-  const { stdout } = runToEnd(program("quorate"), ["--version"]);
+  const { stdout } = runSync(program("quorate"), ["--version"]);
   expect(stdout.split("\n").slice(0, 2)).toEqual([
     `quorate Version: ${version}`,
     expect.stringMatching(/^etcd Version: 3\./),

@@ -4,11 +4,11 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import {
-  type Finished,
-  patienceMs,
+  type RunResult,
+  defaultTimeoutMs,
   program,
   removeFolder,
-  runToEnd,
+  runSync,
   ServerProcess,
   temporaryFolder,
 } from "./support/process.ts";
@@ -22,7 +22,7 @@ describe.skipIf(!hasScript)("passwords on a terminal (skipped without util-linux
   beforeAll(async () => {
     folder = temporaryFolder();
     server = await ServerProcess.start({ dataDir: join(folder, "data"), args: ["--bcrypt-cost=4"] });
-  }, patienceMs);
+  }, defaultTimeoutMs);
 
   afterAll(async () => {
     await server.stop();
@@ -53,7 +53,7 @@ describe.skipIf(!hasScript)("passwords on a terminal (skipped without util-linux
     });
   }
 
-  test("are prompted for twice and not echoed", { timeout: patienceMs }, async () => {
+  test("are prompted for twice and not echoed", { timeout: defaultTimeoutMs }, async () => {
     const output = await runOnTerminal(etcdctl("user add ann"), [
       ["Password of ann: ", "secret\n"],
       ["again for confirmation: ", "secret\n"],
@@ -62,7 +62,7 @@ describe.skipIf(!hasScript)("passwords on a terminal (skipped without util-linux
     expect(output).not.toContain("secret");
   });
 
-  test("are hidden without a shell, as on Windows", { timeout: patienceMs }, async () => {
+  test("are hidden without a shell, as on Windows", { timeout: defaultTimeoutMs }, async () => {
     const output = await runOnTerminal(`PATH=${folder} '${process.execPath}' ${etcdctl("user add dan")}`, [
       ["Password of dan: ", "secrex\u007ft\r"],
       ["again for confirmation: ", "secret\r"],
@@ -71,12 +71,12 @@ describe.skipIf(!hasScript)("passwords on a terminal (skipped without util-linux
     expect(output).not.toContain("secre");
   });
 
-  test("are read up to the newline with --interactive=false", { timeout: patienceMs }, async () => {
+  test("are read up to the newline with --interactive=false", { timeout: defaultTimeoutMs }, async () => {
     const output = await runOnTerminal(`echo go; ${etcdctl("user add ben --interactive=false")}`, [["go", "secret\n"]]);
     expect(output).toContain("User ben created");
   });
 
-  test("restore the terminal's echo when Ctrl-C interrupts the prompt", { timeout: patienceMs }, async () => {
+  test("restore the terminal's echo when Ctrl-C interrupts the prompt", { timeout: defaultTimeoutMs }, async () => {
     const line = `trap : INT; ${etcdctl("user add cat")}; until stty -a | grep -q ' echo '; do sleep 0.1; done; echo echoes`;
     const output = await runOnTerminal(line, [["Password of cat: ", "\u0003"]]);
     expect(output).toContain("echoes");
@@ -85,10 +85,10 @@ describe.skipIf(!hasScript)("passwords on a terminal (skipped without util-linux
 
   test(
     "snapshot save without valid credentials fails with upstream's exit code and message",
-    { timeout: patienceMs },
+    { timeout: defaultTimeoutMs },
     () => {
-      const run = (...args: string[]): Finished =>
-        runToEnd(program("etcdctl"), [`--endpoints=${server.endpoint}`, ...args], { cwd: folder });
+      const run = (...args: string[]): RunResult =>
+        runSync(program("etcdctl"), [`--endpoints=${server.endpoint}`, ...args], { cwd: folder });
       for (const line of ["user add root:pw", "user grant-role root root", "auth enable"]) {
         expect(run(...line.split(" ")).code).toBe(0);
       }

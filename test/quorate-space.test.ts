@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
 import { put, withClient } from "./support/client.ts";
-import { type Finished, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "./support/process.ts";
+import { type RunResult, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "./support/process.ts";
 
 let folder: string;
 let server: ServerProcess;
@@ -25,12 +25,12 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-function space(...args: string[]): Finished {
-  return runToEnd(program("quorate"), ["space", ...args], { env: { ETCDCTL_ENDPOINTS: server.endpoint } });
+function space(...args: string[]): RunResult {
+  return runSync(program("quorate"), ["space", ...args], { env: { ETCDCTL_ENDPOINTS: server.endpoint } });
 }
 
 /** The JSON report without the fields that vary between runs. */
-function dataOf({ stdout }: Finished): unknown {
+function dataOf({ stdout }: RunResult): unknown {
   const varying = ["endpoint", "bytesPerMinute", "minutesUntilFull", "size", "free", "volumeFree"];
   return JSON.parse(stdout, (key, value: unknown) => (varying.includes(key) ? undefined : value));
 }
@@ -67,7 +67,7 @@ test("the figures survive a kill, and a compaction removes the history", async (
 });
 
 test("with authentication only root may read usage, and the metrics name no prefixes", async () => {
-  const as = (user: string): Finished => space(`--user=${user}:secret`);
+  const as = (user: string): RunResult => space(`--user=${user}:secret`);
   await withClient(server.endpoint, async (client) => {
     await addUser(client, "root");
     await addUser(client, "guest");

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { Decrypter, generateX25519Identity, identityToRecipient } from "age-encryption";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Finished, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "./support/process.ts";
+import { type RunResult, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "./support/process.ts";
 
 let folder: string;
 let server: ServerProcess;
@@ -23,9 +23,9 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-function run(name: "etcdctl" | "quorate" | "etcdutl", ...args: string[]): Finished {
+function run(name: "etcdctl" | "quorate" | "etcdutl", ...args: string[]): RunResult {
   const env = name === "etcdutl" ? {} : { ETCDCTL_ENDPOINTS: server.endpoint };
-  return runToEnd(program(name), args, { env, cwd: folder });
+  return runSync(program(name), args, { env, cwd: folder });
 }
 
 test("a backup is verified, listed, and restorable with etcdutl", () => {
@@ -49,7 +49,7 @@ test("an idle member that is compacted to its last revision can be backed up", (
   expect(run("etcdctl", "compaction", "--physical", "4").code).toBe(0);
   const saved = run("quorate", "backup", "save", "--dir=compacted");
   expect(saved.code, saved.stderr).toBe(0);
-  expect(saved.stdout).toContain("at revision 4, as the member");
+  expect(saved.stdout).toContain("at revision 4, matching the member");
 });
 
 test("backup and preflight time out on an unresponsive member and leave no files", async () => {
@@ -57,7 +57,7 @@ test("backup and preflight time out on an unresponsive member and leave no files
   await once(silent, "listening");
   const env = { ETCDCTL_ENDPOINTS: `127.0.0.1:${(silent.address() as AddressInfo).port}` };
   const runAgainstSilent = (...args: string[]) =>
-    runToEnd(program("quorate"), [...args, "--dir=silent", "--command-timeout=300ms"], { env, cwd: folder });
+    runSync(program("quorate"), [...args, "--dir=silent", "--command-timeout=300ms"], { env, cwd: folder });
   try {
     const saved = runAgainstSilent("backup", "save");
     expect(saved.code).toBe(1);
@@ -136,8 +136,8 @@ test("preflight requires a backup and reports each check", () => {
   expect(ready.stdout.split("\n").filter((line) => !line.endsWith("(see quorate doctor)"))).toEqual([
     "ok    no alarms",
     "warn  1 member(s): the cluster loses quorum while one is down",
-    `ok    ${server.endpoint} serves; version 3.6.18, storage 3.6.0`,
-    expect.stringMatching(/^ok {4}all follow the leader [0-9a-f]+$/),
+    `ok    ${server.endpoint} is serving; version 3.6.18, storage 3.6.0`,
+    expect.stringMatching(/^ok {4}all members follow the leader [0-9a-f]+$/),
     expect.stringMatching(/^ok {4}the newest verified backup, etcd-\S+\.db, is \S+ old$/),
     "ok    the cluster, at 3.6, can be downgraded to 3.5",
     "",

@@ -14,7 +14,7 @@ import { NodeClock } from "../src/platform/node/clock.ts";
 import type { Member } from "../src/server/contract/member.ts";
 import { CompactionRequest } from "../src/wire/gen/etcdserverpb/rpc.ts";
 import { eventually } from "./support/eventually.ts";
-import { program, removeFolder, root, runToEnd, temporaryFolder } from "./support/process.ts";
+import { program, removeFolder, root, runSync, temporaryFolder } from "./support/process.ts";
 import { propose, put, startReadyMember, testPlatform } from "./support/member.ts";
 
 const realTool = createBackupTool({ file: process.execPath, args: [join(root, "bin", "quorate")] });
@@ -74,15 +74,15 @@ test("backups are taken under concurrent writes, and the newest are retained", a
   const names = backups().filter((name) => name.endsWith(".db"));
   expect(names).toHaveLength(2);
   expect(backups()).toHaveLength(4);
-  const listed = runToEnd(program("quorate"), ["backup", "list", `--dir=${folder}/backups`]).stdout.split("\n");
+  const listed = runSync(program("quorate"), ["backup", "list", `--dir=${folder}/backups`]).stdout.split("\n");
   expect(listed[1]).toMatch(/^etcd-\w+-\d{8}T\d{6}Z-r\d+\.db, \d+, .*, false, 20/);
   for (const name of names) {
     const path = join(folder, "backups", name);
-    const verified = runToEnd(program("quorate"), ["backup", "verify", path]);
+    const verified = runSync(program("quorate"), ["backup", "verify", path]);
     expect(verified.stderr).toBe("");
-    expect(verified.stdout).toMatch(/: a restored copy has HashKV \d+ at revision \d+, as noted\n$/);
+    expect(verified.stdout).toMatch(/: a restored copy has HashKV \d+ at revision \d+, as recorded\n$/);
     const restore = ["snapshot", "restore", path, `--data-dir=${folder}/${name}.restored`];
-    expect(runToEnd(program("etcdutl"), restore).code).toBe(0);
+    expect(runSync(program("etcdutl"), restore).code).toBe(0);
   }
 });
 
@@ -137,17 +137,17 @@ test("with a recipients file, backups are encrypted and no plaintext remains", a
   const decrypter = new Decrypter();
   decrypter.addIdentity(identity);
   writeFileSync(join(folder, "plain.db"), await decrypter.decrypt(readFileSync(join(folder, "backups", name))));
-  const status = runToEnd(program("etcdutl"), ["snapshot", "status", join(folder, "plain.db"), "-w", "json"]);
+  const status = runSync(program("etcdutl"), ["snapshot", "status", join(folder, "plain.db"), "-w", "json"]);
   expect(JSON.parse(status.stdout)).toMatchObject({ totalKey: 50 });
   writeFileSync(join(folder, "identity.txt"), `${identity}\n`);
   const encrypted = join(folder, "backups", name);
-  const verified = runToEnd(program("quorate"), [
+  const verified = runSync(program("quorate"), [
     "backup",
     "verify",
     encrypted,
     `--identity-file=${folder}/identity.txt`,
   ]);
-  expect(verified.stdout).toContain("as noted");
+  expect(verified.stdout).toContain("as recorded");
 });
 
 test("a backup is retried after a concurrent compaction", async () => {

@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Finished, program, removeFolder, root, runBeside, temporaryFolder } from "./support/process.ts";
+import { type RunResult, program, removeFolder, root, runAsync, temporaryFolder } from "./support/process.ts";
 
 /** The examples run several test runners sequentially. */
 const examplesMs = 240_000;
@@ -24,8 +24,8 @@ beforeAll(() => {
 
 afterAll(() => removeFolder(project));
 
-function node(...args: string[]): Promise<Finished> {
-  return runBeside(process.execPath, args, { HOME: project });
+function node(...args: string[]): Promise<RunResult> {
+  return runAsync(process.execPath, args, { HOME: project });
 }
 
 test("every example in the reference page runs unchanged", { timeout: examplesMs }, async () => {

@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { methods } from "../src/client/methods.ts";
 import { withClient } from "./support/client.ts";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder, type Finished } from "./support/process.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder, type RunResult } from "./support/process.ts";
 import { refusingPort } from "./support/refusing-port.ts";
 
 let folder: string;
@@ -30,8 +30,8 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-function etcdctl(...args: string[]): Finished {
-  return runToEnd(program("etcdctl"), args, {
+function etcdctl(...args: string[]): RunResult {
+  return runSync(program("etcdctl"), args, {
     // With the quotes that Docker leaves on the values of `--env-file`.
     env: { ETCDCTL_ENDPOINTS: `"${server.endpoint}"`, ETCDCTL_API: "3" },
     cwd: folder,
@@ -53,7 +53,7 @@ test("etcdctl puts and gets", () => {
 test("--debug redacts passwords", () => {
   const endpoint = `http://root:s3cret@${server.endpoint.replace(/^http:\/\//, "")}`;
   const flags = ["--debug", `--endpoints=${endpoint}`, "--password=s3cret", "--user=root:s3cret"];
-  const { stderr: shown } = runToEnd(program("etcdctl"), [...flags, "get", "foo"]);
+  const { stderr: shown } = runSync(program("etcdctl"), [...flags, "get", "foo"]);
   expect(shown).toContain("ETCDCTL_USER=root:xxxxx\n");
   expect(shown).toContain("ETCDCTL_PASSWORD=xxxxx\n");
   expect(shown).not.toContain("s3cret");
@@ -64,7 +64,7 @@ test("etcdctl saves a snapshot that etcdutl reads, and leaves no .part file", ()
   expect(etcdctl("snapshot", "save", path)).toMatchObject({ code: 0 });
   expect(statSync(path).mode & 0o777).toBe(0o600);
   expect(() => statSync(`${path}.part`)).toThrow("ENOENT");
-  const status = runToEnd(program("etcdutl"), ["snapshot", "status", path, "-w", "json"]);
+  const status = runSync(program("etcdutl"), ["snapshot", "status", path, "-w", "json"]);
   expect(status.code).toBe(0);
   expect(JSON.parse(status.stdout)).toMatchObject({ revision: 2, totalKey: 1 });
 });
@@ -74,7 +74,7 @@ test("snapshot status and restore, which Kubernetes' documentation uses and 3.6 
   const status = etcdctl("--write-out=table", "snapshot", "status", "snapshotdb");
   expect(status).toMatchObject({ code: 0, stderr: "Deprecated: Use `etcdutl snapshot status` instead.\n\n" });
   expect(status.stdout).toBe(
-    runToEnd(program("etcdutl"), ["--write-out=table", "snapshot", "status", join(folder, "snapshotdb")]).stdout,
+    runSync(program("etcdutl"), ["--write-out=table", "snapshot", "status", join(folder, "snapshotdb")]).stdout,
   );
   const restored = etcdctl(
     "--endpoints",
@@ -97,7 +97,7 @@ test.skipIf(!hasScript)(
   "snapshot save shows a progress bar only on a terminal (skipped without util-linux' script)",
   () => {
     const line = `'${program("etcdctl")}' --endpoints=${server.endpoint} snapshot save seen.db`;
-    const output = runToEnd("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
+    const output = runSync("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
     expect(output).toMatch(/\r(\d+) \/ \1 \[-{60}\] 100\.00%\r?\n/);
     expect(output).toContain("Snapshot saved at seen.db");
     expect(etcdctl("snapshot", "save", "unseen.db").stderr).not.toContain("100.00%");
@@ -108,7 +108,7 @@ test.skipIf(!hasScript)(
   "on a terminal downgrade validate advises a backup (skipped without util-linux' script)",
   () => {
     const line = `'${program("etcdctl")}' --endpoints=${server.endpoint} downgrade validate 3.5`;
-    const output = runToEnd("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
+    const output = runSync("script", ["-qec", line, "/dev/null"], { cwd: folder }).stdout;
     expect(output).toMatch(
       /^Hint: have a backup from before the downgrade .*\r?\nDowngrade validate success, cluster version 3\.6/,
     );
@@ -120,12 +120,12 @@ test("restoring Kubernetes data suggests --bump-revision unless it is given", ()
   expect(etcdctl("put", "/registry/leases/kube-system/x", "1").code).toBe(0);
   expect(etcdctl("snapshot", "save", "kubernetes.db").code).toBe(0);
   const restore = (...args: string[]): string =>
-    runToEnd(program("etcdutl"), ["snapshot", "restore", "kubernetes.db", ...args], { cwd: folder }).stderr;
+    runSync(program("etcdutl"), ["snapshot", "restore", "kubernetes.db", ...args], { cwd: folder }).stderr;
   expect(restore("--data-dir=hinted")).toContain("restore with --bump-revision 1000000000 --mark-compacted");
   const bumped = restore("--data-dir=bumped", "--bump-revision=1000000000", "--mark-compacted");
   expect(bumped).toContain('"new-latest-revision": 1000000003');
   expect(bumped).not.toContain("hint");
-  const other = runToEnd(program("etcdutl"), ["snapshot", "restore", "snapshotdb", "--data-dir=other"], {
+  const other = runSync(program("etcdutl"), ["snapshot", "restore", "snapshotdb", "--data-dir=other"], {
     cwd: folder,
   });
   expect(other.stderr).not.toContain("hint");
@@ -171,7 +171,7 @@ test("watch runs a command for each event", () => {
 
 test("an endpoint that refuses connections fails within the command timeout", async () => {
   const { port, close } = await refusingPort();
-  const result = runToEnd(program("etcdctl"), [`--endpoints=127.0.0.1:${port}`, "--command-timeout=300ms", "get", "x"]);
+  const result = runSync(program("etcdctl"), [`--endpoints=127.0.0.1:${port}`, "--command-timeout=300ms", "get", "x"]);
   close();
   expect(result.code).toBe(1);
   expect(result.stderr).toContain("context deadline exceeded");
@@ -179,11 +179,11 @@ test("an endpoint that refuses connections fails within the command timeout", as
 
 describe("snapshot save's target file", () => {
   test.each([
-    ["pipe", "pipe is a pipe, not a file; it stays as it is"],
-    ["to-pipe", "to-pipe is a pipe, not a file; it stays as it is"],
-    ["place", "place is a directory, not a file; it stays as it is"],
-    ["place/", "place/ is a directory, not a file; it stays as it is"],
-    ["", "the name of the file is empty"],
+    ["pipe", "pipe is a pipe, not a file; it was left unchanged"],
+    ["to-pipe", "to-pipe is a pipe, not a file; it was left unchanged"],
+    ["place", "place is a directory, not a file; it was left unchanged"],
+    ["place/", "place/ is a directory, not a file; it was left unchanged"],
+    ["", "the file name is empty"],
     ["nowhere/x.db", "could not open nowhere/x.db.part (open nowhere/x.db.part: no such file or directory)"],
   ])("rejects %j", (name, reason) => {
     const targets = join(folder, "targets");
@@ -193,13 +193,9 @@ describe("snapshot save's target file", () => {
       symlinkSync("pipe", join(targets, "to-pipe"));
     }
     const before = readdirSync(targets);
-    const { code, stderr } = runToEnd(
-      program("etcdctl"),
-      [`--endpoints=${server.endpoint}`, "snapshot", "save", name],
-      {
-        cwd: targets,
-      },
-    );
+    const { code, stderr } = runSync(program("etcdctl"), [`--endpoints=${server.endpoint}`, "snapshot", "save", name], {
+      cwd: targets,
+    });
     expect({ code, stderr: stderr.split("\n").at(-2) }).toEqual({ code: 5, stderr: `Error: ${reason}` });
     expect(readdirSync(targets)).toEqual(before);
     expect(lstatSync(join(targets, "pipe")).isFIFO()).toBe(true);
@@ -222,7 +218,7 @@ describe("snapshot save's target file", () => {
   test("a failed write keeps the older file and leaves no .part file", () => {
     writeFileSync(join(folder, "kept.db"), "older");
     const line = `ulimit -f 4; '${program("etcdctl")}' --endpoints=${server.endpoint} snapshot save kept.db`;
-    const { code, stderr } = runToEnd("bash", ["--norc", "-c", line], { cwd: folder });
+    const { code, stderr } = runSync("bash", ["--norc", "-c", line], { cwd: folder });
     expect(code).toBe(5);
     expect(stderr).toContain("Error: write kept.db.part: file too large\n");
     expect(readFileSync(join(folder, "kept.db"), "utf8")).toBe("older");

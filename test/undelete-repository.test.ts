@@ -5,7 +5,7 @@ import { closeClients } from "../src/cli/etcdctl/connect.ts";
 import { program } from "../src/cli/quorate/program.ts";
 import { methods } from "../src/client/methods.ts";
 import { bytes, connect, get, put } from "./support/client.ts";
-import { runHere } from "./support/command-line.ts";
+import { runInProcess } from "./support/command-line.ts";
 import { eventually } from "./support/eventually.ts";
 import { removeFolder, ServerProcess, temporaryFolder } from "./support/process.ts";
 import type { UndeleteJson } from "./support/undelete-cases.ts";
@@ -21,7 +21,7 @@ async function startMember(flagsOf: (repository: string) => string[]) {
     removeFolder(folder);
   });
   const quorate = async (...args: string[]): Promise<string> => {
-    const { exit, stdout, stderr } = await runHere(program, [
+    const { exit, stdout, stderr } = await runInProcess(program, [
       ...args,
       `--endpoints=${server.endpoint}`,
       "--command-timeout=60s",

@@ -22,7 +22,7 @@ export interface MemberSample extends ProbeResult {
   readonly segments: number;
 }
 
-export interface SoakPlace {
+export interface SoakMemberConfig {
   readonly name: string;
   readonly port: number;
   readonly peerUrl: string;
@@ -61,17 +61,17 @@ async function probe(): Promise<void> {
 export class SoakMember {
   readonly url: string;
   readonly name: string;
-  readonly #place: SoakPlace;
+  readonly #place: SoakMemberConfig;
   readonly #process: ServerProcess;
 
-  private constructor(place: SoakPlace, url: string, child: ServerProcess) {
+  private constructor(place: SoakMemberConfig, url: string, child: ServerProcess) {
     this.#place = place;
     this.url = url;
     this.name = place.name;
     this.#process = child;
   }
 
-  static start(root: string, place: SoakPlace, flags: readonly string[]): SoakMember {
+  static start(root: string, place: SoakMemberConfig, flags: readonly string[]): SoakMember {
     const { tls, folder, port, peerUrl } = place;
     const url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
     const args = [

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../src/client/api/index.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
-import { type Crowd, misbehave } from "../../test/stalls/misbehaving-clients.ts";
+import { type ClientGroup, misbehave } from "../../test/stalls/misbehaving-clients.ts";
 import { dial, untilEvent } from "../../test/stalls/target.ts";
 import { preface, settings } from "../../test/support/raw-http2.ts";
 import type { RunningCluster } from "../cluster.ts";
@@ -162,7 +162,7 @@ function frozenWatchers(connections: number): Trigger {
   };
 }
 
-async function openMisbehavingClients({ cluster, defer }: TriggerContext, clients: Crowd): Promise<void> {
+async function openMisbehavingClients({ cluster, defer }: TriggerContext, clients: ClientGroup): Promise<void> {
   const sockets = await misbehave({ port: cluster.ports[0] }, clients);
   for (const socket of sockets) defer(() => socket.destroy());
 }

@@ -48,7 +48,7 @@ const declaredLabels: readonly (readonly [pattern: RegExp, labels: readonly stri
 
 export function metricsPage(): string {
   const handler = new MetricsHandler(placeholder);
-  handler.show(placeholder);
+  handler.setSources(placeholder);
   const metrics = handler
     .registry()
     .definitions()

@@ -27,7 +27,7 @@ export interface Step {
 }
 
 /** A transaction may fail for several reasons. Which one is reported depends on the etcd version. */
-export type StepOrRefusal = Step | { readonly rejected: readonly FailureReason[] };
+export type StepOrRejection = Step | { readonly rejected: readonly FailureReason[] };
 
 /** The result of a range at a given revision. The model has no history; `stale-reads.ts` checks the pairs. */
 const historicalRange: RangeResult = { kind: "range", revision: 0, pairs: [], count: -1 };
@@ -45,7 +45,7 @@ export class EtcdModel {
     return `${this.#hash.high}.${this.#hash.low}.${this.revision}.${this.compactRevision}`;
   }
 
-  step(request: Request): StepOrRefusal {
+  step(request: Request): StepOrRejection {
     switch (request.kind) {
       case "range":
       case "put":
@@ -71,7 +71,7 @@ export class EtcdModel {
     return rangeOf(this.pairs, request);
   }
 
-  #kv(request: KvRequest): StepOrRefusal {
+  #kv(request: KvRequest): StepOrRejection {
     // All comparisons and checks, nested ones included, see the state before the transaction.
     const branches = new Map<TxnRequest, boolean>();
     const rejected = this.#check(request, branches);
@@ -137,7 +137,7 @@ export class EtcdModel {
     }
   }
 
-  #compact(revision: number): StepOrRefusal {
+  #compact(revision: number): StepOrRejection {
     if (revision <= this.compactRevision) return { rejected: ["compacted"] };
     if (revision > this.revision) return { rejected: ["futureRevision"] };
     const before = this.compactRevision;
@@ -149,7 +149,7 @@ export class EtcdModel {
     };
   }
 
-  #setLease(lease: string, isGranted: boolean): StepOrRefusal {
+  #setLease(lease: string, isGranted: boolean): StepOrRejection {
     if (this.leases.has(lease) === isGranted) return { rejected: [isGranted ? "leaseExists" : "leaseNotFound"] };
     this.#toggleLease(lease);
     return {
@@ -159,7 +159,7 @@ export class EtcdModel {
     };
   }
 
-  #revoke(lease: string): StepOrRefusal {
+  #revoke(lease: string): StepOrRejection {
     if (!this.leases.has(lease)) return { rejected: ["leaseNotFound"] };
     const changes = new Changes(this);
     const deleted = [...this.pairs.values()].filter((pair) => pair.lease === lease).map(({ key }) => key);

@@ -308,7 +308,7 @@ class Search {
   /** Whether a reader or watcher observed that this key did not change at this revision. */
   #wasSeenUnchanged(revision: number, key: string): boolean {
     if (lasted(this.#seen.unchanged, key, revision)) return true;
-    return this.#seen.silences.some(
+    return this.#seen.watchedSpans.some(
       (silence) => revision >= silence.from && revision < silence.to && covers(silence, key),
     );
   }

@@ -84,9 +84,11 @@ test("applying a different entry at an index, skipping an index or repeating an 
 
 test("committing an entry of an older term, or without a quorum, is a violation", () => {
   const commit = { term: 3, index: 5, entryTerm: 3, matches: [5, 5, 1] };
-  expect(messages((raft) => raft.counted(1n, commit))).toEqual([]);
-  expect(messages((raft) => raft.counted(1n, { ...commit, entryTerm: 2 }))[0]).toContain("entry 5 of term 2");
-  expect(messages((raft) => raft.counted(1n, { ...commit, matches: [5, 4, 5, 1] }))[0]).toContain("2 of 4 voters");
+  expect(messages((raft) => raft.commitAdvanced(1n, commit))).toEqual([]);
+  expect(messages((raft) => raft.commitAdvanced(1n, { ...commit, entryTerm: 2 }))[0]).toContain("entry 5 of term 2");
+  expect(messages((raft) => raft.commitAdvanced(1n, { ...commit, matches: [5, 4, 5, 1] }))[0]).toContain(
+    "2 of 4 voters",
+  );
 });
 
 test("different configurations after the same entry are a violation", () => {

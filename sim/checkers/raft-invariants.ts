@@ -133,7 +133,7 @@ export class RaftInvariants {
    *
    * @param matches - the match index of each voter.
    */
-  counted(id: bigint, { term, index, entryTerm, matches }: SeenCommit): void {
+  commitAdvanced(id: bigint, { term, index, entryTerm, matches }: SeenCommit): void {
     if (entryTerm !== term) {
       const own = `${hex(id)}, leader of term ${term},`;
       this.#report("commit rule", `${own} commits entry ${index} of term ${entryTerm ?? "unknown"} by counting`);

@@ -9,7 +9,7 @@ export interface Seen {
   /** Revisions whose events are all known. */
   readonly complete?: Revisions | undefined;
   /** Revisions `[from, to)` for which a watcher received every event in a key range, assuming that watches are correct. */
-  readonly silences: readonly (KeyRange & { readonly from: number; readonly to: number })[];
+  readonly watchedSpans: readonly (KeyRange & { readonly from: number; readonly to: number })[];
   /** By key and mod revision: the revision (exclusive) up to which readers saw that version. */
   readonly unchanged: ReadonlyMap<string, ReadonlyMap<number, number>>;
   /** By key and create revision: the revision (exclusive) up to which the key was not deleted. */
@@ -26,7 +26,7 @@ interface SeenEvent {
 /** The complete events of revisions. */
 export type Revisions = ReadonlyMap<number, readonly WatchEvent[]>;
 
-export const nothingSeen: Seen = { events: new Map(), silences: [], unchanged: new Map(), alive: new Map() };
+export const nothingSeen: Seen = { events: new Map(), watchedSpans: [], unchanged: new Map(), alive: new Map() };
 
 export function collectSeen(operations: readonly Operation[], watches: readonly WatchRecord[]): Seen {
   const events = new Map<number, Map<string, SeenEvent>>();
@@ -59,7 +59,7 @@ export function collectSeen(operations: readonly Operation[], watches: readonly 
     if (outcome.kind === "ok" && request.kind !== "range")
       addPairs(currentPairs(request, outcome.result), changedRevision(operation) ?? outcome.result.revision + 1);
   }
-  return { events, silences: watches.flatMap(watchedSpanOf), unchanged, alive };
+  return { events, watchedSpans: watches.flatMap(watchedSpanOf), unchanged, alive };
 }
 
 /** The pairs that a write replaced, and those that a transaction read without naming a revision. */
@@ -96,7 +96,7 @@ export function isSamePut(event: WatchEvent, { value, createRevision, version }:
   );
 }
 
-function watchedSpanOf({ key, end, startRevision, messages }: WatchRecord): Seen["silences"] {
+function watchedSpanOf({ key, end, startRevision, messages }: WatchRecord): Seen["watchedSpans"] {
   let from = startRevision > 0 ? startRevision : undefined;
   let to = 0;
   for (const message of messages) {

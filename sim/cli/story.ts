@@ -4,7 +4,7 @@ import type { SimulationResult } from "../run/simulation-result.ts";
 
 const logLinesMax = 12;
 
-export function tellStory(plan: Plan, { violations, eventLog, logs }: SimulationResult, isVerbose: boolean): string {
+export function formatReport(plan: Plan, { violations, eventLog, logs }: SimulationResult, isVerbose: boolean): string {
   const lines: string[] = [];
   for (const { checker, message, details } of isVerbose ? violations : violations.slice(0, 3)) {
     lines.push(`${checker}: ${message}`, ...details.map((line) => `    ${line}`));

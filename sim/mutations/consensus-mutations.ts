@@ -116,7 +116,7 @@ export const consensusMutations = {
           return { ...cluster, members: cluster.members.map((member) => ({ ...member, clientUrls: [] })) };
         }),
         wrap(HistoryCheck.prototype, "check", () => Promise.resolve("open")),
-        wrap(HistoryCheck.prototype, "refuseUsedId", () => undefined),
+        wrap(HistoryCheck.prototype, "failWithUsedId", () => undefined),
       ];
       return () => undos.forEach((undo) => undo());
     },

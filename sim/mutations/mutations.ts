@@ -2,7 +2,7 @@
  * The mutations: deliberate bugs that the checkers must catch. Each wraps methods of production classes or of the
  * virtual platform, so the product has no hooks for them.
  */
-import { runAtOnce } from "../../src/base/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import { EtcdMember } from "../../src/server/etcd-member.ts";
 import { LeaderLease } from "../../src/server/consensus/leader-lease.ts";
 import { Applier } from "../../src/server/apply/applier.ts";
@@ -97,7 +97,7 @@ export const mutations = {
     install: () => {
       const shouldTrigger = every(60);
       return wrap(Applier.prototype, "apply", function (this: Applier, apply, request, isProposer) {
-        if (request.kind === "put" && shouldTrigger()) runAtOnce(apply.call(this, request, isProposer));
+        if (request.kind === "put" && shouldTrigger()) runToCompletion(apply.call(this, request, isProposer));
         return apply.call(this, request, isProposer);
       });
     },
@@ -259,7 +259,7 @@ export const mutations = {
     description: "a former leader keeps renewing leases",
     hints: { faults: partitions },
     install: () => {
-      const undoLeaderLease = wrap(LeaderLease.prototype, "isSure", () => true);
+      const undoLeaderLease = wrap(LeaderLease.prototype, "isValid", () => true);
       const undoDemote = wrap(Lessor.prototype, "demote", () => undefined);
       return () => {
         undoDemote();

@@ -69,7 +69,7 @@ test("one member uploads, an idle cluster uploads nothing, and another member ta
   // A manifest, a base with its record, and a segment per second.
   expect(puts).toBeLessThan(16);
   const leader = cluster.machines.find(({ member }) => member?.raft.isLeader)!;
-  await scheduler.run(leader.member!.handOver());
+  await scheduler.run(leader.member!.transferLeadership());
   await scheduler.runFor(20_000);
   expect(backupStore.puts).toBe(puts);
   cluster.uploaders()[0].kill();

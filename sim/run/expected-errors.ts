@@ -5,7 +5,7 @@ export function describeError(error: unknown): string {
 }
 
 /** Whether the error comes from an injected disk fault: a full disk or a failed fsync. */
-export function isDiskTrouble(error: unknown): boolean {
+export function isInjectedDiskError(error: unknown): boolean {
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
     if (/ENOSPC|EIO|no space left/.test(cause.message)) return true;
   }
@@ -13,7 +13,7 @@ export function isDiskTrouble(error: unknown): boolean {
 }
 
 /** A joining member may refuse to start: it needs its peers, and may have been removed in the meantime. */
-export function mayRefuse(error: Error): boolean {
+export function isExpectedJoinError(error: Error): boolean {
   return /could not (retrieve|fetch) cluster|cannot fetch cluster info|error validating peerURLs|removed|unmatched member|mismatched/i.test(
     error.message,
   );

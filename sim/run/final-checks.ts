@@ -57,7 +57,7 @@ export class FinalChecks {
     }
     await this.#expectSpace();
     await state.runUntilSettled(operator.compactNewest(operator.machines[0]));
-    const isAlone = await state.runUntilSettled(operator.loseAllButOne());
+    const isAlone = await state.runUntilSettled(operator.forceSingleMember());
     if (!isAlone && !state.hasFailed) {
       this.#report("recovery", "the last member does not serve after --force-new-cluster");
     }
@@ -140,7 +140,7 @@ export class FinalChecks {
     const isDown = await state.runUntilSettled(Promise.all(operator.machines.map((machine) => machine.stop())));
     if (!isDown && !state.hasFailed) this.#report("process", "a member does not stop within a minute");
     for (const machine of operator.machines) {
-      const problems = operator.isDamaged(machine) ? [] : checkDrive(machine.drive);
+      const problems = operator.isCorrupt(machine) ? [] : checkDrive(machine.drive);
       if (problems.length > 0) this.#report("storage", `the files of ${machine.name} are corrupt`, problems);
     }
   }

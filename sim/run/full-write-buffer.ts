@@ -4,7 +4,7 @@ import type { Machine } from "../world/machine.ts";
 import type { Undo } from "../world/wrap.ts";
 
 // Typed, so that renaming either property of `Backend` cannot silently disable the fault.
-const capacityKey: keyof Backend = "room";
+const capacityKey: keyof Backend = "bufferCapacity";
 const drainedKey: keyof Backend = "drained";
 
 /** @returns a function that ends the fault. */
@@ -22,6 +22,6 @@ export function fillWriteBuffer(machine: Machine): Undo {
   return () => {
     Reflect.deleteProperty(backend, capacityKey);
     Reflect.deleteProperty(backend, drainedKey);
-    platform.clock.nextTurn(drain);
+    platform.clock.nextIteration(drain);
   };
 }

@@ -128,7 +128,7 @@ class ClusterLoss {
   #corrupt(drive: VirtualDrive, path: string): void {
     const file = drive.find(path);
     if (file?.kind !== "file") return;
-    const pages = file.current.written();
+    const pages = file.current.allocatedPages();
     for (let count = 0; count < 3 && pages.length > 0; count++) {
       const [position] = pages[this.#random.below(pages.length)];
       file.write(this.#random.bytes(200), position + this.#random.below(3_800));

@@ -40,7 +40,7 @@ export async function loseVolume(
   const down = { up: [], oneDown: others.slice(-1), lagging: others.slice(minority), allDown: others }[peers];
   for (const one of [machine, ...down]) one.kill();
   machine.replaceDrive(world.machines.length * 7 + machine.boots);
-  operator.markDamaged(machine);
+  operator.markCorrupt(machine);
   operator.emptied.add(machine);
   // The only initial member of a cluster has no peer to ask, so nothing can stop it from bootstrapping again.
   const isAlone = machine.flags.includes(`--initial-cluster=${machine.name}=${machine.peerUrl}`);

@@ -114,9 +114,9 @@ export class Nemesis {
       case "slow": {
         const clock = machine.platform?.clock;
         if (clock === undefined) return;
-        clock.turnCostMs = fault.turnCostMs;
-        clock.lookCostMs = fault.lookCostMs;
-        return this.#revertAfter(fault.forMs, () => (clock.turnCostMs = clock.lookCostMs = 0));
+        clock.iterationCostMs = fault.turnCostMs;
+        clock.clockReadCostMs = fault.lookCostMs;
+        return this.#revertAfter(fault.forMs, () => (clock.iterationCostMs = clock.clockReadCostMs = 0));
       }
       case "drift":
         machine.rate = fault.rate;
@@ -163,7 +163,7 @@ export class Nemesis {
           if (!this.#arePeersHealthy(machine)) return;
           machine.kill();
           machine.replaceDrive(world.machines.length * 7 + machine.boots);
-          operator.markDamaged(machine);
+          operator.markCorrupt(machine);
           operator.replaceLost(machine);
           await Promise.resolve();
         });
@@ -229,7 +229,7 @@ export class Nemesis {
   #loseFile(machine: Machine, file: LostFile, forMs: number): void {
     if (!this.#arePeersHealthy(machine) || !machine.isServing) return;
     machine.kill();
-    this.#parts.operator.markDamaged(machine);
+    this.#parts.operator.markCorrupt(machine);
     const directory = machine.drive.find(join(dataDir, "member", "snap"));
     if (directory?.kind === "directory") {
       const names = [...directory.current.keys()].sort();
@@ -245,7 +245,7 @@ export class Nemesis {
   /** Whether all other members serve, so that losing this one's data is survivable. */
   #arePeersHealthy(machine: Machine): boolean {
     const { operator } = this.#parts;
-    return operator.isWhole && operator.machines.every((one) => one === machine || one.isServing);
+    return operator.canSurviveLoss && operator.machines.every((one) => one === machine || one.isServing);
   }
 
   #pause(machine: Machine, forMs: number): void {
@@ -299,7 +299,7 @@ export class Nemesis {
   #flipBit(machine: Machine, where: number, forMs: number): void {
     if (!this.#arePeersHealthy(machine) || !machine.isServing) return;
     machine.kill();
-    this.#parts.operator.markDamaged(machine);
+    this.#parts.operator.markCorrupt(machine);
     const walDir = join(dataDir, "member", "wal");
     const directory = machine.drive.find(walDir);
     if (directory?.kind === "directory") {

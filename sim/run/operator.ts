@@ -18,7 +18,7 @@ import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { ensureQuorum } from "./last-member.ts";
 import { restoreBackup } from "./restored-backup.ts";
-import { goOnAlone } from "./survivor.ts";
+import { forceNewClusterFromLeader } from "./survivor.ts";
 import { checkImage } from "./storage-checks.ts";
 
 const callTimeoutMs = 4_000;
@@ -205,16 +205,16 @@ export class Operator {
   }
 
   /** Records that this machine's disk is corrupt or lost. It is replaced if it then refuses to start. */
-  markDamaged(machine: Machine): void {
+  markCorrupt(machine: Machine): void {
     this.#lost.add(machine);
   }
 
-  isDamaged(machine: Machine): boolean {
+  isCorrupt(machine: Machine): boolean {
     return this.#lost.has(machine);
   }
 
   /** Whether the loss of one member's data is survivable: there are enough voters, and none is corrupt or being replaced. */
-  get isWhole(): boolean {
+  get canSurviveLoss(): boolean {
     return this.#voterCount >= tolerantVoters && this.#isIntact;
   }
 
@@ -280,9 +280,9 @@ export class Operator {
   }
 
   /** The last step of a run: kills all members and forces a new cluster from the leader. */
-  async loseAllButOne(): Promise<void> {
+  async forceSingleMember(): Promise<void> {
     const { world, recorderOf } = this.#parts;
-    const survivor = await goOnAlone(world, this.machines, recorderOf);
+    const survivor = await forceNewClusterFromLeader(world, this.machines, recorderOf);
     if (survivor !== undefined) this.machines.splice(0, this.machines.length, survivor);
   }
 

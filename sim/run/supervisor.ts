@@ -3,7 +3,7 @@ import { CrashedError, type SeededRandom } from "../../src/platform/virtual/inde
 import type { Ending, Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { FailedRead } from "./disk-reads.ts";
-import { describeError, isDiskTrouble, mayRefuse } from "./expected-errors.ts";
+import { describeError, isInjectedDiskError, isExpectedJoinError } from "./expected-errors.ts";
 import type { Operator } from "./operator.ts";
 import type { RunState } from "./run-state.ts";
 import { checkDrive } from "./storage-checks.ts";
@@ -44,11 +44,11 @@ export class Supervisor {
       this.#report(`${name} crashed with an unexpected error`, stackOf(ending.error));
     } else if (operator.emptied.has(machine)) {
       // It may refuse to start, or stop as soon as a peer recognizes its ID.
-    } else if (ending.kind === "fatal" && !isDiskTrouble(ending.error)) {
+    } else if (ending.kind === "fatal" && !isInjectedDiskError(ending.error)) {
       this.#report(`${name} exited with a fatal error, although its disk works`, stackOf(ending.error));
-    } else if (ending.kind === "refused" && !isDiskTrouble(ending.error)) {
-      if (operator.isDamaged(machine)) return operator.replaceLost(machine);
-      if (isInCluster && !mayRefuse(ending.error)) {
+    } else if (ending.kind === "refused" && !isInjectedDiskError(ending.error)) {
+      if (operator.isCorrupt(machine)) return operator.replaceLost(machine);
+      if (isInCluster && !isExpectedJoinError(ending.error)) {
         this.#report(`${name} refuses to start on its own data directory`, [reason, ...checkDrive(machine.drive)]);
       }
     } else if (ending.kind === "removed" && isInCluster && !operator.isBusy) {

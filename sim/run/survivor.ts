@@ -11,7 +11,7 @@ const afterResponseMs = 20;
  *
  * @returns undefined if there is no leader.
  */
-export async function goOnAlone(
+export async function forceNewClusterFromLeader(
   world: World,
   machines: readonly Machine[],
   clientOf: (machine: Machine) => RecordingClient,

@@ -154,7 +154,7 @@ export class Machine {
       // Backups are verified in other directories, in production by another process.
       if (process.running === undefined || !/^\/etcd\/member\/(snap|wal)\//.test(path)) return;
       const error = new Error(`a read of ${path} blocked the event loop`);
-      platform.clock.nextTurn(() => this.exitWith(platform, error));
+      platform.clock.nextIteration(() => this.exitWith(platform, error));
     };
     this.onBoot?.(platform.clock, started);
     void this.#start(process).finally(settle);
@@ -260,7 +260,7 @@ export class Machine {
         throw new CrashedError(message);
       },
       delay: (ms) => new Promise((resolve) => platform()?.clock.setTimer(resolve, ms)),
-      chance: () => platform()?.random.float() ?? 1,
+      random: () => platform()?.random.float() ?? 1,
       print: () => undefined,
     });
   }

@@ -49,7 +49,7 @@ export function observeRaft(invariants: RaftInvariants): Undo {
         const { incoming } = tracker.config.voters;
         const matches = tracker.ordered.filter(({ id }) => incoming.has(id)).map(({ match }) => match);
         const index = log.committed;
-        invariants.counted(this.id, { term, index, entryTerm: log.term(index), matches });
+        invariants.commitAdvanced(this.id, { term, index, entryTerm: log.term(index), matches });
       }
       return hasMoved;
     }),
@@ -58,7 +58,7 @@ export function observeRaft(invariants: RaftInvariants): Undo {
       owners.set(confState, this.id);
       return confState;
     }),
-    wrap(Applied.prototype, "regroup", function (this: Applied, setConfState, confState) {
+    wrap(Applied.prototype, "setConfState", function (this: Applied, setConfState, confState) {
       setConfState.call(this, confState);
       const id = owners.get(confState);
       // The ConfChange entry is still being applied, so `index` is the entry before it.

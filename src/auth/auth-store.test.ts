@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
-import { runAtOnce } from "../base/steps.ts";
+import { runToCompletion } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { Permission_Type as PermissionType } from "../wire/gen/authpb/auth.ts";
@@ -37,7 +37,9 @@ function addUser(name: string, changes: object = {}): void {
 }
 
 function grant(role: string, key: string, rangeEnd = "", permType: PermissionType = PermissionType.READWRITE): void {
-  runAtOnce(store.grantPermission({ name: role, perm: { permType, key: bytes(key), rangeEnd: bytes(rangeEnd) } }));
+  runToCompletion(
+    store.grantPermission({ name: role, perm: { permType, key: bytes(key), rangeEnd: bytes(rangeEnd) } }),
+  );
 }
 
 /** Enables authentication with two users: root, and al, who may write `k` and read the prefix `p/`. */
@@ -94,7 +96,7 @@ describe("rows", () => {
     grant("r", "a", "c", PermissionType.READ);
     grant("r", "a", "c", PermissionType.WRITE);
     expect(
-      runAtOnce(store.permissionsOf("r")).map(({ key, permType }) => [Buffer.from(key).toString(), permType]),
+      runToCompletion(store.permissionsOf("r")).map(({ key, permType }) => [Buffer.from(key).toString(), permType]),
     ).toEqual([
       ["a", PermissionType.WRITE],
       ["b", PermissionType.READWRITE],
@@ -107,12 +109,12 @@ describe("rows", () => {
     addUser("root");
     store.grantRole({ user: "root", role: "root" });
     store.enable();
-    expect(store.passwordOf("u")).toBe("hash of p");
+    expect(store.passwordHashOf("u")).toBe("hash of p");
   });
 
   test("a password hash that is not base64 is rejected", () => {
     expect(reasonOf(() => addUser("u", { hashedPassword: "!" }))).toBe("noPasswordUser");
-    expect(runAtOnce(store.userNames())).toEqual([]);
+    expect(runToCompletion(store.userNames())).toEqual([]);
   });
 });
 
@@ -130,7 +132,7 @@ describe("the auth revision", () => {
     store.enable();
     store.grantRole({ user: "al", role: "r" });
     expect(reasonOf(() => addUser("al"))).toBe("userAlreadyExists");
-    expect(reasonOf(() => runAtOnce(store.deleteRole("none")))).toBe("roleNotFound");
+    expect(reasonOf(() => runToCompletion(store.deleteRole("none")))).toBe("roleNotFound");
     expect(store.revision).toBe(revision);
     store.disable();
     store.disable();
@@ -149,7 +151,7 @@ describe("rejected requests", () => {
   test("the root user and role cannot be removed while authentication is enabled", () => {
     setUp();
     expect(reasonOf(() => store.deleteUser("root"))).toBe("invalidAuthManagement");
-    expect(reasonOf(() => runAtOnce(store.deleteRole("root")))).toBe("invalidAuthManagement");
+    expect(reasonOf(() => runToCompletion(store.deleteRole("root")))).toBe("invalidAuthManagement");
     expect(reasonOf(() => store.revokeRole({ name: "root", role: "root" }))).toBe("invalidAuthManagement");
   });
 
@@ -160,12 +162,16 @@ describe("rejected requests", () => {
     ["an unknown role", () => store.grantRole({ user: "al", role: "x" }), "roleNotFound"],
     ["an unknown user", () => store.grantRole({ user: "x", role: "r" }), "userNotFound"],
     ["a role that was not granted", () => store.revokeRole({ name: "al", role: "x" }), "roleNotGranted"],
-    ["no permission", () => runAtOnce(store.grantPermission({ name: "r", perm: undefined })), "permissionNotGiven"],
+    [
+      "no permission",
+      () => runToCompletion(store.grantPermission({ name: "r", perm: undefined })),
+      "permissionNotGiven",
+    ],
     ["an inverted range", () => grant("r", "b", "a"), "invalidAuthManagement"],
     ["no key", () => grant("r", "", "\0"), "invalidAuthManagement"],
     [
       "a permission not granted",
-      () => runAtOnce(store.revokePermission({ role: "r", key: bytes("k"), rangeEnd: bytes("l") })),
+      () => runToCompletion(store.revokePermission({ role: "r", key: bytes("k"), rangeEnd: bytes("l") })),
       "permissionNotGranted",
     ],
   ])("%s", (_what, action, reason) => {
@@ -211,7 +217,7 @@ describe("permissions", () => {
   test("deleting a role revokes its permissions immediately", () => {
     setUp();
     expect(write(caller("al"), "k")).toBe("ok");
-    runAtOnce(store.deleteRole("r"));
+    runToCompletion(store.deleteRole("r"));
     expect(store.rolesOf("al")).toEqual([]);
     expect(write(caller("al"), "k")).toBe("permissionDenied");
   });
@@ -228,7 +234,7 @@ describe("permissions", () => {
     expect([reopened.isEnabled, reopened.revision]).toEqual([true, store.revision]);
     reopened.authorizer.requireWrite(caller("al"), bytes("k"), empty);
     reopened.disable();
-    store.reload(runAtOnce(store.prepare(backend)));
+    store.reload(runToCompletion(store.prepare(backend)));
     expect([store.isEnabled, store.revision]).toEqual([false, reopened.revision]);
   });
 });
@@ -256,8 +262,8 @@ describe("tokens", () => {
     setUp();
     addUser("cn", { options: { noPassword: true } });
     expect(reasonOf(() => authenticate("cn"))).toBe("authFailed");
-    expect(reasonOf(() => store.passwordOf("cn"))).toBe("noPasswordUser");
-    expect(reasonOf(() => store.passwordOf("nobody"))).toBe("authFailed");
+    expect(reasonOf(() => store.passwordHashOf("cn"))).toBe("noPasswordUser");
+    expect(reasonOf(() => store.passwordHashOf("nobody"))).toBe("authFailed");
   });
 });
 
@@ -299,7 +305,7 @@ const actions: Readonly<Record<Step[0], (user: string, role: string) => void>> =
   addUser: (user) => addUser(user),
   deleteUser: (user) => store.deleteUser(user),
   addRole: (_user, role) => store.addRole(role),
-  deleteRole: (_user, role) => runAtOnce(store.deleteRole(role)),
+  deleteRole: (_user, role) => runToCompletion(store.deleteRole(role)),
   grant: (user, role) => store.grantRole({ user, role }),
   revoke: (user, role) => store.revokeRole({ name: user, role }),
 };
@@ -316,8 +322,8 @@ test("any sequence of changes matches the reference model, also after reopening 
       }
       for (const each of [store, open()]) {
         expect(each.revision).toBe(model.revision);
-        expect(runAtOnce(each.roleNames())).toEqual([...model.roles].sort());
-        expect(runAtOnce(each.userNames())).toEqual([...model.users.keys()].sort());
+        expect(runToCompletion(each.roleNames())).toEqual([...model.roles].sort());
+        expect(runToCompletion(each.userNames())).toEqual([...model.users.keys()].sort());
         for (const [user, roles] of model.users) expect(each.rolesOf(user)).toEqual([...roles].sort());
       }
     }),
@@ -368,9 +374,9 @@ test("installing a snapshot with a different auth revision invalidates tokens", 
   const options = { hashPassword: (text: string) => text, info: () => undefined, unknownUser: () => undefined };
   const [lagging, current] = [tokens, noTokens].map((each) => AuthStore.open(shared, { ...options, tokens: each }));
   const token = tokens.assign({ username: "al", revision: 1, prefix: "p", index: 9, isProposer: true });
-  lagging.reload(runAtOnce(lagging.prepare(shared)));
+  lagging.reload(runToCompletion(lagging.prepare(shared)));
   expect(lagging.callerOf(token).username).toBe("al");
   current.addRole("more");
-  lagging.reload(runAtOnce(lagging.prepare(shared)));
+  lagging.reload(runToCompletion(lagging.prepare(shared)));
   expect(reasonOf(() => lagging.callerOf(token))).toBe("invalidAuthToken");
 });

@@ -5,7 +5,7 @@
  */
 import { asBuffer, compareBytes, equalBytes } from "../base/bytes.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
-import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
+import { runToCompletion, type Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { encodeName } from "../wire/exact-names.ts";
@@ -90,7 +90,7 @@ export class AuthStore implements AuthState {
 
   /** Runs {@link load} synchronously. */
   static open(backend: AuthBackend, options: AuthStoreOptions): AuthStore {
-    return runAtOnce(AuthStore.load(backend, options));
+    return runToCompletion(AuthStore.load(backend, options));
   }
 
   /** Reads the roles of a database that is not in use yet, for {@link reload}. */
@@ -135,7 +135,7 @@ export class AuthStore implements AuthState {
    *
    * @throws {EtcdError} `authNotEnabled`, `authFailed` (no such user), `noPasswordUser`.
    */
-  passwordOf(username: string): string {
+  passwordHashOf(username: string): string {
     if (!this.#isEnabled) throw new EtcdError("authNotEnabled");
     const user = readUser(this.#backend, username);
     if (user === undefined) throw new EtcdError("authFailed");
@@ -251,7 +251,7 @@ export class AuthStore implements AuthState {
     if (name === "") throw new EtcdError("roleEmpty");
     checkNameLength(name);
     if (this.#roles.has(name)) throw new EtcdError("roleAlreadyExists");
-    runAtOnce(this.#saveRole(name, []));
+    runToCompletion(this.#saveRole(name, []));
     this.#options.info("created a role", { "role-name": name });
   }
 

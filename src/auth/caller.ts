@@ -9,7 +9,7 @@ export interface Caller {
 }
 
 /** The caller of a request without credentials. */
-export const nobody: Caller = { username: "", revision: 0 };
+export const anonymous: Caller = { username: "", revision: 0 };
 
 /** Also the identity with which the member revokes expired leases. */
 export const rootUser = "root";

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { runAtOnce, WorkMeter } from "../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../base/steps.ts";
 import { keyInterval, type KeyInterval, KeyIntervals, mergeIntervals } from "./key-intervals.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
@@ -14,7 +14,7 @@ const intervalOf = (key: string, rangeEnd: string): KeyInterval => {
 function granted(...ranges: readonly (readonly [string, string])[]): KeyIntervals {
   const roles: KeyInterval[][] = [[], []];
   for (const [index, [key, end]] of ranges.entries()) roles[index % 2].push(intervalOf(key, end));
-  return new KeyIntervals(roles.map((intervals) => runAtOnce(mergeIntervals(intervals, new WorkMeter()))));
+  return new KeyIntervals(roles.map((intervals) => runToCompletion(mergeIntervals(intervals, new WorkMeter()))));
 }
 
 /** All keys of up to three letters from a two-letter alphabet, which covers every relative position of two intervals. */

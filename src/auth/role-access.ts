@@ -1,6 +1,6 @@
 /** The keys that each role may read and write. Users share these sets, so a permission change rebuilds only one role. */
 import { copyBytes, emptyBytes } from "../base/bytes.ts";
-import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
+import { runToCompletion, type Steps, WorkMeter } from "../base/steps.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { type Permission, Permission_Type as PermissionType } from "../wire/gen/authpb/auth.ts";
 import { type AuthReader, readNames, readRole } from "./auth-rows.ts";
@@ -44,7 +44,7 @@ export class UserPermissions {
   cover(key: Uint8Array, rangeEnd: Uint8Array, ordersByEnd: boolean): boolean {
     if (rangeEnd.length === 0) return this.#intervals.hasKey(key);
     if (!isInverted(key, rangeEnd)) return this.#intervals.hasRange(key, rangeEnd);
-    return runAtOnce(this.tree(ordersByEnd, new WorkMeter())).permitsInverted(key, rangeEnd);
+    return runToCompletion(this.tree(ordersByEnd, new WorkMeter())).permitsInverted(key, rangeEnd);
   }
 
   /** Built on first use, as only inverted ranges need it. */

@@ -3,7 +3,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { createNodePlatform, createStderrLogger } from "../platform/node/index.ts";
-import { backupName, type BackupFacts, listBackups, removeOld, removeRemains, writeFacts } from "./catalog.ts";
+import {
+  backupName,
+  type BackupMetadata,
+  listBackups,
+  removeExpired,
+  removeStaleTempFiles,
+  writeMetadata,
+} from "./catalog.ts";
 
 const lines: string[] = [];
 const platform = createNodePlatform({ log: createStderrLogger("debug", (line) => lines.push(line)) });
@@ -19,7 +26,7 @@ async function addBackup(clusterId: string, hour: number, isVerified = true): Pr
   const createdAt = `2026-11-25T${String(hour).padStart(2, "0")}:00:00.123456Z`;
   const name = backupName(clusterId, createdAt, 100 + hour, hour % 2 === 0);
   writeFileSync(join(directory, name), "data");
-  const facts: BackupFacts = {
+  const facts: BackupMetadata = {
     clusterId,
     createdAt,
     revision: 100 + hour,
@@ -31,7 +38,7 @@ async function addBackup(clusterId: string, hour: number, isVerified = true): Pr
     verifiedAt: createdAt,
     endpoint: "127.0.0.1:2379",
   };
-  if (isVerified) await writeFacts(disk, join(directory, `${name}.json`), facts);
+  if (isVerified) await writeMetadata(disk, join(directory, `${name}.json`), facts);
   return name;
 }
 
@@ -52,7 +59,7 @@ test("retention removes a cluster's oldest backups, and keeps other clusters' ba
   for (const hour of [1, 2, 3, 4]) await addBackup("ab", hour);
   const other = await addBackup("cd", 1);
   writeFileSync(join(directory, "notes.txt"), "");
-  expect(await removeOld(platform, directory, "ab", { count: 2, ageMs: 0 }, now)).toHaveLength(2);
+  expect(await removeExpired(platform, directory, "ab", { count: 2, ageMs: 0 }, now)).toHaveLength(2);
   const left = readdirSync(directory).filter((name) => !name.endsWith(".json"));
   expect(left).toEqual([
     "etcd-ab-20261125T030000Z-r103.db",
@@ -69,7 +76,7 @@ test("a failure to remove an old backup is logged, not thrown", async () => {
   rmSync(join(directory, unremovable));
   mkdirSync(join(directory, unremovable));
   lines.length = 0;
-  const removed = await removeOld(platform, directory, "ab", { count: 1, ageMs: 0 }, now);
+  const removed = await removeExpired(platform, directory, "ab", { count: 1, ageMs: 0 }, now);
   expect(removed).toEqual(["etcd-ab-20261125T020000Z-r102.db.age"]);
   expect(lines.join()).toMatch(new RegExp(`failed to remove a file.*${unremovable}`));
 });
@@ -77,7 +84,7 @@ test("a failure to remove an old backup is logged, not thrown", async () => {
 test("unverified backups do not count toward the retention limit", async () => {
   const good = await addBackup("ab", 1);
   for (const hour of [2, 3, 4]) await addBackup("ab", hour, false);
-  expect(await removeOld(platform, directory, "ab", { count: 1, ageMs: 0 }, now)).toEqual([]);
+  expect(await removeExpired(platform, directory, "ab", { count: 1, ageMs: 0 }, now)).toEqual([]);
   expect(readdirSync(directory)).toContain(good);
 });
 
@@ -85,12 +92,12 @@ test("backups past the age limit are removed, except the newest verified backup"
   for (const hour of [1, 2, 3]) await addBackup("ab", hour);
   await addBackup("ab", 4, false);
   const nineHours = { count: 0, ageMs: 9.5 * 3_600_000 };
-  expect(await removeOld(platform, directory, "ab", nineHours, now)).toEqual([
+  expect(await removeExpired(platform, directory, "ab", nineHours, now)).toEqual([
     "etcd-ab-20261125T010000Z-r101.db",
     "etcd-ab-20261125T020000Z-r102.db.age",
   ]);
   const oneHour = { count: 5, ageMs: 3_600_000 };
-  expect(await removeOld(platform, directory, "ab", oneHour, now)).toEqual([]);
+  expect(await removeExpired(platform, directory, "ab", oneHour, now)).toEqual([]);
   expect(listBackups(disk, directory).map(({ facts }) => facts?.revision)).toEqual([103, undefined]);
 });
 
@@ -104,6 +111,6 @@ test("temporary files older than a day are removed, while newer ones and backups
   }
   writeFileSync(join(directory, ".saving-2.part"), "");
   utimesSync(join(directory, ".saving-2.part"), now / 1000, now / 1000);
-  await removeRemains(platform, directory, now);
+  await removeStaleTempFiles(platform, directory, now);
   expect(readdirSync(directory).sort()).toEqual([".saving-2.part", name, `${name}.json`]);
 });

@@ -11,7 +11,7 @@ import type { Disk } from "../platform/disk.ts";
 import type { Platform } from "../platform/platform.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
 
-export interface BackupFacts {
+export interface BackupMetadata {
   /** Hex. */
   readonly clusterId: string;
   /** RFC 3339, UTC. */
@@ -34,7 +34,7 @@ export interface Backup {
   readonly name: string;
   readonly clusterId: string;
   /** Undefined when the metadata file is missing or unreadable. The property name appears in `backup list -w json`. */
-  readonly facts: BackupFacts | undefined;
+  readonly facts: BackupMetadata | undefined;
 }
 
 const namePattern = /^etcd-([0-9a-f]{1,16})-(\d{8}T\d{6}Z)-r(\d+)\.db(\.age)?$/;
@@ -61,13 +61,13 @@ export function listBackups(disk: Disk, directory: string): Backup[] {
   for (const name of disk.list(directory)) {
     const clusterId = namePattern.exec(name)?.[1];
     if (clusterId === undefined) continue;
-    backups.push({ name, clusterId, facts: readFacts(disk, join(directory, `${name}.json`)) });
+    backups.push({ name, clusterId, facts: readMetadata(disk, join(directory, `${name}.json`)) });
   }
   return backups;
 }
 
 /** Writes the metadata file atomically. */
-export async function writeFacts(disk: Disk, path: string, facts: BackupFacts): Promise<void> {
+export async function writeMetadata(disk: Disk, path: string, facts: BackupMetadata): Promise<void> {
   const part = `${path}.part`;
   const file = await disk.openAsync(part, "create", 0o600);
   try {
@@ -95,7 +95,7 @@ export interface Retention {
  * @param now - milliseconds since 1970.
  * @returns the removed names. A backup that cannot be removed is logged and skipped.
  */
-export async function removeOld(
+export async function removeExpired(
   { disk, log }: Pick<Platform, "disk" | "log">,
   directory: string,
   clusterId: string,
@@ -139,7 +139,7 @@ const staleAgeMs = 24 * 3_600_000;
  * Removes the temporary files that a killed backup or verification left more than a day ago: they may hold an
  * unencrypted copy of the data. Newer ones may still be in use, possibly by another machine.
  */
-export async function removeRemains(
+export async function removeStaleTempFiles(
   { disk, log }: Pick<Platform, "disk" | "log">,
   directory: string,
   now: number,
@@ -153,7 +153,7 @@ export async function removeRemains(
 }
 
 /** Undefined if the metadata file is missing or invalid. */
-export function readFacts(disk: Disk, path: string): BackupFacts | undefined {
+export function readMetadata(disk: Disk, path: string): BackupMetadata | undefined {
   if (!disk.exists(path)) return undefined;
   const file = disk.open(path, "read");
   try {
@@ -179,10 +179,10 @@ async function hasMetadata(disk: Disk, path: string): Promise<boolean> {
   }
 }
 
-function parseMetadata(bytes: Uint8Array): BackupFacts | undefined {
+function parseMetadata(bytes: Uint8Array): BackupMetadata | undefined {
   try {
     const facts: unknown = JSON.parse(Buffer.from(bytes).toString("utf8"));
-    return isFacts(facts) ? facts : undefined;
+    return isMetadata(facts) ? facts : undefined;
   } catch (error) {
     // A foreign or incomplete file: the backup is listed as not verified.
     if (error instanceof SyntaxError) return undefined;
@@ -190,7 +190,7 @@ function parseMetadata(bytes: Uint8Array): BackupFacts | undefined {
   }
 }
 
-export function isFacts(value: unknown): value is BackupFacts {
+export function isMetadata(value: unknown): value is BackupMetadata {
   if (typeof value !== "object" || value === null) return false;
   const fields = new Map<string, unknown>(Object.entries(value));
   const texts = ["clusterId", "createdAt", "sha256", "verifiedAt", "endpoint"];

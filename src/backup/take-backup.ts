@@ -19,7 +19,14 @@ import type { Member } from "../server/contract/member.ts";
 import type { SnapshotImage } from "../storage/backend/backend.ts";
 import { readConsistentIndex } from "../storage/backend/schema.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { backupName, type BackupFacts, removeOld, removeRemains, type Retention, writeFacts } from "./catalog.ts";
+import {
+  backupName,
+  type BackupMetadata,
+  removeExpired,
+  removeStaleTempFiles,
+  type Retention,
+  writeMetadata,
+} from "./catalog.ts";
 import type { FileDigest } from "./encrypt.ts";
 import type { BackupTool } from "./backup-tool.ts";
 
@@ -45,7 +52,7 @@ interface ImagePosition {
 
 export interface TakenBackup extends ImagePosition {
   readonly name: string;
-  readonly facts: BackupFacts;
+  readonly facts: BackupMetadata;
   readonly removed: readonly string[];
 }
 
@@ -70,7 +77,7 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
   const scratch = `${part}.scratch`;
   const tempFiles = [part, encrypted, scratch];
   for (const path of tempFiles) await disk.removeAsync(path, { recursive: true });
-  await removeRemains(member.platform, directory, clock.now());
+  await removeStaleTempFiles(member.platform, directory, clock.now());
   try {
     const { hash, digest: plain, position } = await writeVerified(job, part, scratch);
     job.onVerified?.();
@@ -80,7 +87,7 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
     const verifiedAt = formatTimestamp(now);
     const clusterId = formatId(member.clusterId);
     const name = await unusedName(job, hash.revision, now);
-    const facts: BackupFacts = {
+    const facts: BackupMetadata = {
       clusterId,
       createdAt: verifiedAt,
       revision: hash.revision,
@@ -92,13 +99,13 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
       endpoint: member.config.advertiseClientUrls[0] ?? member.config.name,
     };
     await disk.renameAsync(recipients.length === 0 ? part : encrypted, join(directory, name));
-    await writeFacts(disk, join(directory, `${name}.json`), facts);
+    await writeMetadata(disk, join(directory, `${name}.json`), facts);
     await disk.syncDirectory(directory);
     return {
       name,
       facts,
       ...position,
-      removed: await removeOld(member.platform, directory, clusterId, job.retention, now),
+      removed: await removeExpired(member.platform, directory, clusterId, job.retention, now),
     };
   } finally {
     for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { joinBytes, partOf, prefixEnd } from "./bytes.ts";
+import { joinBytes, viewOf, prefixEnd } from "./bytes.ts";
 
 test("prefixEnd returns the first key after the prefix range and does not modify the prefix", () => {
   const prefix = Buffer.from("p/");
@@ -18,9 +18,9 @@ test("joinBytes returns a new plain Uint8Array", () => {
 test("viewOf returns a view of the given array, also after a call with another array", () => {
   const first = Uint8Array.of(0, 1, 2, 3, 4).subarray(1);
   const second = Uint8Array.of(9, 8, 7);
-  expect(partOf(first, 1, 2)).toEqual(Uint8Array.of(2, 3));
-  expect(partOf(first, 3, 1)).toEqual(Uint8Array.of(4));
-  expect(partOf(second, 0, 2)).toEqual(Uint8Array.of(9, 8));
-  partOf(first, 0, 1)[0] = 5;
+  expect(viewOf(first, 1, 2)).toEqual(Uint8Array.of(2, 3));
+  expect(viewOf(first, 3, 1)).toEqual(Uint8Array.of(4));
+  expect(viewOf(second, 0, 2)).toEqual(Uint8Array.of(9, 8));
+  viewOf(first, 0, 1)[0] = 5;
   expect(first[0]).toBe(5);
 });

@@ -22,7 +22,7 @@ let lastBuffer = emptyBytes.buffer;
 let lastStart = 0;
 
 /** Like `whole.subarray(start, start + length)`, but twice as fast, and faster still for repeated calls on one array. */
-export function partOf(whole: Uint8Array, start: number, length: number): Uint8Array {
+export function viewOf(whole: Uint8Array, start: number, length: number): Uint8Array {
   if (whole !== lastWhole) {
     lastWhole = whole;
     lastBuffer = whole.buffer;
@@ -34,7 +34,7 @@ export function partOf(whole: Uint8Array, start: number, length: number): Uint8A
 const shortLivedSlab = new Slab();
 
 /** Copies a small, short-lived array into a shared slab, which is freed only when all of its arrays are unreachable. */
-export function copyBriefly(view: Uint8Array): Uint8Array {
+export function copyShortLived(view: Uint8Array): Uint8Array {
   const copy = shortLivedSlab.allocate(view.length);
   copy.set(view);
   return copy;

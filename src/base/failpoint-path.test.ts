@@ -11,13 +11,13 @@ function createPath() {
       throw new Error(message);
     },
     delay: () => new Promise((resolve) => sleepers.push(resolve)),
-    chance: () => 0,
+    random: () => 0,
     print: () => undefined,
   });
   const path = new FailpointPath({
     points: points.slots,
-    freed: () => void events.push("free"),
-    failed: (error) => void events.push(String(error)),
+    onUnblocked: () => void events.push("free"),
+    onError: (error) => void events.push(String(error)),
   });
   const wake = async (): Promise<void> => {
     sleepers.shift()?.();
@@ -32,7 +32,7 @@ test("steps run immediately while no failpoint sleeps", () => {
   path.pass("raftBeforeSave", step("a"));
   path.pass(undefined, step("b"));
   expect(events).toEqual(["a", "b"]);
-  expect(path.isHeld).toBe(false);
+  expect(path.isBlocked).toBe(false);
 });
 
 test("a sleep blocks its step and later steps, which then evaluate their own failpoints in order", async () => {
@@ -47,10 +47,10 @@ test("a sleep blocks its step and later steps, which then evaluate their own fai
   expect(events).toEqual([]);
   await wake();
   expect(events).toEqual(["a", "b"]);
-  expect(path.isHeld).toBe(true);
+  expect(path.isBlocked).toBe(true);
   await wake();
   expect(events).toEqual(["a", "b", "c", "last", "free"]);
-  expect(path.isHeld).toBe(false);
+  expect(path.isBlocked).toBe(false);
 });
 
 test("a failpoint that is disabled during a sleep blocks no further steps", async () => {
@@ -70,5 +70,5 @@ test("a step that throws after a sleep is reported, and the queued steps are dro
   path.pass(undefined, step("c"));
   await wake();
   expect(events).toEqual(["a", "Error: failpoint panic: raftBeforeSave"]);
-  expect(path.isHeld).toBe(false);
+  expect(path.isBlocked).toBe(false);
 });

@@ -15,9 +15,9 @@ interface Step {
 export interface FailpointPathOptions {
   readonly points: FailpointSlots;
   /** Called when the last queued step has run. */
-  readonly freed: () => void;
+  readonly onUnblocked: () => void;
   /** Called when a delayed step throws. The steps queued after it are dropped. */
-  readonly failed: (error: unknown) => void;
+  readonly onError: (error: unknown) => void;
 }
 
 export class FailpointPath {
@@ -29,7 +29,7 @@ export class FailpointPath {
     this.#options = options;
   }
 
-  get isHeld(): boolean {
+  get isBlocked(): boolean {
     return this.#isBlocked;
   }
 
@@ -45,7 +45,7 @@ export class FailpointPath {
     this.#resume(sleep, run).catch((error: unknown) => {
       this.#waiting.length = 0;
       this.#isBlocked = false;
-      this.#options.failed(error);
+      this.#options.onError(error);
     });
   }
 
@@ -61,6 +61,6 @@ export class FailpointPath {
       next.run();
     }
     this.#isBlocked = false;
-    this.#options.freed();
+    this.#options.onUnblocked();
   }
 }

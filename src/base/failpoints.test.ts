@@ -10,7 +10,7 @@ function failpoints(randomValues: number[] = []) {
       throw new PanicError(message);
     },
     delay: async (ms) => void events.push(`delay ${ms}`),
-    chance: () => randomValues.shift() ?? 0,
+    random: () => randomValues.shift() ?? 0,
     print: (line) => void events.push(line),
   };
   return { points: new Failpoints(effects), seen: events };
@@ -58,12 +58,12 @@ test("in synchronous code, a sleep happens in prepare() and every other action i
   const { points, seen: events } = failpoints();
   points.set("beforeWritebackBuf", '1*sleep(20)->1*print->1*return("late")');
   const point = points.slots.beforeWritebackBuf;
-  const held = point?.ahead();
+  const held = point?.prepare();
   expect(held).toBeInstanceOf(Promise);
-  expect(point?.ahead(), "second call before hit()").toBeUndefined();
+  expect(point?.prepare(), "second call before hit()").toBeUndefined();
   expect(point?.hit(), "the sleep already happened").toBeUndefined();
   expect(events).toEqual(["delay 20"]);
-  expect(point?.ahead()).toBeUndefined();
+  expect(point?.prepare()).toBeUndefined();
   expect(events).toEqual(["delay 20"]);
   point?.hit();
   expect(events).toEqual(["delay 20", "failpoint print: beforeWritebackBuf"]);

@@ -83,7 +83,7 @@ export interface FailpointEffects {
   panic(message: string): never;
   delay(ms: number): Promise<void>;
   /** A random number in [0, 1). */
-  chance(): number;
+  random(): number;
   print(line: string): void;
 }
 
@@ -137,7 +137,7 @@ export class Failpoint {
    *
    * @returns the sleep; undefined to start immediately, also on a repeated call before `hit`.
    */
-  ahead(): Promise<void> | undefined {
+  prepare(): Promise<void> | undefined {
     if (this.#selected !== undefined) return undefined;
     const term = this.#select();
     this.#selected = term ?? null;
@@ -171,7 +171,7 @@ export class Failpoint {
 
   #conditionsHold(term: Term): boolean {
     for (const condition of term.conditions) {
-      if (condition.kind === "probability" && this.#effects.chance() >= condition.probability) return false;
+      if (condition.kind === "probability" && this.#effects.random() >= condition.probability) return false;
       if (condition.kind === "count" && condition.left-- <= 0) return false;
     }
     return true;

@@ -8,7 +8,7 @@
  *
  * @see Go's src/sort/zsortinterface.go and Orson Peters' pdqsort
  */
-import { runAtOnce, type Steps, WorkMeter } from "./steps.ts";
+import { runToCompletion, type Steps, WorkMeter } from "./steps.ts";
 
 /** Work units of one comparison or swap. */
 const moveUnits = 1 / 16;
@@ -24,7 +24,7 @@ type Hint = "unknown" | "increasing" | "decreasing";
 
 /** Sorts `items` in place as Go would with `less`. */
 export function goSort<Item>(items: Item[], less: (a: Item, b: Item) => boolean): void {
-  runAtOnce(goSortInSteps(items, less, new WorkMeter(Infinity)));
+  runToCompletion(goSortInSteps(items, less, new WorkMeter(Infinity)));
 }
 
 /** As {@link goSort}, in steps. An expensive `less` charges the meter for its own work. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { formatIp, ipVersion, parseIp, plainAddress } from "./ip.ts";
+import { formatIp, ipVersion, parseIp, normalizeAddress } from "./ip.ts";
 
 // The expected values are the output of Go's netip.ParseAddr(text).String().
 test.each([
@@ -40,5 +40,5 @@ test.each([
   ["fe80:0::1%eth0", "fe80::1%eth0"],
   ["m1.example.com", "m1.example.com"],
 ])("%s is normalized to %s", (text, plain) => {
-  expect(plainAddress(text)).toBe(plain);
+  expect(normalizeAddress(text)).toBe(plain);
 });

@@ -48,7 +48,7 @@ export function formatIp({ bytes, zone }: Ip): string {
 }
 
 /** Normalizes `0::1` to `::1` and `::ffff:10.0.0.1` to `10.0.0.1`. Host names are returned unchanged. */
-export function plainAddress(text: string): string {
+export function normalizeAddress(text: string): string {
   const ip = parseIp(text);
   if (ip === undefined) return text;
   return formatIp(isMappedV4(ip.bytes) ? { bytes: ip.bytes.slice(12), zone: "" } : ip);

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { faultOfText, oddCharacterHint } from "./odd-characters.ts";
+import { oddCharacterProblem, oddCharacterHint } from "./odd-characters.ts";
 
 test.each([
   ["m1\u200b", "a zero-width space (U+200B)"],
@@ -11,7 +11,7 @@ test.each([
   ["\u2018m1\u2019", "typographic quotes"],
   ["\u00abm1\u00bb", "typographic quotes"],
 ])("%j is reported as a likely mistake", (text, cause) => {
-  expect(faultOfText(text)).toContain(cause);
+  expect(oddCharacterProblem(text)).toContain(cause);
 });
 
 test.each([
@@ -25,7 +25,7 @@ test.each([
   "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645",
   "\u{1f469}\u200d\u{1f52c}",
 ])("%j is accepted", (text) => {
-  expect(faultOfText(text)).toBeUndefined();
+  expect(oddCharacterProblem(text)).toBeUndefined();
 });
 
 test("the hint names the suspicious character, and is empty if there is none", () => {

@@ -47,7 +47,7 @@ export function isOpeningQuote(character: string): boolean {
  * Explains why a value is almost certainly a mistake: it contains an invisible character, starts or ends with a special
  * space, or is enclosed in typographic quotes. Undefined for any other text, in any script.
  */
-export function faultOfText(text: string): string | undefined {
+export function oddCharacterProblem(text: string): string | undefined {
   const hidden = invisible.exec(text)?.[0] ?? edgeSpace.exec(text)?.[0];
   if (hidden !== undefined) return `it contains ${nameOf(hidden)}, which is not visible: type it again`;
   if (text.length > 1 && wrapped.test(text)) {

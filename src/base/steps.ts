@@ -8,7 +8,7 @@ import type { Wait } from "./waits.ts";
 export type Steps<T> = Generator<Wait | undefined, T, undefined>;
 
 /** Runs all steps without a pause, so reads block: for tools, tests, and work that is known to be small and in memory. */
-export function runAtOnce<T>(steps: Steps<T>): T {
+export function runToCompletion<T>(steps: Steps<T>): T {
   for (;;) {
     const { done, value } = steps.next();
     if (done === true) return value;

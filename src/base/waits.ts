@@ -9,7 +9,7 @@
 /** A pending read. It starts with {@link begin}, so one that is dropped earlier costs no I/O. */
 export abstract class Wait {
   /** Whether the read has completed or failed. */
-  abstract readonly isOver: boolean;
+  abstract readonly isDone: boolean;
   abstract readonly error: Error | undefined;
   /**
    * Calls `resume` when the read completes, but never before this returns or after {@link release}. Replaces an earlier
@@ -77,7 +77,7 @@ export function* reading<T>(read: () => T, progress?: () => number): Waits<T> {
       heldAt = progress?.();
       held.push(result);
       yield result;
-      if (!result.isOver) return read();
+      if (!result.isDone) return read();
       if (result.error !== undefined) throw result.error;
       result = attempt(read);
     }

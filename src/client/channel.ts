@@ -278,7 +278,7 @@ class Link {
     };
     const timer = this.#dialMs > 0 ? clock.setTimer(onPrefaceTimeout, this.#dialMs) : undefined;
     this.#state = { kind: "greeting", client, timer };
-    void client.greeted.then(() => this.#onPreface());
+    void client.ready.then(() => this.#onPreface());
     void client.closed.then((error) => {
       if (this.isClosed) return;
       if (this.#state.kind === "greeting") {

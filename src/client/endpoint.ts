@@ -55,7 +55,7 @@ export function parseEndpoint(text: string): Endpoint {
 }
 
 /** Rejoins endpoints that were split at a comma in a password (`http://user:pass,word@host:2379`), and trims whitespace. */
-export function wholeEndpoints(texts: readonly string[]): string[] {
+export function rejoinEndpoints(texts: readonly string[]): string[] {
   const remaining = texts.map((text) => text.trim());
   const joined: string[] = [];
   while (remaining.length > 0) {

@@ -12,7 +12,7 @@
  * Source: etcd client/pkg/srv/srv.go, server/embed/config.go (`GetDNSClusterNames`).
  */
 import { asError, messageOf } from "../base/errors.ts";
-import { plainAddress } from "../base/ip.ts";
+import { normalizeAddress } from "../base/ip.ts";
 import { Url } from "../base/url.ts";
 import { formatUrlsMap, type NamedUrls, parseUrlsMap } from "../membership/peer-urls.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -151,5 +151,5 @@ async function resolveHostPort(resolver: Resolver, hostPort: string): Promise<st
   const separator = hostPort.lastIndexOf(":");
   const host = hostPort.slice(0, separator).replace(/^\[|\]$/g, "");
   const addresses = await resolver.lookupAddresses(host);
-  return addresses.map((address) => `${plainAddress(address)}${hostPort.slice(separator)}`);
+  return addresses.map((address) => `${normalizeAddress(address)}${hostPort.slice(separator)}`);
 }

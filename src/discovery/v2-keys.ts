@@ -30,7 +30,7 @@ export interface Node {
   readonly modifiedIndex: number;
 }
 
-export interface KeysAnswer {
+export interface KeysResponse {
   readonly action: string;
   readonly node: Node;
   /** The store's index at the time of the response; 0 if it is not reported. */
@@ -89,7 +89,7 @@ export class V2Keys {
    * All methods reject with the errors above. All except {@link wait} time out after 5 seconds with `context deadline
    * exceeded`.
    */
-  get(key: string): Promise<KeysAnswer> {
+  get(key: string): Promise<KeysResponse> {
     return this.#request(
       "GET",
       this.#url(key, { quorum: "false", recursive: "false", sorted: "false" }),
@@ -98,7 +98,7 @@ export class V2Keys {
   }
 
   /** @throws {KeysError} by rejection, with code 105 if the key exists. */
-  create(key: string, value: string): Promise<KeysAnswer> {
+  create(key: string, value: string): Promise<KeysResponse> {
     return this.#request("PUT", this.#url(key, { prevExist: "false" }), REQUEST_TIMEOUT_MS, value);
   }
 
@@ -106,7 +106,7 @@ export class V2Keys {
    * Waits for the first change of a key or its descendants with an index of at least `from`, or for the next change if
    * `from` is 0.
    */
-  async wait(key: string, from: number, isRecursive: boolean): Promise<KeysAnswer> {
+  async wait(key: string, from: number, isRecursive: boolean): Promise<KeysResponse> {
     const url = this.#url(key, { recursive: `${isRecursive}`, wait: "true", waitIndex: `${from}` });
     for (;;) {
       const response = await this.#fetch("GET", url, undefined);
@@ -115,7 +115,7 @@ export class V2Keys {
     }
   }
 
-  async #request(method: "GET" | "PUT", url: Url, timeoutMs: number, value?: string): Promise<KeysAnswer> {
+  async #request(method: "GET" | "PUT", url: Url, timeoutMs: number, value?: string): Promise<KeysResponse> {
     return this.#read(await this.#fetch(method, url, timeoutMs, value));
   }
 
@@ -172,7 +172,7 @@ export class V2Keys {
     }
   }
 
-  #read({ head, body }: HttpResponse): KeysAnswer {
+  #read({ head, body }: HttpResponse): KeysResponse {
     const text = Buffer.from(body).toString("utf8");
     if (head.status !== 200 && head.status !== 201) throw readError(text);
     if (text === "") throw new NotKeysServiceError("client: response body is empty");

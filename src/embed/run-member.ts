@@ -21,12 +21,12 @@ import type { BackupHost } from "../backup/continuous/context.ts";
 import { prepareBackups, type RunningBackups } from "../backup/prepare-backups.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { processSources } from "./process-sources.ts";
-import { startOrRepair, tellWhenOutvoted } from "./start-or-repair.ts";
+import { startOrRepair, monitorCorruptAlarm } from "./start-or-repair.ts";
 import { discoveryOf } from "./settings/discovery-settings.ts";
 import { Servers } from "./listeners/servers.ts";
 import { peerLocalAddressOf } from "./listeners/local-address.ts";
 import { effectiveConfiguration } from "./logging/effective-configuration.ts";
-import { warnOfReadableTokenKey } from "./settings/key-permissions.ts";
+import { warnAboutReadableTokenKey } from "./settings/key-permissions.ts";
 import { HttpRoutes } from "./listeners/http-routes.ts";
 import { joinSettings } from "./settings/join-settings.ts";
 import type { Settings } from "./settings/settings.ts";
@@ -84,7 +84,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   checkDataDirectory(options.settings, platform, log);
   const settings = await joinSettings(options.settings, platform, log);
   const { values } = settings;
-  warnOfReadableTokenKey(values, platform.disk, log);
+  warnAboutReadableTokenKey(values, platform.disk, log);
   const servers = new Servers(platform, values, log);
   const tracer = Tracer.start(values, platform);
   const requestLog = requestLogOf(settings, platform);
@@ -104,7 +104,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     await servers.bind(settings, tls, log);
     const pprof = values["enable-pprof"] ? await startPprof(platform, log) : undefined;
     const routes = new HttpRoutes(settings, platform, pprof);
-    servers.openPages(routes, grpc, log);
+    servers.openHttp(routes, grpc, log);
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
     const startBackups = await prepareBackups(settings, platform, options.backupHost);
     log.info("starting an etcd server", effectiveConfiguration(settings, peerLocalAddress, platform.disk));
@@ -113,7 +113,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     const member = await startOrRepair(config, values, platform);
     member.lifecycle.onFatal = onFatal;
     member.lifecycle.onRemoved = onRemoved;
-    tracer?.follow(member);
+    tracer?.setMember(member);
     const health = new HealthService();
     health.register(grpc);
     const services = registerServices(grpc, member, {
@@ -125,7 +125,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     ({ statistics } = services);
     statistics.start();
     if (options.stalls !== undefined) options.stalls.onStall = (stall) => services.statistics.noteStall(stall);
-    routes.showMember(member, services, grpc);
+    routes.attachMember(member, services, grpc);
     servers.openPeers(member, log);
     log.info("now serving peer/client/metrics", {
       "local-member-id": formatId(member.memberId),
@@ -140,7 +140,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     await member.whenReady();
     log.info("ready to serve client requests");
     if (values["quorate-auto-promote"] || values["quorate-repair"]) promoteWhenReady(member);
-    if (values["quorate-repair"]) tellWhenOutvoted(member, options.onOutvoted ?? onFatal);
+    if (values["quorate-repair"]) monitorCorruptAlarm(member, options.onOutvoted ?? onFatal);
     const backups = startBackups?.(member);
     routes.complete({ member, services, grpc, backups });
     logServing(log);

@@ -39,7 +39,7 @@ export async function shutDown(context: ShutdownContext): Promise<void> {
   log.info("closing etcd server", fields);
   health.shutdown();
   // Transfer leadership first, while clients are still served, so that disconnected clients find a leader on a peer.
-  await member.handOver();
+  await member.transferLeadership();
   await backups?.scheduled?.stop();
   await servers.close();
   // Streams such as watches never end on their own, so close whatever remains after the timeout.

@@ -63,7 +63,7 @@ async function startOrRepairLocked(
  * With `--quorate-repair`, reacts to a CORRUPT alarm for any member. If a majority disagrees with this member, it must
  * restart, which repairs it. An alarm that is already active counts too: it may have been raised after the startup check.
  */
-export function tellWhenOutvoted(member: Member, onOutvoted: (error: Error) => void): void {
+export function monitorCorruptAlarm(member: Member, onOutvoted: (error: Error) => void): void {
   const { alarms, memberId, lifecycle, platform } = member;
   const log = platform.log.withCaller("embed/start-or-repair.ts");
   let isHandled = false;
@@ -106,7 +106,7 @@ function connector(values: FlagValues, { network, clock, random }: Platform, log
   };
   return (endpoints: readonly string[]): Promise<Client> => {
     const isSecure = endpoints.some((endpoint) => endpoint.startsWith("https:"));
-    const options = { network, clock, random, log, endpoints, ...limits, patienceMs: 5_000 };
+    const options = { network, clock, random, log, endpoints, ...limits, failoverTimeoutMs: 5_000 };
     return Promise.resolve(new Client(isSecure ? { ...options, security } : options));
   };
 }

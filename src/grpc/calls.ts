@@ -80,14 +80,14 @@ export interface UnaryCall extends CallContext {
    * Sends a response of exactly `size` bytes that is produced as flow control allows. `next` is called at most twice
    * per event loop iteration. `done` is called exactly once, when everything is sent or the call has ended.
    */
-  respondChunked(size: number, next: PieceReader, done: () => void): void;
+  respondChunked(size: number, next: ChunkReader, done: () => void): void;
 }
 
 /**
  * Returns the next chunk of a message, 1 to `maxBytes` bytes, or undefined at the end. The call owns the chunk until it
  * requests the next. After returning "later", the reader must not be called until it has called `resume`.
  */
-export type PieceReader = (maxBytes: number, resume: () => void) => Uint8Array | "later" | undefined;
+export type ChunkReader = (maxBytes: number, resume: () => void) => Uint8Array | "later" | undefined;
 
 /** A server-streaming or bidirectional call. */
 export interface StreamCall extends CallContext {
@@ -114,14 +114,14 @@ export interface StreamCall extends CallContext {
    * Starts a message whose `size` bytes follow through {@link sendChunk}. No other message may be sent before the last
    * chunk, and ending the call before then resets the stream.
    */
-  beginPieces(size: number): void;
+  beginChunks(size: number): void;
   /**
    * How many times each chunked message must be sent, starting from {@link beginChunks}; default 1. The JSON gateway
    * uses a first pass to measure the message's HTTP chunk.
    */
-  readonly piecePasses?: number;
+  readonly chunkPasses?: number;
   /** Ownership and result as for {@link send}. */
-  sendPiece(chunk: Uint8Array): boolean;
+  sendChunk(chunk: Uint8Array): boolean;
   /** Sends a message that is shared by many calls. */
   sendShared(message: SharedMessage): boolean;
   /**
@@ -135,7 +135,7 @@ export interface StreamCall extends CallContext {
   /** Message bytes that are queued for flow control and not yet written to the socket. */
   readonly bufferedBytes: number;
   /** The connection's backlog is high: postpone messages that can be produced later. */
-  readonly isCrowded: boolean;
+  readonly isBacklogged: boolean;
   /** Ends with status OK after all queued messages. */
   end(): void;
 }

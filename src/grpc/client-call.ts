@@ -66,7 +66,7 @@ export class ClientCall extends Http2Stream implements MessageSink {
     this.#reader = new MessageReader(options.maxReceiveBytes);
   }
 
-  get over(): boolean {
+  get isEnded(): boolean {
     return this.#ended;
   }
 
@@ -111,7 +111,7 @@ export class ClientCall extends Http2Stream implements MessageSink {
   }
 
   /** Signals that the consumer has read all buffered messages and is waiting for the next. */
-  want(): void {
+  awaitMessage(): void {
     this.#isConsumerWaiting = true;
     this.#returnPartial();
   }

@@ -76,7 +76,7 @@ export class GrpcClient {
    * Resolves when the server's first SETTINGS frame arrives: it speaks HTTP/2 and, with TLS, has accepted the client
    * certificate.
    */
-  readonly greeted: Promise<void>;
+  readonly ready: Promise<void>;
   /** Resolves when the connection has closed, with the network error if there was one. */
   readonly closed: Promise<NetworkError | undefined>;
   readonly #client: Http2Client;
@@ -102,7 +102,7 @@ export class GrpcClient {
     this.closed = new Promise((resolve) => {
       this.#onClosed = resolve;
     });
-    this.greeted = new Promise((resolve) => {
+    this.ready = new Promise((resolve) => {
       this.#onReady = resolve;
     });
     this.#client = new Http2Client(connection, {
@@ -235,7 +235,7 @@ export class GrpcClient {
       started.isSent = true;
       opening.opened(call);
     };
-    if (this.#client.hasRoom) start();
+    if (this.#client.canOpenStream) start();
     else this.#waiting.push(start);
     return started;
   }
@@ -261,7 +261,7 @@ export class GrpcClient {
   }
 
   #startWaiting(): void {
-    while (this.#waiting.length > 0 && (this.#client.hasRoom || !this.usable)) this.#waiting.shift()!();
+    while (this.#waiting.length > 0 && (this.#client.canOpenStream || !this.usable)) this.#waiting.shift()!();
   }
 
   #checkAlive(periodMs: number): void {
@@ -328,7 +328,7 @@ class CallStream implements ClientStream, ClientCallEvents {
     for (const message of this.#pendingMessages) call.send(message, false);
     this.#pendingMessages.length = 0;
     if (this.#halfClosed) call.halfClose();
-    if (this.#reader !== undefined) call.want();
+    if (this.#reader !== undefined) call.awaitMessage();
     if (call.queuedBytes === 0) this.drained();
   }
 
@@ -377,7 +377,7 @@ class CallStream implements ClientStream, ClientCallEvents {
     if (this.#ended) return Promise.resolve({ done: true, value: undefined });
     return new Promise((resolve, reject) => {
       this.#reader = { resolve, reject };
-      this.#call?.want();
+      this.#call?.awaitMessage();
     });
   }
 

@@ -16,7 +16,7 @@ test("compressed messages that arrive together are decompressed over several ite
     call.onMessage((message) => {
       received.push(message[0]);
       inIterationMax = Math.max(inIterationMax, ++inIteration);
-      clock.nextTurn(() => (inIteration = 0));
+      clock.nextIteration(() => (inIteration = 0));
     });
   });
   const listener = await new NodeNetwork().listen({ host: "127.0.0.1", port: 0 }, (connection) =>

@@ -7,7 +7,7 @@
  * received, so a large declared length alone allocates almost nothing.
  */
 import { readUint32 } from "../http2/frame.ts";
-import { emptyBytes, partOf } from "../base/bytes.ts";
+import { emptyBytes, viewOf } from "../base/bytes.ts";
 
 export const prefixSize = 5;
 const firstBufferBytes = 16 * 1024;
@@ -72,7 +72,7 @@ export class MessageReader {
       const take = Math.min(this.#length - this.#bytesRead, end - position);
       if (this.#bytesRead === 0 && take === this.#length) {
         this.#prefixBytesRead = 0;
-        const message = partOf(bytes, position, take);
+        const message = viewOf(bytes, position, take);
         position += take;
         if (!sink.receiveMessage(message, this.#flag)) return position;
         continue;

@@ -8,7 +8,7 @@ import type { HeaderList } from "../http2/hpack-decoder.ts";
 const noMetadata: readonly HeaderField[] = [];
 
 /** Reused for the next request, so callers must copy the fields that they keep. */
-export class RequestHead {
+export class RequestHeaders {
   /** False if the request is malformed (RFC 9113 section 8.1.1); the stream is then reset with PROTOCOL_ERROR. */
   valid = false;
   method = "";

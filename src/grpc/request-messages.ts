@@ -3,7 +3,7 @@
  * requests, and deferral when the connection's input budget is spent. The state is kept in the call, so that a request
  * allocates no further object.
  */
-import { copyBytes, partOf } from "../base/bytes.ts";
+import { copyBytes, viewOf } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -55,7 +55,7 @@ export function receiveData(
     // Fast path: the frame holds exactly one uncompressed message.
     if (call.reader === undefined && length >= 0 && isWholeMessage(bytes, start, length)) {
       if (length > call.connection.maxReceiveBytes) call.messageTooLarge(length);
-      else receiveMessage(call, partOf(bytes, start + prefixSize, length), 0);
+      else receiveMessage(call, viewOf(bytes, start + prefixSize, length), 0);
     } else if (end > start) {
       reassemble(call, bytes, start, end);
     }

@@ -104,7 +104,7 @@ export class ResponseBlocks {
   }
 
   /** The headers of a non-gRPC response. @param fields - lowercase names and byte-string values. */
-  pageHeaders(status: number, fields: readonly HeaderPair[]): Uint8Array {
+  httpHeaders(status: number, fields: readonly HeaderPair[]): Uint8Array {
     const block = literal(statusIndex, String(status), plainIndexed);
     for (const [name, value] of fields) block.push(...literal(name, value, plainIndexed));
     return this.#prefixed(block);

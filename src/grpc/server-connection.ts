@@ -22,7 +22,7 @@ import type {
 import type { DeadlineQueue } from "./deadline-queue.ts";
 import type { HttpStreams } from "./http-streams.ts";
 import { PingPolicy } from "./ping-policy.ts";
-import { RequestHead, contentSubtype } from "./request-head.ts";
+import { RequestHeaders, contentSubtype } from "./request-head.ts";
 import { type HttpStatus, ResponseBlocks } from "./response-blocks.ts";
 import type { CallStart, ServerCall } from "./server-call.ts";
 import { encodeMessage } from "./status.ts";
@@ -39,9 +39,9 @@ export type Route =
 /** The protocols that a connection serves. */
 export interface ConnectionService {
   /** Handles non-gRPC requests. Without a `ConnectionService` they are rejected as grpc-go does. */
-  readonly pages: HttpStreams;
+  readonly httpStreams: HttpStreams;
   /** If false, gRPC requests are also passed to the HTTP handlers, which have no route for them. */
-  readonly takesCalls: boolean;
+  readonly servesGrpc: boolean;
 }
 
 /** What the connections of one server share. */
@@ -91,7 +91,7 @@ export class ServerConnection implements SessionOwner {
   refusesStreams = false;
   readonly #shared: ServerShared;
   readonly #pings: PingPolicy;
-  readonly #headers = new RequestHead();
+  readonly #headers = new RequestHeaders();
   readonly #service: ConnectionService | undefined;
   /** Monotonic time of the unacknowledged keepalive ping; 0 = none. */
   #pingSentMs = 0;
@@ -131,7 +131,7 @@ export class ServerConnection implements SessionOwner {
     this.#shared.sentBytes += size;
   }
 
-  watchDeadline(call: ServerCall): void {
+  trackDeadline(call: ServerCall): void {
     this.deadlines.add(call, this.session.now);
   }
 
@@ -147,9 +147,9 @@ export class ServerConnection implements SessionOwner {
     }
     if (
       this.#service !== undefined &&
-      !(this.#service.takesCalls && headers.contentType.includes("application/grpc"))
+      !(this.#service.servesGrpc && headers.contentType.includes("application/grpc"))
     ) {
-      this.#openHttpStream(this.#service.pages, id, list, end);
+      this.#openHttpStream(this.#service.httpStreams, id, list, end);
       return;
     }
     const subtype = headers.contentType === "application/grpc" ? "" : contentSubtype(headers.contentType);
@@ -191,7 +191,7 @@ export class ServerConnection implements SessionOwner {
       this.#reject(id, end, 200, subtype, Code.Unimplemented, text);
       return;
     }
-    this.#shared.sending.askedMs = session.now;
+    this.#shared.sending.lastRequestMs = session.now;
     const { stats: method } = route;
     const { metadata } = headers;
     const start = { connection: this, id, receivedEnd: end, method, metadata, subtype, isGzip, deadlineMs };
@@ -204,18 +204,18 @@ export class ServerConnection implements SessionOwner {
       case "unary":
         call = new UnaryServerCall(start, route.handler);
         this.session.register(call);
-        if (start.deadlineMs !== 0) this.watchDeadline(call);
+        if (start.deadlineMs !== 0) this.trackDeadline(call);
         break;
       case "server_stream":
         call = new ServerStreamServerCall(start, route.handler);
         this.session.register(call);
-        if (start.deadlineMs !== 0) this.watchDeadline(call);
+        if (start.deadlineMs !== 0) this.trackDeadline(call);
         break;
       case "bidi_stream": {
         const bidi = new BidiServerCall(start, route.handler);
         call = bidi;
         this.session.register(bidi);
-        if (start.deadlineMs !== 0) this.watchDeadline(bidi);
+        if (start.deadlineMs !== 0) this.trackDeadline(bidi);
         bidi.open();
         break;
       }
@@ -238,7 +238,7 @@ export class ServerConnection implements SessionOwner {
       list,
       clock,
       sendHeaders: (status, fields) => {
-        const block = this.blocks.pageHeaders(status, fields);
+        const block = this.blocks.httpHeaders(status, fields);
         session.sendHeaders(id, block, 0, block.length, false);
       },
     });
@@ -279,7 +279,7 @@ export class ServerConnection implements SessionOwner {
     // The server initiates no streams, and the client closes the connection when its calls are done.
   }
 
-  streamsGone(session: Http2Session): void {
+  lastStreamClosed(session: Http2Session): void {
     if (this.#drain === "last") session.finishConnection();
   }
 

@@ -57,8 +57,8 @@ test("a unary handler responds through respond or respondWith", async () => {
 test("messages larger than the windows and the frame size arrive intact, however the input is split", async () => {
   const { clock, server, near, far, connect } = setup();
   server.unary("/t.S/Echo", (call, request) => call.respond(new Uint8Array(request)));
-  near.pieceBytes = 777;
-  far.pieceBytes = 1009;
+  near.chunkBytes = 777;
+  far.chunkBytes = 1009;
   const client = connect();
   const request = new Uint8Array(1_500_000).map((_, index) => index * 31);
   const response = await outcome(clock, client.unary("/t.S/Echo", request));
@@ -404,7 +404,7 @@ test("the client queues calls above the server's stream limit", async () => {
   let peak = 0;
   server.unary("/t.S/Echo", (call) => {
     peak = Math.max(peak, ++running);
-    clock.nextTurn(() => {
+    clock.nextIteration(() => {
       running--;
       call.respond(bytes("ok"));
     });

@@ -112,7 +112,7 @@ export class GrpcServer {
       inputBudget: new InputBudget(options.clock),
       pool: new BufferPool(),
       flushQueue: new FlushQueue(),
-      sending: { budget: this.budget, askedMs: -Infinity },
+      sending: { budget: this.budget, lastRequestMs: -Infinity },
       deadlines: new DeadlineQueue(options.clock),
       routes: this.#routes,
       services: this.#services,

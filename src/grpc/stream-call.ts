@@ -29,8 +29,8 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     return this.queuedBytes;
   }
 
-  get isCrowded(): boolean {
-    return this.session.scheduler.backlog.isCrowded;
+  get isBacklogged(): boolean {
+    return this.session.scheduler.backlog.isAboveHighWater;
   }
 
   onMessage(callback: (message: Uint8Array) => void): void {
@@ -93,14 +93,14 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
     return this.#afterEnqueue();
   }
 
-  beginPieces(size: number): void {
+  beginChunks(size: number): void {
     if (this.isSettled || this.rejectTooLarge(size)) return;
     this.countSent(size);
     this.queuePrefix(size);
     this.missingBytes = size;
   }
 
-  sendPiece(chunk: Uint8Array): boolean {
+  sendChunk(chunk: Uint8Array): boolean {
     if (this.isSettled) return true;
     assert(chunk.length <= this.missingBytes, "chunks do not exceed the announced size");
     this.missingBytes -= chunk.length;

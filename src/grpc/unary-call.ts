@@ -2,7 +2,7 @@
 import { assert } from "../base/assert.ts";
 import { Code } from "../wire/errors.ts";
 import { ErrorCode } from "../http2/error-code.ts";
-import type { PieceReader, UnaryCall, UnaryHandler } from "./calls.ts";
+import type { ChunkReader, UnaryCall, UnaryHandler } from "./calls.ts";
 import { prefixSize, writePrefix } from "./message-reader.ts";
 import { type CallStart, ServerCall } from "./server-call.ts";
 
@@ -11,7 +11,7 @@ const chunkBytes = 64 * 1024;
 
 /** A response that is produced in chunks. */
 interface ChunkSource {
-  readonly next: PieceReader;
+  readonly next: ChunkReader;
   readonly done: () => void;
   remainingBytes: number;
   isWaiting: boolean;
@@ -84,7 +84,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     this.#completeResponse(size);
   }
 
-  respondChunked(size: number, next: PieceReader, done: () => void): void {
+  respondChunked(size: number, next: ChunkReader, done: () => void): void {
     if (this.isSettled || this.rejectTooLarge(size)) {
       done();
       return;

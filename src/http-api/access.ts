@@ -14,12 +14,12 @@ export interface AccessRules {
   /** `*` or an empty list allows every host. */
   readonly hostWhitelist: readonly string[];
   /** Called when a request's Host is not on the whitelist. */
-  readonly onRefusedHost?: (host: string) => void;
+  readonly onRejectedHost?: (host: string) => void;
   /**
    * The gateway's path prefix, while gRPC treats certificate common names as user names. The gateway does not, so a
    * caller with such a certificate gets an error instead of being served anonymously.
    */
-  readonly namelessPath?: () => string | undefined;
+  readonly commonNameRejectedPath?: () => string | undefined;
 }
 
 /** Inputs of the rules in addition to the request. */
@@ -31,7 +31,7 @@ export interface AccessSubject {
 }
 
 /** Sets the CORS headers and responds to requests that need no handler. @returns true if it responded. */
-export function answeredByRules(
+export function applyAccessRules(
   rules: AccessRules,
   request: HandlerRequest,
   response: HandlerResponse,
@@ -41,12 +41,12 @@ export function answeredByRules(
     const host = hostName(request.headers.host ?? "");
     const allHosts = rules.hostWhitelist.length === 0 || rules.hostWhitelist.includes("*");
     if (!allHosts && !rules.hostWhitelist.includes(host)) {
-      rules.onRefusedHost?.(host);
+      rules.onRejectedHost?.(host);
       sendError(response, 421, unrecognisedHost(host));
       return true;
     }
   } else if (tls.verified && (tls.commonName ?? "") !== "") {
-    const gatewayPath = rules.namelessPath?.();
+    const gatewayPath = rules.commonNameRejectedPath?.();
     if (gatewayPath !== undefined && path?.startsWith(gatewayPath) === true) {
       sendError(response, 400, commonNameIgnored);
       return true;

@@ -17,7 +17,7 @@ async function start(): Promise<number> {
       sendText(response, `${request.method} ${url.pathname} ${String(request.headers["x-a"])} ${body}`),
     );
   };
-  const http = new HttpServer({ clock: new NodeClock(), pages: new Map(), prefixes: [["/", echo]] });
+  const http = new HttpServer({ clock: new NodeClock(), handlers: new Map(), prefixes: [["/", echo]] });
   const listener = createServer((socket) =>
     socket.once("data", (chunk) => {
       socket.pause();

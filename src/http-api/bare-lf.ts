@@ -20,7 +20,7 @@ const carriageReturn = 0x0d;
  * @param firstBytes - the bytes read so far; they are retained.
  * @param ready - called when the bytes have been pushed back.
  */
-export function completeHead(socket: Duplex, firstBytes: Uint8Array, ready: () => void): void {
+export function normalizeLineEndings(socket: Duplex, firstBytes: Uint8Array, ready: () => void): void {
   let read = firstBytes;
   const pushBack = (bytes: Uint8Array): void => {
     socket.unshift(bytes);

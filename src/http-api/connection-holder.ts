@@ -9,7 +9,7 @@ import type { Address } from "../platform/address.ts";
 import type { HandlerResponse } from "./handler.ts";
 
 /** Maximum size of a request's headers; Go's default. */
-export const headBytesMax = 1024 * 1024;
+export const headerBytesMax = 1024 * 1024;
 /** Estimated memory of the objects of one pipelined request. */
 const pipelinedRequestBytes = 4096;
 /** Smaller headers are not charged; they are part of the fixed cost of any open request. */
@@ -43,14 +43,14 @@ export class ConnectionHolder implements Holder {
   }
 
   /** Bytes received of the next request's headers. */
-  get partialHeadBytes(): number {
+  get partialHeaderBytes(): number {
     if (this.responses.size > 0 || this.idleAtBytes === undefined) return 0;
     // Any excess is the body of a completed request, which is discarded.
-    return Math.min((this.#socket.bytesRead ?? 0) - this.idleAtBytes, headBytesMax);
+    return Math.min((this.#socket.bytesRead ?? 0) - this.idleAtBytes, headerBytesMax);
   }
 
   get heldBytes(): number {
-    let bytes = this.partialHeadBytes;
+    let bytes = this.partialHeaderBytes;
     for (const [response, requestBytes] of this.responses) {
       bytes += requestBytes + (response.isCharged === true ? 0 : response.writableLength);
     }

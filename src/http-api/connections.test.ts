@@ -41,7 +41,7 @@ let listener: Server;
 
 beforeEach(async () => {
   scheduler = new Scheduler();
-  http = new HttpServer({ clock: new VirtualClock(scheduler), pages: handlers });
+  http = new HttpServer({ clock: new VirtualClock(scheduler), handlers });
   listener = createServer().listen(0, "127.0.0.1");
   await once(listener, "listening");
 });

@@ -70,7 +70,7 @@ export class HttpConnections {
   }
 
   /** Called when a request's headers are complete. @param serve - calls the request's handler. */
-  began({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
+  onRequest({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
     const state = this.#states.get(socket);
     if (state === undefined || socket.destroyed) return;
     const { holder } = state;
@@ -91,7 +91,7 @@ export class HttpConnections {
   }
 
   /** The socket was upgraded to another protocol. Only {@link destroy} closes it. */
-  handedOver(socket: CountingSocket): void {
+  onUpgrade(socket: CountingSocket): void {
     const state = this.#states.get(socket);
     if (state === undefined) return;
     state.awaitingSinceMs = undefined;
@@ -131,7 +131,7 @@ export class HttpConnections {
       if (isBusy(state)) {
         if (transferredBytes > state.checkedBytes) state.slot?.touch();
       } else if (state.awaitingSinceMs === undefined) {
-        if (state.holder.partialHeadBytes > 0) state.awaitingSinceMs = nowMs;
+        if (state.holder.partialHeaderBytes > 0) state.awaitingSinceMs = nowMs;
       } else if (nowMs - state.awaitingSinceMs > this.#headerTimeoutMs) {
         socket.destroy();
       }

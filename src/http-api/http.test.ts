@@ -64,7 +64,7 @@ async function start({
   );
   const http = new HttpServer({
     clock: new NodeClock(),
-    pages: handlers,
+    handlers,
     access,
     prefixes: [["/v3/", echo]],
     ...(upgrades === undefined ? {} : { upgrades }),

@@ -34,7 +34,7 @@ export function notFound(response: HandlerResponse): void {
 }
 
 /** Go's response to an HTTP/1.1 request without a Host header. */
-export function refuseWithoutHost(response: HandlerResponse): void {
+export function rejectMissingHost(response: HandlerResponse): void {
   const text = "400 Bad Request: missing required Host header";
   send(response, 400, text, { "Content-Type": plainText, Connection: "close" });
 }

@@ -8,12 +8,12 @@ import { normalizeUrlPath } from "../base/url-path.ts";
 import type { ClientBudget } from "../http2/client-budget.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Connection, TlsIdentity } from "../platform/network.ts";
-import { answeredByRules, type AccessRules } from "./access.ts";
-import { headBytesMax } from "./connection-holder.ts";
+import { applyAccessRules, type AccessRules } from "./access.ts";
+import { headerBytesMax } from "./connection-holder.ts";
 import { HttpConnections } from "./connections.ts";
-import { completeHead } from "./bare-lf.ts";
+import { normalizeLineEndings } from "./bare-lf.ts";
 import type { Handler, HandlerRequest, HandlerResponse } from "./handler.ts";
-import { notFound, redirect, refuseWithoutHost, sendError } from "./responses.ts";
+import { notFound, redirect, rejectMissingHost, sendError } from "./responses.ts";
 
 /** From the first byte of a request to the end of its headers: etcd's `ReadHeaderTimeout`. */
 const headerTimeoutMs = 5 * 60_000;
@@ -26,16 +26,16 @@ const currentPrefix = "/v3/";
 export type Upgrade = (request: IncomingMessage, socket: Duplex, head: Uint8Array, url: URL) => void;
 
 /** The routes of a server. */
-export interface Site {
+export interface Routes {
   /** Exact paths. */
-  readonly pages: ReadonlyMap<string, Handler>;
+  readonly handlers: ReadonlyMap<string, Handler>;
   /** Tried in order if no exact path matches. A prefix ends with `/`. */
   readonly prefixes?: readonly (readonly [string, Handler])[];
   /** WebSocket handlers by prefix. An upgrade to another protocol or on another path is served as an ordinary request. */
   readonly upgrades?: readonly (readonly [string, Upgrade])[];
 }
 
-export interface HttpServerOptions extends Site {
+export interface HttpServerOptions extends Routes {
   readonly clock: Clock;
   /** If true, {@link HttpServer.setRoutes} will add routes, and requests for unknown paths wait for them. Default false. */
   readonly isOpening?: boolean;
@@ -50,7 +50,7 @@ export class HttpServer {
   readonly #server: Server;
   readonly #clock: Clock;
   readonly #access: AccessRules | undefined;
-  #routes: Site;
+  #routes: Routes;
   #isOpening: boolean;
   /** Requests for routes that do not exist yet, by connection, each with the function that serves it. */
   readonly #waiting = new Map<HandlerResponse | Duplex, () => void>();
@@ -64,7 +64,7 @@ export class HttpServer {
     this.#connections = new HttpConnections(options.clock, headerTimeoutMs);
     this.#clock = options.clock;
     const settings = {
-      maxHeaderSize: headBytesMax,
+      maxHeaderSize: headerBytesMax,
       keepAliveTimeout: 0,
       requireHostHeader: false,
       // Node.js 26 consumes the body of a request that it upgrades, so such a request could not be parsed again.
@@ -72,9 +72,9 @@ export class HttpServer {
         this.#server.listenerCount("upgrade") > 0 && isWebSocket(request),
     };
     this.#server = createServer(settings, (request, response) => {
-      this.#connections.began(request, response, () => {
+      this.#connections.onRequest(request, response, () => {
         this.#setDate(response);
-        if (request.httpVersion === "1.1" && request.headers.host === undefined) refuseWithoutHost(response);
+        if (request.httpVersion === "1.1" && request.headers.host === undefined) rejectMissingHost(response);
         else this.serve(request, response, this.#identities.get(request.socket));
       });
     });
@@ -86,7 +86,7 @@ export class HttpServer {
   }
 
   /** Replaces the routes. @param routes.isOpening - more routes will follow. */
-  show({ isOpening = false, ...routes }: Site & { readonly isOpening?: boolean }): void {
+  setRoutes({ isOpening = false, ...routes }: Routes & { readonly isOpening?: boolean }): void {
     this.#routes = routes;
     this.#isOpening = isOpening;
     const waiting = [...this.#waiting.values()];
@@ -100,8 +100,8 @@ export class HttpServer {
   }
 
   /** Whether there is a handler for this exact path. @param target - path and query. */
-  hasPage(target: string): boolean {
-    return this.#routes.pages.has(target.replace(/[?#].*$/s, ""));
+  hasHandler(target: string): boolean {
+    return this.#routes.handlers.has(target.replace(/[?#].*$/s, ""));
   }
 
   /**
@@ -118,7 +118,7 @@ export class HttpServer {
       this.#server.emit("connection", socket);
       return;
     }
-    completeHead(socket, firstBytes, () => {
+    normalizeLineEndings(socket, firstBytes, () => {
       this.#server.emit("connection", socket);
       socket.resume();
     });
@@ -126,13 +126,13 @@ export class HttpServer {
 
   /** Serves one request of any HTTP version. @param tls - the client's TLS identity; undefined without TLS. */
   serve(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
-    const { pages, prefixes = [] } = this.#routes;
+    const { handlers, prefixes = [] } = this.#routes;
     const access = this.#access;
     const url = this.#urlOf(request);
-    if (access !== undefined && answeredByRules(access, request, response, { tls, path: url?.pathname })) return;
+    if (access !== undefined && applyAccessRules(access, request, response, { tls, path: url?.pathname })) return;
     if (url === undefined) return notFound(response);
     const path = normalizeUrlPath(rawPath(request, url));
-    const handler = pages.get(path) ?? prefixes.find(([prefix]) => path.startsWith(prefix))?.[1];
+    const handler = handlers.get(path) ?? prefixes.find(([prefix]) => path.startsWith(prefix))?.[1];
     if (prefixes.some(([prefix]) => prefix === `${path}/`)) redirect(request, response, `${path}/${url.search}`);
     else if (path !== rawPath(request, url)) redirect(request, response, path + url.search);
     else if (handler !== undefined) handler(request, response, url);
@@ -163,7 +163,7 @@ export class HttpServer {
 
   /** Passes a WebSocket to the handler for its path. As in Go, other upgrade offers (h2c) are ignored. */
   #upgrade(request: IncomingMessage, socket: Duplex, head: Uint8Array): void {
-    this.#connections.handedOver(socket);
+    this.#connections.onUpgrade(socket);
     const url = this.#urlOf(request);
     // Node.js 20 has no `shouldUpgradeCallback`.
     if (!isWebSocket(request)) return this.#serveWithoutUpgrade(request, socket, head);
@@ -207,7 +207,7 @@ export class HttpServer {
     const bare = socket as Parameters<ServerResponse["assignSocket"]>[0];
     response.assignSocket(bare);
     response.once("finish", () => socket.end());
-    if (answeredByRules(access, request, response, { tls: this.#identities.get(socket), path: url.pathname }))
+    if (applyAccessRules(access, request, response, { tls: this.#identities.get(socket), path: url.pathname }))
       return true;
     response.detachSocket(bare);
     return false;

@@ -166,7 +166,7 @@ function hexDigit(byte: number): number {
 }
 
 /** Longest chunk-size line that {@link writeChunkHeader} writes: eight hex digits and CRLF. */
-export const chunkHeadBytes = 10;
+export const chunkHeaderBytes = 10;
 /** The CRLF after a chunk's data. */
 export const chunkTailBytes = 2;
 /** Ends a chunked body. */
@@ -177,7 +177,7 @@ export const lastChunk: Uint8Array = Buffer.from("0\r\n\r\n", "latin1");
  *
  * @returns the start of the line, at least `end - chunkHeaderBytes`.
  */
-export function writeChunkHead(size: number, target: Uint8Array, end: number): number {
+export function writeChunkHeader(size: number, target: Uint8Array, end: number): number {
   target[--end] = newline;
   target[--end] = carriageReturn;
   do {

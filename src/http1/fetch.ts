@@ -1,6 +1,6 @@
 /** Sends a request and buffers its whole response. */
 import { joinBytes } from "../base/bytes.ts";
-import { reusedAnswerMs } from "./limits.ts";
+import { reusedResponseTimeoutMs } from "./limits.ts";
 import type { HttpDialer, HttpRequest } from "./client.ts";
 import { HttpSyntaxError, type ResponseHead } from "./head.ts";
 
@@ -49,7 +49,9 @@ export function fetchWhole(dialer: HttpDialer, request: HttpRequest, limits: Fet
         else reject(error);
       },
     });
-    const timeoutMs = exchange.isReused ? Math.min(limits.timeoutMs ?? Infinity, reusedAnswerMs) : limits.timeoutMs;
+    const timeoutMs = exchange.isReused
+      ? Math.min(limits.timeoutMs ?? Infinity, reusedResponseTimeoutMs)
+      : limits.timeoutMs;
     if (timeoutMs !== undefined) exchange.expireIn(timeoutMs, "context deadline exceeded");
   });
 }

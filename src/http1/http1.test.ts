@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { headBytesMax } from "./limits.ts";
-import { BodyReader, requestFraming, responseFraming, writeChunkHead, writeChunkTail, type Framing } from "./body.ts";
+import { BodyReader, requestFraming, responseFraming, writeChunkHeader, writeChunkTail, type Framing } from "./body.ts";
 import { HeadReader, HttpSyntaxError } from "./head.ts";
 
 function bytesOf(text: string): Uint8Array {
@@ -99,7 +99,7 @@ test("chunked encoding round-trips however the input is split", () => {
       const chunks = texts.map((text) => {
         const buffer = new Uint8Array(10 + text.length + 2);
         buffer.set(bytesOf(text), 10);
-        const start = writeChunkHead(text.length, buffer, 10);
+        const start = writeChunkHeader(text.length, buffer, 10);
         return buffer.subarray(start, writeChunkTail(buffer, 10 + text.length));
       });
       const bytes = new Uint8Array(Buffer.concat([...chunks, bytesOf("0\r\n\r\n"), bytesOf("NEXT")]));

@@ -6,7 +6,7 @@ export const connectionTimeoutMs = 5000;
  * Response timeout on a reused connection, whose remote end may have vanished silently. Leaders respond in
  * milliseconds.
  */
-export const reusedAnswerMs = 1000;
+export const reusedResponseTimeoutMs = 1000;
 /** Maximum size of a message's start line and header fields. Go allows 1 MiB; peers send less than 1 KiB. */
 export const headBytesMax = 64 << 10;
 /** Time from the first byte of a request to the end of its headers. etcd: five minutes for the whole request. */

@@ -123,7 +123,7 @@ export class Http1Connection {
     this.#exchange = undefined;
     this.#lastActivityMs = this.#clock.monotonic();
     if (!keepAlive) return this.#end();
-    if (this.#pipelined.length > 0) this.#clock.nextTurn(this.#handlePipelined); // not reentrantly from the handler's call to respond
+    if (this.#pipelined.length > 0) this.#clock.nextIteration(this.#handlePipelined); // not reentrantly from the handler's call to respond
   }
 
   readonly #handlePipelined = (): void => {
@@ -207,7 +207,7 @@ export class Exchange {
   /** With its `?`; empty without one. */
   readonly query: string;
   /** HTTP/1.0, which has no chunked encoding and no persistent connections. */
-  readonly isOld: boolean;
+  readonly isHttp10: boolean;
   isPaused = false;
   readonly #head: RequestHead;
   readonly #reader: BodyReader;
@@ -223,7 +223,7 @@ export class Exchange {
     const [path, query] = splitTarget(head.target);
     this.path = path;
     this.query = query;
-    this.isOld = head.minor === 0;
+    this.isHttp10 = head.minor === 0;
     this.#reader = reader;
     this.#connection = connection;
     this.#owner = owner;
@@ -268,7 +268,7 @@ export class Exchange {
     if (this.#hasResponded || this.#aborted !== undefined) return;
     this.#hasResponded = true;
     // If the request body has not been read completely, the connection is closed.
-    const keepAlive = this.#reader.done && !this.isOld && this.field("connection")?.toLowerCase() !== "close";
+    const keepAlive = this.#reader.done && !this.isHttp10 && this.field("connection")?.toLowerCase() !== "close";
     const all: (readonly [string, string])[] = [...fields, ["Date", this.#owner.date()]];
     if (status !== 204) all.push(["Content-Length", String(body.length)]);
     if (!keepAlive) all.push(["Connection", "close"]);

@@ -69,7 +69,7 @@ const reserveBytes = 16 * 1024;
 const backlogBytesMax = 1024 * 1024;
 const backpressureBacklogBytesMax = 64 * 1024;
 /** A chunk of at least this size is charged once, however many queues contain it. */
-export const sharedPieceBytesMin = 4096;
+export const sharedChunkBytesMin = 4096;
 /** The heap size of an empty chunk. */
 const chunkBytesMin = 128;
 
@@ -115,7 +115,7 @@ export class ClientBudget {
 
   /** Charges a queued chunk until {@link release}. Its holder must then be passed to {@link update}. */
   retain(chunk: Uint8Array): void {
-    if (chunk.length >= sharedPieceBytesMin) {
+    if (chunk.length >= sharedChunkBytesMin) {
       const references = this.#references.get(chunk) ?? 0;
       this.#references.set(chunk, references + 1);
       if (references > 0) return;
@@ -124,7 +124,7 @@ export class ClientBudget {
   }
 
   release(chunk: Uint8Array): void {
-    if (chunk.length >= sharedPieceBytesMin) {
+    if (chunk.length >= sharedChunkBytesMin) {
       const references = this.#references.get(chunk)!;
       if (references > 1) return void this.#references.set(chunk, references - 1);
       this.#references.delete(chunk);

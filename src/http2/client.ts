@@ -65,7 +65,7 @@ export class Http2Client implements SessionOwner {
   }
 
   /** The server's SETTINGS_MAX_CONCURRENT_STREAMS allows another stream. */
-  get hasRoom(): boolean {
+  get canOpenStream(): boolean {
     return this.session.streamCount < this.session.peer.maxConcurrentStreams;
   }
 
@@ -111,7 +111,7 @@ export class Http2Client implements SessionOwner {
     if (session.streamCount === 0) session.finishConnection();
   }
 
-  streamsGone(session: Http2Session): void {
+  lastStreamClosed(session: Http2Session): void {
     if (this.#goingAway) session.finishConnection();
   }
 

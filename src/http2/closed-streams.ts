@@ -16,7 +16,7 @@ export class ClosedStreams {
     this.#next = (this.#next + 1) % capacity;
   }
 
-  wasResetByUs(id: number): boolean {
+  wasResetLocally(id: number): boolean {
     return this.#ring.includes(-id);
   }
 

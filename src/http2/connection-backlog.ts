@@ -33,7 +33,7 @@ export class ConnectionBacklog {
   }
 
   /** While true, unsynced watch streams wait. They stop earlier than reads, so that catching up does not delay reads. */
-  get isCrowded(): boolean {
+  get isAboveHighWater(): boolean {
     return this.bytes > this.#highWaterBytes;
   }
 

@@ -79,7 +79,7 @@ export class FrameReader {
     if (partial.length === frameSize) {
       const frame = partial.take();
       this.#sink.frame(frame, 0, frameSize);
-      partial.back(frame);
+      partial.recycle(frame);
     }
     return position;
   }

@@ -21,7 +21,7 @@ const prioritySize = 5;
 const debugBytesMax = 1024;
 
 export class FrameReceiver implements FrameSink {
-  readonly meters: FrameRateLimits;
+  readonly rateLimits: FrameRateLimits;
   /** The peer's first SETTINGS frame has arrived. */
   settingsSeen = false;
   readonly #session: Http2Session;
@@ -44,7 +44,7 @@ export class FrameReceiver implements FrameSink {
     this.#owner = owner;
     this.#limits = limits;
     this.#isServer = isServer;
-    this.meters = new FrameRateLimits(limits);
+    this.rateLimits = new FrameRateLimits(limits);
     this.#decoder = new HpackDecoder({ maxListSize: limits.maxHeaderListSize });
     this.#block = new HeaderBlock(limits);
   }
@@ -109,7 +109,7 @@ export class FrameReceiver implements FrameSink {
         break;
       default:
         // Unknown frame types are ignored (RFC 9113 section 4.1), but rate-limited.
-        this.meters.idleFrame(this.#session.now, "too many unknown frames");
+        this.rateLimits.idleFrame(this.#session.now, "too many unknown frames");
     }
   }
 
@@ -127,7 +127,7 @@ export class FrameReceiver implements FrameSink {
       to = end - padding;
     }
     const endStream = (flags & Flag.endStream) !== 0;
-    if (from === to && !endStream) this.meters.emptyData(session.now);
+    if (from === to && !endStream) this.rateLimits.emptyData(session.now);
     const stream = this.#streams.open.get(id);
     if (stream === undefined) {
       this.#dataWithoutStream(id);
@@ -219,7 +219,7 @@ export class FrameReceiver implements FrameSink {
     // Decode even if the stream will be refused, to keep the HPACK dynamic table synchronized.
     const list = this.#decoder.decode(bytes, start, end);
     if (list.truncated) {
-      this.meters.oversizedHeaders(this.#session.now, this.#decoder.listSize / this.#limits.maxHeaderListSize);
+      this.rateLimits.oversizedHeaders(this.#session.now, this.#decoder.listSize / this.#limits.maxHeaderListSize);
     }
     const selfDependent = this.#blockSelfDependent;
     this.#blockSelfDependent = false;
@@ -249,12 +249,12 @@ export class FrameReceiver implements FrameSink {
     const streams = this.#streams;
     const session = this.#session;
     if (id % 2 === 0) throw protocolError("even stream identifier");
-    if (id <= streams.lastOfPeer) {
-      if (streams.closed.wasResetByUs(id)) return; // trailers that were in flight when the stream was reset
+    if (id <= streams.lastPeerId) {
+      if (streams.closed.wasResetLocally(id)) return; // trailers that were in flight when the stream was reset
       const code = streams.closed.wasClosed(id) ? ErrorCode.streamClosed : ErrorCode.protocolError;
       throw new ConnectionError(code, "HEADERS on a closed stream");
     }
-    streams.lastOfPeer = id;
+    streams.lastPeerId = id;
     streams.openedCount++;
     if (id > streams.acceptUpTo) return;
     const { maxConcurrentStreams, refuseAboveQueuedBytes } = this.#limits;
@@ -270,7 +270,7 @@ export class FrameReceiver implements FrameSink {
   #priority(bytes: Uint8Array, start: number, end: number, id: number): void {
     if (id === 0) throw protocolError("PRIORITY on stream 0");
     const session = this.#session;
-    this.meters.idleFrame(session.now, "too many PRIORITY frames");
+    this.rateLimits.idleFrame(session.now, "too many PRIORITY frames");
     if (end - start !== prioritySize) session.streamError(id, ErrorCode.frameSizeError);
     else if (readUint31(bytes, start) === id) session.streamError(id, ErrorCode.protocolError);
   }
@@ -278,7 +278,7 @@ export class FrameReceiver implements FrameSink {
   #resetStream(bytes: Uint8Array, start: number, end: number, id: number): void {
     if (end - start !== 4) throw sizeError("RST_STREAM of a wrong size");
     if (id === 0 || this.#streams.isIdle(id)) throw protocolError("RST_STREAM on an idle stream");
-    this.meters.resetReceived(this.#session.now, this.#streams.openedCount);
+    this.rateLimits.resetReceived(this.#session.now, this.#streams.openedCount);
     const stream = this.#streams.open.get(id);
     if (stream === undefined) return;
     const code = readUint32(bytes, start) as ErrorCode;
@@ -293,8 +293,8 @@ export class FrameReceiver implements FrameSink {
       return;
     }
     const session = this.#session;
-    this.meters.settings(session.now);
-    const change = session.peer.take(bytes, start, end);
+    this.rateLimits.settings(session.now);
+    const change = session.peer.apply(bytes, start, end);
     if (change !== 0) this.#adjustWindows(change);
     this.settingsSeen = true;
     session.control.settingsAcknowledged();
@@ -309,7 +309,7 @@ export class FrameReceiver implements FrameSink {
         throw new ConnectionError(ErrorCode.flowControlError, "INITIAL_WINDOW_SIZE overflows a window");
       }
       stream.sendWindow += change;
-      this.#session.scheduler.line(stream);
+      this.#session.scheduler.schedule(stream);
     }
   }
 
@@ -321,7 +321,7 @@ export class FrameReceiver implements FrameSink {
       this.#owner.pongReceived(session, readUint32(bytes, start));
       return;
     }
-    this.meters.ping(session.now);
+    this.rateLimits.ping(session.now);
     session.control.pingAcknowledged(bytes, start);
     this.#owner.pingReceived(session);
   }
@@ -330,7 +330,7 @@ export class FrameReceiver implements FrameSink {
     if (id !== 0) throw protocolError("GOAWAY on a stream");
     if (end - start < 8) throw sizeError("GOAWAY too short");
     const session = this.#session;
-    this.meters.idleFrame(session.now, "too many GOAWAY frames");
+    this.rateLimits.idleFrame(session.now, "too many GOAWAY frames");
     const lastStream = readUint31(bytes, start);
     const debug = Buffer.from(bytes.subarray(start + 8, Math.min(end, start + 8 + debugBytesMax))).toString("latin1");
     if (!this.#isServer) {
@@ -347,7 +347,7 @@ export class FrameReceiver implements FrameSink {
     if (end - start !== 4) throw sizeError("WINDOW_UPDATE of a wrong size");
     const session = this.#session;
     const increment = readUint31(bytes, start);
-    this.meters.windowUpdate(session.now, session.framesSent);
+    this.rateLimits.windowUpdate(session.now, session.framesSent);
     if (id === 0) {
       if (increment === 0) throw protocolError("WINDOW_UPDATE of 0");
       session.sendWindow += increment;
@@ -363,7 +363,7 @@ export class FrameReceiver implements FrameSink {
         return;
       }
       stream.sendWindow += increment;
-      session.scheduler.line(stream);
+      session.scheduler.schedule(stream);
     }
     session.scheduler.run();
   }

@@ -35,7 +35,7 @@ export class InputBudget {
     // Under light load, one reset serves many iterations.
     if (this.#isResetScheduled || this.#spent < unitsPerIteration / 8) return;
     this.#isResetScheduled = true;
-    this.#clock.nextTurn(() => {
+    this.#clock.nextIteration(() => {
       this.#isResetScheduled = false;
       this.#spent = 0;
     });

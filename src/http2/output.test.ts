@@ -54,9 +54,9 @@ class CountingPool extends BufferPool {
     return super.take(isLarge);
   }
 
-  override give(buffer: Uint8Array): void {
+  override release(buffer: Uint8Array): void {
     this.lent--;
-    super.give(buffer);
+    super.release(buffer);
   }
 }
 

@@ -33,7 +33,7 @@ export class BufferPool {
       : (this.#small.pop() ?? Buffer.allocUnsafeSlow(smallBufferSize));
   }
 
-  give(buffer: Uint8Array): void {
+  release(buffer: Uint8Array): void {
     if (buffer.length === smallBufferSize) {
       if (this.#small.length < pooledSmallMax) this.#small.push(buffer);
     } else if (this.#large.length < pooledLargeMax) {
@@ -196,9 +196,9 @@ export class Output {
 
   /** Returns the buffers to the pool. The socket's write buffer must be empty. */
   #release(): void {
-    for (let buffer = this.#held.pop(); buffer !== undefined; buffer = this.#held.pop()) this.#pool.give(buffer);
+    for (let buffer = this.#held.pop(); buffer !== undefined; buffer = this.#held.pop()) this.#pool.release(buffer);
     if (this.bytes.length > 0 && this.position === this.#start) {
-      this.#pool.give(this.bytes);
+      this.#pool.release(this.bytes);
       this.bytes = emptyBytes;
       this.position = 0;
       this.#start = 0;

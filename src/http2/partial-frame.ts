@@ -49,7 +49,7 @@ export class PartialFrame {
   }
 
   /** Returns the buffer from {@link take} for reuse. */
-  back(bytes: Uint8Array): void {
+  recycle(bytes: Uint8Array): void {
     if (bytes.length > retainedBytesMax) releaseSpare(bytes);
     else if (this.length === 0) this.bytes = bytes;
   }

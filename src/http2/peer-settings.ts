@@ -26,7 +26,7 @@ export class PeerSettings {
    * frame can hold 2730 changes and each adjustment visits every stream.
    * @throws {ConnectionError} for sizes and values that RFC 9113 forbids.
    */
-  take(bytes: Uint8Array, start: number, end: number): number {
+  apply(bytes: Uint8Array, start: number, end: number): number {
     if ((end - start) % settingSize !== 0) {
       throw new ConnectionError(ErrorCode.frameSizeError, "SETTINGS of a wrong size");
     }

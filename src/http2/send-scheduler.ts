@@ -29,7 +29,7 @@ const compactAt = 1024;
 export interface SharedSending {
   readonly budget: ClientBudget;
   /** When the last request arrived, on the monotonic clock. */
-  askedMs: number;
+  lastRequestMs: number;
 }
 
 export class SendScheduler {
@@ -69,7 +69,7 @@ export class SendScheduler {
   }
 
   /** Updates the backlog, and adds the stream to the round-robin queue if it has data and an open window. */
-  line(stream: Http2Stream): void {
+  schedule(stream: Http2Stream): void {
     // A chunk stays in memory until all of it is sent, and a paced response holds the value from which it is cut.
     const heldBytes = stream.queuedBytes > 0 ? stream.heldBytes : 0;
     const bytes = stream.sendWindow > 0 ? stream.queuedBytes + stream.queueOffset + heldBytes : 0;
@@ -104,7 +104,7 @@ export class SendScheduler {
     this.#running = true;
     // Runs for every WINDOW_UPDATE, so the share must be tracked across runs.
     const startMs = this.#clock.monotonic();
-    const isShared = this.#shared !== undefined && startMs - this.#shared.askedMs < recentRequestMs;
+    const isShared = this.#shared !== undefined && startMs - this.#shared.lastRequestMs < recentRequestMs;
     const bytesMax = Math.min(iterationBytes, this.#slicer.meter.bytesPerStep);
     const share = isShared ? bytesMax - this.#sentBytes : bytesMax;
     let budget = share;
@@ -113,7 +113,7 @@ export class SendScheduler {
       stream.listed = false;
       if (!stream.closed) {
         budget -= this.#sendSlice(stream, Math.min(budget, sliceBytes));
-        this.line(stream);
+        this.schedule(stream);
       }
       if (this.#head > compactAt) {
         this.#ready.splice(0, this.#head);
@@ -142,7 +142,7 @@ export class SendScheduler {
   #runNextIteration(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    this.#clock.nextTurn(() => {
+    this.#clock.nextIteration(() => {
       this.#scheduled = false;
       this.#sentBytes = 0;
       this.#isOutOfTime = false;

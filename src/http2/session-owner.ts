@@ -23,7 +23,7 @@ export interface SessionOwner {
   settingsReceived(session: Http2Session): void;
   goAwayReceived(session: Http2Session, lastStreamId: number, code: number, debug: string): void;
   /** The last open stream closed. */
-  streamsGone(session: Http2Session): void;
+  lastStreamClosed(session: Http2Session): void;
   /**
    * Called exactly once, last, when the connection has closed. A client's streams have been aborted; a server's may be
    * aborted in later slices.

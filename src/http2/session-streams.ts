@@ -11,7 +11,7 @@ export class SessionStreams {
   readonly open = new StreamTable();
   readonly closed = new ClosedStreams();
   /** The highest stream identifier that the peer has opened. */
-  lastOfPeer = 0;
+  lastPeerId = 0;
   /** The number of streams that either side has opened so far. */
   openedCount = 0;
   /** The last stream identifier of the GOAWAY that was sent. Higher streams are ignored. */
@@ -39,8 +39,8 @@ export class SessionStreams {
   /** Whether the stream is in the "idle" state: it has not been opened. */
   isIdle(id: number): boolean {
     const isClientInitiated = id % 2 === 1;
-    if (this.#isServer) return isClientInitiated ? id > this.lastOfPeer : true;
-    return isClientInitiated ? id >= this.#nextId : id > this.lastOfPeer;
+    if (this.#isServer) return isClientInitiated ? id > this.lastPeerId : true;
+    return isClientInitiated ? id >= this.#nextId : id > this.lastPeerId;
   }
 
   /** @param reset - this endpoint reset the stream, so frames in flight for it are ignored. */

@@ -157,13 +157,13 @@ test.each<[string, ErrorCode, (peer: RawPeer) => Uint8Array[]]>([
   const replies = await peer.open(...frames(peer));
   expect(resetCodes(replies, 1)).toEqual([code]);
   expect(goAwayCode(replies)).toBeUndefined();
-  const after = await peer.say(peer.headers(9, "/t.S/Echo"), frame(data, 1, 9, message(Uint8Array.of(7))));
+  const after = await peer.send(peer.headers(9, "/t.S/Echo"), frame(data, 1, 9, message(Uint8Array.of(7))));
   expect(after.filter(({ type, id }) => type === data && id === 9).map(({ payload }) => payload[5])).toEqual([7]);
 });
 
 test("an invalid preface, or a first frame that is not SETTINGS, is a protocol error", async () => {
-  expect(goAwayCode(await new RawPeer().say(Buffer.from("GET / HTTP/1.1\r\n\r\n")))).toBe(ErrorCode.protocolError);
-  expect(goAwayCode(await new RawPeer().say(preface, frame(ping, 0, 0, pingPayload)))).toBe(ErrorCode.protocolError);
+  expect(goAwayCode(await new RawPeer().send(Buffer.from("GET / HTTP/1.1\r\n\r\n")))).toBe(ErrorCode.protocolError);
+  expect(goAwayCode(await new RawPeer().send(preface, frame(ping, 0, 0, pingPayload)))).toBe(ErrorCode.protocolError);
 });
 
 test("unknown frame types and settings are ignored; PING and SETTINGS are acknowledged", async () => {
@@ -182,7 +182,7 @@ test("unknown frame types and settings are ignored; PING and SETTINGS are acknow
 
 test("a request with padding and CONTINUATION frames is served when it arrives byte by byte", async () => {
   const peer = new RawPeer();
-  peer.near.pieceBytes = 1;
+  peer.near.chunkBytes = 1;
   const block = peer.headerBlock(requestFields("/t.S/Echo"));
   const replies = await peer.open(
     frame(headers, Flag.padded | Flag.priority, 1, [2, 0, 0, 0, 0, 16, ...block.subarray(0, 5), 0, 0]),
@@ -205,7 +205,7 @@ test("a request with padding and CONTINUATION frames is served when it arrives b
 
 test("a response respects a tiny stream window and advances with each WINDOW_UPDATE", async () => {
   const peer = new RawPeer();
-  await peer.say(preface, settings([4, 10]));
+  await peer.send(preface, settings([4, 10]));
   const payload = Uint8Array.from({ length: 25 }, (_, index) => index);
   const bodies: number[] = [];
   const collect = (frames: readonly { type: number; payload: Uint8Array }[]): number => {
@@ -213,12 +213,12 @@ test("a response respects a tiny stream window and advances with each WINDOW_UPD
     for (const part of parts) bodies.push(...part.payload);
     return parts.reduce((sum, part) => sum + part.payload.length, 0);
   };
-  expect(collect(await peer.say(peer.headers(1, "/t.S/Echo"), frame(data, 1, 1, message(payload))))).toBe(10);
-  expect(collect(await peer.say(frame(windowUpdate, 0, 1, uint32(1))))).toBe(1);
-  expect(collect(await peer.say(settings([4, 12])))).toBe(2); // the change applies to open streams
-  expect(collect(await peer.say(settings([4, 0])))).toBe(0); // the window is negative now
-  expect(collect(await peer.say(frame(windowUpdate, 0, 1, uint32(12))))).toBe(0);
-  const last = await peer.say(frame(windowUpdate, 0, 1, uint32(1000)));
+  expect(collect(await peer.send(peer.headers(1, "/t.S/Echo"), frame(data, 1, 1, message(payload))))).toBe(10);
+  expect(collect(await peer.send(frame(windowUpdate, 0, 1, uint32(1))))).toBe(1);
+  expect(collect(await peer.send(settings([4, 12])))).toBe(2); // the change applies to open streams
+  expect(collect(await peer.send(settings([4, 0])))).toBe(0); // the window is negative now
+  expect(collect(await peer.send(frame(windowUpdate, 0, 1, uint32(12))))).toBe(0);
+  const last = await peer.send(frame(windowUpdate, 0, 1, uint32(1000)));
   expect(collect(last)).toBe(17);
   expect(last.at(-1)).toMatchObject({ type: headers, flags: Flag.endHeaders | Flag.endStream });
   expect(bodies.slice(5)).toEqual([...payload]);
@@ -237,7 +237,7 @@ test("many responses share a small connection window without loss", async () => 
     for (const { id, payload } of received) sizes.set(id, (sizes.get(id) ?? 0) + payload.length);
     const total = received.reduce((sum, { payload }) => sum + payload.length, 0);
     if (total === 0) break;
-    frames = await peer.say(frame(windowUpdate, 0, 0, uint32(total)));
+    frames = await peer.send(frame(windowUpdate, 0, 0, uint32(total)));
   }
   expect([...sizes.values()]).toEqual(Array.from({ length: 20 }, () => 15_005));
 });
@@ -296,7 +296,7 @@ test.each<[string, (peer: RawPeer) => Uint8Array[]]>([
 test("any number of requests may be cancelled in one burst", async () => {
   const peer = new RawPeer({ limits: { resets: rate } });
   await peer.open(...many(200, (n) => peer.headers(2 * n + 1)));
-  const replies = await peer.say(...many(200, (n) => frame(resetStream, 0, 2 * n + 1, uint32(8))));
+  const replies = await peer.send(...many(200, (n) => frame(resetStream, 0, 2 * n + 1, uint32(8))));
   expect(goAwayCode(replies)).toBeUndefined();
 });
 
@@ -304,7 +304,7 @@ test("refused streams and their data in flight do not count against the client",
   const peer = new RawPeer({ maxConcurrentStreams: 1, limits: { resets: rate } });
   const ids = Array.from({ length: 300 }, (_, n) => 2 * n + 1);
   await peer.open(...ids.map((id) => peer.headers(id)));
-  const replies = await peer.say(...ids.slice(1).map((id) => frame(data, 1, id, message(new Uint8Array(1)))));
+  const replies = await peer.send(...ids.slice(1).map((id) => frame(data, 1, id, message(new Uint8Array(1)))));
   expect(replies).toEqual([]);
   expect(peer.far.destroyed).toBe(false);
 });
@@ -313,7 +313,7 @@ test("WINDOW_UPDATE frames that follow responses do not count as a flood", async
   const peer = new RawPeer({ limits: { idleFrames: { burst: 2, perSecond: 0 } } });
   await peer.open();
   for (let id = 1; id < 400; id += 2) {
-    const replies = await peer.say(
+    const replies = await peer.send(
       peer.headers(id, "/t.S/Echo"),
       frame(data, 1, id, message(new Uint8Array(10))),
       frame(windowUpdate, 0, 0, uint32(1)),
@@ -327,11 +327,11 @@ test("repeated initial window changes in one SETTINGS frame are applied to the s
   const peer = new RawPeer();
   await peer.open(...many(100, (n) => peer.headers(2 * n + 1)));
   // Each change alone is legal, and undone by the next.
-  const replies = await peer.say(
+  const replies = await peer.send(
     settings(...many(2000, () => uint32(0)).map((_, n) => [4, n % 2 === 0 ? 0 : 70_000] as const)),
   );
   expect(goAwayCode(replies)).toBeUndefined();
-  const response = await peer.say(peer.headers(1001, "/t.S/Big"), frame(data, 1, 1001, message(new Uint8Array(0))));
+  const response = await peer.send(peer.headers(1001, "/t.S/Big"), frame(data, 1, 1001, message(new Uint8Array(0))));
   const sent = response.filter(({ type, id }) => type === data && id === 1001);
   expect(sent.reduce((sum, { payload }) => sum + payload.length, 0)).toBeLessThanOrEqual(70_000);
 });
@@ -351,7 +351,7 @@ test("above the server's limit on open streams, streams are evicted from the con
   expect(ended.map(({ id }) => id)).toEqual(Array.from({ length: 55 }, (_, n) => 399 - 2 * n));
   expect(peer.server.budget.evictions.streams).toBe(55);
   expect(peer.server.connectionCount).toBe(2);
-  const alive = await peer.say(peer.headers(3, "/t.S/Echo"), frame(data, 1, 3, message(new Uint8Array(1))));
+  const alive = await peer.send(peer.headers(3, "/t.S/Echo"), frame(data, 1, 3, message(new Uint8Array(1))));
   expect(alive.some(({ type, id }) => type === data && id === 3)).toBe(true);
 });
 
@@ -365,7 +365,7 @@ test("streams above MAX_CONCURRENT_STREAMS are refused, and accepted again after
       .join(),
   ).toBe("0,3,0,0,0,2");
   expect(resetCodes(replies, 5)).toEqual([ErrorCode.refusedStream]);
-  const after = await peer.say(
+  const after = await peer.send(
     frame(resetStream, 0, 1, uint32(8)),
     peer.headers(7, "/t.S/Echo"),
     frame(data, 1, 7, message(new Uint8Array(1))),
@@ -390,7 +390,7 @@ test("HPACK bombs end the connection even if only 20 are decoded per second", as
   const bomb = new Uint8Array(16_000).fill(0x80 | 62);
   for (let id = 3; id < 200 && goAwayCode(replies) === undefined; id += 2) {
     await peer.clock.advanceAsync(50);
-    replies.push(...(await peer.say(frame(headers, 4, id, bomb))));
+    replies.push(...(await peer.send(frame(headers, 4, id, bomb))));
   }
   expect(goAwayCode(replies)).toBe(enhanceYourCalm);
 });
@@ -398,14 +398,14 @@ test("HPACK bombs end the connection even if only 20 are decoded per second", as
 test("a client that sends no preface, or stops inside a frame or header block, is dropped", async () => {
   const silent = new RawPeer();
   await silent.clock.advanceAsync(25_000);
-  expect(goAwayCode(silent.heard())).toBe(ErrorCode.settingsTimeout);
+  expect(goAwayCode(silent.takeReceived())).toBe(ErrorCode.settingsTimeout);
   for (const half of [(p: RawPeer) => p.headers(1).subarray(0, 20), (p: RawPeer) => p.headers(1, "/t.S/Hang", 0)]) {
     const peer = new RawPeer();
     await peer.open(half(peer));
     await peer.clock.advanceAsync(50_000);
     expect(peer.server.connectionCount).toBe(1);
     await peer.clock.advanceAsync(15_000);
-    expect(goAwayCode(peer.heard())).toBe(enhanceYourCalm);
+    expect(goAwayCode(peer.takeReceived())).toBe(enhanceYourCalm);
   }
 });
 
@@ -413,10 +413,10 @@ test("a client that does not read costs bounded memory: new streams are refused,
   const peer = new RawPeer({
     limits: { refuseAboveQueuedBytes: 4_000_000, stallTimeoutMs: 30_000 },
   });
-  await peer.say(preface, settings([4, 0x7fff_ffff]), frame(windowUpdate, 0, 0, uint32(0x7000_0000)));
+  await peer.send(preface, settings([4, 0x7fff_ffff]), frame(windowUpdate, 0, 0, uint32(0x7000_0000)));
   peer.far.stalled = true;
   for (let id = 1; id < 100; id += 2)
-    await peer.say(peer.headers(id, "/t.S/Big"), frame(data, 1, id, message(new Uint8Array(0))));
+    await peer.send(peer.headers(id, "/t.S/Big"), frame(data, 1, id, message(new Uint8Array(0))));
   expect(peer.far.waitingBytes).toBeLessThan(2_000_000);
   const bigStats = peer.server.methods.find(({ method }) => method === "Big")!;
   expect(bigStats.started).toBeLessThan(10);
@@ -430,7 +430,7 @@ test("a flood of frames whose acknowledgements are never read closes the connect
   peer.far.stalled = true;
   const burst = Buffer.concat(many(5000, () => settings()));
   for (let round = 0; round < 12 && !peer.far.destroyed; round++) {
-    await peer.say(burst);
+    await peer.send(burst);
     expect(peer.far.waitingBytes).toBeLessThan(500_000);
   }
   expect(peer.server.connectionCount).toBe(0);
@@ -441,9 +441,9 @@ test("an incomplete request ends with DeadlineExceeded at its deadline", async (
   const block = peer.headerBlock(requestFields("/t.S/Echo", ["grpc-timeout", "100m"]));
   await peer.open(frame(headers, 4, 1, block), frame(data, 0, 1, [0, 0, 0, 0, 9, 1]));
   await peer.clock.advanceAsync(90);
-  expect(peer.heard()).toEqual([]);
+  expect(peer.takeReceived()).toEqual([]);
   await peer.clock.advanceAsync(50);
-  const replies = peer.heard();
+  const replies = peer.takeReceived();
   expect(replies.map(({ type, id }) => [type, id])).toEqual([
     [headers, 1],
     [resetStream, 1],
@@ -461,19 +461,19 @@ test("incomplete requests are bounded: their streams are evicted, not their conn
   await peer.clock.advanceAsync(1100);
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(150_000);
   expect(peer.server.budget.evictions.memory).toBeLessThan(50);
-  expect(goAwayCode([...replies, ...peer.heard()])).toBeUndefined();
+  expect(goAwayCode([...replies, ...peer.takeReceived()])).toBeUndefined();
 });
 
 test("pings that are too frequent cause too_many_pings, unless responses are sent in between", async () => {
   const pinging = new RawPeer();
   await pinging.open(pinging.headers(1));
-  let replies = await pinging.say(
+  let replies = await pinging.send(
     frame(ping, 0, 0, pingPayload),
     frame(ping, 0, 0, pingPayload),
     frame(ping, 0, 0, pingPayload),
   );
   expect(goAwayCode(replies)).toBeUndefined();
-  replies = await pinging.say(frame(ping, 0, 0, pingPayload));
+  replies = await pinging.send(frame(ping, 0, 0, pingPayload));
   expect(goAwayCode(replies)).toBe(enhanceYourCalm);
   expect(Buffer.from(replies.find(({ type }) => type === goAway)!.payload.subarray(8)).toString()).toBe(
     "too_many_pings",
@@ -482,7 +482,7 @@ test("pings that are too frequent cause too_many_pings, unless responses are sen
   const working = new RawPeer();
   await working.open();
   for (let id = 1; id < 60; id += 2) {
-    replies = await working.say(
+    replies = await working.send(
       working.headers(id, "/t.S/Echo"),
       frame(data, 1, id, message(new Uint8Array(1))),
       frame(ping, 0, 0, pingPayload),
@@ -493,7 +493,7 @@ test("pings that are too frequent cause too_many_pings, unless responses are sen
   await patient.open(patient.headers(1));
   for (let n = 0; n < 10; n++) {
     await patient.clock.advanceAsync(5001);
-    expect(goAwayCode(await patient.say(frame(ping, 0, 0, pingPayload)))).toBeUndefined();
+    expect(goAwayCode(await patient.send(frame(ping, 0, 0, pingPayload)))).toBeUndefined();
   }
 });
 
@@ -507,13 +507,13 @@ test("the connection window is replenished when holdWindows is turned off", asyn
     ...Array.from({ length: 200 }, () => frame(data, 0, id, part)),
   ];
   await peer.open();
-  expect(connectionUpdates(await peer.say(...parts(1), ...parts(3)))).toBe(1);
+  expect(connectionUpdates(await peer.send(...parts(1), ...parts(3)))).toBe(1);
   peer.server.holdWindows(true);
-  expect(connectionUpdates(await peer.say(...parts(5), ...parts(7)))).toBe(0);
-  expect((await peer.say(frame(ping, 0, 0, pingPayload))).map(({ type }) => type)).toContain(ping);
+  expect(connectionUpdates(await peer.send(...parts(5), ...parts(7)))).toBe(0);
+  expect((await peer.send(frame(ping, 0, 0, pingPayload))).map(({ type }) => type)).toContain(ping);
   peer.server.holdWindows(false);
   await peer.clock.settle();
-  expect(connectionUpdates(peer.heard())).toBe(1);
+  expect(connectionUpdates(peer.takeReceived())).toBe(1);
 });
 
 test("a unary call that sends only its headers ends at its deadline", async () => {
@@ -521,9 +521,9 @@ test("a unary call that sends only its headers ends at its deadline", async () =
   const block = peer.headerBlock(requestFields("/t.S/Echo", ["grpc-timeout", "100m"]));
   await peer.open(frame(headers, Flag.endHeaders, 1, block));
   await peer.clock.advanceAsync(99);
-  expect(peer.heard()).toEqual([]);
+  expect(peer.takeReceived()).toEqual([]);
   await peer.clock.advanceAsync(50);
-  expect(resetCodes(peer.heard(), 1)).toEqual([ErrorCode.noError]);
+  expect(resetCodes(peer.takeReceived(), 1)).toEqual([ErrorCode.noError]);
   expect(peer.server.methods[0].handled[Code.DeadlineExceeded]).toBe(1);
 });
 
@@ -537,11 +537,11 @@ test("one response above the budget is delivered to a client that reads, but not
   await peer.open(frame(windowUpdate, 0, 0, uint32(1 << 30)), ...bigRequest(1), ...bigRequest(3));
   for (let count = 0; count < 10; count++) {
     await peer.clock.advanceAsync(500);
-    await peer.say(frame(windowUpdate, 0, 1, uint32(100_000)));
+    await peer.send(frame(windowUpdate, 0, 1, uint32(100_000)));
   }
   expect([handled[Code.OK], handled[Code.Unavailable], peer.server.budget.bytes]).toEqual([1, 1, 0]);
   // This response is never read.
-  await peer.say(...bigRequest(5));
+  await peer.send(...bigRequest(5));
   await peer.clock.advanceAsync(500);
   expect(handled[Code.Unavailable]).toBe(1);
   await peer.clock.advanceAsync(1000);

@@ -118,7 +118,7 @@ export class Http2Session extends FrameWriter {
 
   /** The highest stream identifier that the peer has opened. */
   get lastPeerStream(): number {
-    return this.streams.lastOfPeer;
+    return this.streams.lastPeerId;
   }
 
   // ---- Receiving -------------------------------------------------------------------------------------------------
@@ -175,7 +175,7 @@ export class Http2Session extends FrameWriter {
       this.fail(ErrorCode.enhanceYourCalm, "too much data waits for a slow reader");
       return;
     }
-    this.scheduler.line(stream);
+    this.scheduler.schedule(stream);
     this.scheduler.run();
     if (stream.queuedBytes > 0) this.#budget?.update(stream);
   }
@@ -257,7 +257,7 @@ export class Http2Session extends FrameWriter {
   /** Closes the connection with a GOAWAY that carries `code`. Open streams are aborted. */
   fail(code: ErrorCode, debug: string): void {
     if (this.closing) return;
-    this.goAway(this.#isServer ? this.streams.lastOfPeer : 0, code, debug);
+    this.goAway(this.#isServer ? this.streams.lastPeerId : 0, code, debug);
     this.finishConnection();
   }
 
@@ -293,7 +293,7 @@ export class Http2Session extends FrameWriter {
   /** Handles a stream error (RFC 9113 section 5.4.2): resets the stream, whether it is open or not. */
   streamError(id: number, code: ErrorCode): void {
     // REFUSED_STREAM is a local decision, so it does not count against the peer.
-    if (code !== ErrorCode.refusedStream) this.#receiver.meters.reset(this.now, "too many stream errors");
+    if (code !== ErrorCode.refusedStream) this.#receiver.rateLimits.reset(this.now, "too many stream errors");
     this.control.resetStream(id, code);
     const stream = this.streams.open.get(id);
     if (stream === undefined) {
@@ -313,7 +313,7 @@ export class Http2Session extends FrameWriter {
     this.#budget?.remove(stream);
     this.scheduler.drop(stream);
     this.streams.close(stream, reset);
-    if (this.streams.open.count === 0) this.#owner.streamsGone(this);
+    if (this.streams.open.count === 0) this.#owner.lastStreamClosed(this);
   }
 
   #abortStreams(): void {

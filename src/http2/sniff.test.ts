@@ -13,10 +13,10 @@ test("the protocol is detected from the fewest possible bytes", () => {
   }
 });
 
-function sniffing(pieceBytes: number) {
+function sniffing(chunkBytes: number) {
   const clock = new ManualClock();
   const [near, far] = connectionPair(clock);
-  near.pieceBytes = pieceBytes;
+  near.chunkBytes = chunkBytes;
   const seen: string[] = [];
   sniffConnection(far, clock, {
     http2(connection, first) {

@@ -1,5 +1,5 @@
 /** Rows of the `lease` bucket: 8-byte big-endian ID → `leasepb.Lease` {1 ID, 2 TTL, 3 RemainingTTL}, zero fields omitted. */
-import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
+import { runToCompletion, type Steps, WorkMeter } from "../base/steps.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { scanBucket } from "../storage/backend/scan-bucket.ts";
@@ -35,7 +35,7 @@ export function writeLeaseRow(writer: BackendWriter, lease: LeaseRow): void {
 /** Resets every lease in an offline database to its full TTL. */
 export function clearCheckpoints(backend: LeaseBackend): void {
   const leases: LeaseRow[] = [];
-  runAtOnce(readLeaseRows(backend, new WorkMeter(Infinity), (lease) => leases.push(lease)));
+  runToCompletion(readLeaseRows(backend, new WorkMeter(Infinity), (lease) => leases.push(lease)));
   for (const lease of leases) {
     if (lease.remainingTtlSeconds > 0) writeLeaseRow(backend, { ...lease, remainingTtlSeconds: 0 });
   }

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { Store } from "../mvcc/store.ts";
-import { runAtOnce } from "../base/steps.ts";
+import { runToCompletion } from "../base/steps.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { buckets } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -40,9 +40,9 @@ test("grants are validated, raised to the minimum TTL, and stored in etcd's form
     return true;
   });
   expect(rows).toEqual(["0000000000000001 08011002", "7ffffffffffffff1 08f1ffffffffffffff7f10ac02"]);
-  runAtOnce(lessor.revoke(1n));
-  expect(reasonOf(() => runAtOnce(lessor.revoke(1n)))).toBe("leaseNotFound");
-  expect(runAtOnce(open({}, backend).leaseIds())).toEqual([0x7fff_ffff_ffff_fff1n]);
+  runToCompletion(lessor.revoke(1n));
+  expect(reasonOf(() => runToCompletion(lessor.revoke(1n)))).toBe("leaseNotFound");
+  expect(runToCompletion(open({}, backend).leaseIds())).toEqual([0x7fff_ffff_ffff_fff1n]);
 });
 
 test("only the primary expires leases; promotion resets every TTL and adds the extension", () => {
@@ -66,7 +66,7 @@ test("expired leases are returned in batches, earliest first, and again after th
   expect(lessor.takeExpired(20_000, 2)).toEqual([5n, 4n]);
   expect(lessor.takeExpired(20_000, 10)).toEqual([3n, 2n, 1n]);
   expect(lessor.takeExpired(26_999, 10)).toEqual([]);
-  runAtOnce(lessor.revoke(5n));
+  runToCompletion(lessor.revoke(5n));
   expect(new Set(lessor.takeExpired(27_000, 10))).toEqual(new Set([1n, 2n, 3n, 4n]));
 });
 
@@ -79,7 +79,7 @@ test("a renewal resets the TTL; renewing an expired lease must wait for its revo
   expect(lessor.renew(1n, 19_999)).toBe("expired");
   const revoked: bigint[] = [];
   lessor.onRevoked = (id) => revoked.push(id);
-  runAtOnce(lessor.revoke(1n));
+  runToCompletion(lessor.revoke(1n));
   expect(revoked).toEqual([1n]);
   expect(reasonOf(() => lessor.renew(1n, 20_000))).toBe("leaseNotFound");
 });
@@ -119,7 +119,7 @@ test("promotion schedules many leases in steps, and their expiry times are corre
   for (let id = 1; id <= count; id++) lessor.grant(BigInt(id), 60, 0);
   lessor.promote(0, 0);
   expect(lessor.takeExpired(60_000, count)).toHaveLength(512);
-  runAtOnce(lessor.scheduleRemaining());
+  runToCompletion(lessor.scheduleRemaining());
   lessor.demote();
   expect(lessor.remainingSeconds(4000n, 0)).toBe(Infinity);
 
@@ -127,7 +127,7 @@ test("promotion schedules many leases in steps, and their expiry times are corre
   expect(lessor.remainingSeconds(5000n, 110_000)).toBe(51);
   expect(lessor.isExpired(4999n, 110_000)).toBe(false);
   expect(lessor.renew(4998n, 110_000)).not.toBe("expired");
-  runAtOnce(lessor.revoke(4997n));
+  runToCompletion(lessor.revoke(4997n));
   lessor.checkpoint(4996n, 5, 110_000);
   expect([...lessor.scheduleRemaining()].length).toBeGreaterThanOrEqual(8);
   expect(lessor.takeExpired(160_999, count)).toEqual([]);
@@ -148,14 +148,14 @@ test("leases are listed by expiry time, and the keys of a lease in byte order", 
   lessor.promote(0, 0);
   lessor.grant(1n, 30, 0);
   lessor.grant(2n, 10, 0);
-  expect(runAtOnce(lessor.leaseIds())).toEqual([2n, 1n]);
+  expect(runToCompletion(lessor.leaseIds())).toEqual([2n, 1n]);
   const put = { value: new Uint8Array(0), lease: 1n, prevKv: false, ignoreValue: false, ignoreLease: false };
   for (const key of [200, 70, 3]) store.applyPut({ ...put, key: Uint8Array.of(key) });
   expect(lessor.attach(9n, 5)).toBe(false);
   expect(lessor.detach(9n, 0)).toBe(false);
   lessor.detach(1n, 1);
   expect([lessor.leaseOf(0), lessor.leaseOf(1)]).toEqual([1n, 0n]);
-  expect(runAtOnce(lessor.keysOf(1n))).toEqual([new Uint8Array([3]), new Uint8Array([200])]);
+  expect(runToCompletion(lessor.keysOf(1n))).toEqual([new Uint8Array([3]), new Uint8Array([200])]);
 });
 
 test("the heap returns entries by due time after any sequence of inserts, reschedules and removals", () => {

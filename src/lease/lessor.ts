@@ -13,7 +13,7 @@ import { assert } from "../base/assert.ts";
 import { goSortInSteps } from "../base/go-sort.ts";
 import type { HashSeed } from "../base/key-hash.ts";
 import { PagedNumbers } from "../base/paged-numbers.ts";
-import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
+import { runToCompletion, type Steps, WorkMeter } from "../base/steps.ts";
 import { exponentialBounds, Histogram } from "../base/histogram.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
@@ -112,7 +112,7 @@ export class Lessor {
 
   /** Runs {@link load} synchronously. */
   static open(backend: LeaseBackend, options: LessorOptions): Lessor {
-    return runAtOnce(Lessor.load(backend, options));
+    return runToCompletion(Lessor.load(backend, options));
   }
 
   /** Reads the leases from a snapshot's database, which is not in use yet; see {@link adopt}. */

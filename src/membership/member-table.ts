@@ -9,7 +9,7 @@ import { type ConfChange, ConfChangeType } from "../wire/raft/types.ts";
 import { type ClusterMember, parseConfChangeContext } from "./member.ts";
 
 /** The error that the client receives when a configuration change is rejected at apply time. */
-export type ConfChangeRefusal = Extract<
+export type ConfChangeRejection = Extract<
   ReasonName,
   "memberExists" | "memberNotFound" | "peerUrlExists" | "memberNotLearner" | "tooManyLearners"
 >;
@@ -52,7 +52,7 @@ export class MemberTable {
    * @param maxLearners - the limit for a change that adds a learner and does not carry its proposer's limit.
    * @throws {SyntaxError} when the context is not a member's JSON.
    */
-  validate(change: ConfChange, maxLearners: number): ConfChangeRefusal | undefined {
+  validate(change: ConfChange, maxLearners: number): ConfChangeRejection | undefined {
     if (this.#removed.has(change.nodeId)) return "memberNotFound";
     const existing = this.#members.get(change.nodeId);
     switch (change.type) {

@@ -15,7 +15,7 @@ import type { Backend } from "../storage/backend/backend.ts";
 import { type Bucket, buckets } from "../storage/backend/bucket.ts";
 import type { ConfChange } from "../wire/raft/types.ts";
 import { asObject, asString, parseJson, quoteJson } from "./json.ts";
-import { type ConfChangeRefusal, MemberTable } from "./member-table.ts";
+import { type ConfChangeRejection, MemberTable } from "./member-table.ts";
 import { formatId, type ClusterMember, memberToJson, parseId, parseMember } from "./member.ts";
 import { encodeV2Store } from "./v2store.ts";
 import { formatMinor, formatVersion, parseVersion, type Version } from "./version.ts";
@@ -100,7 +100,7 @@ export class Membership {
   }
 
   /** Whether the change may be applied now; see {@link MemberTable.validate}. */
-  validate(change: ConfChange): ConfChangeRefusal | undefined {
+  validate(change: ConfChange): ConfChangeRejection | undefined {
     return this.#table.validate(change, this.maxLearners);
   }
 
@@ -144,7 +144,7 @@ export class Membership {
   }
 
   /** Repairs a bug of etcd 3.5 (etcd-io/etcd#19557): a promotion that reached the v2 store but not the backend. */
-  promoteAsIn(v2Table: MemberTable): ClusterMember[] {
+  syncPromotionsFrom(v2Table: MemberTable): ClusterMember[] {
     const repaired: ClusterMember[] = [];
     for (const member of this.#table.list()) {
       const v2Member = v2Table.get(member.id);
@@ -162,7 +162,7 @@ export class Membership {
   }
 
   /** The v2 store payload of a `.snap` file, for the currently applied state. */
-  toOldStore(): Uint8Array {
+  toV2Store(): Uint8Array {
     return encodeV2Store(this.#table, this.#clusterVersion);
   }
 
@@ -172,7 +172,7 @@ export class Membership {
 }
 
 /** The v2 store payload of a snapshot whose database is `image`. @throws {CorruptionError} when a row is malformed. */
-export function oldStoreOf(image: MembershipRows): Uint8Array {
+export function v2StoreOf(image: MembershipRows): Uint8Array {
   return encodeV2Store(readMemberTable(image), readClusterVersion(image));
 }
 

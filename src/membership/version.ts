@@ -7,12 +7,12 @@ export interface Version {
 }
 
 /** The etcd release that a member reports unless a newer one is required. */
-export const usualVersion: Version = { major: 3, minor: 6, patch: 18 };
+export const defaultVersion: Version = { major: 3, minor: 6, patch: 18 };
 /** The newest etcd release whose behaviour and formats quorate implements. */
 export const newestVersion: Version = { major: 3, minor: 7, patch: 5 };
 /** What `--version` prints. Scripts use it to decide which flags and methods exist. */
-export const etcdVersion = formatVersion(usualVersion);
-export const apiVersion = formatMinor(usualVersion);
+export const etcdVersion = formatVersion(defaultVersion);
+export const apiVersion = formatMinor(defaultVersion);
 /** The cluster version that is chosen while the members' versions are unknown. */
 export const minClusterVersion: Version = { major: 3, minor: 0, patch: 0 };
 
@@ -43,13 +43,13 @@ export function toMinor(version: Version): Version {
 }
 
 /** Whether `version` selects etcd 3.7's behaviour where it differs from 3.6's. */
-export function isNew(version: Version | undefined): boolean {
-  return version !== undefined && isOlderMinor(usualVersion, version);
+export function isV37OrLater(version: Version | undefined): boolean {
+  return version !== undefined && isOlderMinor(defaultVersion, version);
 }
 
 /** The etcd release that a member reports when it must support all of these versions. */
 export function releaseFor(required: readonly (Version | undefined)[]): Version {
-  return required.some(isNew) ? newestVersion : usualVersion;
+  return required.some(isV37OrLater) ? newestVersion : defaultVersion;
 }
 
 /** True when `version` is older than `other` by at least one minor. */

@@ -87,12 +87,12 @@ export class Compaction {
   }
 
   /** True if the next slice processes the in-memory index, false if it processes rows. */
-  get isInIndex(): boolean {
+  get isInIndexPhase(): boolean {
     return this.#phase === "waiting" || this.#phase === "index" || this.#phase === "slabs";
   }
 
   get isReading(): boolean {
-    return this.#slice?.wait.isOver === false;
+    return this.#slice?.wait.isDone === false;
   }
 
   /** Releases all waiters after the database has been replaced. */
@@ -102,7 +102,7 @@ export class Compaction {
   }
 
   /** See `Store.compact`. */
-  order(revision: number, whenDone: (() => void) | undefined): void {
+  schedule(revision: number, whenDone: (() => void) | undefined): void {
     const core = this.#core;
     if (revision <= core.compactRevision) throw new EtcdError("compacted");
     if (revision > core.currentRevision) throw new EtcdError("futureRevision");
@@ -152,7 +152,7 @@ export class Compaction {
   /** Lets slow readers copy what they need from the index. @returns true when none remains. */
   #detachSlowReaders(job: Job): boolean {
     for (const reader of this.#core.slowReaders) {
-      if (reader.readRevision < job.revision) return reader.leaveIndex() && this.#detachSlowReaders(job);
+      if (reader.readRevision < job.revision) return reader.detachFromIndex() && this.#detachSlowReaders(job);
     }
     return true;
   }

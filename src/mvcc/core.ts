@@ -37,7 +37,7 @@ export interface SlowReader {
    * Looks up one more step of keys in advance. Returns true, and deregisters the reader, once it no longer needs the
    * index.
    */
-  leaveIndex(): boolean;
+  detachFromIndex(): boolean;
 }
 
 export interface CoreParts {
@@ -71,7 +71,7 @@ export class Core {
   readonly indexReaders: number[] = [];
   readonly slowReaders = new Set<SlowReader>();
   /** The database is about to be replaced, so new readers must pin their rows. */
-  isLeaving = false;
+  isBeingReplaced = false;
   /** Scratch encoder for synchronous code; never hold it across a call that may use it. */
   readonly pairs = new PairEncoder();
   /** Encoder for pairs that go into responses and are not stored. */

@@ -9,7 +9,7 @@ import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { historyOf } from "../../test/support/history.ts";
-import { runAtOnce } from "../base/steps.ts";
+import { runToCompletion } from "../base/steps.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../../test/support/fixture.ts";
 import { base64, rangeRequest } from "../../test/support/kv-json.ts";
 import { Lessor } from "../lease/lessor.ts";
@@ -138,10 +138,10 @@ test.each(committed)("the database of %s has the contents that etcd reported", a
     if (keyspace.code === undefined) expect(keyspaceHash(store, keyspace.revision ?? 0)).toBe(keyspace.dump_sha256);
   }
   expect(historyHash(store, shows.history.from)).toBe(shows.history.sha256);
-  const leases = runAtOnce(lessor.leaseIds()).map((id) => ({
+  const leases = runToCompletion(lessor.leaseIds()).map((id) => ({
     id: `${id}`,
     granted_ttl: `${lessor.lookup(id)?.ttlSeconds}`,
-    keys: runAtOnce(lessor.keysOf(id)).map(base64).sort(),
+    keys: runToCompletion(lessor.keysOf(id)).map(base64).sort(),
   }));
   const byId = (a: { id: string }, b: { id: string }): number => (BigInt(a.id) < BigInt(b.id) ? -1 : 1);
   expect(leases.sort(byId)).toEqual(

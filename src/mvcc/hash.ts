@@ -14,7 +14,7 @@
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { updateCrc32c } from "../base/crc32c.ts";
-import { runAtOnce, type Steps, type WorkMeter } from "../base/steps.ts";
+import { runToCompletion, type Steps, type WorkMeter } from "../base/steps.ts";
 import type { Waits } from "../base/waits.ts";
 import type { PinnedView, RowPosition, RowVisitor, ScanMode } from "../storage/backend/bucket.ts";
 import { tombstoneKeySize, rowKeySize, writeRowKey } from "../storage/backend/row-key.ts";
@@ -126,7 +126,7 @@ export class HashJob {
 
   /** Like {@link advance}, with blocking reads. */
   step(maxRows: number): boolean {
-    return runAtOnce(this.advance(maxRows));
+    return runToCompletion(this.advance(maxRows));
   }
 
   /** Hashes up to `maxRows` more rows, or fewer if they are large. Returns true when the hash is complete. */

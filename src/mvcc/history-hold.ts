@@ -84,7 +84,7 @@ export class RetainedRevision implements SlowReader {
     this.#isCompactRevision = isCompactRevision;
     core.slowReaders.add(this);
     // A compaction in progress may still delete rows of the compact revision.
-    if (core.isLeaving || isCompactRevision) this.pin();
+    if (core.isBeingReplaced || isCompactRevision) this.pin();
   }
 
   get readRevision(): number {
@@ -138,7 +138,7 @@ export class RetainedRevision implements SlowReader {
     this.#view ??= this.#core.rows.pin();
   }
 
-  leaveIndex(): boolean {
+  detachFromIndex(): boolean {
     this.pin();
     this.#core.slowReaders.delete(this);
     return true;

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { encodedPairs } from "../../test/support/deferred-pairs.ts";
-import { runAtOnce } from "../base/steps.ts";
+import { runToCompletion } from "../base/steps.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { setVerify } from "../base/assert.ts";
 import { Lessor } from "../lease/lessor.ts";
@@ -88,7 +88,7 @@ test("a keys-only range includes the lease, and reads only the rows of keys modi
   ]);
   expect(countReads(() => show(keysOnlyRequest({ sortTarget: SortTarget.Value })))).toBe(3);
   const inTxn = { compare: [], success: [{ kind: "range" as const, range: keysOnlyRequest() }], failure: [] };
-  expect(countReads(() => runAtOnce(store.readTxn(inTxn)))).toBe(0);
+  expect(countReads(() => runToCompletion(store.readTxn(inTxn)))).toBe(0);
 });
 
 test.each(["buffered", "sorted", "streamed"])("a keys-only list of many keys (%s) reads no rows", (form) => {
@@ -97,10 +97,10 @@ test.each(["buffered", "sorted", "streamed"])("a keys-only list of many keys (%s
   const reads = countReads(() => {
     if (form !== "streamed") {
       const sortOrder = form === "sorted" ? SortOrder.Descend : SortOrder.None;
-      pairs.push(encodedPairs(runAtOnce(store.rangeInSteps(keysOnlyRequest({ sortOrder }), 0))));
+      pairs.push(encodedPairs(runToCompletion(store.rangeInSteps(keysOnlyRequest({ sortOrder }), 0))));
     } else {
-      const range = runAtOnce(store.streamRange(keysOnlyRequest()));
-      while (range.left > 0) runAtOnce(range.next(1000, Infinity, (pair) => pairs.push(pair)));
+      const range = runToCompletion(store.streamRange(keysOnlyRequest()));
+      while (range.left > 0) runToCompletion(range.next(1000, Infinity, (pair) => pairs.push(pair)));
       range.close();
     }
   });
@@ -116,7 +116,7 @@ test("keys of any length are listed correctly", () => {
   for (const length of [1, 60, 117, 118, 119, 130, 20_000, 70_000]) {
     store.applyPut({ key: bytes(`key${"x".repeat(length)}`), ...defaults });
   }
-  const whole = encodedPairs(runAtOnce(store.rangeInSteps(keysOnlyRequest(), 0)));
+  const whole = encodedPairs(runToCompletion(store.rangeInSteps(keysOnlyRequest(), 0)));
   const { kvs } = RangeResponse.decode(new Uint8Array(whole));
   const expected = store.range(keysOnlyRequest()).response.kvs.map((row) => KeyValue.decode(row));
   expect(kvs).toEqual(expected);

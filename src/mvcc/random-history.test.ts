@@ -7,7 +7,7 @@ import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { encodedPairs } from "../../test/support/deferred-pairs.ts";
 import { historyOf } from "../../test/support/history.ts";
-import { runAtOnce, WorkMeter } from "../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../base/steps.ts";
 import {
   base64,
   bytesOf,
@@ -78,7 +78,7 @@ class Replay {
         return putJson(revision, response);
       }
       case "KV/DeleteRange": {
-        const { revision, response } = runAtOnce(store.applyDeleteRange(deleteRangeRequest(req)));
+        const { revision, response } = runToCompletion(store.applyDeleteRange(deleteRangeRequest(req)));
         return deleteRangeJson(revision, response);
       }
       case "KV/Txn":
@@ -92,12 +92,12 @@ class Replay {
         return { header: header(store.currentRevision), ID: `${lease.id}`, TTL: `${lease.ttlSeconds}` };
       }
       case "Lease/LeaseRevoke":
-        runAtOnce(this.#lessor.revoke(BigInt(req["ID"] as number)));
+        runToCompletion(this.#lessor.revoke(BigInt(req["ID"] as number)));
         return { header: header(store.currentRevision) };
       case "Lease/LeaseTimeToLive":
         return this.#timeToLive(BigInt(req["ID"] as number), req["keys"] === true);
       case "Lease/LeaseLeases": {
-        const ids = runAtOnce(this.#lessor.leaseIds()).sort((a, b) => (a < b ? -1 : 1));
+        const ids = runToCompletion(this.#lessor.leaseIds()).sort((a, b) => (a < b ? -1 : 1));
         const leases = ids.map((id) => ({ ID: `${id}` }));
         return { header: header(store.currentRevision), ...(leases.length > 0 && { leases }) };
       }
@@ -115,7 +115,7 @@ class Replay {
     const { revision, response } = this.#store.range(request);
     const json = rangeJson(revision, response);
     if (request.countOnly) return json;
-    const deferred = runAtOnce(this.#store.rangeInSteps(request, 0));
+    const deferred = runToCompletion(this.#store.rangeInSteps(request, 0));
     expect(deferred.response).toMatchObject({ more: response.more, count: response.count });
     expect(base64(encodedPairs(deferred))).toBe(base64(encodedPairs({ revision, response })));
     expect(this.#backend.openViews).toBe(0);
@@ -125,8 +125,8 @@ class Replay {
   #txn(request: TxnRequest): Json {
     const isReadOnly = [...request.success, ...request.failure].every((op) => op.kind === "range");
     const { revision, response } = isReadOnly
-      ? runAtOnce(this.#store.readTxn(request))
-      : runAtOnce(this.#store.applyTxn(request, true));
+      ? runToCompletion(this.#store.readTxn(request))
+      : runToCompletion(this.#store.applyTxn(request, true));
     return txnJson(header(revision), response);
   }
 
@@ -134,7 +134,7 @@ class Replay {
     const lease = this.#lessor.lookup(id);
     const common = { header: header(this.#store.currentRevision), ID: `${id}` };
     if (lease === undefined) return { ...common, TTL: "-1" };
-    const keys = withKeys ? runAtOnce(this.#lessor.keysOf(id)).map(base64).sort() : []; // the recording sorts the base64 text
+    const keys = withKeys ? runToCompletion(this.#lessor.keysOf(id)).map(base64).sort() : []; // the recording sorts the base64 text
     return { ...common, TTL: "<TTL>", grantedTTL: `${lease.ttlSeconds}`, ...(keys.length > 0 && { keys }) };
   }
 

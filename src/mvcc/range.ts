@@ -14,7 +14,7 @@ import { type Core, requireRow } from "./core.ts";
 import type { KeyRange, KeyVisitor } from "./index/key-ranges.ts";
 import { pairWithoutValue } from "./key-pairs.ts";
 import { needsSort, sortPairs } from "./range-sort.ts";
-import type { Answer, ReadView } from "./read-view.ts";
+import type { StoreResult, ReadView } from "./read-view.ts";
 import { Selection } from "./selection.ts";
 import type { PairReader } from "./stored-pair.ts";
 
@@ -34,10 +34,10 @@ export function readKey(core: Core, request: RangeRequest, revision: number): Ra
 }
 
 /** @throws {EtcdError} `compacted`, `futureRevision`. */
-export function* answerRange(view: ReadView, request: RangeRequest): Steps<Answer<RangeResponse>> {
+export function* serveRange(view: ReadView, request: RangeRequest): Steps<StoreResult<RangeResponse>> {
   view.core.counters.ranges++;
   const revision = view.core.readableRevision(request.revision, view.revision);
-  return view.answer(view.revision, yield* executeRange(view, request, revision));
+  return view.result(view.revision, yield* executeRange(view, request, revision));
 }
 
 /** @param revision - the revision to read at; the caller has checked that it is readable. */

@@ -19,7 +19,7 @@ export interface RowPin {
 }
 
 /** A response from the store, with the revision at which it was produced. */
-export interface Answer<Response> {
+export interface StoreResult<Response> {
   /** For the response header. */
   readonly revision: number;
   readonly response: Response;
@@ -98,7 +98,7 @@ export class ReadView implements RowPin {
   }
 
   /** Call after the request's last write, so that the pin includes that write. @throws {EtcdError} `responseTooLarge`. */
-  answer<Response>(revision: number, response: Response): Answer<Response> {
+  result<Response>(revision: number, response: Response): StoreResult<Response> {
     if (this.#inlineBytesLeft >= 0) return { revision, response };
     if (this.isOverLimit) throw new EtcdError("responseTooLarge");
     this.retain();

@@ -1,7 +1,7 @@
 /** The store on the real backend: reads return the same data after a compaction and a restart. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { runAtOnce } from "../base/steps.ts";
+import { runToCompletion } from "../base/steps.ts";
 import { removeDirectory, temporaryDirectory } from "../../test/support/fixture.ts";
 import { pairJson, putRequest, rangeRequest, deleteRangeRequest, base64 } from "../../test/support/kv-json.ts";
 import { Lessor } from "../lease/lessor.ts";
@@ -42,7 +42,7 @@ test("revisions, leases and hashes survive a compaction, a commit and a restart 
     await first.backend.commit();
   }
   for (let number = 0; number < keyCount; number += 3)
-    runAtOnce(first.store.applyDeleteRange(deleteRangeRequest({ key: keyOf(number) })));
+    runToCompletion(first.store.applyDeleteRange(deleteRangeRequest({ key: keyOf(number) })));
   const compactAt = 2 + 2 * keyCount;
   const done = new Promise<void>((resolve) => {
     first.store.compact(compactAt, resolve);
@@ -53,7 +53,7 @@ test("revisions, leases and hashes survive a compaction, a commit and a restart 
   const before = [
     contents(first.store, compactAt),
     contents(first.store, 0),
-    runAtOnce(first.lessor.keysOf(7n)).map(base64),
+    runToCompletion(first.lessor.keysOf(7n)).map(base64),
   ];
   const hash = hashOf(first.store);
   await first.backend.close();
@@ -65,11 +65,11 @@ test("revisions, leases and hashes survive a compaction, a commit and a restart 
   const after = [
     contents(second.store, compactAt),
     contents(second.store, 0),
-    runAtOnce(second.lessor.keysOf(7n)).map(base64),
+    runToCompletion(second.lessor.keysOf(7n)).map(base64),
   ];
   expect(after).toEqual(before);
   expect(hashOf(second.store)).toBe(hash);
-  runAtOnce(second.lessor.revoke(7n));
+  runToCompletion(second.lessor.revoke(7n));
   expect(second.store.currentRevision).toBe(currentRevision + 1);
   await second.backend.close();
   removeDirectory(directory);

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { historyOf } from "../../test/support/history.ts";
 import { RangeResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import { encodedPairs } from "../../test/support/deferred-pairs.ts";
-import { runAtOnce, WorkMeter } from "../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../base/steps.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -187,7 +187,7 @@ test("the store matches the reference model, with sliced compactions between wri
             model.apply(matching);
             const request = { key: bytes(step.key), rangeEnd: bytes(step.end), prevKv: false };
             for (const each of [store, unsliced])
-              expect(runAtOnce(each.applyDeleteRange(request)).response.deleted).toBe(matching.length);
+              expect(runToCompletion(each.applyDeleteRange(request)).response.deleted).toBe(matching.length);
             break;
           }
           case "txn": {
@@ -195,7 +195,7 @@ test("the store matches the reference model, with sliced compactions between wri
             const ops = step.changes.map((change) =>
               change.value === undefined ? deleteOp(change.key) : putOp(change.key, change.value),
             );
-            for (const each of [store, unsliced]) runAtOnce(each.applyTxn(txnOf(ops), true));
+            for (const each of [store, unsliced]) runToCompletion(each.applyTxn(txnOf(ops), true));
             break;
           }
           case "range": {
@@ -331,7 +331,7 @@ test("a compaction waits for a hash job and for a cursor that still read older r
   while (!job.step(5));
   expect(job.result.hash).toBe(before);
   expect(store.stepCompaction(100)).toBe("idle");
-  const result = runAtOnce(cursor);
+  const result = runToCompletion(cursor);
   expect(onWorkCalls).toBe(4); // compaction scheduled, hash started, hash finished, cursor finished
   runCompactions(store);
   expect(store.pendingCompactions).toBe(0);
@@ -366,8 +366,8 @@ test("the changes of a transaction are reported in execution order, with their e
   };
   store.onCommit = (main, changes = []) => seen.push(`${main}:`, ...changes.map(line));
   store.applyPut(putOf("a", "1"));
-  runAtOnce(store.applyTxn(txnOf([putOp("a", "2"), deleteOp("a", openEnd), putOp("b", "3")]), true));
-  runAtOnce(store.applyDeleteRange({ key: bytes("none"), rangeEnd: bytes(""), prevKv: false }));
+  runToCompletion(store.applyTxn(txnOf([putOp("a", "2"), deleteOp("a", openEnd), putOp("b", "3")]), true));
+  runToCompletion(store.applyDeleteRange({ key: bytes("none"), rangeEnd: bytes(""), prevKv: false }));
   const expected = [
     "put a 2.0 create mod 2 value 1",
     "put a 3.0 mod 3 value 2",
@@ -391,16 +391,16 @@ test("an unchecked top-level range fails the response and not the writes; a nest
   const request = txnOf([rangeOp("foo", "", { revision: 2 }), putOp("x", "y")]);
   const proposer = open();
   const follower = open();
-  expect(reasonOf(() => runAtOnce(proposer.applyTxn(request, true)))).toBe("compacted");
+  expect(reasonOf(() => runToCompletion(proposer.applyTxn(request, true)))).toBe("compacted");
   expect(proposer.currentRevision).toBe(4);
-  expect(reasonOf(() => runAtOnce(proposer.applyTxn(request, true, rules)))).toBe("compacted");
-  expect(runAtOnce(follower.applyTxn(request, false, rules)).revision).toBe(5);
+  expect(reasonOf(() => runToCompletion(proposer.applyTxn(request, true, rules)))).toBe("compacted");
+  expect(runToCompletion(follower.applyTxn(request, false, rules)).revision).toBe(5);
   expect(proposer.currentRevision).toBe(5);
   expect(hashOf(proposer, 0)).toBe(hashOf(follower, 0));
 
   const nested = txnOf([{ kind: "txn", txn: request }, putOp("z", "y")]);
   for (const store of [proposer, follower])
-    expect(reasonOf(() => runAtOnce(store.applyTxn(nested, store === proposer, rules)))).toBe("compacted");
+    expect(reasonOf(() => runToCompletion(store.applyTxn(nested, store === proposer, rules)))).toBe("compacted");
   expect(proposer.currentRevision).toBe(5);
 });
 
@@ -422,7 +422,7 @@ test("a transaction with several errors reports the first in operation order", (
         txnOf([nested, second]),
         txnOf([putOp("x", "1"), first, second]),
       ]) {
-        expect(reasonOf(() => runAtOnce(store.applyTxn(request, true)))).toBe(reason);
+        expect(reasonOf(() => runToCompletion(store.applyTxn(request, true)))).toBe(reason);
       }
     }
   }
@@ -433,7 +433,7 @@ test("a put with ignore_value of a key that the same transaction deleted does no
   const store = Store.open(new MemoryBackend());
   store.applyPut(putOf("foo", "1"));
   const request = txnOf([deleteOp("\0", openEnd), putOp("foo", "", { ignoreValue: true }), putOp("bar", "2")]);
-  expect(reasonOf(() => runAtOnce(store.applyTxn(request, true)))).toBe("keyNotFound");
+  expect(reasonOf(() => runToCompletion(store.applyTxn(request, true)))).toBe("keyNotFound");
   expect(show(store, rangeOf("\0", openEnd))).toEqual(["bar=2@3/3/1"]);
 });
 
@@ -443,9 +443,9 @@ test("the pairs of a large range are deferred, and still reflect the range's rev
   for (let number = 0; number < 200; number++) store.applyPut(putOf(`key${number}`, "v".repeat(number)));
   const request = rangeOf("key", "kez");
   const expected = encodedPairs(store.range(request));
-  const result = runAtOnce(store.rangeInSteps(request, 1000));
+  const result = runToCompletion(store.rangeInSteps(request, 1000));
   expect(result.response).toMatchObject({ kvs: [], count: 200 });
-  runAtOnce(store.applyDeleteRange({ key: bytes("key"), rangeEnd: bytes("kez"), prevKv: false }));
+  runToCompletion(store.applyDeleteRange({ key: bytes("key"), rangeEnd: bytes("kez"), prevKv: false }));
   expect(text(encodedPairs(result))).toBe(text(expected));
   expect(backend.openViews).toBe(0);
 });
@@ -454,10 +454,10 @@ test("a range of very many keys is deferred, unless its limit is small", () => {
   const store = Store.open(new MemoryBackend());
   for (let number = 0; number < 4001; number++) store.applyPut(putOf(`key${number}`, ""));
   const request = rangeOf("key", "kez");
-  expect(runAtOnce(store.rangeInSteps(request)).response.deferred).toBeDefined();
-  const limited = runAtOnce(store.rangeInSteps({ ...request, limit: 10 }));
+  expect(runToCompletion(store.rangeInSteps(request)).response.deferred).toBeDefined();
+  const limited = runToCompletion(store.rangeInSteps({ ...request, limit: 10 }));
   expect([limited?.response.kvs.length, limited?.response.count, limited?.response.more]).toEqual([10, 4001, true]);
-  expect(runAtOnce(store.rangeInSteps({ ...request, countOnly: true })).response.count).toBe(4001);
+  expect(runToCompletion(store.rangeInSteps({ ...request, countOnly: true })).response.count).toBe(4001);
 });
 
 test("leases follow their keys through puts, deletes, revocation and reopening", () => {
@@ -465,7 +465,7 @@ test("leases follow their keys through puts, deletes, revocation and reopening",
   const options = { minTtlSeconds: 2, persistCheckpoints: false };
   const lessor = Lessor.open(backend, options);
   const store = Store.open(backend, lessor);
-  const keysOf = (source: Lessor, id: bigint): string[] => runAtOnce(source.keysOf(id)).map(text);
+  const keysOf = (source: Lessor, id: bigint): string[] => runToCompletion(source.keysOf(id)).map(text);
   lessor.grant(1n, 10, 0);
   lessor.grant(2n, 10, 0);
   expect(reasonOf(() => store.applyPut(putOf("x", "", { lease: 9n })))).toBe("leaseNotFound");
@@ -485,12 +485,12 @@ test("leases follow their keys through puts, deletes, revocation and reopening",
   const changes: string[] = [];
   store.onCommit = (main, all = []) =>
     changes.push(...all.map((change) => `${main}.${change.sub} ${change.kind} ${text(change.key)}`));
-  runAtOnce(lessor.revoke(1n));
+  runToCompletion(lessor.revoke(1n));
   expect(changes).toEqual(["9.0 delete b", "9.1 delete c"]);
   expect(lessor.lookup(1n)).toBeUndefined();
-  runAtOnce(store.applyDeleteRange({ key: bytes("d"), rangeEnd: bytes(""), prevKv: false }));
+  runToCompletion(store.applyDeleteRange({ key: bytes("d"), rangeEnd: bytes(""), prevKv: false }));
   expect(keysOf(lessor, 2n)).toEqual([]);
-  runAtOnce(lessor.revoke(2n));
+  runToCompletion(lessor.revoke(2n));
   expect(store.currentRevision).toBe(10); // no keys were attached, so there is no new revision
 });
 
@@ -509,7 +509,7 @@ test("counters count operations as etcd's metrics do", () => {
   store.onCompacted = (revision) => (compacted = revision);
   store.applyPut(putOf("a", "12"));
   store.applyPut(putOf("a", "3", { prevKv: true }));
-  runAtOnce(store.applyTxn(txnOf([putOp("b", "4"), deleteOp("a"), rangeOp("b")]), true));
+  runToCompletion(store.applyTxn(txnOf([putOp("b", "4"), deleteOp("a"), rangeOp("b")]), true));
   store.range(rangeOf("a"));
   store.compact(4);
   runCompactions(store);

@@ -22,7 +22,7 @@ import type {
   TxnResponse,
 } from "../wire/hot/types.ts";
 import { type FailpointSlots, failpointsOff } from "../base/failpoints.ts";
-import { runAtOnce, type Steps, WorkMeter } from "../base/steps.ts";
+import { runToCompletion, type Steps, WorkMeter } from "../base/steps.ts";
 import { attempt, reading, type Wait } from "../base/waits.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import type { Change } from "./change.ts";
@@ -35,8 +35,8 @@ import { KeyIndex } from "./index/key-index.ts";
 import { valueBytesOf } from "./key-pairs.ts";
 import { noLeases, type LeaseBook } from "./lease-book.ts";
 import { leasedKeys } from "./leased-keys.ts";
-import { answerRange, readKey } from "./range.ts";
-import { type Answer, ReadView } from "./read-view.ts";
+import { serveRange, readKey } from "./range.ts";
+import { type StoreResult, ReadView } from "./read-view.ts";
 import { restore } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
 import { StreamedRange } from "./streamed-range.ts";
@@ -98,7 +98,7 @@ export class Store {
 
   /** Runs {@link load} synchronously. */
   static open(rows: RowStore, leases: LeaseBook = noLeases, options: StoreOptions = {}): Store {
-    return runAtOnce(Store.load(rows, leases, options));
+    return runToCompletion(Store.load(rows, leases, options));
   }
 
   /**
@@ -111,7 +111,7 @@ export class Store {
    */
   *prepare(rows: BackendReader, leases: Pick<LeaseBook, "attach">): Steps<PreparedStore> {
     const { rows: ownRows, leases: ownLeases, failpoints, meter, counters, slowReaders } = this.#core;
-    this.#core.isLeaving = true;
+    this.#core.isBeingReplaced = true;
     for (const reader of slowReaders) reader.pin();
     const index = new KeyIndex(this.#options.hashSeed);
     const core = new Core({ rows: ownRows, index, leases: ownLeases, failpoints, meter, counters });
@@ -215,25 +215,25 @@ export class Store {
    * @param inlineBytes - the pairs of a larger response are deferred; see {@link ReadView}.
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
-  *rangeInSteps(request: RangeRequest, inlineBytes?: number): Steps<Answer<RangeResponse>> {
+  *rangeInSteps(request: RangeRequest, inlineBytes?: number): Steps<StoreResult<RangeResponse>> {
     // One key is read from the state in which its row is available, so it pins nothing while it waits.
     const result = request.rangeEnd.length === 0 ? yield* reading(() => this.#readKey(request)) : undefined;
     if (result !== undefined) return result;
     const view = new ReadView(this.#core, inlineBytes);
-    return yield* view.isolate(answerRange(view, request));
+    return yield* view.isolate(serveRange(view, request));
   }
 
   /** Reads a whole range synchronously, without deferred pairs. For tools, and for ranges that are known to be small. */
-  range(request: RangeRequest): Answer<RangeResponse> {
-    return this.#readKey(request) ?? runAtOnce(this.rangeInSteps(request, Infinity));
+  range(request: RangeRequest): StoreResult<RangeResponse> {
+    return this.#readKey(request) ?? runToCompletion(this.rangeInSteps(request, Infinity));
   }
 
   /** The fast path for one key. @returns a wait for its row, or undefined if the request needs {@link rangeInSteps}. */
-  readKey(request: RangeRequest): Answer<RangeResponse> | Wait | undefined {
+  readKey(request: RangeRequest): StoreResult<RangeResponse> | Wait | undefined {
     return attempt(() => this.#readKey(request));
   }
 
-  #readKey(request: RangeRequest): Answer<RangeResponse> | undefined {
+  #readKey(request: RangeRequest): StoreResult<RangeResponse> | undefined {
     const core = this.#core;
     const response = readKey(core, request, core.readableRevision(request.revision, core.currentRevision));
     if (response === undefined) return undefined;
@@ -271,24 +271,24 @@ export class Store {
    * @returns undefined, having written nothing, if it has to wait for the previous row; then call {@link finishPut}.
    * @throws {EtcdError} `leaseNotFound`, `keyNotFound`; nothing is written.
    */
-  tryPut(request: PutRequest, isProposer: boolean): Answer<PutResponse> | undefined {
+  tryPut(request: PutRequest, isProposer: boolean): StoreResult<PutResponse> | undefined {
     return applyPut(this.#core, this.#write, request, isProposer);
   }
 
-  finishPut(request: PutRequest, isProposer: boolean): Steps<Answer<PutResponse>> {
+  finishPut(request: PutRequest, isProposer: boolean): Steps<StoreResult<PutResponse>> {
     return applyPutInSteps(this.#core, this.#write, request, isProposer);
   }
 
   /** A put with blocking reads, for tools and tests. @throws {EtcdError} like {@link tryPut}. */
-  applyPut(request: PutRequest): Answer<PutResponse> {
+  applyPut(request: PutRequest): StoreResult<PutResponse> {
     const result = this.tryPut(request, true);
     if (result !== undefined) return result;
     const prevKv = request.prevKv ? currentRow(this.#core, request.key, this.currentRevision) : undefined;
-    return { revision: runAtOnce(this.finishPut(request, false)).revision, response: { prevKv } };
+    return { revision: runToCompletion(this.finishPut(request, false)).revision, response: { prevKv } };
   }
 
   /** @param isProposer - whether a local client waits for the response; if not, prev_kv is ignored. */
-  applyDeleteRange(request: DeleteRangeRequest, isProposer = true): Steps<Answer<DeleteRangeResponse>> {
+  applyDeleteRange(request: DeleteRangeRequest, isProposer = true): Steps<StoreResult<DeleteRangeResponse>> {
     return applyDeleteRange(this.#core, this.#write, request, isProposer);
   }
 
@@ -298,7 +298,11 @@ export class Store {
    * @param isProposer - whether a local client waits for the response; if not, nothing is read for it.
    * @throws {EtcdError} `compacted`, `futureRevision`, `keyNotFound`, `leaseNotFound`.
    */
-  applyTxn(request: TxnRequest, isProposer: boolean, rules: TxnRules = allRangesChecked): Steps<Answer<TxnResponse>> {
+  applyTxn(
+    request: TxnRequest,
+    isProposer: boolean,
+    rules: TxnRules = allRangesChecked,
+  ): Steps<StoreResult<TxnResponse>> {
     return applyTxn(this.#core, this.#write, request, isProposer, rules);
   }
 
@@ -306,7 +310,7 @@ export class Store {
    * A transaction of top-level ranges only, served without a Raft proposal. @throws {EtcdError} `compacted`,
    * `futureRevision`.
    */
-  *readTxn(request: TxnRequest): Steps<Answer<TxnResponse>> {
+  *readTxn(request: TxnRequest): Steps<StoreResult<TxnResponse>> {
     const view = new ReadView(this.#core);
     return yield* view.isolate(readTxn(view, request));
   }
@@ -318,7 +322,7 @@ export class Store {
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
   compact(revision: number, whenDone?: () => void): void {
-    this.#compaction.order(revision, whenDone);
+    this.#compaction.schedule(revision, whenDone);
   }
 
   /** Calls back when all compactions scheduled so far are finished and durable. */
@@ -333,7 +337,7 @@ export class Store {
 
   /** True if the next slice processes the in-memory index, false if it processes database rows. */
   get isCompactingIndex(): boolean {
-    return this.#compaction.isInIndex;
+    return this.#compaction.isInIndexPhase;
   }
 
   /** Whether the wait that {@link stepCompaction} returned is pending. A step would block. */

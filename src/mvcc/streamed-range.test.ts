@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { Lessor } from "../lease/lessor.ts";
-import { runAtOnce } from "../base/steps.ts";
+import { runToCompletion } from "../base/steps.ts";
 import type { RangeRequest } from "../wire/hot/types.ts";
 import { Store } from "./store.ts";
 import type { StreamedRange } from "./streamed-range.ts";
@@ -32,7 +32,7 @@ function put(store: Store, index: number, value: string): void {
 }
 
 const del = (store: Store, index: number): unknown =>
-  runAtOnce(store.applyDeleteRange({ key: bytes(keyOf(index)), rangeEnd: bytes(""), prevKv: false }));
+  runToCompletion(store.applyDeleteRange({ key: bytes(keyOf(index)), rangeEnd: bytes(""), prevKv: false }));
 
 const keys = 20;
 const step = fc.oneof(
@@ -55,10 +55,10 @@ test("a stream returns the state at its start, regardless of writes and compacti
       for (let index = 0; index < keys; index += 3) del(store, index);
       const streamRequest = { ...request, keysOnly, revision: store.currentRevision - age };
       const expected = store.range(streamRequest).response.kvs.map((row) => Buffer.from(row).toString("latin1"));
-      const stream = runAtOnce(store.streamRange(streamRequest));
+      const stream = runToCompletion(store.streamRange(streamRequest));
       const seen: string[] = [];
       const read = (pairs: number): void => {
-        runAtOnce(stream.next(pairs, Infinity, (row) => void seen.push(Buffer.from(row).toString("latin1"))));
+        runToCompletion(stream.next(pairs, Infinity, (row) => void seen.push(Buffer.from(row).toString("latin1"))));
       };
       for (const action of steps) {
         if (action.kind === "read") read(action.pairs);
@@ -81,16 +81,16 @@ test("a stream continues after a snapshot has replaced the database", () => {
   const backend = new MemoryBackend();
   const store = Store.open(backend);
   for (let index = 0; index < keys; index++) put(store, index, "first");
-  const stream = runAtOnce(store.streamRange(request));
+  const stream = runToCompletion(store.streamRange(request));
   const count = (range: StreamedRange, pairsMax: number): number => {
     let pairs = 0;
-    runAtOnce(range.next(pairsMax, Infinity, () => pairs++));
+    runToCompletion(range.next(pairsMax, Infinity, () => pairs++));
     return pairs;
   };
   expect(count(stream, 10)).toBe(10);
   const leases = Lessor.open(new MemoryBackend(), { minTtlSeconds: 2, persistCheckpoints: false });
-  const prepared = runAtOnce(store.prepare(new MemoryBackend(), leases));
-  const late = runAtOnce(store.streamRange({ ...request, keysOnly: true }));
+  const prepared = runToCompletion(store.prepare(new MemoryBackend(), leases));
+  const late = runToCompletion(store.streamRange({ ...request, keysOnly: true }));
   for (let row = backend.rows.at(-1); row !== undefined; row = backend.rows.at(-1)) {
     backend.deleteRow(row.main, row.sub, row.tombstone);
   }

@@ -28,7 +28,7 @@ export class StreamedRange implements SlowReader {
   /** Number of keys in the range, ignoring the limit. */
   count = 0;
   /** The limit excludes some keys. */
-  isCut = false;
+  isTruncated = false;
   /** Number of pairs not yet returned. */
   left = 0;
   readonly #core: Core;
@@ -53,8 +53,8 @@ export class StreamedRange implements SlowReader {
       if (count === undefined) range.close();
     }
     range.count = count;
-    range.isCut = request.limit > 0 && request.limit < count;
-    range.left = range.isCut ? request.limit : count;
+    range.isTruncated = request.limit > 0 && request.limit < count;
+    range.left = range.isTruncated ? request.limit : count;
     return range;
   }
 
@@ -68,7 +68,7 @@ export class StreamedRange implements SlowReader {
       return this.#found.length - this.#next < this.left;
     });
     core.slowReaders.add(this);
-    if (core.isLeaving) this.pin();
+    if (core.isBeingReplaced) this.pin();
   }
 
   /**
@@ -120,7 +120,7 @@ export class StreamedRange implements SlowReader {
     this.#view ??= this.#core.rows.pin();
   }
 
-  leaveIndex(): boolean {
+  detachFromIndex(): boolean {
     this.pin();
     const ahead = this.#found.length - this.#next;
     if (this.#scan !== undefined && ahead < Math.min(this.left, recordedKeysMax)) this.#lookUp();

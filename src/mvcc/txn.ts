@@ -22,7 +22,7 @@ import type {
 } from "../wire/hot/types.ts";
 import { requireRow, type Core } from "./core.ts";
 import { executeRange, wholeRange } from "./range.ts";
-import { type Answer, ReadView } from "./read-view.ts";
+import { type StoreResult, ReadView } from "./read-view.ts";
 import { allRangesChecked, errorOfRange, planTxn, type TxnRules } from "./txn-plan.ts";
 import type { WriteTxn } from "./write-txn.ts";
 
@@ -44,7 +44,7 @@ export function applyPut(
   write: WriteTxn,
   request: PutRequest,
   isProposer: boolean,
-): Answer<PutResponse> | undefined {
+): StoreResult<PutResponse> | undefined {
   const { key, lease, ignoreValue, ignoreLease } = request;
   if (lease !== 0n && !core.leases.has(lease)) throw new EtcdError("leaseNotFound");
   const needsPrevious = request.prevKv && isProposer;
@@ -64,10 +64,10 @@ export function* applyPutInSteps(
   write: WriteTxn,
   request: PutRequest,
   isProposer: boolean,
-): Steps<Answer<PutResponse>> {
+): Steps<StoreResult<PutResponse>> {
   const view = viewOfEntry(core);
   const { put } = yield* putInSteps({ view, write: write.begin(), error: undefined }, request, isProposer);
-  return view.answer(write.end(), put);
+  return view.result(write.end(), put);
 }
 
 function viewOfEntry(core: Core): ReadView {
@@ -85,10 +85,10 @@ export function* applyDeleteRange(
   write: WriteTxn,
   request: DeleteRangeRequest,
   isProposer: boolean,
-): Steps<Answer<DeleteRangeResponse>> {
+): Steps<StoreResult<DeleteRangeResponse>> {
   const view = viewOfEntry(core);
   const response = yield* executeDeleteRange(view, write.begin(), request, isProposer);
-  return view.answer(write.end(), response);
+  return view.result(write.end(), response);
 }
 
 /** See `Store.applyTxn`. */
@@ -98,18 +98,18 @@ export function* applyTxn(
   request: TxnRequest,
   isProposer: boolean,
   rules: TxnRules,
-): Steps<Answer<TxnResponse>> {
+): Steps<StoreResult<TxnResponse>> {
   const view = viewOfEntry(core);
   const path = yield* planTxn(view, request, rules);
   const run: Run = { view, write: write.begin(), path, isProposer, entered: 0, error: undefined };
   const response = yield* execute(run, request);
   const revision = write.end();
   if (run.error !== undefined) throw run.error;
-  return view.answer(revision, response);
+  return view.result(revision, response);
 }
 
 /** A transaction of top-level ranges only. */
-export function* readTxn(view: ReadView, request: TxnRequest): Steps<Answer<TxnResponse>> {
+export function* readTxn(view: ReadView, request: TxnRequest): Steps<StoreResult<TxnResponse>> {
   const { revision, core } = view;
   const [succeeded] = yield* planTxn(view, request, allRangesChecked);
   const responses: ResponseOp[] = [];
@@ -122,7 +122,7 @@ export function* readTxn(view: ReadView, request: TxnRequest): Steps<Answer<TxnR
     if (core.meter.spend()) yield;
   }
   if (responses.length > 1) core.counters.txns++;
-  return view.answer(revision, { succeeded, responses });
+  return view.result(revision, { succeeded, responses });
 }
 
 interface Run {

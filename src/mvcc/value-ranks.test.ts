@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { goSort } from "../base/go-sort.ts";
-import { runAtOnce } from "../base/steps.ts";
+import { runToCompletion } from "../base/steps.ts";
 import { SeededRandom } from "../platform/virtual/random.ts";
 import { decodeKeyValue } from "../wire/hot/key-value.ts";
 import { SortOrder, SortTarget } from "../wire/hot/types.ts";
@@ -24,7 +24,7 @@ test.each([SortOrder.Ascend, SortOrder.Descend])(
     for (const pair of pairs)
       store.applyPut({ ...pair, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false });
     const all = wholeRange({ key: Buffer.from("0"), rangeEnd: Buffer.from("9") });
-    const { kvs } = runAtOnce(
+    const { kvs } = runToCompletion(
       store.rangeInSteps({ ...all, sortOrder, sortTarget: SortTarget.Value }, Infinity),
     ).response;
     const sign = sortOrder === SortOrder.Descend ? -1 : 1;

@@ -22,7 +22,7 @@ import type { Dial } from "../http1/client.ts";
 import { peerUrlOf } from "./url-picker.ts";
 
 /** A peer sent a malformed or unexpected response. */
-export class PeerAnswerError extends Error {
+export class PeerResponseError extends Error {
   override readonly name = "PeerResponseError";
 }
 
@@ -86,7 +86,7 @@ export class PeerClient {
     const { head, body } = await this.#get(url, "/downgrade/enabled", timeoutMs);
     const text = textOf(body);
     if (head.status !== 200 || (text !== "true" && text !== "false")) {
-      throw new PeerAnswerError(`cannot read ${JSON.stringify(text.slice(0, 100))} as true or false`);
+      throw new PeerResponseError(`cannot read ${JSON.stringify(text.slice(0, 100))} as true or false`);
     }
     return text === "true";
   }
@@ -114,7 +114,7 @@ export class PeerClient {
     if (status === 404) throw new EtcdError("memberNotFound");
     if (status === 412 && text.includes(peerTexts.learnerNotReady)) throw new EtcdError("learnerNotReady");
     if (status === 412 && text.includes(peerTexts.memberNotLearner)) throw new EtcdError("memberNotLearner");
-    if (status !== 200) throw new PeerAnswerError(`member promote: unknown error(${text})`);
+    if (status !== 200) throw new PeerResponseError(`member promote: unknown error(${text})`);
     return parseResponse(() => parseMembers(response.body));
   }
 
@@ -123,7 +123,7 @@ export class PeerClient {
     const body = LeaseKeepAliveRequest.encode({ ID: leaseId }).finish();
     const responseBody = await this.#postLease(url, "/leases", body, timeoutMs);
     const response = parseResponse(() => LeaseKeepAliveResponse.decode(responseBody));
-    if (response.ID !== leaseId) throw new PeerAnswerError("lease: renew id mismatch");
+    if (response.ID !== leaseId) throw new PeerResponseError("lease: renew id mismatch");
     return Number(response.TTL);
   }
 
@@ -134,7 +134,7 @@ export class PeerClient {
     const responseBody = await this.#postLease(url, "/leases/internal", body, timeoutMs);
     const decoding = decodeInternalTimeToLive(responseBody, this.#slicer.meter);
     const response = await this.#slicer.run("lease keys", decoding).catch(throwMalformed);
-    if (response?.ID !== leaseId) throw new PeerAnswerError("lease: TTL id mismatch");
+    if (response?.ID !== leaseId) throw new PeerResponseError("lease: TTL id mismatch");
     return {
       ttlSeconds: Number(response.TTL),
       grantedTtlSeconds: Number(response.grantedTTL),
@@ -161,8 +161,8 @@ export class PeerClient {
     const text = textOf(body);
     if (head.status === 400 && text.includes(peerTexts.compacted)) throw new EtcdError("compacted");
     if (head.status === 400 && text.includes(peerTexts.futureRevision)) throw new EtcdError("futureRevision");
-    if (head.status === 412 && text.includes(clusterIdMismatchText)) throw new PeerAnswerError(clusterIdMismatchText);
-    if (head.status !== 200) throw new PeerAnswerError(`unknown error: ${text}`);
+    if (head.status === 412 && text.includes(clusterIdMismatchText)) throw new PeerResponseError(clusterIdMismatchText);
+    if (head.status !== 200) throw new PeerResponseError(`unknown error: ${text}`);
     return parseResponse(() => parseHash(text));
   }
 
@@ -178,7 +178,7 @@ export class PeerClient {
     const { status } = response.head;
     if (status === 408) throw new EtcdError("timeoutWaitAppliedIndex");
     if (status === 404) throw new EtcdError("leaseNotFound");
-    if (status !== 200) throw new PeerAnswerError(`lease: unknown error(${textOf(response.body)})`);
+    if (status !== 200) throw new PeerResponseError(`lease: unknown error(${textOf(response.body)})`);
     return response.body;
   }
 }
@@ -221,5 +221,5 @@ function parseResponse<T>(parse: () => T): T {
 }
 
 function throwMalformed(cause: unknown): never {
-  throw new PeerAnswerError(`cannot parse the response of a peer: ${(cause as Error).message}`, { cause });
+  throw new PeerResponseError(`cannot parse the response of a peer: ${(cause as Error).message}`, { cause });
 }

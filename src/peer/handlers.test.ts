@@ -7,7 +7,7 @@ import type { Connection, Listener } from "../platform/network.ts";
 import { NodeClock } from "../platform/node/clock.ts";
 import { slicerOf } from "../platform/slicer.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { PeerAnswerError, PeerClient } from "./client.ts";
+import { PeerResponseError, PeerClient } from "./client.ts";
 import { leaseRequestBytesMax } from "./limits.ts";
 import { registerHandlers, type PeerServices } from "./handlers.ts";
 import { PeerServer } from "./server.ts";
@@ -145,7 +145,7 @@ test("promotion responds with the members, or with an error text that the client
   await expect(client.promoteMember(url, 3n, undefined, timeoutMs)).rejects.toMatchObject({
     reason: "learnerNotReady",
   });
-  await expect(client.promoteMember(url, 4n, undefined, timeoutMs)).rejects.toThrow(PeerAnswerError);
+  await expect(client.promoteMember(url, 4n, undefined, timeoutMs)).rejects.toThrow(PeerResponseError);
   expect(await httpRequest("POST", "/members/promote/1")).toMatchObject({
     status: 404,
     body: "membership: ID not found\n",
@@ -172,7 +172,7 @@ test("lease renewals and TTL lookups are forwarded to a peer, and its errors are
   const lease = await client.leaseTimeToLive(url, 77n, true, timeoutMs);
   expect(lease).toMatchObject({ ttlSeconds: 17, grantedTtlSeconds: 60 });
   expect(lease.keys.map((key) => Buffer.from(key).toString())).toEqual(["k1", "k2"]);
-  await expect(client.leaseTimeToLive(url, 3n, false, timeoutMs)).rejects.toThrow(PeerAnswerError);
+  await expect(client.leaseTimeToLive(url, 3n, false, timeoutMs)).rejects.toThrow(PeerResponseError);
 });
 
 test("malformed and oversized lease requests are rejected", async () => {
@@ -293,8 +293,8 @@ test("a malformed or late response is an error and not a crash", async () => {
     });
   });
   const other = `http://127.0.0.1:${(listener.address as { port: number }).port}`;
-  await expect(client.members(other, timeoutMs)).rejects.toThrow(PeerAnswerError);
-  await expect(client.versions(other, timeoutMs)).rejects.toThrow(PeerAnswerError);
+  await expect(client.members(other, timeoutMs)).rejects.toThrow(PeerResponseError);
+  await expect(client.versions(other, timeoutMs)).rejects.toThrow(PeerResponseError);
   await expect(client.versions(other, timeoutMs)).rejects.toThrow("malformed HTTP response");
   await expect(client.versions(other, 100)).rejects.toThrow("context deadline exceeded");
   await listener.close();

@@ -13,7 +13,7 @@ import { decodeRequest } from "../wire/wire-error.ts";
 import type { Exchange, HeaderFields } from "../http1/server-connection.ts";
 import { clusterIdMismatchText } from "./peer-headers.ts";
 import { hashRequestBytesMax, leaseRequestBytesMax } from "./limits.ts";
-import { onlyMethod, readWhole, respondError, type PeerServer } from "./server.ts";
+import { onlyMethod, readWholeBody, respondError, type PeerServer } from "./server.ts";
 
 /** A lease's state on the leader. */
 export interface LeaseRemaining {
@@ -145,7 +145,7 @@ class Endpoints {
   /** Reads the body of a forwarded lease request and responds with the result of `handle`. */
   leases(exchange: Exchange, handle: LeaseHandler): void {
     if (exchange.method !== "POST") return respondError(exchange, 405, "Method Not Allowed");
-    readWhole(exchange, leaseRequestBytesMax, (body, tooLarge) => {
+    readWholeBody(exchange, leaseRequestBytesMax, (body, tooLarge) => {
       if (tooLarge) return respondError(exchange, 413, "request body too large");
       if (body === undefined) return respondError(exchange, 400, "error reading body");
       let result: Promise<Uint8Array>;
@@ -168,7 +168,7 @@ class Endpoints {
     if (clusterId !== "" && clusterId !== this.#clusterField[1]) {
       return respondError(exchange, 412, clusterIdMismatchText);
     }
-    readWhole(exchange, hashRequestBytesMax, (body, tooLarge) => {
+    readWholeBody(exchange, hashRequestBytesMax, (body, tooLarge) => {
       if (tooLarge) return respondError(exchange, 413, "request body too large");
       if (body === undefined) return respondError(exchange, 400, "error reading body");
       const revision = requestedRevision(body);

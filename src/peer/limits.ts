@@ -10,7 +10,7 @@ import { connectionTimeoutMs } from "../http1/limits.ts";
  * ready, in any order. A dial abandoned in the meantime would then replace the live one, and messages written to it
  * would be lost. etcd has no timeout; startup against a leaderless cluster takes seven seconds.
  */
-export const streamAnswerMs = 10_000;
+export const streamResponseTimeoutMs = 10_000;
 /** Maximum interval between link heartbeats on a stream. etcd uses a third of the timeout. */
 export const linkHeartbeatMs = connectionTimeoutMs / 3;
 /** Minimum time between two connection attempts of one stream. etcd: `DialRetryFrequency`, 10 a second. */
@@ -18,7 +18,7 @@ export const redialMs = 100;
 /** Shortest time between two TLS connection attempts to a peer that does not complete them. */
 export const handshakeRetryMs = 1000;
 /** Interval between liveness checks of connections. */
-export const watchPeriodMs = 500;
+export const livenessCheckPeriodMs = 500;
 
 /** Maximum messages queued for one stream. etcd: `streamBufSize`. */
 export const streamQueueMax = 4096;
@@ -40,7 +40,7 @@ export const messageBytesMax = 512 << 20;
 /** Maximum size of the Raft message that precedes a snapshot's database. etcd 3.6: `snapshotLimitByte`. */
 export const snapshotMessageBytesMax = 64 << 20;
 /** Chunk size for reading and sending a snapshot's database. */
-export const snapshotPieceBytes = 256 << 10;
+export const snapshotChunkBytes = 256 << 10;
 /** The connection is paused when this many received snapshot bytes are waiting to be written to disk. */
 export const snapshotWaitingBytesMax = 4 << 20;
 /** A snapshot transfer is aborted, and its view of the database released, if the receiver reads nothing for this long. */

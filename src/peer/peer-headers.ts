@@ -18,7 +18,7 @@ export const incompatibleVersionText = "incompatible version";
 export const clusterIdMismatchText = "cluster ID mismatch";
 
 /** The header fields of every request to `/raft...`. */
-export function introduction(local: LocalMember): Field[] {
+export function peerHeaders(local: LocalMember): Field[] {
   return [
     ["X-Server-From", formatId(local.memberId)],
     ["X-Server-Version", local.serverVersion],
@@ -29,7 +29,7 @@ export function introduction(local: LocalMember): Field[] {
 }
 
 /** The etcd version of an upstream sender. Undefined for a quorate member, which can choose its version. */
-export function foreignVersion(exchange: Exchange): Version | undefined {
+export function upstreamVersion(exchange: Exchange): Version | undefined {
   return exchange.field("user-agent") === userAgent ? undefined : announcedVersion(exchange.field("x-server-version"));
 }
 
@@ -71,7 +71,7 @@ export function incompatibility(
   const clusterId = exchange.field("x-etcd-cluster-id") ?? "";
   if (reason === undefined && clusterId === formatId(local.clusterId)) return undefined;
   const name = exchange.field("x-server-from") ?? "";
-  if (logLimiter.isNews(`${name} ${reason ?? clusterId}`)) {
+  if (logLimiter.shouldLog(`${name} ${reason ?? clusterId}`)) {
     const fields = {
       "local-member-id": formatId(local.memberId),
       "local-member-cluster-id": formatId(local.clusterId),

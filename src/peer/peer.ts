@@ -60,7 +60,7 @@ export class Peer {
   readonly status: PeerStatus;
   isPaused = false;
   /** See {@link PeerTransport.upstreamVersion}. */
-  foreignVersion: Version | undefined = undefined;
+  upstreamVersion: Version | undefined = undefined;
   /** In the transport's list of peers to flush. */
   needsFlush = false;
   readonly #parts: PeerParts;
@@ -106,7 +106,7 @@ export class Peer {
 
   get link(): PeerLink {
     return {
-      hasInbound: this.#writers.append.isWorking || this.#writers.message.isWorking,
+      hasInbound: this.#writers.append.isAttached || this.#writers.message.isAttached,
       hasOutbound: this.#readers.some((reader) => reader.isEstablished),
       receivedBytes: this.#parts.counters.receivedBytes,
       isReceivingSnapshot: this.#parts.counters.snapshotsReceiving > 0,
@@ -166,8 +166,8 @@ export class Peer {
 
   #writerFor({ type }: Message): StreamWriter | undefined {
     const { append, message } = this.#writers;
-    if (type === MessageType.App && append.isWorking) return append;
-    return message.isWorking ? message : undefined;
+    if (type === MessageType.App && append.isAttached) return append;
+    return message.isAttached ? message : undefined;
   }
 
   #makeWriter(kind: StreamKind): StreamWriter {
@@ -204,7 +204,7 @@ export class Peer {
   }
 
   #logDropped({ type, from }: Message, channel: string): void {
-    if (!this.#logLimiter.isNews(channel)) return;
+    if (!this.#logLimiter.shouldLog(channel)) return;
     this.#parts.log.warn("dropped internal Raft message since sending buffer is full", {
       "message-type": typeName(type),
       "local-member-id": formatId(this.#parts.local.memberId),

@@ -9,7 +9,7 @@ import type { Message } from "../wire/raft/types.ts";
 import type { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { HttpDialer } from "../http1/client.ts";
 import { fetchWhole } from "../http1/fetch.ts";
-import { introduction } from "./peer-headers.ts";
+import { peerHeaders } from "./peer-headers.ts";
 import {
   pipelineConcurrency,
   pipelineQueueMax,
@@ -19,7 +19,7 @@ import {
 } from "./limits.ts";
 import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
-import { postProblem, RemovedError } from "./post.ts";
+import { checkPostResponse, RemovedError } from "./post.ts";
 import type { LocalMember, PeerHandlers } from "./types.ts";
 import type { UrlPicker } from "./url-picker.ts";
 
@@ -76,13 +76,13 @@ export class Pipeline {
   async #post(body: Uint8Array): Promise<Error | undefined> {
     const { local, peerId, dialer, log, logLimiter, picker, counters } = this.#parts;
     const url = picker.pick();
-    const fields = [["Content-Type", "application/protobuf"], ...introduction(local)] as const;
+    const fields = [["Content-Type", "application/protobuf"], ...peerHeaders(local)] as const;
     const limits = { timeoutMs: pipelineTimeoutMs, bodyBytesMax: smallBodyBytesMax };
     try {
       const isFrequent = body.length <= pipelineReuseBytesMax;
       const request = { method: "POST", base: url, path: "/raft", fields, body, isFrequent } as const;
       const response = await fetchWhole(dialer, request, limits);
-      const problem = postProblem(response, { local, peerId, log, logLimiter, url: `${url.origin}/raft` });
+      const problem = checkPostResponse(response, { local, peerId, log, logLimiter, url: `${url.origin}/raft` });
       if (problem === undefined) counters.sentBytes += body.length;
       else picker.unreachable(url);
       return problem;

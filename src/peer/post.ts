@@ -16,7 +16,7 @@ export function removedError(): RemovedError {
 }
 
 /** The error that the response indicates; undefined if the peer accepted the message. */
-export function postProblem(
+export function checkPostResponse(
   { head, body }: HttpResponse,
   context: { local: LocalMember; peerId: bigint; log: Logger; logLimiter: RateLimitedLogger; url: string },
 ): Error | undefined {
@@ -31,7 +31,7 @@ export function postProblem(
   if (text !== incompatibleVersionText && text !== clusterIdMismatchText) {
     return new Error(`unhandled error ${JSON.stringify(text)} when precondition failed`);
   }
-  if (!context.logLimiter.isNews(`post: ${text}`)) return new Error(text);
+  if (!context.logLimiter.shouldLog(`post: ${text}`)) return new Error(text);
   if (text === incompatibleVersionText) {
     context.log.error("request sent was ignored by peer", peer);
   } else {

@@ -15,7 +15,7 @@ export class RateLimitedLogger {
   }
 
   /** Whether `cause` should be logged now. If so, it is suppressed for the next minute. */
-  isNews(cause: string): boolean {
+  shouldLog(cause: string): boolean {
     const nowMs = this.#clock.monotonic();
     const loggedMs = this.#loggedMs.get(cause);
     if (loggedMs !== undefined && nowMs - loggedMs < repeatMs) return false;

@@ -53,7 +53,7 @@ export class Remote {
     if (this.#pipeline.push(message)) return;
     const { log, local, peerId, counters } = this.#parts;
     counters.sendFailures++;
-    if (!this.#logLimiter.isNews("full")) return;
+    if (!this.#logLimiter.shouldLog("full")) return;
     const which = this.#status.isActive ? "internal Raft message" : "Raft message";
     log.warn(`dropped ${which} since sending buffer is full (overloaded network)`, {
       "message-type": typeName(message.type),

@@ -96,7 +96,7 @@ export function onlyMethod(exchange: Exchange, method: "GET" | "POST"): boolean 
  *
  * @param done - receives undefined if the body is too large, or if the connection broke and no response can be sent.
  */
-export function readWhole(
+export function readWholeBody(
   exchange: Exchange,
   bytesMax: number,
   done: (body: Uint8Array | undefined, tooLarge: boolean) => void,

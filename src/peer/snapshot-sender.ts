@@ -12,22 +12,22 @@ import { formatId } from "../membership/member.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import type { Message } from "../wire/raft/types.ts";
-import { chunkHeadBytes, chunkTailBytes, lastChunk, writeChunkHead, writeChunkTail } from "../http1/body.ts";
+import { chunkHeaderBytes, chunkTailBytes, lastChunk, writeChunkHeader, writeChunkTail } from "../http1/body.ts";
 import type { HttpExchange } from "../http1/client.ts";
 import type { HttpResponse } from "../http1/fetch.ts";
 import { HttpSyntaxError, type ResponseHead } from "../http1/head.ts";
-import { introduction } from "./peer-headers.ts";
+import { peerHeaders } from "./peer-headers.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
 import {
   smallBodyBytesMax,
   snapshotBlockingStallMs,
-  snapshotPieceBytes,
+  snapshotChunkBytes,
   snapshotResponseMs,
   snapshotStallMs,
 } from "./limits.ts";
 import { MessageEncoder } from "./message-codec.ts";
 import type { PipelineParts } from "./pipeline.ts";
-import { postProblem, RemovedError } from "./post.ts";
+import { checkPostResponse, RemovedError } from "./post.ts";
 import type { SnapshotImage } from "./types.ts";
 
 export class SnapshotSender {
@@ -61,7 +61,7 @@ export class SnapshotSender {
     const error =
       outcome instanceof Error
         ? outcome
-        : postProblem(outcome, { local, peerId, log, logLimiter, url: `${url.origin}/raft/snapshot` });
+        : checkPostResponse(outcome, { local, peerId, log, logLimiter, url: `${url.origin}/raft/snapshot` });
     image.close(error === undefined);
     if (upload.isAbandoned) return;
     this.lastError = error?.message;
@@ -111,7 +111,7 @@ class Upload {
     this.#message = message;
     this.#image = image;
     this.finished = new Promise((resolve) => (this.#settle = resolve));
-    const fields = [["Content-Type", "application/octet-stream"], ...introduction(local)] as const;
+    const fields = [["Content-Type", "application/octet-stream"], ...peerHeaders(local)] as const;
     this.#exchange = dialer.send(
       { method: "POST", base, path: "/raft/snapshot", fields, streamsBody: true },
       {
@@ -140,17 +140,17 @@ class Upload {
       const encodedMessage = new Uint8Array(encoder.size(this.#message));
       encoder.write(this.#message, encodedMessage, 0);
       await this.#write(connection, encodeChunk(encodedMessage));
-      let buffer = Buffer.allocUnsafeSlow(chunkHeadBytes + snapshotPieceBytes + chunkTailBytes);
+      let buffer = Buffer.allocUnsafeSlow(chunkHeaderBytes + snapshotChunkBytes + chunkTailBytes);
       for (let position = 0; position < this.#image.size && this.#isWriting;) {
         // The connection still references the previous buffer.
         if (connection.waitingBytes > 0) buffer = Buffer.allocUnsafeSlow(buffer.length);
-        const readBytes = Math.min(snapshotPieceBytes, this.#image.size - position);
-        const count = await this.#image.read(buffer.subarray(chunkHeadBytes, chunkHeadBytes + readBytes), position);
+        const readBytes = Math.min(snapshotChunkBytes, this.#image.size - position);
+        const count = await this.#image.read(buffer.subarray(chunkHeaderBytes, chunkHeaderBytes + readBytes), position);
         if (count === 0) throw new Error(`the database image ends at ${position} of ${this.#image.size} bytes`);
         if (!this.#isWriting) return;
         position += count;
-        const start = writeChunkHead(count, buffer, chunkHeadBytes);
-        await this.#write(connection, buffer.subarray(start, writeChunkTail(buffer, chunkHeadBytes + count)));
+        const start = writeChunkHeader(count, buffer, chunkHeaderBytes);
+        await this.#write(connection, buffer.subarray(start, writeChunkTail(buffer, chunkHeaderBytes + count)));
       }
       if (!this.#isWriting) return;
       connection.write(lastChunk);
@@ -202,8 +202,8 @@ class Upload {
 
 /** Encodes `payload` as one HTTP chunk. */
 function encodeChunk(payload: Uint8Array): Uint8Array {
-  const buffer = new Uint8Array(chunkHeadBytes + payload.length + chunkTailBytes);
-  buffer.set(payload, chunkHeadBytes);
-  const start = writeChunkHead(payload.length, buffer, chunkHeadBytes);
-  return buffer.subarray(start, writeChunkTail(buffer, chunkHeadBytes + payload.length));
+  const buffer = new Uint8Array(chunkHeaderBytes + payload.length + chunkTailBytes);
+  buffer.set(payload, chunkHeaderBytes);
+  const start = writeChunkHeader(payload.length, buffer, chunkHeaderBytes);
+  return buffer.subarray(start, writeChunkTail(buffer, chunkHeaderBytes + payload.length));
 }

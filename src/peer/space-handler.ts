@@ -50,7 +50,7 @@ export function registerSpaceHandler(server: PeerServer, { clusterId, report, re
   });
 }
 
-export interface SpaceQuestion {
+export interface SpaceRequest {
   readonly url: string;
   readonly clusterId: bigint;
   /** GET reports; POST also starts reclaiming. */
@@ -62,7 +62,10 @@ export interface SpaceQuestion {
  * @returns undefined if the member lacks this endpoint, which means that it runs upstream etcd.
  * @throws by rejection: NetworkError, HttpSyntaxError, or SyntaxError for a malformed response.
  */
-export async function askForSpace(dialer: HttpDialer, spaceRequest: SpaceQuestion): Promise<SpaceReport | undefined> {
+export async function fetchSpaceReport(
+  dialer: HttpDialer,
+  spaceRequest: SpaceRequest,
+): Promise<SpaceReport | undefined> {
   const { url, clusterId, method, timeoutMs } = spaceRequest;
   const fields = [["X-Etcd-Cluster-Id", formatId(clusterId)]] as const;
   const request = { method, base: peerUrlOf(url), path, fields };

@@ -22,11 +22,11 @@ import {
   clusterIdMismatchText,
   hasStreams,
   incompatibleVersionText,
-  introduction,
+  peerHeaders,
 } from "./peer-headers.ts";
 import { DripDetector } from "../http1/drip-detector.ts";
 import { connectionTimeoutMs } from "../http1/limits.ts";
-import { redialMs, streamAnswerMs, watchPeriodMs } from "./limits.ts";
+import { redialMs, streamResponseTimeoutMs, livenessCheckPeriodMs } from "./limits.ts";
 import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { removedError } from "./post.ts";
@@ -72,7 +72,7 @@ export class StreamReader {
   constructor(parts: StreamReaderParts) {
     this.#parts = parts;
     this.#logLimiter = new RateLimitedLogger(parts.dialer.clock);
-    this.#livenessTicker = parts.dialer.clock.setTicker(this.#checkLiveness, watchPeriodMs);
+    this.#livenessTicker = parts.dialer.clock.setTicker(this.#checkLiveness, livenessCheckPeriodMs);
     parts.log.info("started stream reader with remote peer", this.#fields());
     this.#dial();
   }
@@ -103,7 +103,7 @@ export class StreamReader {
         method: "GET",
         base: url,
         path: `${endpoint}/${formatId(local.memberId)}`,
-        fields: [...introduction(local), ["X-Raft-To", formatId(peerId)]],
+        fields: [...peerHeaders(local), ["X-Raft-To", formatId(peerId)]],
       },
       {
         head: (head) => {
@@ -192,13 +192,13 @@ export class StreamReader {
     const { local, peerId, log } = this.#parts;
     const ids = { "remote-peer-id": formatId(peerId), "local-member-id": formatId(local.memberId), error: text };
     if (text === incompatibleVersionText) {
-      if (this.#logLimiter.isNews(text)) {
+      if (this.#logLimiter.shouldLog(text)) {
         log.warn("request sent was ignored by remote peer due to server version incompatibility", ids);
       }
       return text;
     }
     if (text !== clusterIdMismatchText) return `unhandled error ${JSON.stringify(text)} when precondition failed`;
-    if (this.#logLimiter.isNews(text)) {
+    if (this.#logLimiter.shouldLog(text)) {
       log.warn("request sent was ignored by remote peer due to cluster ID mismatch", {
         ...ids,
         "remote-peer-cluster-id": head.fields.get("x-etcd-cluster-id") ?? "",
@@ -227,7 +227,7 @@ export class StreamReader {
     const exchange = this.#exchange;
     const nowMs = this.#parts.dialer.clock.monotonic();
     if (exchange === undefined || exchange.isDialing) return this.#drip.reset(nowMs);
-    const limitMs = this.#decoder === undefined ? streamAnswerMs : connectionTimeoutMs;
+    const limitMs = this.#decoder === undefined ? streamResponseTimeoutMs : connectionTimeoutMs;
     if (nowMs - exchange.lastReceivedMs < limitMs && !this.#drip.isDripping(nowMs)) return;
     exchange.fail(new NetworkError("ETIMEDOUT", "i/o timeout"));
   };

@@ -13,7 +13,7 @@ import type { Logger } from "../platform/logger.ts";
 import type { Connection } from "../platform/network.ts";
 import { formatId } from "../membership/member.ts";
 import type { Message } from "../wire/raft/types.ts";
-import { chunkHeadBytes, chunkTailBytes, lastChunk, writeChunkHead, writeChunkTail } from "../http1/body.ts";
+import { chunkHeaderBytes, chunkTailBytes, lastChunk, writeChunkHeader, writeChunkTail } from "../http1/body.ts";
 import { connectionTimeoutMs, lingerMs } from "../http1/limits.ts";
 import { linkHeartbeatMs, streamQueueBytesMax, streamQueueMax, streamWriteBytesMax } from "./limits.ts";
 import { mergeMessages } from "./merge-messages.ts";
@@ -60,7 +60,7 @@ export class StreamWriter {
   }
 
   /** A connection is attached. */
-  get isWorking(): boolean {
+  get isAttached(): boolean {
     return this.#connection !== undefined;
   }
 
@@ -131,16 +131,16 @@ export class StreamWriter {
    */
   #writeChunk(connection: Connection, queue: readonly Message[], next: number): number {
     if (connection.waitingBytes === 0) this.#bufferUsed = 0;
-    const buffer = this.#freeSpace(chunkHeadBytes + this.#encoder.size(queue[next]) + chunkTailBytes);
-    let end = chunkHeadBytes;
+    const buffer = this.#freeSpace(chunkHeaderBytes + this.#encoder.size(queue[next]) + chunkTailBytes);
+    let end = chunkHeaderBytes;
     do end = this.#encoder.write(queue[next++], buffer, end);
     while (
       next < queue.length &&
-      end - chunkHeadBytes <= streamWriteBytesMax &&
+      end - chunkHeaderBytes <= streamWriteBytesMax &&
       end + this.#encoder.size(queue[next]) + chunkTailBytes <= buffer.length
     );
-    this.#parts.counters.sentBytes += end - chunkHeadBytes;
-    const start = writeChunkHead(end - chunkHeadBytes, buffer, chunkHeadBytes);
+    this.#parts.counters.sentBytes += end - chunkHeaderBytes;
+    const start = writeChunkHeader(end - chunkHeaderBytes, buffer, chunkHeaderBytes);
     const chunk = buffer.subarray(start, writeChunkTail(buffer, end));
     if (buffer.length <= bufferBytes) this.#bufferUsed += start + chunk.length;
     this.#writtenBytes += chunk.length;

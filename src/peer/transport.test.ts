@@ -74,7 +74,7 @@ function appendFrom(from: bigint, to: bigint, first: number, count: number, byte
 }
 
 test("messages arrive intact and in order on both streams, however the network splits them", async () => {
-  network.pieceBytes = 13;
+  network.chunkBytes = 13;
   const [a, b] = await pair();
   const sent = [
     message(MessageType.Vote, idA, idB, { index: 7, logTerm: 2 }),
@@ -439,10 +439,10 @@ test("across any partitions, messages arrive intact and at most once, and the li
     { maxLength: 25 },
   );
   await fc.assert(
-    fc.asyncProperty(steps, fc.integer({ min: 1, max: 200 }), async (plan, pieceBytes) => {
+    fc.asyncProperty(steps, fc.integer({ min: 1, max: 200 }), async (plan, chunkBytes) => {
       clock = new ManualClock();
       network = new MemoryNetwork(clock);
-      network.pieceBytes = pieceBytes;
+      network.chunkBytes = chunkBytes;
       const [a, b] = await pair();
       let index = 1;
       const sendOne = (): void => {

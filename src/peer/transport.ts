@@ -20,12 +20,12 @@ import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import { DialPacer } from "./dial-pacer.ts";
 import { HttpDialer } from "../http1/client.ts";
 import type { Exchange, HeaderFields } from "../http1/server-connection.ts";
-import { foreignVersion, incompatibility, peerIdentityOf, tryParseId } from "./peer-headers.ts";
+import { upstreamVersion, incompatibility, peerIdentityOf, tryParseId } from "./peer-headers.ts";
 import { messageBytesMax } from "./limits.ts";
 import { PeerMetrics } from "./metrics.ts";
 import { Peer, typeName, type PeerLink, type StreamKind } from "./peer.ts";
 import { Remote } from "./remote.ts";
-import { onlyMethod, readWhole, respondError, type PeerServer } from "./server.ts";
+import { onlyMethod, readWholeBody, respondError, type PeerServer } from "./server.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { LocalMember, PeerHandlers, PeerTransportOptions, SnapshotImage } from "./types.ts";
 import { peerUrlOf } from "./url-picker.ts";
@@ -140,8 +140,8 @@ export class PeerTransport {
    * The version that an upstream etcd peer sent when it last connected. Undefined for a quorate peer, and before the
    * first connection.
    */
-  foreignVersion(peerId: bigint): Version | undefined {
-    return this.#peers.get(peerId)?.foreignVersion;
+  upstreamVersion(peerId: bigint): Version | undefined {
+    return this.#peers.get(peerId)?.upstreamVersion;
   }
 
   /** Empty for an unknown peer. */
@@ -259,7 +259,7 @@ export class PeerTransport {
   readonly #receive = (message: Message): void => {
     const rejection = this.#rejectionReason(message);
     if (rejection !== undefined) {
-      if (this.#logLimiter.isNews(`${rejection} ${message.from}`)) {
+      if (this.#logLimiter.shouldLog(`${rejection} ${message.from}`)) {
         this.#log.warn("failed to process Raft message", { error: rejection });
       }
       return;
@@ -268,10 +268,10 @@ export class PeerTransport {
     this.metrics.of(message.from).receiveFailures++;
     // There is no leader, or a transfer is in progress. The forwarding member reports the failure to its client.
     if (message.type === MessageType.Prop) {
-      if (!this.#logLimiter.isNews(`proposal ${message.from}`)) return;
+      if (!this.#logLimiter.shouldLog(`proposal ${message.from}`)) return;
       return this.#log.warn("failed to process Raft message", { error: "raft proposal dropped" });
     }
-    if (!this.#logLimiter.isNews(`full ${message.from}`)) return;
+    if (!this.#logLimiter.shouldLog(`full ${message.from}`)) return;
     this.#log.warn("dropped internal Raft message since receiving buffer is full (overloaded network)", {
       "message-type": typeName(message.type),
       "local-member-id": formatId(this.#local.memberId),
@@ -296,7 +296,7 @@ export class PeerTransport {
 
   #rejectionReason({ from, to }: Message): string | undefined {
     if (this.#handlers.isRemoved(from)) {
-      if (this.#logLimiter.isNews(`removed ${from}`)) {
+      if (this.#logLimiter.shouldLog(`removed ${from}`)) {
         this.#log.warn("rejected Raft message from removed member", {
           "local-member-id": formatId(this.#local.memberId),
           "removed-member-id": formatId(from),
@@ -305,7 +305,7 @@ export class PeerTransport {
       return removedText;
     }
     if (to === this.#local.memberId) return undefined;
-    if (this.#logLimiter.isNews(`mismatch ${from} ${to}`)) {
+    if (this.#logLimiter.shouldLog(`mismatch ${from} ${to}`)) {
       this.#log.warn("rejected Raft message to mismatch member", {
         "local-member-id": formatId(this.#local.memberId),
         "mismatch-member-id": formatId(to),
@@ -319,7 +319,7 @@ export class PeerTransport {
   #servePipeline(exchange: Exchange): void {
     if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#responseFields)) return;
     this.#addSenderAsRemote(exchange);
-    readWhole(exchange, messageBytesMax, (body) => {
+    readWholeBody(exchange, messageBytesMax, (body) => {
       if (body === undefined) {
         this.#badMessage(exchange, "failed to read Raft message", "error reading raft message");
         return;
@@ -343,7 +343,7 @@ export class PeerTransport {
 
   #badMessage(exchange: Exchange, log: string, text: string): void {
     const { from } = peerIdentityOf(exchange);
-    if (this.#logLimiter.isNews(`${log} ${from}`)) {
+    if (this.#logLimiter.shouldLog(`${log} ${from}`)) {
       this.#log.warn(log, { "local-member-id": formatId(this.#local.memberId), error: text });
     }
     this.metrics.of(from ?? NONE).receiveFailures++;
@@ -408,7 +408,7 @@ export class PeerTransport {
       this.#rejectStream("ignored streaming request; ID mismatch", { ...sender, "remote-peer-id-header": to });
       return respondError(exchange, 412, "to field mismatch", fields);
     }
-    peer.foreignVersion = foreignVersion(exchange);
+    peer.upstreamVersion = upstreamVersion(exchange);
     peer.writer(kind).attach(exchange.stream(fields));
     for (const url of peerIdentityOf(exchange).peerUrls) this.#pacer.release(peerUrlOf(url));
     this.#handlers.connectionChanged?.(from, true);
@@ -416,7 +416,7 @@ export class PeerTransport {
 
   #rejectStream(message: string, fields: Record<string, unknown>): void {
     // During shutdown every peer is unknown, which is not worth logging.
-    if (this.#isStopped || !this.#logLimiter.isNews(`${message} ${JSON.stringify(fields)}`)) return;
+    if (this.#isStopped || !this.#logLimiter.shouldLog(`${message} ${JSON.stringify(fields)}`)) return;
     const localId = formatId(this.#local.memberId);
     this.#log.warn(message, { "local-member-id": localId, "remote-peer-id-stream-handler": localId, ...fields });
   }

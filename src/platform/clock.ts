@@ -9,7 +9,7 @@ export interface Clock {
   /** Calls back every `periodMs`, first after one period. */
   setTicker(callback: () => void, periodMs: number): Timer;
   /** Calls back in the next event loop iteration, after the I/O that is ready now. */
-  nextTurn(callback: () => void): void;
+  nextIteration(callback: () => void): void;
 }
 
 /** Owned by the caller that set it; `cancel` is idempotent and safe after it fired. */

@@ -127,7 +127,7 @@ export interface DiskFile {
    * unavailable this only checks for another holder, so it does not replace {@link Disk.tryLockDirectory}.
    */
   tryLock(): Promise<boolean>;
-  linkAt(path: string): Promise<LinkStatus>;
+  linkStatus(path: string): Promise<LinkStatus>;
   /** Durably copies the owner and mode, as far as permitted. Does nothing unless `path` is this file's only name. */
   copyOwnerAndMode(model: DiskFile, path: string): Promise<void>;
   close(): void;

@@ -2,7 +2,7 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import { messageOf } from "../base/errors.ts";
 
-export interface GunzipFault {
+export interface GunzipFailure {
   /**
    * `too-large`: the output exceeds the limit, at which decompression stopped. `head`: the gzip header is invalid.
    * `damaged`: the data is corrupt.
@@ -18,7 +18,7 @@ export function gzip(bytes: Uint8Array): Uint8Array {
 }
 
 /** @param bytesMax - maximum output size. @returns owned bytes, or the error, with the message of Go's reader. */
-export function gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | GunzipFault {
+export function gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | GunzipFailure {
   if (bytes.length === 0) return { fault: "head", reason: "EOF" };
   if (bytes.length < headerBytes) return { fault: "head", reason: "unexpected EOF" };
   try {

@@ -41,9 +41,9 @@ export interface ListenOptions {
   readonly reusesPort?: boolean | undefined;
   readonly tls?: ServerTls | undefined;
   /** With `tls`, also accept plaintext clients. Ignored by virtual networks, which have no TLS. */
-  readonly takesClearText?: boolean | undefined;
+  readonly acceptsPlaintext?: boolean | undefined;
   /** Limits the number of accepted connections. Unlimited by default. */
-  readonly places?: ConnectionLimiter | undefined;
+  readonly limiter?: ConnectionLimiter | undefined;
 }
 
 export interface Listener {

@@ -4,7 +4,7 @@
  * @see golang.org/x/net/http/httpproxy
  */
 import { isHostPort, splitHostPort } from "../base/host-port.ts";
-import { parseIp, plainAddress } from "../base/ip.ts";
+import { parseIp, normalizeAddress } from "../base/ip.ts";
 import { Url } from "../base/url.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -21,7 +21,7 @@ export function proxyFor(scheme: "http" | "https", target: TcpAddress, environme
   if (text === "") return undefined;
   // Under CGI, a request's `Proxy` header becomes HTTP_PROXY.
   if (scheme === "http" && (environment["REQUEST_METHOD"] ?? "") !== "") return undefined;
-  const host = plainAddress(target.host.toLowerCase().replace(/%.*/, ""));
+  const host = normalizeAddress(target.host.toLowerCase().replace(/%.*/, ""));
   const exclusions = [...localRanges, ...read("no_proxy").toLowerCase().split(",")];
   if (host === "" || host === "localhost") return undefined;
   if (exclusions.some((entry) => matches(entry.trim(), { host, port: target.port }))) return undefined;
@@ -46,7 +46,7 @@ function matches(entry: string, target: TcpAddress): boolean {
   if (entry.includes("/")) return isInRange(entry, target.host);
   const { host, port } = isHostPort(entry) ? splitHostPort(entry) : { host: entry, port: "" };
   if (host === "" || (port !== "" && port !== String(target.port))) return false;
-  if (parseIp(target.host) !== undefined) return plainAddress(host) === target.host;
+  if (parseIp(target.host) !== undefined) return normalizeAddress(host) === target.host;
   return target.host === host || target.host.endsWith(host.replace(/^(\*?\.)?/, "."));
 }
 

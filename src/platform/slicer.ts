@@ -20,7 +20,7 @@ export interface Pace {
   /** Whether the current slice is over. */
   due(): boolean;
   /** Resolves when the next slice starts, in a later iteration. */
-  turn(): Promise<void>;
+  nextSlice(): Promise<void>;
   /** Runs steps at this pace. They may be much shorter than a slice. */
   run<T>(steps: Steps<T>): Promise<T>;
 }
@@ -46,7 +46,7 @@ export class Slicer {
   /** Called after every step, for the stall log. */
   onStep: ((operation: string, durationMs: number) => void) | undefined;
   /** The simulator replaces this to let time pass between slices. */
-  requestIteration = (run: () => void): void => this.#clock.nextTurn(run);
+  requestIteration = (run: () => void): void => this.#clock.nextIteration(run);
   readonly #clock: Clock;
   /** Waiting jobs by operation. Insertion order is the round-robin order at both levels. */
   readonly #waiting = new Map<string, Set<Advance>>();
@@ -144,7 +144,7 @@ export class Slicer {
         if (wait !== undefined || due()) await nextSlice();
       }
     };
-    return { due, turn: nextSlice, run };
+    return { due, nextSlice, run };
   }
 
   #stepAfter<T>(operation: string, wait: Wait, job: SteppedJob<T>): void {

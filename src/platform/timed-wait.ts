@@ -5,7 +5,7 @@ import type { Clock, Timer } from "./clock.ts";
 /** Completes when another wait completes or the timeout expires. Releasing it does not release the other wait. */
 export class TimedWait extends Wait {
   readonly error = undefined;
-  isOver = false;
+  isDone = false;
   readonly #clock: Clock;
   readonly #wait: Wait;
   readonly #timeoutMs: number;
@@ -32,7 +32,7 @@ export class TimedWait extends Wait {
 
   readonly #end = (): void => {
     const resume = this.#resume;
-    this.isOver = true;
+    this.isDone = true;
     this.release();
     resume?.();
   };

@@ -3,7 +3,7 @@
  * files, and reloads them when they change.
  */
 import type { Certificate } from "../x509/certificate.ts";
-import { CertificateError, type Description } from "../x509/certificate-error.ts";
+import { CertificateError, type CertificateSummary } from "../x509/certificate-error.ts";
 import { timeText } from "../x509/verify.ts";
 import type { Logger } from "./logger.ts";
 import type { Address } from "./address.ts";
@@ -54,11 +54,11 @@ export interface ClientTls extends TlsMaterial {
   /** The protocols to offer, in order of preference. */
   readonly alpn: readonly string[];
   /** Called when the server's certificate is rejected. The connection fails with the same message. */
-  refused?(serverName: string, error: RefusedCertificate): void;
+  rejected?(serverName: string, error: RejectedCertificateError): void;
 }
 
 /** A handshake failed because of the remote end's certificate. The message is Go's. */
-export class RefusedCertificate extends Error {
+export class RejectedCertificateError extends Error {
   override readonly name = "RejectedCertificateError";
   /** The certificate's subject, issuer and validity dates, for logging. */
   readonly fields: Readonly<Record<string, string>>;
@@ -74,7 +74,7 @@ export class RefusedCertificate extends Error {
   }
 }
 
-function describe({ subject, issuer, notBeforeMs, notAfterMs }: Description): Record<string, string> {
+function describe({ subject, issuer, notBeforeMs, notAfterMs }: CertificateSummary): Record<string, string> {
   return {
     subject: subject.text,
     issuer: issuer.text,

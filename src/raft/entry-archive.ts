@@ -4,7 +4,7 @@
  *
  * Entries are addressed by position, the oldest at 0.
  */
-import { copyBriefly } from "../base/bytes.ts";
+import { copyShortLived } from "../base/bytes.ts";
 import type { Entry, EntryType } from "../wire/raft/types.ts";
 
 const blockBytes = 256 << 10;
@@ -41,7 +41,7 @@ export class EntryArchive {
     const buffer = this.#buffers[position];
     const start = this.#starts[position];
     const size = this.#sizes[position];
-    const data = size > copiedBytesMax ? buffer : copyBriefly(buffer.subarray(start, start + size));
+    const data = size > copiedBytesMax ? buffer : copyShortLived(buffer.subarray(start, start + size));
     return { type: this.#types[position], term: this.#terms[position], index, data };
   }
 

@@ -90,7 +90,7 @@ export class RawNode {
   }
 
   /** Whether this leader is transferring leadership. It drops proposals until the transfer ends. */
-  get isHandingOver(): boolean {
+  get isTransferringLeadership(): boolean {
     return this.isLeader && this.#raft.leadTransferee !== NONE;
   }
 

@@ -44,7 +44,7 @@ const pollMs = 500;
  * Polls until every responding member agrees on the leader, or {@link pollsMax} times. Rejects if no member returns the
  * member list.
  */
-export async function lookAtCluster(access: ClusterAccess): Promise<ClusterReport> {
+export async function inspectCluster(access: ClusterAccess): Promise<ClusterReport> {
   for (let poll = 1; ; poll++) {
     const report = await pollOnce(access);
     const isSettled = report.members.every(({ isUp, status }) => isUp === (status !== undefined));
@@ -58,7 +58,7 @@ export function pause(clock: Clock, ms: number): Promise<void> {
 }
 
 /** Runs `action` with a client of `endpoints`, then closes the client. */
-export async function withMembers<T>(
+export async function withClient<T>(
   { connect }: ClusterAccess,
   endpoints: readonly string[],
   action: (client: Client) => Promise<T>,
@@ -98,7 +98,7 @@ function listMembers(
   access: ClusterAccess,
 ): Promise<{ readonly members: readonly Member[]; readonly token: string | undefined }> {
   const { endpoints, timeoutMs } = access;
-  return withMembers(access, endpoints, async (client) => {
+  return withClient(access, endpoints, async (client) => {
     const list = async (linearizable: boolean): Promise<readonly Member[]> =>
       (await client.call(methods.memberList, { linearizable }, { timeoutMs })).members;
     // Cluster problems show in the members' own responses.
@@ -118,7 +118,7 @@ async function statusOf(
   const getStatus = (client: Client): Promise<StatusResponse> => client.call(methods.status, {}, { timeoutMs });
   for (const url of clientURLs) {
     try {
-      const status = await withMembers(access, [url], getStatus, isLearner ? voter : undefined);
+      const status = await withClient(access, [url], getStatus, isLearner ? voter : undefined);
       if (status.header?.memberId === ID) return status;
     } catch {
       // Unreachable at this URL; try the next one.

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { ClusterMember } from "../membership/member.ts";
-import { clientUrlsLike, initialClusterOf, listenUrlFor } from "./joining.ts";
+import { deriveClientUrls, initialClusterOf, listenUrlFor } from "./joining.ts";
 
 function member(id: bigint, name: string, peer: string, client?: string): ClusterMember {
   return { id, name, peerUrls: [peer], clientUrls: client === undefined ? [] : [client], isLearner: false };
@@ -10,14 +10,14 @@ const own = member(4n, "", "https://10.0.0.4:2380");
 
 test("a new member's client URLs are derived from its peers' URLs", () => {
   const other = member(1n, "m1", "https://10.0.0.1:2380", "https://10.0.0.1:2379");
-  expect(clientUrlsLike(own, [other, own])).toEqual(["https://10.0.0.4:2379"]);
+  expect(deriveClientUrls(own, [other, own])).toEqual(["https://10.0.0.4:2379"]);
   // Members on one machine use different ports.
   const here = member(4n, "", "http://127.0.0.1:22380");
   const neighbor = member(1n, "m1", "http://127.0.0.1:12380", "http://127.0.0.1:12379");
-  expect(clientUrlsLike(here, [neighbor])).toEqual(["http://127.0.0.1:22379"]);
-  expect(clientUrlsLike({ ...here, peerUrls: ["http://127.0.0.1:12380"] }, [neighbor])).toEqual([]);
-  expect(clientUrlsLike(own, [member(1n, "", "https://10.0.0.1:2380")])).toEqual([]);
-  expect(clientUrlsLike(member(5n, "", "https://[fd00::5]:2380"), [other])).toEqual(["https://[fd00::5]:2379"]);
+  expect(deriveClientUrls(here, [neighbor])).toEqual(["http://127.0.0.1:22379"]);
+  expect(deriveClientUrls({ ...here, peerUrls: ["http://127.0.0.1:12380"] }, [neighbor])).toEqual([]);
+  expect(deriveClientUrls(own, [member(1n, "", "https://10.0.0.1:2380")])).toEqual([]);
+  expect(deriveClientUrls(member(5n, "", "https://[fd00::5]:2380"), [other])).toEqual(["https://[fd00::5]:2379"]);
 });
 
 test("members with an empty or duplicate name are listed by their ID", () => {

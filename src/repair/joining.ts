@@ -5,7 +5,7 @@
 import { Url } from "../base/url.ts";
 import { type ClusterMember, formatId } from "../membership/member.ts";
 
-export interface Newcomer {
+export interface JoiningMember {
   readonly name: string;
   /** The ID in its WAL, if it has run before. */
   readonly id: bigint | undefined;
@@ -14,12 +14,12 @@ export interface Newcomer {
   /** `--initial-advertise-peer-urls`; empty: not given. */
   readonly peerUrls: readonly string[];
   /** Whether a URL resolves to this machine. */
-  readonly isHere: (url: string) => boolean;
+  readonly isLocal: (url: string) => boolean;
 }
 
 /** Finds the joining member in the cluster's member list. @throws {Error} with the reason and the remedy. */
-export function placeOf(joining: Newcomer, members: readonly ClusterMember[]): ClusterMember {
-  const { name, id, hasRun, peerUrls, isHere: isLocal } = joining;
+export function findOwnMember(joining: JoiningMember, members: readonly ClusterMember[]): ClusterMember {
+  const { name, id, hasRun, peerUrls, isLocal } = joining;
   if (id !== undefined) {
     const own = members.find((member) => member.id === id);
     if (own !== undefined) return own;
@@ -76,7 +76,7 @@ export function initialClusterOf(own: ClusterMember, name: string, members: read
  * Derives client URLs from a peer's: the same scheme and the same offset from the peer port, on this member's peer
  * host. Empty if no peer advertises a client URL, or another member already has the result.
  */
-export function clientUrlsLike(own: ClusterMember, members: readonly ClusterMember[]): string[] {
+export function deriveClientUrls(own: ClusterMember, members: readonly ClusterMember[]): string[] {
   const { scheme, hostname, port } = Url.parse(own.peerUrls[0]);
   const others = members.filter((member) => member.id !== own.id);
   for (const { peerUrls, clientUrls } of others) {

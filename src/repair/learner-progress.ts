@@ -21,7 +21,7 @@ export class LearnerProgress {
    * @param indexes - undefined if the learner or the leader did not respond.
    * @returns whether the learner has been caught up for {@link caughtUpMs}.
    */
-  sees(indexes: Indexes | undefined, nowMs: number): boolean {
+  record(indexes: Indexes | undefined, nowMs: number): boolean {
     const { applied = -1, leader } = indexes ?? {};
     const target = this.#leaderBefore ?? leader ?? 0;
     this.#lag = leader === undefined ? undefined : Math.max(0, target - applied);

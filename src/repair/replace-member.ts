@@ -11,28 +11,36 @@ import { Code, reasons } from "../wire/errors.ts";
 import {
   type ClusterAccess,
   type ClusterReport,
-  lookAtCluster,
+  inspectCluster,
   type MemberReport,
   pause,
-  withMembers,
+  withClient,
 } from "./cluster-health.ts";
 import { LearnerProgress } from "./learner-progress.ts";
-import { isCalled, type MemberHealth, nameOf, nextStep, planOf, type Replacement, type Step } from "./replacement.ts";
+import {
+  matchesNameOrId,
+  type MemberHealth,
+  nameOf,
+  nextStep,
+  planOf,
+  type Replacement,
+  type Step,
+} from "./replacement.ts";
 import { findCorruptVoters } from "./source-check.ts";
 
 export interface ReplacementJob {
   readonly access: ClusterAccess;
-  readonly wish: Replacement;
+  readonly replacement: Replacement;
   /** Prints a progress line for the operator. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** Only print the plan. */
-  readonly isTrial?: boolean;
+  readonly isDryRun?: boolean;
   /** The caller starts the new member, so the job ends once the learner has been added. */
   readonly isStartedByCaller?: boolean;
   /** Members that the caller has found corrupt. Default: the voters are compared before the first change. */
   readonly corruptIds?: readonly bigint[];
   /** How long the new member may take to start, and to catch up; undefined means no limit. */
-  readonly patienceMs?: number | undefined;
+  readonly waitTimeoutMs?: number | undefined;
 }
 
 /** The replacement cannot continue. The completed steps remain in effect, and are safe. */
@@ -55,8 +63,8 @@ const progressMs = 10_000;
 
 /** Rejects with a {@link ReplacementError} that gives the reason. */
 export async function replaceMember(job: ReplacementJob): Promise<void> {
-  const { say: print } = job;
-  let { wish: replacement } = job;
+  const { print } = job;
+  let { replacement } = job;
   let access = job.access;
   let isAnnounced = false;
   let retries = 0;
@@ -68,7 +76,7 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
     if (!isAnnounced) {
       // Decided once, so that the new learner is never removed because it misses a request.
       replacement = { ...replacement, lostLearnerId: findLostLearner(cluster, replacement)?.id };
-      if (!announce(cluster, { ...job, wish: replacement })) return;
+      if (!announce(cluster, { ...job, replacement })) return;
     }
     isAnnounced = true;
     corruptIds ??= await checkSources(cluster, { ...job, access });
@@ -95,15 +103,12 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
 /** A learner that has started cannot start again with an empty directory, so it needs a new ID. */
 function findLostLearner({ members }: ClusterReport, { old, peerUrls }: Replacement): MemberReport | undefined {
   const member = members.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
-  if (member === undefined || old === undefined || !isCalled(member, old)) return undefined;
+  if (member === undefined || old === undefined || !matchesNameOrId(member, old)) return undefined;
   return member.isLearner && isPublished(member) && member.status === undefined ? member : undefined;
 }
 
 /** A new member copies the leader's database. @returns the members that must not be its source. */
-async function checkSources(
-  { members }: ClusterReport,
-  { access, say: print }: ReplacementJob,
-): Promise<readonly bigint[]> {
+async function checkSources({ members }: ClusterReport, { access, print }: ReplacementJob): Promise<readonly bigint[]> {
   try {
     const corruptIds = await findCorruptVoters(access);
     for (const member of members) {
@@ -124,7 +129,7 @@ function transferFromCorrupt({ members, leaderId }: ClusterReport, corruptIds: r
 
 async function inspect(access: ClusterAccess): Promise<ClusterReport> {
   try {
-    return await lookAtCluster(access);
+    return await inspectCluster(access);
   } catch (cause) {
     throw new ReplacementError(`no member at ${access.endpoints.join(",")} responds: ${messageOf(cause)}`, { cause });
   }
@@ -148,10 +153,7 @@ function endpointsOf({ endpoints }: ClusterAccess, { members }: ClusterReport): 
 }
 
 /** Prints the plan. @returns whether to execute it. @throws {ReplacementError} if any step would be rejected. */
-function announce(
-  cluster: ClusterReport,
-  { wish: replacement, say: print, isTrial: isDryRun }: ReplacementJob,
-): boolean {
+function announce(cluster: ClusterReport, { replacement, print, isDryRun }: ReplacementJob): boolean {
   const plan = planOf(cluster, replacement);
   if ("refused" in plan) throw new ReplacementError(plan.refused);
   if (plan.length === 0) {
@@ -206,20 +208,20 @@ async function remove(
   await sendChange({ ...job, access }, (client, timeoutMs) =>
     client.call(methods.memberRemove, { ID: member.id }, { timeoutMs }),
   );
-  job.say(`Removed ${nameOf(member)} (${formatId(member.id)}). Its data directory can no longer be used.`);
+  job.print(`Removed ${nameOf(member)} (${formatId(member.id)}). Its data directory can no longer be used.`);
 }
 
 async function add(job: ReplacementJob): Promise<void> {
-  const { name, peerUrls } = job.wish;
+  const { name, peerUrls } = job.replacement;
   const fields = { peerURLs: [...peerUrls], isLearner: true };
   const { member } = await sendChange(job, (client, timeoutMs) =>
     client.call(methods.memberAdd, fields, { timeoutMs }),
   );
-  job.say(`Added ${name} (${formatId(member?.ID ?? 0n)}) as a learner.`);
+  job.print(`Added ${name} (${formatId(member?.ID ?? 0n)}) as a learner.`);
 }
 
 async function waitUntilStarted({ id }: MemberHealth, cluster: ClusterReport, job: ReplacementJob): Promise<void> {
-  const { access, wish: replacement, say: print } = job;
+  const { access, replacement, print } = job;
   const others = cluster.members.filter((member) => member.isUp && member.id !== id);
   const peerUrls = others.flatMap((member) => member.peerUrls.slice(0, 1));
   const files = peerUrls.some((url) => url.startsWith("https:")) ? " and the same certificate flags as its peers" : "";
@@ -240,7 +242,8 @@ async function waitUntilStarted({ id }: MemberHealth, cluster: ClusterReport, jo
 }
 
 async function promote(member: MemberHealth, job: ReplacementJob): Promise<void> {
-  if (await waitUntilCaughtUp(member, job, () => tryPromote(member.id, job))) job.say(`Promoted ${job.wish.name}.`);
+  if (await waitUntilCaughtUp(member, job, () => tryPromote(member.id, job)))
+    job.print(`Promoted ${job.replacement.name}.`);
 }
 
 /**
@@ -253,7 +256,7 @@ async function waitUntilCaughtUp(
   job: ReplacementJob,
   isDone: () => Promise<boolean> = () => Promise.resolve(true),
 ): Promise<boolean> {
-  const { access, wish: replacement } = job;
+  const { access, replacement } = job;
   const reportProgress = progressReporter(job);
   const progress = new LearnerProgress();
   for (;;) {
@@ -265,7 +268,7 @@ async function waitUntilCaughtUp(
       members.find((member) => member.id === leaderId),
     );
     const now = access.clock.monotonic();
-    if (progress.sees(indexes, now) && (await isDone())) return true;
+    if (progress.record(indexes, now) && (await isDone())) return true;
     reportProgress(
       indexes === undefined ? `${replacement.name} does not respond` : `${replacement.name} ${progress.describe(now)}`,
     );
@@ -293,12 +296,12 @@ async function moveLeader(
   from: MemberHealth,
   to: MemberHealth,
   { members }: ClusterReport,
-  { access, say: print }: ReplacementJob,
+  { access, print }: ReplacementJob,
 ): Promise<void> {
   const urls = members.find(({ id }) => id === from.id)?.clientUrls ?? [];
   try {
     const { timeoutMs } = access;
-    await withMembers(access, urls, (client) => client.call(methods.moveLeader, { targetID: to.id }, { timeoutMs }));
+    await withClient(access, urls, (client) => client.call(methods.moveLeader, { targetID: to.id }, { timeoutMs }));
     print(`${nameOf(to)} is now the leader.`);
   } catch (error) {
     // Leadership has already moved, as the next poll will show.
@@ -321,7 +324,7 @@ async function sendChange<T>(
   const deadlineMs = clock.monotonic() + unhealthyMsMax;
   for (;;) {
     try {
-      return await withMembers(access, endpoints, (client) => action(client, timeoutMs));
+      return await withClient(access, endpoints, (client) => action(client, timeoutMs));
     } catch (cause) {
       const isEarly = isReason(cause, reasons.unhealthy.message);
       if (!isEarly && isUnavailable(cause)) throw new UnknownOutcome(messageOf(cause), { cause });
@@ -346,8 +349,8 @@ function isReason(error: unknown, message: string): boolean {
  */
 function progressReporter({
   access: { clock },
-  say: print,
-  patienceMs: waitTimeoutMs = Infinity,
+  print,
+  waitTimeoutMs: waitTimeoutMs = Infinity,
 }: ReplacementJob): (state: string) => void {
   const startMs = clock.monotonic();
   let printedMs = startMs;

@@ -130,7 +130,7 @@ interface Roles {
 /** Identifies the old and the new member in the current member list. */
 function rolesOf({ members }: ClusterHealth, replacement: Replacement, isInProgress: boolean): Roles | Outcome {
   const reject = (reason: string): Outcome => ({ kind: "refused", reason });
-  const named = members.filter((member) => replacement.old !== undefined && isCalled(member, replacement.old));
+  const named = members.filter((member) => replacement.old !== undefined && matchesNameOrId(member, replacement.old));
   if (named.length > 1) {
     const ids = named.map(({ id }) => formatId(id)).join(" and ");
     return reject(`${named.length} members are named ${replacement.old}: select one by its id, ${ids}`);
@@ -188,7 +188,7 @@ function sameAddress(old: MemberHealth, replacement: Replacement): Roles | Outco
   return { kind: "refused", reason };
 }
 
-export function isCalled({ name, id }: MemberHealth, text: string): boolean {
+export function matchesNameOrId({ name, id }: MemberHealth, text: string): boolean {
   return name === text || formatId(id) === text.toLowerCase().replace(/^(0x)?0*/, "");
 }
 

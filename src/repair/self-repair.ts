@@ -22,7 +22,7 @@ import { DifferentDataError, LostDatabaseError, MismatchedDataError } from "../s
 import { adoptDatabase } from "../server/bootstrap/adopt-database.ts";
 import { storedIdentity, hasWal } from "../server/bootstrap/stored-identity.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { type ClusterAccess, lookAtCluster, type MemberReport } from "./cluster-health.ts";
+import { type ClusterAccess, inspectCluster, type MemberReport } from "./cluster-health.ts";
 import { initialClusterOf } from "./joining.ts";
 import { replaceMember } from "./replace-member.ts";
 import { brokenName, quarantinedToday } from "./quarantine.ts";
@@ -132,14 +132,14 @@ async function replaceDatabase(repair: SelfRepair): Promise<Repaired> {
   const self = storedIdentity(disk, config.dataDir, config.walDir);
   if (self === undefined) throw new Error("its WAL does not contain its member ID");
   const access = accessTo(repair, await fetchMembers(repair, self));
-  const aside = join(directory, brokenName("db", clock));
+  const quarantinePath = join(directory, brokenName("db", clock));
   return withVerifiedCopy(repair, access, async ({ source, path, corrupt }) => {
     const checkLog = (own: LogHistory): Promise<void> => checkSameHistory(repair, own, source);
-    const { index } = await adoptDatabase({ config, platform, log, received: path, aside, checkLog });
+    const { index } = await adoptDatabase({ config, platform, log, received: path, quarantinePath, checkLog });
     log.warn("replaced the database with a verified copy; the old file is quarantined and may be removed", {
       endpoint: source.clientUrls[0],
       index,
-      "set-aside": aside,
+      "set-aside": quarantinePath,
     });
     return { config: { ...config, corruptPeerIds: corrupt.map(({ id }) => id) }, what: "database" };
   });
@@ -151,7 +151,7 @@ async function withVerifiedCopy<T>(
   use: (copy: VerifiedCopy) => T | Promise<T>,
 ): Promise<T> {
   const { config, platform, log } = repair;
-  const { members, leaderId } = await lookAtCluster(access);
+  const { members, leaderId } = await inspectCluster(access);
   const peers = members.filter((member) => member.name !== "" && !isOwn(config, member));
   if (!peers.some(({ id, isUp }) => id === leaderId && isUp)) throw new Error("the peers have no reachable leader");
   const sources = await independentSources(
@@ -202,7 +202,7 @@ function independentSources(repair: SelfRepair, peers: readonly MemberReport[]):
 
 /** Hashes normally decide. A tie between the peers needs their files, which this member's database can be compared with. */
 async function findCorruptPeers(repair: SelfRepair, access: ClusterAccess): Promise<readonly bigint[]> {
-  const peers = (await lookAtCluster(access)).members.filter(({ isUp }) => isUp);
+  const peers = (await inspectCluster(access)).members.filter(({ isUp }) => isUp);
   try {
     if ((await independentSources(repair, peers)).length === peers.length) return await findCorruptVoters(access);
   } catch (error) {
@@ -227,9 +227,9 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
   const moves = [[join(config.dataDir, "member"), join(config.dataDir, brokenName("member", clock))]];
   if (config.walDir !== undefined) moves.unshift([config.walDir, brokenName(config.walDir, clock)]);
   // A mount point cannot be renamed, so test the renames before changing the membership.
-  for (const [path, aside] of moves) {
-    disk.rename(path, aside);
-    disk.rename(aside, path);
+  for (const [path, quarantinePath] of moves) {
+    disk.rename(path, quarantinePath);
+    disk.rename(quarantinePath, path);
   }
   const replacement = { old: config.name, name: config.name, peerUrls: config.initialAdvertisePeerUrls };
   const cluster = await fetchMembers(repair, storedIdentity(disk, config.dataDir, config.walDir));
@@ -237,16 +237,16 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
   const corruptIds = await findCorruptPeers(repair, access);
   await replaceMember({
     access,
-    wish: replacement,
+    replacement,
     corruptIds,
-    say: (line) => log.warn(line),
+    print: (line) => log.warn(line),
     isStartedByCaller: true,
   });
-  for (const [path, aside] of moves) disk.rename(path, aside);
+  for (const [path, quarantinePath] of moves) disk.rename(path, quarantinePath);
   await disk.syncDirectory(config.dataDir);
-  const aside = moves.map(([, path]) => path);
+  const quarantinePath = moves.map(([, path]) => path);
   log.warn("this member rejoins its cluster as a learner; its old data is quarantined and may be removed", {
-    "set-aside": aside,
+    "set-aside": quarantinePath,
   });
   const { members } = await fetchMembers(repair, cluster);
   const own = members.find(({ peerUrls }) => peerUrls.some((url) => replacement.peerUrls.includes(url)));

@@ -5,7 +5,7 @@ import { ClientError } from "../client/client-error.ts";
 import { hashAtRevision } from "../client/tools/hash-kv.ts";
 import { Code } from "../wire/errors.ts";
 import { HealthRequest, HealthResponse } from "../wire/gen/quoratepb/statistics.ts";
-import { type ClusterAccess, lookAtCluster, type MemberReport, pause, withMembers } from "./cluster-health.ts";
+import { type ClusterAccess, inspectCluster, type MemberReport, pause, withClient } from "./cluster-health.ts";
 
 /** A concurrent compaction makes hashes incomparable. */
 const attemptsMax = 5;
@@ -50,7 +50,7 @@ export async function findCorruptVoters(access: ClusterAccess): Promise<readonly
 }
 
 async function compareVoters(access: ClusterAccess): Promise<readonly bigint[]> {
-  const voters = (await lookAtCluster(access)).members.filter(({ isUp, isLearner }) => isUp && !isLearner);
+  const voters = (await inspectCluster(access)).members.filter(({ isUp, isLearner }) => isUp && !isLearner);
   if (voters.length < 2) return [];
   const revision = Math.min(...voters.map(({ status }) => Number(status?.header?.revision)));
   const hashes = await Promise.all(voters.map((voter) => hashOf(access, voter, revision)));
@@ -71,7 +71,7 @@ async function compareVoters(access: ClusterAccess): Promise<readonly bigint[]> 
 /** Upstream members and older releases do not report it. */
 async function isUnverified(access: ClusterAccess, { clientUrls }: MemberReport): Promise<boolean> {
   try {
-    const { metrics } = await withMembers(access, clientUrls, (client) =>
+    const { metrics } = await withClient(access, clientUrls, (client) =>
       client.call(health, {}, { timeoutMs: access.timeoutMs, mayBeMissing: true }),
     );
     return /^quorate_server_database_unverified 1$/m.test(metrics);
@@ -84,7 +84,7 @@ async function isUnverified(access: ClusterAccess, { clientUrls }: MemberReport)
 /** Undefined when the member reports that its file is corrupt. */
 async function hashOf(access: ClusterAccess, { clientUrls }: MemberReport, revision: number) {
   try {
-    return await withMembers(access, clientUrls, (client) => hashAtRevision(client, revision));
+    return await withClient(access, clientUrls, (client) => hashAtRevision(client, revision));
   } catch (error) {
     if (error instanceof ClientError && error.code === Code.DataLoss) return undefined;
     throw error;

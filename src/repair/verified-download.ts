@@ -14,7 +14,7 @@ import { checkDatabase } from "../storage/bbolt/check.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import { tryReadWal } from "../storage/wal/wal-reader.ts";
 import { salvageWal } from "../storage/wal/salvage.ts";
-import { type ClusterAccess, type MemberReport, withMembers } from "./cluster-health.ts";
+import { type ClusterAccess, type MemberReport, withClient } from "./cluster-health.ts";
 import { CopyVote, type RowWitness } from "./copy-vote.ts";
 import { DatabaseCopy } from "./database-diff.ts";
 import { findSalvagedRows } from "./salvaged-rows.ts";
@@ -144,7 +144,7 @@ export class VerifiedDownload {
   /** @returns undefined when the WAL is corrupt or does not hold the whole history. */
   async #replay(): Promise<DatabaseCopy | undefined> {
     const { platform, walDir } = this.#parts;
-    if (salvageWal(platform.disk, walDir).stretches.at(0)?.first !== 0) return undefined;
+    if (salvageWal(platform.disk, walDir).runs.at(0)?.first !== 0) return undefined;
     const contents = tryReadWal(platform.disk, walDir, { index: 0, term: 0 })?.contents;
     const committed = contents?.entries.filter(({ index }) => index <= contents.hardState.commit) ?? [];
     if (committed.length === 0) return undefined;
@@ -174,7 +174,7 @@ async function download(
 ): Promise<void> {
   const file = platform.disk.open(path, "createNew", 0o600);
   try {
-    const { size } = await withMembers(access, clientUrls, async (client) => {
+    const { size } = await withClient(access, clientUrls, async (client) => {
       // After a linearizable read this peer has applied everything that the earlier downloads contain.
       if (!isLearner) await client.call(methods.memberList, { linearizable: true }, { timeoutMs: access.timeoutMs });
       return downloadSnapshot(client, file, { endpoint: clientUrls[0], log, clientLog: log, options: {} });

@@ -56,7 +56,7 @@ import type {
   ReadCallback,
   RenewCallback,
   SpaceQuota,
-  SpaceUse,
+  SpaceUsage,
   RequestOwner,
 } from "./contract/member.ts";
 import type { WalMetrics } from "./contract/wal-metrics.ts";
@@ -188,7 +188,7 @@ export class EtcdMember implements Member {
     membership.onVersionChange = () => {
       lessor.persistCheckpoints = persistsCheckpoints(config, membership);
       ownVersion.noteDowngrade();
-      lifecycle.nextTurn(() => versions.check());
+      lifecycle.nextIteration(() => versions.check());
     };
   }
 
@@ -297,7 +297,7 @@ export class EtcdMember implements Member {
     return this.#cluster.peers.metrics;
   }
 
-  get spaceUse(): SpaceUse {
+  get spaceUsage(): SpaceUsage {
     return this.#background.usage;
   }
 
@@ -390,7 +390,7 @@ export class EtcdMember implements Member {
     return this.#leadership.onChange(callback);
   }
 
-  handOver(): Promise<void> {
+  transferLeadership(): Promise<void> {
     const { term } = this.raft;
     // Try once per term; a failed transfer is not retried.
     if (this.#shutdownTransfer?.term !== term) {
@@ -408,7 +408,7 @@ export class EtcdMember implements Member {
     const { lifecycle } = this.#base;
     if (!lifecycle.hasFailed) {
       // The member may have been re-elected while its clients were being drained.
-      if (this.#shutdownTransfer === undefined || this.raft.isLeader) await this.handOver();
+      if (this.#shutdownTransfer === undefined || this.raft.isLeader) await this.transferLeadership();
       lifecycle.beginStop();
       await this.#consensus.drain();
       lifecycle.end();

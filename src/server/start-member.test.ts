@@ -1,7 +1,7 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
-import { runAtOnce } from "../base/steps.ts";
+import { runToCompletion } from "../base/steps.ts";
 import { createEmptyWal } from "../../test/support/empty-wal.ts";
 import { eventually } from "../../test/support/eventually.ts";
 import { removeDirectory, temporaryDirectory } from "../../test/support/fixture.ts";
@@ -133,7 +133,7 @@ describe("a new member", () => {
   });
 
   test("bootstraps a 3.7 cluster with --quorate-etcd-version, and stays at 3.7 after a restart without the flag", async () => {
-    const options = { dataDir: dataDir(), askedVersion: { major: 3, minor: 7, patch: 0 } };
+    const options = { dataDir: dataDir(), requestedVersion: { major: 3, minor: 7, patch: 0 } };
     const initial = await start(options);
     const versionsOf = ({ membership, serverVersion, storageVersion }: Member): unknown => [
       membership.clusterVersion?.minor,
@@ -241,7 +241,7 @@ describe("after a restart", () => {
     const copied = crashCopy(directory);
     const reopened = await start({ dataDir: copied });
     expect(hashKv(reopened, 0)).toEqual(hash);
-    expect(runAtOnce(reopened.lessor.keysOf(77n)).map((key) => Buffer.from(key).toString())).toEqual(["leased"]);
+    expect(runToCompletion(reopened.lessor.keysOf(77n)).map((key) => Buffer.from(key).toString())).toEqual(["leased"]);
   });
 
   test("replayed entries from the previous run do not complete new proposals", async () => {

@@ -20,7 +20,7 @@ import { createStderrLogger, ProcessHold } from "../platform/node/index.ts";
 import { VirtualDrive, VirtualInternet } from "../platform/virtual/index.ts";
 import { manualHosts, realHosts, type Host, type Hosts } from "./hosts.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
-import { newsOfCrash } from "./stoppable-clock.ts";
+import { waitForCrashPropagation } from "./stoppable-clock.ts";
 import { TestClient } from "./test-client.ts";
 
 const membersMax = 9;
@@ -78,7 +78,7 @@ export class ClusterMember {
       endpoints: [endpoint],
       platform: hosts.client,
       hold: hosts.newHold(),
-      isServed: () => this.isThere,
+      isServed: () => this.isRunningOrStarting,
     });
   }
 
@@ -106,8 +106,8 @@ export class ClusterMember {
   }
 
   /** @internal Whether the member is running or starting. */
-  get isThere(): boolean {
-    return this.#process.isThere;
+  get isRunningOrStarting(): boolean {
+    return this.#process.isRunningOrStarting;
   }
 
   /** @internal The member ID, or 0n while the member is down. */
@@ -154,7 +154,7 @@ export class ClusterMember {
   /** @internal */
   crash(): void {
     this.#drive.crash();
-    this.#host?.die();
+    this.#host?.kill();
     this.#process.kill();
   }
 }
@@ -178,7 +178,7 @@ export class TestCluster implements AsyncDisposable {
       endpoints: members.map(({ endpoint }) => endpoint),
       platform: hosts.client,
       hold: hosts.newHold(),
-      isServed: () => members.some(({ isThere }) => isThere),
+      isServed: () => members.some(({ isRunningOrStarting }) => isRunningOrStarting),
     });
   }
 
@@ -294,7 +294,7 @@ export class TestCluster implements AsyncDisposable {
     member.crash();
     // Delayed, because messages still in flight would make the peers recognize the crashed leader again.
     if (id === 0n) return;
-    const propagation = newsOfCrash(this.#hosts.client.clock).then(() => {
+    const propagation = waitForCrashPropagation(this.#hosts.client.clock).then(() => {
       for (const other of this.members) if (other.leaderId === id) other.forgetLeader();
     });
     for (const { client } of [this, ...this.members]) client.memberCrashed(propagation);
@@ -350,7 +350,7 @@ export class TestCluster implements AsyncDisposable {
   async #startAll(): Promise<void> {
     let isStartupDone = false;
     const started = Promise.all(this.members.map((member) => member.start())).finally(() => (isStartupDone = true));
-    if (this.#hosts.electsAtOnce) void this.#electFirstLeader(() => isStartupDone);
+    if (this.#hosts.triggersFirstElection) void this.#electFirstLeader(() => isStartupDone);
     await started;
   }
 
@@ -374,7 +374,12 @@ export class TestCluster implements AsyncDisposable {
     const at = this.#hosts.peerHost(member.name);
     return this.members.filter((other) => {
       const from = this.#hosts.peerHost(other.name);
-      return member.isThere && other.isThere && this.#internet.isOpen(at, from) && this.#internet.isOpen(from, at);
+      return (
+        member.isRunningOrStarting &&
+        other.isRunningOrStarting &&
+        this.#internet.isOpen(at, from) &&
+        this.#internet.isOpen(from, at)
+      );
     });
   }
 }

@@ -16,10 +16,10 @@ import type { LogLevel } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { VirtualDrive } from "../platform/virtual/index.ts";
 import { isDataDirInUse } from "../embed/data-dir-in-use.ts";
-import { KeptPorts } from "./kept-ports.ts";
+import { ReservedPorts } from "./kept-ports.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
-import { newsOfCrash, StoppableClock } from "./stoppable-clock.ts";
+import { waitForCrashPropagation, StoppableClock } from "./stoppable-clock.ts";
 import { TestClient } from "./test-client.ts";
 
 /** Path of the data directory on the in-memory disk. */
@@ -55,14 +55,14 @@ export class TestEtcd implements AsyncDisposable {
   readonly client: TestClient;
   readonly #settings: Settings;
   readonly #platform: Platform;
-  readonly #ports: KeptPorts;
+  readonly #ports: ReservedPorts;
   readonly #drive: VirtualDrive | undefined;
   readonly #hold = new ProcessHold();
   readonly #process = new MemberProcess("this etcd");
   #clock: StoppableClock | undefined;
   #isClosed = false;
 
-  private constructor(settings: Settings, platform: Platform, ports: KeptPorts, drive: VirtualDrive | undefined) {
+  private constructor(settings: Settings, platform: Platform, ports: ReservedPorts, drive: VirtualDrive | undefined) {
     this.#settings = settings;
     this.#platform = platform;
     this.#ports = ports;
@@ -72,7 +72,7 @@ export class TestEtcd implements AsyncDisposable {
       endpoints: [this.endpoint],
       platform,
       hold: new ProcessHold(),
-      isServed: () => this.#process.isThere,
+      isServed: () => this.#process.isRunningOrStarting,
     });
   }
 
@@ -80,10 +80,10 @@ export class TestEtcd implements AsyncDisposable {
   static async start(options: EtcdOptions): Promise<TestEtcd> {
     const log = createStderrLogger(options.logLevel ?? "fatal", options.logLevel === undefined ? () => {} : undefined);
     const platform = createNodePlatform({ log, isBackground: true });
-    const ports = new KeptPorts(platform.network);
+    const ports = new ReservedPorts(platform.network);
     try {
-      const client = `http://127.0.0.1:${await ports.keep(options.port)}`;
-      const peer = `http://127.0.0.1:${await ports.keep()}`;
+      const client = `http://127.0.0.1:${await ports.reserve(options.port)}`;
+      const peer = `http://127.0.0.1:${await ports.reserve()}`;
       const settings = resolveSettings(
         parseArguments([
           "--name=test",
@@ -145,7 +145,7 @@ export class TestEtcd implements AsyncDisposable {
     this.#drive.crash();
     this.#clock?.stop();
     this.#process.kill();
-    this.client.memberCrashed(newsOfCrash(this.#platform.clock));
+    this.client.memberCrashed(waitForCrashPropagation(this.#platform.clock));
   }
 
   /** Terminates the member, closes {@link client} and releases the port. In-memory data is discarded. Idempotent. */

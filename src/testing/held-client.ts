@@ -76,7 +76,7 @@ export class HeldClient extends Client {
   }
 
   /** Records that a lease expires `ttlSeconds` from now. */
-  leaseEnds(id: bigint, ttlSeconds: number): void {
+  trackLeaseExpiry(id: bigint, ttlSeconds: number): void {
     const ttlMs = ttlSeconds * 1_000;
     if (ttlMs > leaseMsMax) return;
     this.#leases.set(id, this.channel.clock.monotonic() + ttlMs + leaseSlackMs);
@@ -89,7 +89,7 @@ export class HeldClient extends Client {
   }
 
   /** Registers a listener that waits for events, until the returned function is called. */
-  listening(): () => void {
+  addListener(): () => void {
     this.#listeners++;
     this.#holdForEvents(openMs);
     let isReleased = false;
@@ -101,7 +101,7 @@ export class HeldClient extends Client {
   }
 
   /** Delays calls until `propagation` resolves, by which time the connections to a crashed member are closed. */
-  waitFor(propagation: Promise<void>): void {
+  delayCallsUntil(propagation: Promise<void>): void {
     this.#crashPropagation = propagation;
     void propagation.then(() => {
       if (this.#crashPropagation === propagation) this.#crashPropagation = undefined;
@@ -122,7 +122,7 @@ export class HeldClient extends Client {
   }
 
   async *#listen<Response>(stream: AsyncIterable<Response>): AsyncGenerator<Response> {
-    const release = this.listening();
+    const release = this.addListener();
     try {
       yield* stream;
     } finally {

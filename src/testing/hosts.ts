@@ -14,7 +14,7 @@ import {
   type VirtualInternet,
   VirtualResolver,
 } from "../platform/virtual/index.ts";
-import { KeptPorts } from "./kept-ports.ts";
+import { ReservedPorts } from "./kept-ports.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
 import { StoppableClock } from "./stoppable-clock.ts";
 
@@ -24,7 +24,7 @@ export interface Host {
   /** Starts accepting peer connections. */
   openToPeers(): void;
   /** Kills the process: none of its callbacks run again, and its connections are reset. */
-  die(): void;
+  kill(): void;
 }
 
 export interface Hosts {
@@ -40,7 +40,7 @@ export interface Hosts {
   /** Default heartbeat and election flags. They depend on each other, so both are dropped if the test sets either. */
   readonly timing: readonly string[];
   /** Whether to trigger the first election instead of waiting for an election timeout of real time. */
-  readonly electsAtOnce: boolean;
+  readonly triggersFirstElection: boolean;
   /** Creates a process hold for a client. Undefined in virtual time, which needs none. */
   newHold(): ProcessHold | undefined;
   advance(milliseconds: number): Promise<void>;
@@ -85,7 +85,7 @@ export function manualHosts({ internet, log, seed }: HostsOptions & { readonly s
       return {
         platform,
         openToPeers: () => undefined,
-        die() {
+        kill() {
           platform.clock.stop();
           internet.leave(host, "killed");
         },
@@ -95,7 +95,7 @@ export function manualHosts({ internet, log, seed }: HostsOptions & { readonly s
     peerHost: hostOf,
     listenUrl: onAnyAddress,
     timing: [],
-    electsAtOnce: false,
+    triggersFirstElection: false,
     newHold: () => undefined,
     advance: (milliseconds) => scheduler.runFor(milliseconds),
     run: (promise) => scheduler.run(promise),
@@ -106,7 +106,7 @@ export function manualHosts({ internet, log, seed }: HostsOptions & { readonly s
 /** Hosts that run in real time and serve clients on real ports. */
 export function realHosts({ internet, log }: HostsOptions): Hosts {
   const client = createNodePlatform({ log, isBackground: true });
-  const ports = new KeptPorts(client.network);
+  const ports = new ReservedPorts(client.network);
   const hold = new ProcessHold();
   const resolver = new VirtualResolver(internet.names);
   return {
@@ -118,17 +118,17 @@ export function realHosts({ internet, log }: HostsOptions): Hosts {
       return {
         platform: { ...client, clock, network, resolver, disk: memoryDisk(drive, clock) },
         openToPeers: () => network.open(),
-        die() {
+        kill() {
           clock.stop();
           internet.leave(host, "killed");
         },
       };
     },
-    clientUrl: async () => `http://127.0.0.1:${await ports.keep()}`,
+    clientUrl: async () => `http://127.0.0.1:${await ports.reserve()}`,
     peerHost: hostOf,
     listenUrl: (url) => (url.includes(".invalid") ? onAnyAddress(url) : url),
     timing: ["--heartbeat-interval=50", "--election-timeout=500"],
-    electsAtOnce: true,
+    triggersFirstElection: true,
     newHold: () => new ProcessHold(),
     advance(milliseconds) {
       const elapsed = new Promise<void>((resolve) => client.clock.setTimer(resolve, milliseconds));

@@ -17,7 +17,7 @@ interface ReservedPort {
   accept: Accept | undefined;
 }
 
-export class KeptPorts implements Network {
+export class ReservedPorts implements Network {
   readonly #network: Network;
   readonly #ports = new Map<number, ReservedPort>();
 
@@ -31,7 +31,7 @@ export class KeptPorts implements Network {
    * @returns the port number.
    * @throws {Error} if the port cannot be bound.
    */
-  async keep(requested = 0): Promise<number> {
+  async reserve(requested = 0): Promise<number> {
     const target = { host: loopback, port: requested };
     const accept = (connection: Connection): void => {
       if (port.accept === undefined) connection.destroy();

@@ -31,7 +31,7 @@ export class MemberProcess {
   }
 
   /** True while the member is running or starting. */
-  get isThere(): boolean {
+  get isRunningOrStarting(): boolean {
     return this.isRunning || this.#abortStart !== undefined;
   }
 

@@ -30,15 +30,15 @@ export class StoppableClock implements ProcessClock {
     return timer;
   }
 
-  nextTurn(callback: () => void): void {
-    this.#clock.nextTurn(() => this.run(callback));
+  nextIteration(callback: () => void): void {
+    this.#clock.nextIteration(() => this.run(callback));
   }
 
-  worldMs(): number {
+  globalMs(): number {
     return this.#clock.monotonic();
   }
 
-  afterInWorld(delayMs: number, callback: () => void): void {
+  setGlobalTimer(delayMs: number, callback: () => void): void {
     this.#clock.setTimer(callback, delayMs);
   }
 
@@ -61,8 +61,8 @@ export class StoppableClock implements ProcessClock {
 /** Time for a crashed member's in-flight messages and connection resets to arrive. */
 const crashPropagationMs = 2;
 
-export function newsOfCrash(clock: Clock): Promise<void> {
+export function waitForCrashPropagation(clock: Clock): Promise<void> {
   return new Promise((resolve) => {
-    clock.setTimer(() => clock.nextTurn(() => clock.nextTurn(resolve)), crashPropagationMs);
+    clock.setTimer(() => clock.nextIteration(() => clock.nextIteration(resolve)), crashPropagationMs);
   });
 }

@@ -172,7 +172,7 @@ export class TestClient {
    */
   async grant(ttlSeconds: number): Promise<bigint> {
     const { ID, TTL } = await this.call(methods.leaseGrant, { TTL: BigInt(ttlSeconds) });
-    this.#held.leaseEnds(ID, Number(TTL));
+    this.#held.trackLeaseExpiry(ID, Number(TTL));
     return ID;
   }
 
@@ -192,7 +192,7 @@ export class TestClient {
     let ttlSeconds = 0;
     const keeper = LeaseKeeper.start(this.#held.background, lease, {
       response: ({ TTL }) => (ttlSeconds = Number(TTL)),
-      ended: () => this.#held.leaseEnds(lease, ttlSeconds),
+      ended: () => this.#held.trackLeaseExpiry(lease, ttlSeconds),
     });
     return () => keeper.stop();
   }
@@ -206,7 +206,7 @@ export class TestClient {
   watch(key: string, onChange: (change: Change) => void, options: WatchOptions = {}): () => void {
     const watches = new Watches(this.#held.background);
     const range = options.prefix === true ? prefixRange(key) : { key: bytes(key) };
-    const release = this.#held.listening();
+    const release = this.#held.addListener();
     watches.watch(
       { ...range, startRevision: options.fromRevision ?? 0n },
       {
@@ -239,7 +239,7 @@ export class TestClient {
 
   /** @internal Delays calls until the crash of a member has propagated. */
   memberCrashed(propagation: Promise<void>): void {
-    this.#held.waitFor(propagation);
+    this.#held.delayCallsUntil(propagation);
   }
 
   /** @internal Resets the reconnection backoff after a member has restarted. */

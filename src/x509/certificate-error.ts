@@ -1,5 +1,5 @@
 /** The fields of a certificate that error messages and logs show. */
-export interface Description {
+export interface CertificateSummary {
   readonly subject: { readonly text: string };
   readonly issuer: { readonly text: string };
   readonly notBeforeMs: number;
@@ -7,7 +7,7 @@ export interface Description {
 }
 
 /** Why a certificate was rejected. Error messages match Go's crypto/x509, because operators search for them. */
-export type Refusal =
+export type RejectionReason =
   /** It does not chain to a trusted root. */
   | "unknownAuthority"
   /** It, or one of its issuers, is outside its validity period. */
@@ -16,13 +16,13 @@ export type Refusal =
 
 export class CertificateError extends Error {
   override readonly name = "CertificateError";
-  readonly refusal: Refusal;
+  readonly reason: RejectionReason;
   /** The certificate at fault, if known: the leaf or one of its issuers. */
-  readonly certificate: Description | undefined;
+  readonly certificate: CertificateSummary | undefined;
 
-  constructor(message: string, refusal: Refusal = "other", certificate?: Description) {
+  constructor(message: string, refusal: RejectionReason = "other", certificate?: CertificateSummary) {
     super(message);
-    this.refusal = refusal;
+    this.reason = refusal;
     this.certificate = certificate;
   }
 }

@@ -28,7 +28,7 @@ export interface Certificate extends Readonly<Extensions> {
   /** The complete DER encoding. Like all byte fields, it is a view of the input. */
   readonly raw: Uint8Array;
   /** The DER encoding of tbsCertificate, which the signature covers. */
-  readonly signed: Uint8Array;
+  readonly rawTbs: Uint8Array;
   /** 1 to 3. Only version 3 has extensions. */
   readonly version: number;
   /** In hex, without leading zero bytes. */
@@ -77,7 +77,7 @@ export function parseCertificate(der: Uint8Array): Certificate {
   return {
     ...extensionsOf(fields, version),
     raw: der,
-    signed: tbs.whole,
+    rawTbs: tbs.whole,
     version,
     serialNumber,
     issuer,

@@ -50,7 +50,7 @@ export class DerReader {
   }
 
   /** Whether the next element has this tag. */
-  peeks(expectedTag: number): boolean {
+  hasNext(expectedTag: number): boolean {
     return !this.isEmpty && this.#bytes[this.#offset] === expectedTag;
   }
 
@@ -75,7 +75,7 @@ export class DerReader {
 
   /** @throws {CertificateError} if the next element is missing or has another tag. */
   element(expectedTag: number): Element {
-    if (!this.peeks(expectedTag)) throw this.error();
+    if (!this.hasNext(expectedTag)) throw this.error();
     return this.any();
   }
 
@@ -89,7 +89,7 @@ export class DerReader {
   }
 
   optional(expectedTag: number): Uint8Array | undefined {
-    return this.peeks(expectedTag) ? this.content(expectedTag) : undefined;
+    return this.hasNext(expectedTag) ? this.content(expectedTag) : undefined;
   }
 
   boolean(): boolean {
@@ -147,7 +147,7 @@ export class DerReader {
 
   /** UTCTime or GeneralizedTime, in Unix milliseconds. */
   time(): number {
-    const isUtcTime = this.peeks(tag.utcTime);
+    const isUtcTime = this.hasNext(tag.utcTime);
     const text = Buffer.from(this.content(isUtcTime ? tag.utcTime : tag.generalizedTime)).toString("latin1");
     const parts = (isUtcTime ? utcTime : generalizedTime).exec(text);
     if (parts === null) throw this.error();

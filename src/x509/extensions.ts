@@ -118,7 +118,7 @@ export function noExtensions(): Extensions {
 
 function parseExtension(reader: DerReader): Extension {
   const id = reader.objectIdentifier();
-  const isCritical = reader.peeks(tag.boolean) && reader.boolean();
+  const isCritical = reader.hasNext(tag.boolean) && reader.boolean();
   return { id, isCritical, value: reader.content(tag.octetString) };
 }
 
@@ -150,8 +150,8 @@ function extendedKeyUsage({ value }: Extension, fields: Extensions): void {
 
 function basicConstraints({ value }: Extension, fields: Extensions): void {
   const reader = new DerReader(value, "x509: invalid basic constraints").inside(tag.sequence);
-  const isAuthority = reader.peeks(tag.boolean) && reader.boolean();
-  const length = reader.peeks(tag.integer) ? reader.int64() : undefined;
+  const isAuthority = reader.hasNext(tag.boolean) && reader.boolean();
+  const length = reader.hasNext(tag.integer) ? reader.int64() : undefined;
   if (length !== undefined && length < 0n) throw reader.error();
   fields.basicConstraints = { isAuthority, pathLengthMax: length === undefined ? undefined : Number(length) };
 }
@@ -208,7 +208,7 @@ function distributionPoints({ value }: Extension): void {
     const name = point.optional(contextTag(0, "constructed"));
     if (name === undefined) continue;
     const full = new DerReader(name, "x509: invalid CRL distribution point").inside(contextTag(0, "constructed"));
-    while (full.peeks(contextTag(6, "primitive"))) full.any();
+    while (full.hasNext(contextTag(6, "primitive"))) full.any();
   }
 }
 
@@ -251,7 +251,7 @@ function policyConstraints({ value }: Extension, fields: Extensions): void {
   const reader = new DerReader(value, "x509: invalid policy constraints extension").inside(tag.sequence);
   const optional = (number: number): number | undefined => {
     const fieldTag = contextTag(number, "primitive");
-    return reader.peeks(fieldTag) ? skipCerts(reader.int64(fieldTag)) : undefined;
+    return reader.hasNext(fieldTag) ? skipCerts(reader.int64(fieldTag)) : undefined;
   };
   fields.requireExplicitPolicy = optional(0);
   fields.inhibitPolicyMapping = optional(1);

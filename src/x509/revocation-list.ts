@@ -25,9 +25,9 @@ export function revokedSerials(file: Uint8Array): ReadonlySet<string> {
   fields.optional(tag.integer);
   for (let count = 0; count < 2; count++) fields.element(tag.sequence);
   fields.time();
-  if (fields.peeks(tag.utcTime) || fields.peeks(tag.generalizedTime)) fields.time();
+  if (fields.hasNext(tag.utcTime) || fields.hasNext(tag.generalizedTime)) fields.time();
   const serials = new Set<string>();
-  if (!fields.peeks(tag.sequence)) return serials;
+  if (!fields.hasNext(tag.sequence)) return serials;
   const revoked = fields.inside(tag.sequence);
   while (!revoked.isEmpty) serials.add(serialText(revoked.inside(tag.sequence).integer()));
   return serials;

@@ -53,7 +53,7 @@ export function signatureProblem(
   }
   const weakness = keyWeakness(publicKey);
   if (weakness !== undefined) return weakness;
-  if (isSigned({ bytes: child.signed, signature: child.signature, algorithm, publicKey: issuer.rawPublicKey })) {
+  if (isSigned({ bytes: child.rawTbs, signature: child.signature, algorithm, publicKey: issuer.rawPublicKey })) {
     return undefined;
   }
   return publicKey.kind === "RSA" ? "crypto/rsa: verification error" : `x509: ${publicKey.kind} verification failure`;

@@ -2,7 +2,7 @@
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { runAtOnce } from "../../src/base/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import { get } from "../support/member.ts";
 import { root } from "../support/process.ts";
 import { keysOf, Scenario } from "./scenario.ts";
@@ -28,8 +28,8 @@ test("format 1 is listed, verified and restored", async () => {
   const state = await scenario.inspect(["--to-time=2026-12-25T19:07:48.561Z"], (member) => [
     keysOf(member),
     get(member, "a"),
-    runAtOnce(member.auth.userNames()),
-    runAtOnce(member.auth.roleNames()),
+    runToCompletion(member.auth.userNames()),
+    runToCompletion(member.auth.roleNames()),
   ]);
   expect(state).toEqual([["a", "leased"], "1", ["ann"], ["reader"]]);
 });

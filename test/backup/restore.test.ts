@@ -3,14 +3,14 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { runAtOnce } from "../../src/base/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import { program as etcdutl } from "../../src/cli/etcdutl/program.ts";
 import { Store } from "../../src/mvcc/store.ts";
 import { materialize } from "../../src/offline/restore/materialize.ts";
 import { planRestore } from "../../src/offline/restore/restore-plan.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { AuthRoleAddRequest, AuthUserAddRequest, CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
-import { runHere } from "../support/command-line.ts";
+import { runInProcess } from "../support/command-line.ts";
 import { eventually } from "../support/eventually.ts";
 import { hashKv, leaseGrant, propose, put, rangeAll, startReadyMember, testPlatform } from "../support/member.ts";
 import { keysOf, Scenario } from "./scenario.ts";
@@ -39,8 +39,8 @@ test("the latest state has the member's hash, leases, users and roles", async ()
   await propose(member, "authUserAdd", AuthUserAddRequest.encode(user).finish());
   const stateOf = (each: typeof member) => [
     hashKv(each, 0),
-    runAtOnce(each.auth.userNames()),
-    runAtOnce(each.auth.roleNames()),
+    runToCompletion(each.auth.userNames()),
+    runToCompletion(each.auth.roleNames()),
     each.lessor.has(5n),
   ];
   const expected = stateOf(member);
@@ -109,7 +109,7 @@ test("an encrypted repository needs the identity, and no message prints it", asy
   await scenario.succeed("backup", "verify", scenario.target.url, right);
   const [base] = await scenario.bases();
   const path = join(scenario.target.url, base.key);
-  const { stderr } = await runHere(etcdutl, ["snapshot", "restore", path, `--data-dir=${scenario.folder}/plain`]);
+  const { stderr } = await runInProcess(etcdutl, ["snapshot", "restore", path, `--data-dir=${scenario.folder}/plain`]);
   expect(stderr.toString()).toContain(`${path} is encrypted with age`);
 });
 

@@ -16,7 +16,7 @@ import { drill } from "../../src/offline/restore/drill.ts";
 import type { MemberConfig } from "../../src/server/contract/config.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { decodeKeyValue } from "../../src/wire/hot/key-value.ts";
-import { runHere } from "../support/command-line.ts";
+import { runInProcess } from "../support/command-line.ts";
 import { eventually } from "../support/eventually.ts";
 import { put, rangeAll, startReadyMember, testPlatform } from "../support/member.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
@@ -135,7 +135,7 @@ export class Scenario {
   }
 
   async run(...args: string[]): Promise<{ exit: number; stdout: string; stderr: string }> {
-    const { exit, stdout, stderr } = await runHere(program, [...args, ...this.target.flags]);
+    const { exit, stdout, stderr } = await runInProcess(program, [...args, ...this.target.flags]);
     return { exit, stdout: stdout.toString(), stderr: stderr.toString() };
   }
 

@@ -20,7 +20,7 @@ let other: Client;
 let third: Machine;
 
 beforeEach(async () => {
-  fleet = await VirtualFleet.found(3, ["--max-request-bytes=262144", "--bcrypt-cost=4", "--auth-token-ttl=2"]);
+  fleet = await VirtualFleet.bootstrap(3, ["--max-request-bytes=262144", "--bcrypt-cost=4", "--auth-token-ttl=2"]);
   machines = [...fleet.machines.values()];
   [leader] = machines.filter(({ running }) => running?.member.raft.isLeader);
   [follower, third] = machines.filter((machine) => machine !== leader);
@@ -41,7 +41,7 @@ async function connectTo(preferred: Machine, auth?: { user: string; password: st
   const endpoints = machines.map(({ clientUrl }) => clientUrl);
   const client = await fleet.run(openClient(platformOf(clientHost), { endpoints, auth }));
   await fleet.run(client.get("app/select"));
-  await fleet.pass(500);
+  await fleet.advance(500);
   return client;
 }
 
@@ -84,7 +84,7 @@ test.each(Object.keys(faults))(
       "1",
       "2",
     ]);
-    await fleet.pass(15_000);
+    await fleet.advance(15_000);
     await fleet.run(client.put("k", "3", { lease }));
     expect((await fleet.run(watch.next())).value?.value).toBe("3");
     expect(lease.signal.aborted).toBe(false);
@@ -95,7 +95,7 @@ test.each(Object.keys(faults))(
   "a client with only a watch fails over within 10 seconds when its member %s",
   async (name) => {
     const watch = await fleet.run((await connectTo(follower)).watch("k"));
-    await fleet.pass(100);
+    await fleet.advance(100);
     faults[name](follower);
     const startMs = fleet.scheduler.nowMs;
     await fleet.run(other.put("k", "v"));
@@ -109,12 +109,12 @@ test("a watch that loses its member between fragments delivers the revision once
   for (const key of keys) await fleet.run(other.put(key, new Uint8Array(200_000)));
   const watch = await fleet.run((await connectTo(follower)).watch({ prefix: "k/" }, { previous: true }));
   let receivedBytes = 0;
-  const receive = fleet.internet.pass.bind(fleet.internet);
+  const receive = fleet.internet.deliver.bind(fleet.internet);
   fleet.internet.onArrival = (from, to, bytes) => {
     if (from === follower.host && to === clientHost) receivedBytes += bytes.length;
   };
   // Drops everything after the first fragment.
-  fleet.internet.pass = (from, to, deliver) => {
+  fleet.internet.deliver = (from, to, deliver) => {
     if (from !== follower.host || to !== clientHost || receivedBytes < 1_000_000) receive(from, to, deliver);
   };
   await fleet.run(other.delete({ prefix: "k/" }));
@@ -128,7 +128,7 @@ test("an idle watch survives a compaction followed by a failover", async () => {
   const watch = await fleet.run((await connectTo(follower)).watch("quiet"));
   await fleet.run(other.put("busy", "1"));
   const { revision } = await fleet.run(other.put("busy", "2"));
-  await fleet.pass(7000);
+  await fleet.advance(7000);
   const admin = await fleet.access().connect([third.clientUrl]);
   await fleet.run(admin.call(methods.compact, { revision: BigInt(revision) }));
   fleet.kill(follower.name);
@@ -138,7 +138,7 @@ test("an idle watch survives a compaction followed by a failover", async () => {
 
 test("a watch reports a compaction that happened while it was disconnected", async () => {
   const watch = await fleet.run((await connectTo(follower)).watch("k"));
-  await fleet.pass(100);
+  await fleet.advance(100);
   fleet.kill(follower.name, "powerFailed");
   await fleet.run(other.put("k", "1"));
   const { revision } = await fleet.run(other.put("k", "2"));
@@ -150,7 +150,7 @@ test("a watch reports a compaction that happened while it was disconnected", asy
 test("closing thousands of watches does not fail a write in flight", async () => {
   const client = await connectTo(follower);
   const watches = await Promise.all(Array.from({ length: 5500 }, () => client.watch("k", { fromRevision: 2 })));
-  await fleet.pass(100);
+  await fleet.advance(100);
   const put = client.put("other", "v");
   for (const watch of watches) watch.close();
   expect(await failure(put)).toBe("succeeded");
@@ -161,7 +161,7 @@ test("an unread watch receives no more than its window", async () => {
   let receivedBytes = 0;
   fleet.internet.onArrival = (_, to, bytes) => void (receivedBytes += to === clientHost ? bytes.length : 0);
   for (let count = 0; count < 50; count++) await fleet.run(other.put("k", new Uint8Array(200_000)));
-  await fleet.pass(1000);
+  await fleet.advance(1000);
   expect(receivedBytes).toBeLessThan(5_000_000);
   expect((await fleet.run(collect(watch, 50))).at(-1)?.version).toBe(50);
 });
@@ -180,7 +180,7 @@ test.each([
     async () => {
       fleet.internet.link(leader.host, clientHost).delayMs = 2500;
       for (const { host } of [follower, third]) fleet.internet.cut(host, clientHost);
-      await fleet.pass(2000);
+      await fleet.advance(2000);
       fleet.internet.cutOneWay(clientHost, leader.host);
     },
   ],
@@ -189,7 +189,7 @@ test.each([
   // Captured now, so that only the timer can abort it.
   const { signal } = lock;
   const successor = other.lock("job", { ttlSeconds: 60 }).then(({ token }) => ({ token, wasAborted: signal.aborted }));
-  await fleet.pass(6000);
+  await fleet.advance(6000);
   expect(signal.aborted).toBe(false);
   await Promise.resolve(fault());
   const faultMs = fleet.scheduler.nowMs;
@@ -211,7 +211,7 @@ test("a lease's signal is aborted immediately after the event loop was blocked f
 test("a waiter whose key was deleted does not acquire the lock", async () => {
   const held = await fleet.run(other.lock("job"));
   const waiting = (await connectTo(leader)).lock("job").catch((error: unknown) => error);
-  await fleet.pass(500);
+  await fleet.advance(500);
   await fleet.run(other.delete({ prefix: "job/" }));
   expect(await fleet.run(waiting)).toBeInstanceOf(LeaseLostError);
   expect(await fleet.run(aborted(held.signal))).toBeInstanceOf(LeaseLostError);
@@ -221,7 +221,7 @@ test("a wait for a lock ends at its deadline and leaves no key", async () => {
   await fleet.run(other.lock("job"));
   const client = await connectTo(leader);
   expect(await failure(client.lock("job", { timeoutMs: 1000 }))).toMatchObject({ code: "DeadlineExceeded" });
-  await fleet.pass(100);
+  await fleet.advance(100);
   expect((await fleet.run(other.list({ prefix: "job/" }))).count).toBe(1);
 });
 
@@ -232,14 +232,14 @@ test.each(["reset", "deadline", "abort", "close"])(
     const controller = new AbortController();
     fleet.internet.cutOneWay(follower.host, clientHost);
     const put = client.put("k", "v", { signal: controller.signal }).catch((error: unknown) => error);
-    await fleet.pass(100);
+    await fleet.advance(100);
     if (how === "reset") {
       fleet.internet.reset(follower.host);
       fleet.internet.healAll();
     } else if (how === "abort") controller.abort();
     else if (how === "close") await fleet.run(client.close());
     expect(await fleet.run(put)).toBeInstanceOf(UnknownOutcomeError);
-    await fleet.pass(1000);
+    await fleet.advance(1000);
     expect((await fleet.run(other.get("k")))?.version).toBe(1);
     expect(getEventListeners(controller.signal, "abort")).toEqual([]);
   },
@@ -248,19 +248,19 @@ test.each(["reset", "deadline", "abort", "close"])(
 test("a write that no member accepted fails as not applied, or succeeds when a leader returns", async () => {
   const client = await connectTo(follower);
   machines.forEach(isolate);
-  await fleet.pass(3000);
+  await fleet.advance(3000);
   const startMs = fleet.scheduler.nowMs;
   expect(await failure(client.put("lost", "v", { timeoutMs: 1000 }))).toMatchObject({ code: "DeadlineExceeded" });
   expect(fleet.scheduler.nowMs - startMs).toBeCloseTo(1000, -1);
   expect(await fleet.run(client.get("lost", { serializable: true }))).toBeUndefined();
   const put = client.put("k", "v");
-  await fleet.pass(1000);
+  await fleet.advance(1000);
   fleet.internet.healAll();
   await fleet.run(put);
   expect((await fleet.run(collect(await fleet.run(other.list({ prefix: "" }))))).map(({ key }) => key)).toEqual(["k"]);
 
   for (const { name } of machines) fleet.kill(name);
-  await fleet.pass(1000);
+  await fleet.advance(1000);
   const error = await failure(client.put("k", "v"));
   expect(error).toMatchObject({ name: "EtcdError", message: expect.stringContaining("connection refused") as string });
 });
@@ -271,9 +271,9 @@ test("expired tokens are replaced for requests, renewals and resumed watches", a
   const lease = await fleet.run(client.lease(15));
   await fleet.run(client.put("app/leased", "v", { lease }));
   const watch = await fleet.run(client.watch("app/k"));
-  await fleet.pass(19_000);
+  await fleet.advance(19_000);
   fleet.kill(follower.name);
-  await fleet.pass(5000);
+  await fleet.advance(5000);
   await fleet.run(client.put("app/k", "v"));
   expect((await fleet.run(watch.next())).value?.version).toBe(1);
   expect(lease.signal.aborted).toBe(false);

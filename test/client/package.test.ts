@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect } from "../../src/client/api/index.ts";
 import { withClient } from "../support/client.ts";
 import { alternativeNames, isAuthority, makeCertificate } from "../support/made-certificates.ts";
-import { freePorts, patienceMs, removeFolder, root, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { freePorts, defaultTimeoutMs, removeFolder, root, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { enableAuth } from "./support.ts";
 
 const project = temporaryFolder();
@@ -53,7 +53,7 @@ afterAll(async () => {
 /** @returns standard output and standard error. Rejects unless the process exits by itself with code 0. */
 async function node(args: string[], endpoints = server.endpoint): Promise<string> {
   const env = { ETCD_ENDPOINTS: endpoints, ETCD_PASSWORD: "secret" };
-  const run = promisify(execFile)(process.execPath, args, { cwd: project, env, timeout: patienceMs });
+  const run = promisify(execFile)(process.execPath, args, { cwd: project, env, timeout: defaultTimeoutMs });
   const { stdout, stderr } = await run.catch((error: Error & { stdout: string }) => {
     throw new Error(error.message + error.stdout);
   });
@@ -104,7 +104,7 @@ test("close leaves no socket or timer, even with an endpoint that never complete
   const script = `
     (async () => {
       const tls = { caFile: "ca.crt", certFile: "client.crt", keyFile: "client.key" };
-      const client = await require("quorate/client").connect({ endpoints: process.env.ETCD_ENDPOINTS, tls, timeoutMs: ${patienceMs} });
+      const client = await require("quorate/client").connect({ endpoints: process.env.ETCD_ENDPOINTS, tls, timeoutMs: ${defaultTimeoutMs} });
       await client.lock("exit");
       await client.watch("exit");
       void client.observe("exit")[Symbol.asyncIterator]().next();
@@ -134,7 +134,9 @@ test("TLS failures name their cause", async () => {
   };
   // The handshake may take longer than a short deadline on a busy machine.
   await expect
-    .poll(() => connect({ endpoints: secureEndpoint, tls, timeoutMs: 300 }).catch(String), { timeout: patienceMs })
+    .poll(() => connect({ endpoints: secureEndpoint, tls, timeoutMs: 300 }).catch(String), {
+      timeout: defaultTimeoutMs,
+    })
     .toContain("x509: certificate is not valid for any names, but wanted to match other");
 });
 

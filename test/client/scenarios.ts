@@ -13,7 +13,7 @@ import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
-import { patienceMs as timeoutMs } from "../support/process.ts";
+import { defaultTimeoutMs as timeoutMs } from "../support/process.ts";
 import { aborted, collect, enableAuth } from "./support.ts";
 
 export interface Programs {
@@ -31,7 +31,7 @@ export function describeScenarios(programs: () => Programs): void {
     let client: Client;
 
     beforeAll(async () => {
-      cluster = await TestCluster.found([programs().etcd], flags);
+      cluster = await TestCluster.bootstrap([programs().etcd], flags);
       endpoint = cluster.members[0].endpoint;
       client = await connect({ endpoints: endpoint, timeoutMs });
     });
@@ -263,7 +263,7 @@ export function describeScenarios(programs: () => Programs): void {
 
   test("with the leader killed, writes apply at most once, watches miss nothing and a lock stays held", async () => {
     const { etcd } = programs();
-    const cluster = await TestCluster.found([etcd, etcd, etcd]);
+    const cluster = await TestCluster.bootstrap([etcd, etcd, etcd]);
     try {
       const leader = await cluster.leader();
       // The followers are paused until the client has connected, so it selects the leader.

@@ -9,6 +9,6 @@ afterEach(async () => {
 });
 
 test("user changes and tokens from one member take effect immediately on the other members", async () => {
-  cluster = await TestCluster.found([undefined, undefined, undefined], ["--bcrypt-cost=4"]);
+  cluster = await TestCluster.bootstrap([undefined, undefined, undefined], ["--bcrypt-cost=4"]);
   await checkUsersInCluster(cluster);
 });

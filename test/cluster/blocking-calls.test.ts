@@ -25,7 +25,7 @@ function recordBlockingChanges(disk: VirtualDisk, calls: string[]): void {
 }
 
 test("writes, Raft snapshots, defragmentation and snapshot installation change files only asynchronously", async () => {
-  const cluster = await VirtualCluster.found(3, { snapshotCount: 20, snapshotCatchUpEntries: 2 });
+  const cluster = await VirtualCluster.bootstrap(3, { snapshotCount: 20, snapshotCatchUpEntries: 2 });
   const leader = await cluster.leader();
   const lagging = cluster.members.find((member) => member !== leader)!;
   const calls: string[] = [];
@@ -36,11 +36,11 @@ test("writes, Raft snapshots, defragmentation and snapshot installation change f
   await cluster.run(leader.member.backend.defragment());
   await cluster.run(cluster.start(lagging));
   recordBlockingChanges(lagging.platform.disk, calls);
-  expect(lagging.said("applying snapshot")).toBe(false);
+  expect(lagging.hasLogged("applying snapshot")).toBe(false);
   await cluster.run(lagging.member.whenReady());
   await cluster.run(readIndex(lagging.member));
 
-  expect(lagging.said("applied snapshot")).toBe(true);
+  expect(lagging.hasLogged("applied snapshot")).toBe(true);
   expect(get(lagging.member, "key")).toBe("149");
   expect(calls).toEqual([]);
 });

@@ -5,8 +5,8 @@ import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
-import { page } from "../support/minority.ts";
-import { program, runBeside } from "../support/process.ts";
+import { fetchSorted } from "../support/minority.ts";
+import { program, runAsync } from "../support/process.ts";
 import { watchOverLeaderLoss } from "../support/watch-over-loss.ts";
 
 let cluster: TestCluster | undefined;
@@ -18,7 +18,7 @@ const threeMembers = [undefined, undefined, undefined];
 const endpointsOf = ({ members }: TestCluster): string[] => members.map(({ endpoint }) => endpoint);
 
 test("an alarm raised by one member is reported and enforced by all members until it is disarmed", async () => {
-  cluster = await TestCluster.found(threeMembers, ["--quota-backend-bytes=4194304"]);
+  cluster = await TestCluster.bootstrap(threeMembers, ["--quota-backend-bytes=4194304"]);
   const [first, second, third] = cluster.members;
   const value = new Uint8Array(1 << 20);
   const fill = async (): Promise<void> => {
@@ -37,8 +37,11 @@ test("an alarm raised by one member is reported and enforced by all members unti
       expect(await alarmsAt(member)).toContain(AlarmType.NoSpace);
     });
     await expect(withClient(member.endpoint, (client) => put(client, "k", "v"))).rejects.toThrow("space exceeded");
-    expect(await page(member, "/health")).toEqual({ status: 503, body: '{"health":"false","reason":"ALARM NOSPACE"}' });
-    expect((await page(member, "/health?exclude=NOSPACE")).status).toBe(200);
+    expect(await fetchSorted(member, "/health")).toEqual({
+      status: 503,
+      body: '{"health":"false","reason":"ALARM NOSPACE"}',
+    });
+    expect((await fetchSorted(member, "/health?exclude=NOSPACE")).status).toBe(200);
   }
   await withClient(second.endpoint, async (client) => {
     const { header } = await client.call(methods.deleteRange, { key: bytes("fill/"), rangeEnd: bytes("fill0") });
@@ -48,22 +51,22 @@ test("an alarm raised by one member is reported and enforced by all members unti
     await withClient(member.endpoint, (client) => client.call(methods.defragment, {}));
   }
   const disarm = ["--endpoints", second.endpoint, "alarm", "disarm"];
-  expect(await runBeside(program("etcdctl"), disarm)).toMatchObject({ code: 0 });
+  expect(await runAsync(program("etcdctl"), disarm)).toMatchObject({ code: 0 });
   for (const member of [first, second, third]) {
     await eventually(`${member.name} accepts writes again`, async () => {
       await withClient(member.endpoint, (client) => put(client, "k", "v"));
-      expect(await page(member, "/health")).toEqual({ status: 200, body: '{"health":"true","reason":""}' });
+      expect(await fetchSorted(member, "/health")).toEqual({ status: 200, body: '{"health":"true","reason":""}' });
     });
   }
 });
 
 test("a watch receives every event exactly once when the leader is killed, in the library and in etcdctl", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   await watchOverLeaderLoss(cluster, program("etcdctl"));
 });
 
 test("a lease survives a leader change with its full TTL, and expires under the new leader", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   const leader = await cluster.leader();
   const ttlSeconds = 5;
   const id = await withClient(leader.endpoint, async (client) => {
@@ -86,7 +89,7 @@ test("a lease survives a leader change with its full TTL, and expires under the 
 });
 
 test("a resumed former leader neither renews a lease locally nor revokes a lease that the new leader has renewed", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   const former = await cluster.leader();
   const ttlSeconds = 4;
   const id = await withClient(former.endpoint, async (client) => {
@@ -138,10 +141,10 @@ function renewOnce(member: ClusterMember, id: bigint): Promise<bigint> {
 }
 
 test("etcdctl fails over to the next endpoint when the first is suspended or killed", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   const endpoints = endpointsOf(cluster);
   const [first] = cluster.members;
-  const etcdctl = (...args: string[]) => runBeside(program("etcdctl"), ["--endpoints", endpoints.join(), ...args]);
+  const etcdctl = (...args: string[]) => runAsync(program("etcdctl"), ["--endpoints", endpoints.join(), ...args]);
   expect(await etcdctl("put", "k", "v")).toMatchObject({ code: 0, stdout: "OK\n" });
   first.process?.signal("SIGSTOP");
   await eventually("the peers have elected a leader", async () => {

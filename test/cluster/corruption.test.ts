@@ -46,7 +46,7 @@ async function alarms(member: ClusterMember): Promise<{ memberID: bigint; alarm:
 }
 
 test("a member with different data fails the initial corruption check and does not start", async () => {
-  cluster = await TestCluster.found(threeMembers, ["--experimental-initial-corrupt-check=true"]);
+  cluster = await TestCluster.bootstrap(threeMembers, ["--experimental-initial-corrupt-check=true"]);
   const leader = await cluster.leader();
   const changed = cluster.running(leader);
   await withClient(leader.endpoint, (client) => put(client, "k", "v"));
@@ -68,7 +68,7 @@ test("a member with different data fails the initial corruption check and does n
 });
 
 test("the leader raises the alarm only once a member has different data, and for that member", async () => {
-  cluster = await TestCluster.found(threeMembers, [
+  cluster = await TestCluster.bootstrap(threeMembers, [
     "--corrupt-check-time=300ms",
     "--feature-gates=CompactHashCheck=true",
     "--compact-hash-check-time=300ms",
@@ -104,7 +104,7 @@ test("the leader raises the alarm only once a member has different data, and for
 });
 
 test("with --quorate-repair a running member with different data downloads its peers' data without exiting", async () => {
-  cluster = await TestCluster.found(threeMembers, ["--corrupt-check-time=300ms", "--quorate-repair"]);
+  cluster = await TestCluster.bootstrap(threeMembers, ["--corrupt-check-time=300ms", "--quorate-repair"]);
   const leader = await cluster.leader();
   const changed = cluster.running(leader);
   await withClient(leader.endpoint, (client) => put(client, "k", "v"));
@@ -123,11 +123,11 @@ test("with --quorate-repair a running member with different data downloads its p
   });
   expect(await withClient(changed.endpoint, (client) => get(client, "k"))).toBe("v");
   process?.signal("SIGTERM");
-  expect(await process?.ends()).toBe(0);
+  expect(await process?.exitWithinTimeout()).toBe(0);
 });
 
 test("doctor reports no inconsistency during writes and compactions, and then reports the member with different data", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   const [first, , changed] = cluster.members;
   const load = { isRunning: true };
   const writing = withClient(first.endpoint, async (client) => {

@@ -3,19 +3,19 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { bytes, get, put, withClient } from "../support/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
-import { Discovered, mayServeDns, namesAt, zoneOfThree } from "../support/discovery.ts";
-import { freePorts, program, runBeside, ServerProcess } from "../support/process.ts";
+import { DiscoveryFixture, mayServeDns, namesAt, zoneOfThree } from "../support/discovery.ts";
+import { freePorts, program, runAsync, ServerProcess } from "../support/process.ts";
 import { V2Service } from "../support/v2-service.ts";
 
-let discovery: Discovered;
+let discovery: DiscoveryFixture;
 beforeEach(() => {
-  discovery = new Discovered();
+  discovery = new DiscoveryFixture();
 });
 afterEach(() => discovery.close());
 
 async function allReady(): Promise<void> {
   for (const member of discovery.members) {
-    if (!(await member.becomesReady())) throw new Error(`a member did not become ready:\n${member.lines.join("\n")}`);
+    if (!(await member.waitUntilReady())) throw new Error(`a member did not become ready:\n${member.lines.join("\n")}`);
   }
 }
 
@@ -37,7 +37,7 @@ test("members bootstrap a cluster through a discovery service, which rejects lat
     `--listen-peer-urls=${m1.peerUrl}`,
     `--initial-advertise-peer-urls=${m1.peerUrl}`,
   ]);
-  expect(await restarted.becomesReady()).toBe(true);
+  expect(await restarted.waitUntilReady()).toBe(true);
   expect(restarted.lines.join("\n")).toContain("discovery token is ignored since cluster already initialized");
 });
 
@@ -63,7 +63,7 @@ test("an unknown token is rejected, and an unresponsive discovery service is ret
   const member = await discovery.register("m2", "known", undefined, ["--discovery-request-timeout=100ms"]);
   expect(await member.waitForLine("retry connecting to discovery service")).toBe(true);
   discovery.registry?.signal("SIGCONT");
-  expect(await member.becomesReady()).toBe(true);
+  expect(await member.waitUntilReady()).toBe(true);
 });
 
 test("two members with the same name do not bootstrap a cluster", async () => {
@@ -86,7 +86,7 @@ test("a discovery service with authentication requires the correct password", as
     "--discovery-user=root",
     "--discovery-password=secret",
   ]);
-  expect(await member.becomesReady()).toBe(true);
+  expect(await member.waitUntilReady()).toBe(true);
   const rejected = await discovery.register("m2", "closed", undefined, [
     "--discovery-user=root",
     "--discovery-password=x",
@@ -113,11 +113,11 @@ test.skipIf(certificatesMissing !== undefined)("a discovery service with TLS is 
   });
   const files = [`--cert=${pair.cert}`, `--key=${pair.key}`, `--cacert=${authority.cert}`];
   const put = ["put", "/_etcd/registry/secret/_config/size", "1"];
-  expect(await runBeside(program("etcdctl"), [`--endpoints=${url}`, ...files, ...put])).toMatchObject({ code: 0 });
+  expect(await runAsync(program("etcdctl"), [`--endpoints=${url}`, ...files, ...put])).toMatchObject({ code: 0 });
   const start = (name: string, more: readonly string[]): Promise<ServerProcess> =>
     ServerProcess.launch({
       dataDir: `${discovery.folder}/${name}`,
-      founding: ["--discovery-token=secret", `--discovery-endpoints=${url}`],
+      bootstrapFlags: ["--discovery-token=secret", `--discovery-endpoints=${url}`],
       args: ["--discovery-request-timeout=200ms", ...more],
     });
   const untrusting = await start("m1", []);
@@ -130,7 +130,7 @@ test.skipIf(certificatesMissing !== undefined)("a discovery service with TLS is 
     files.map((flag) => flag.replace("--", "--discovery-")),
   );
   discovery.members.push(trusting);
-  expect(await trusting.becomesReady()).toBe(true);
+  expect(await trusting.waitUntilReady()).toBe(true);
 });
 
 test.skipIf(!mayServeDns()).each([[""], ["blue"]])(
@@ -146,8 +146,8 @@ test.skipIf(!mayServeDns()).each([[""], ["blue"]])(
 
     const etcdctl = discovery.withDns(program("etcdctl"));
     const flags = ["--discovery-srv=quorate.test", `--discovery-srv-name=${serviceName}`];
-    expect(await runBeside(etcdctl, [...flags, "get", "k"])).toMatchObject({ code: 0, stdout: "k\nfound\n" });
-    const strict = await runBeside(etcdctl, [
+    expect(await runAsync(etcdctl, [...flags, "get", "k"])).toMatchObject({ code: 0, stdout: "k\nfound\n" });
+    const strict = await runAsync(etcdctl, [
       ...flags,
       "--insecure-discovery=false",
       "--command-timeout=100ms",
@@ -181,7 +181,7 @@ test.skipIf(!mayServeDns())(
       dataDir: `${discovery.folder}/two`,
       ports: ports[0],
       command: discovery.withDns(program("etcd")),
-      founding: [`--initial-cluster=default=${one.peerUrl},two=${url("m1.quorate.test")}`],
+      bootstrapFlags: [`--initial-cluster=default=${one.peerUrl},two=${url("m1.quorate.test")}`],
       args: [
         "--name=two",
         "--initial-cluster-state=existing",
@@ -189,7 +189,7 @@ test.skipIf(!mayServeDns())(
       ],
     });
     discovery.members.push(two);
-    expect(await two.becomesReady()).toBe(true);
+    expect(await two.waitUntilReady()).toBe(true);
     await withClient(two.endpoint, (client) => client.call(methods.range, { key: bytes("k") }, { timeoutMs: 60_000 }));
   },
 );
@@ -213,7 +213,7 @@ describe("a v2 discovery service", () => {
 
   test("requests go through a proxy, are retried after an error, and follow redirects", async () => {
     const rejected = new Set<string>();
-    service.interrupt = ({ url = "" }, response) => {
+    service.intercept = ({ url = "" }, response) => {
       const [path] = url.split("?");
       if (path.endsWith("/size") && !rejected.has(path)) {
         rejected.add(path);

@@ -29,7 +29,7 @@ const expectVersions = (members: readonly ClusterMember[], expected: readonly st
   });
 
 test("the cluster version becomes 3.7 with the last member; a downgrade completes when all members have restarted", async () => {
-  cluster = await TestCluster.found([undefined, undefined, undefined]);
+  cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
   const { members } = cluster;
   const restart = async (member: ClusterMember, flags: readonly string[]): Promise<void> => {
     await member.stop();

@@ -21,7 +21,7 @@ function startWriting(): Writer {
 /** Stops the load and checks that every member has every acknowledged write. */
 async function finish(): Promise<void> {
   await writer?.stop();
-  for (const member of cluster?.running ?? []) await writer?.expectAllThere(member);
+  for (const member of cluster?.running ?? []) await writer?.expectNoLostWrites(member);
   await cluster?.expectEqual();
 }
 
@@ -64,7 +64,7 @@ test("the guide's start commands: one member, also with five client URLs", async
       peerUrl,
     });
     try {
-      expect(await server.becomesReady(), server.lines.join("\n")).toBe(true);
+      expect(await server.waitUntilReady(), server.lines.join("\n")).toBe(true);
       for (const url of urls) {
         expect(await cluster.etcdctl("--endpoints", url, "put", "k", url)).toBe("OK\n");
       }
@@ -82,11 +82,11 @@ test("the guide's start commands: one member, also with five client URLs", async
 test("five members tolerate two failures but not three, and restarted members catch up", async () => {
   cluster = await GuideCluster.found(5);
   const load = startWriting();
-  await load.goesOn();
+  await load.waitForProgress();
   const [first, second, third] = cluster.members;
   for (const lost of [first, second]) {
     await lost.kill();
-    await load.goesOn();
+    await load.waitForProgress();
     expect(await cluster.etcdctl("put", "with-lost", lost.name)).toBe("OK\n");
   }
   await load.stop();
@@ -103,10 +103,10 @@ test("five members tolerate two failures but not three, and restarted members ca
 test("a failed member is replaced: member list, member remove, member add, start with the printed variables", async () => {
   cluster = await GuideCluster.found(3);
   const load = startWriting();
-  await load.goesOn();
+  await load.waitForProgress();
   const [failed, second, third] = cluster.members;
   await failed.kill();
-  await load.goesOn();
+  await load.waitForProgress();
 
   const endpoints = `${second.clientUrl},${third.clientUrl}`;
   const list = await cluster.etcdctl(`--endpoints=${endpoints}`, "member", "list");
@@ -117,11 +117,11 @@ test("a failed member is replaced: member list, member remove, member add, start
     new RegExp(`^Member +${id} removed from cluster +[0-9a-f]+\n$`),
   );
   cluster.members.shift();
-  await load.goesOn();
+  await load.waitForProgress();
 
   const fourth = await addMember();
   expect(fourth.name).toBe("member4");
-  await load.goesOn();
+  await load.waitForProgress();
   await finish();
   const after = await cluster.etcdctl("member", "list");
   expect(
@@ -143,7 +143,7 @@ test.each([
 ])("a cluster grows from three to five members, one at a time, %s", async (_, flags) => {
   cluster = await GuideCluster.found(3);
   const load = startWriting();
-  await load.goesOn();
+  await load.waitForProgress();
   for (const size of [4, 5]) {
     const member = await addMember(...flags);
     if (flags.length > 0) {
@@ -155,11 +155,11 @@ test.each([
       );
       expect(output).toMatch(/^Member +[0-9a-f]+ promoted in cluster +[0-9a-f]+\n$/);
     }
-    await load.goesOn();
+    await load.waitForProgress();
     expect((await cluster.etcdctl("member", "list")).trim().split("\n")).toHaveLength(size);
   }
   // Five members tolerate two failures.
   for (const lost of cluster.members.slice(0, 2)) await lost.kill();
-  await load.goesOn();
+  await load.waitForProgress();
   await finish();
 });

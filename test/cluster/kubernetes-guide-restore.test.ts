@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
-import { program, runBeside } from "../support/process.ts";
+import { program, runAsync } from "../support/process.ts";
 import { GuideCluster } from "./kubernetes-guide.ts";
 
 let cluster: GuideCluster | undefined;
@@ -20,7 +20,7 @@ test("a lost cluster is recovered with snapshot save, snapshot status and snapsh
   expect(saved).toContain(`Snapshot saved at ${file}`);
   await cluster.etcdctl("put", "after", "snapshot");
 
-  const status = await runBeside(program("etcdutl"), ["--write-out=table", "snapshot", "status", file]);
+  const status = await runAsync(program("etcdutl"), ["--write-out=table", "snapshot", "status", file]);
   expect(status.stdout).toMatch(/\| +HASH +\| +REVISION +\| +TOTAL KEYS +\| +TOTAL SIZE +\|/);
   expect(status.stdout).toMatch(/\| +[0-9a-f]{7,8} \| +2 \|/);
 
@@ -28,7 +28,7 @@ test("a lost cluster is recovered with snapshot save, snapshot status and snapsh
   await Promise.all(cluster.members.map((member) => member.kill()));
   const initialCluster = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
   for (const { name, peerUrl } of cluster.members) {
-    const restored = await runBeside(program("etcdutl"), [
+    const restored = await runAsync(program("etcdutl"), [
       "snapshot",
       "restore",
       file,

@@ -8,17 +8,17 @@ import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
 import {
-  type Finished,
+  type RunResult,
   freePorts,
-  patienceMs,
+  defaultTimeoutMs,
   program,
   removeFolder,
-  runBeside,
+  runAsync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 
 export class GuideMember {
   readonly name: string;
@@ -104,7 +104,7 @@ export class GuideCluster {
       host: hostname,
       peerUrl: member.peerUrl,
     });
-    if (!(await member.process.becomesReady())) {
+    if (!(await member.process.waitUntilReady())) {
       throw new Error(`${member.name} did not become ready:\n${member.process.lines.join("\n")}`);
     }
   }
@@ -120,13 +120,13 @@ export class GuideCluster {
     return stdout;
   }
 
-  tryEtcdctl(...args: string[]): Promise<Finished> {
+  tryEtcdctl(...args: string[]): Promise<RunResult> {
     const env: Record<string, string> = { ETCDCTL_API: "3" };
     // As upstream, etcdctl rejects the flag and the variable together.
     if (!args.some((arg) => arg.startsWith("--endpoints"))) {
       env["ETCDCTL_ENDPOINTS"] = this.running.map(({ clientUrl }) => clientUrl).join(",");
     }
-    return runBeside(program("etcdctl"), args, env);
+    return runAsync(program("etcdctl"), args, env);
   }
 
   /** Waits until all running members have equal data. */

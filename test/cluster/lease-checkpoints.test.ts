@@ -11,7 +11,7 @@ const agedMs = 640_000;
 
 /** Grants a lease, lets it age, and crashes the leader. @returns the cluster and its new leader. */
 async function afterLeaderLoss(leaseCheckpoint: boolean): Promise<[VirtualCluster, VirtualMember]> {
-  const cluster = await VirtualCluster.found(3, { leaseCheckpoint });
+  const cluster = await VirtualCluster.bootstrap(3, { leaseCheckpoint });
   const { member } = await cluster.leader();
   const request = LeaseGrantRequest.encode({ ID: id, TTL: BigInt(ttlSeconds) }).finish();
   await cluster.run(propose(member, "leaseGrant", request));
@@ -54,7 +54,7 @@ test("with checkpoints a lease keeps the checkpointed TTL, also after a restart,
 });
 
 test("a partitioned leader forwards a renewal to the new leader once the partition heals", async () => {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const former = await cluster.leader();
   const request = LeaseGrantRequest.encode({ ID: id, TTL: 20n }).finish();
   await cluster.run(propose(former.member, "leaseGrant", request));

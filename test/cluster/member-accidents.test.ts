@@ -5,7 +5,7 @@
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
-import { type ClusterAccess, withMembers } from "../../src/repair/cluster-health.ts";
+import { type ClusterAccess, withClient } from "../../src/repair/cluster-health.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
@@ -22,18 +22,18 @@ async function replace(old: string | undefined, name: string, via: readonly stri
   const machine = fleet.machine(name);
   const starts: Promise<void>[] = [];
   const peerUrls = [url ?? machine.peerUrl];
-  const say = (line: string): void => {
+  const print = (line: string): void => {
     output.push(line);
     const [, join] = /etcd (--join \S+) --name/.exec(line) ?? [];
     if (join !== undefined && machine.running === undefined) starts.push(fleet.start(name, [join.replace(" ", "=")]));
   };
-  await fleet.run(replaceMember({ access: fleet.access(...via), wish: { old, name, peerUrls }, say }));
+  await fleet.run(replaceMember({ access: fleet.access(...via), replacement: { old, name, peerUrls }, print }));
   await fleet.run(Promise.all(starts));
   return output;
 }
 
 function enableAuthentication(access: ClusterAccess): Promise<void> {
-  return withMembers(access, access.endpoints, async (client) => {
+  return withClient(access, access.endpoints, async (client) => {
     await client.call(methods.userAdd, { name: "root", options: { noPassword: true } });
     await client.call(methods.roleAdd, { name: "root" });
     await client.call(methods.userGrantRole, { user: "root", role: "root" });
@@ -44,7 +44,7 @@ function enableAuthentication(access: ClusterAccess): Promise<void> {
 /** Checks that exactly these members exist, that all are voters, and that they have the same applied index. */
 async function expectHealthy(...names: readonly string[]): Promise<void> {
   const [{ member }] = names.map((name) => fleet.machine(name).running!);
-  await fleet.pass(1_000);
+  await fleet.advance(1_000);
   const members = member.membership.members();
   expect(members.map((each) => `${each.name}${each.isLearner ? " (learner)" : ""}`).sort()).toEqual([...names].sort());
   const applied = names.map((name) => fleet.machine(name).running!.member.raft.appliedIndex);
@@ -56,12 +56,12 @@ const connectedMs = 6_000;
 
 /** Equivalent to `etcdctl member add`. */
 async function add(via: string, name: string, isLearner: boolean): Promise<void> {
-  await fleet.pass(connectedMs);
+  await fleet.advance(connectedMs);
   await fleet.run(fleet.machine(via).running!.member.changes.add([fleet.machine(name).peerUrl], isLearner));
 }
 
 async function remove(via: string, name: string): Promise<void> {
-  await fleet.pass(connectedMs);
+  await fleet.advance(connectedMs);
   const { member } = fleet.machine(via).running!;
   const { id } = member.membership.members().find((each) => each.name === name)!;
   await fleet.run(member.changes.remove(id));
@@ -69,7 +69,7 @@ async function remove(via: string, name: string): Promise<void> {
 
 describe("one command restores a healthy cluster", () => {
   test("a member is dead", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     fleet.kill("m1");
     const output = await replace("m1", "m4", ["m1", "m2", "m3"]);
     expect(output.slice(0, 4)).toEqual([
@@ -82,39 +82,39 @@ describe("one command restores a healthy cluster", () => {
   });
 
   test("the leader is replaced", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     const leader = [...fleet.machines.values()].find(({ running }) => running!.member.raft.isLeader)!;
     const others = ["m1", "m2", "m3"].filter((name) => name !== leader.name);
     const output = await replace(leader.name, "m4", [leader.name]);
-    expect(output).toContain("m4 leads.");
+    expect(output).toContain("m4 is now the leader.");
     await expectHealthy(...others, "m4");
     expect(leader.failure?.message).toBe("removed from the cluster");
   });
 
   test("the disk is lost, and the machine is reinstalled with the same name and address", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     fleet.wipe("m1");
     await replace("m1", "m1", ["m2"]);
     await expectHealthy("m1", "m2", "m3");
   });
 
   test("the only member moves to another machine", async () => {
-    fleet = await VirtualFleet.found(1);
+    fleet = await VirtualFleet.bootstrap(1);
     await replace("m1", "m2", ["m1"]);
     await expectHealthy("m2");
   });
 
   test("the new member was added as a voter before the dead member was removed, and the quorum is lost", async () => {
-    fleet = await VirtualFleet.found(3, ["--strict-reconfig-check=false"]);
+    fleet = await VirtualFleet.bootstrap(3, ["--strict-reconfig-check=false"]);
     fleet.kill("m1");
     await add("m2", "m4", false);
-    await fleet.pass(3_000);
+    await fleet.advance(3_000);
     await replace("m1", "m4", ["m2"]);
     await expectHealthy("m2", "m3", "m4");
   });
 
   test("the command was interrupted after the dead member was removed", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     fleet.kill("m1");
     await remove("m2", "m1");
     await replace("m1", "m4", ["m2"]);
@@ -122,7 +122,7 @@ describe("one command restores a healthy cluster", () => {
   });
 
   test("a learner was added but never promoted", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     fleet.kill("m1");
     await remove("m2", "m1");
     await add("m2", "m4", true);
@@ -132,11 +132,11 @@ describe("one command restores a healthy cluster", () => {
   });
 
   test("a learner with --quorate-auto-promote requests its own promotion", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     await add("m2", "m4", true);
     await fleet.run(fleet.start("m4", ["--join=http://10.0.0.3:2380", "--quorate-auto-promote"]));
     const { membership, memberId } = fleet.machine("m4").running!.member;
-    await fleet.pass(8_000);
+    await fleet.advance(8_000);
     expect(membership.member(memberId)?.isLearner).toBe(true);
     await fleet.scheduler.runUntil(() => membership.member(memberId)?.isLearner === false);
     await expectHealthy("m1", "m2", "m3", "m4");
@@ -144,28 +144,28 @@ describe("one command restores a healthy cluster", () => {
 
   test("with authentication enabled, a learner is promoted only if the leader also has --quorate-auto-promote", async () => {
     for (const leaderHasFlag of [true, false]) {
-      fleet = await VirtualFleet.found(3, leaderHasFlag ? ["--quorate-auto-promote"] : []);
+      fleet = await VirtualFleet.bootstrap(3, leaderHasFlag ? ["--quorate-auto-promote"] : []);
       await fleet.run(enableAuthentication(fleet.access("m1")));
       await add("m2", "m4", true);
       await fleet.run(fleet.start("m4", ["--join=http://10.0.0.3:2380", "--quorate-auto-promote"]));
       const m4 = fleet.machine("m4");
       const { membership, memberId } = m4.running!.member;
-      await fleet.pass(20_000);
+      await fleet.advance(20_000);
       expect(membership.member(memberId)?.isLearner).toBe(!leaderHasFlag);
-      expect(m4.said("unless the leader also has --quorate-auto-promote")).toBe(!leaderHasFlag);
+      expect(m4.hasLogged("unless the leader also has --quorate-auto-promote")).toBe(!leaderHasFlag);
       if (leaderHasFlag) fleet.close();
     }
   });
 
   test("the disk of the new member is full", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     fleet.kill("m1");
     const { drive, peerUrl } = fleet.machine("m4");
     drive.capacity = 16 << 10;
     let isStartRequested = false;
-    const say = (line: string): void => void (isStartRequested ||= line.startsWith("Start it now"));
-    const wish = { old: "m1", name: "m4", peerUrls: [peerUrl] };
-    const replaced = replaceMember({ access: fleet.access("m2"), wish, say });
+    const print = (line: string): void => void (isStartRequested ||= line.startsWith("Start it now"));
+    const replacement = { old: "m1", name: "m4", peerUrls: [peerUrl] };
+    const replaced = replaceMember({ access: fleet.access("m2"), replacement, print });
     await fleet.scheduler.runUntil(() => isStartRequested);
     const join = ["--join=http://10.0.0.2:2380"];
     await expect(fleet.run(fleet.start("m4", join))).rejects.toThrow("no space left on device");
@@ -176,7 +176,7 @@ describe("one command restores a healthy cluster", () => {
   });
 
   test("one of four members is dead", async () => {
-    fleet = await VirtualFleet.found(4);
+    fleet = await VirtualFleet.bootstrap(4);
     fleet.kill("m2");
     const output = await replace("m2", "m5", ["m1"]);
     expect(output[1]).toBe("2. remove m2, which is missing");
@@ -188,7 +188,7 @@ describe("one command restores a healthy cluster", () => {
     { size: 4, flags: [] },
     { size: 4, flags: ["--quorate-auto-promote"] },
   ])("the leader of $size members is replaced, with flags $flags", async ({ size, flags }) => {
-    fleet = await VirtualFleet.found(size, flags);
+    fleet = await VirtualFleet.bootstrap(size, flags);
     const leader = [...fleet.machines.values()].find(({ running }) => running!.member.raft.isLeader)!;
     const others = [...fleet.machines.keys()].filter((name) => name !== leader.name);
     await replace(leader.name, "m9", others);
@@ -196,10 +196,10 @@ describe("one command restores a healthy cluster", () => {
   });
 
   test("a member is partitioned, is replaced, and reconnects", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     const m1 = fleet.machine("m1");
     for (const host of ["10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.1.1"]) fleet.internet.cut(m1.host, host);
-    await fleet.pass(3_000);
+    await fleet.advance(3_000);
     await replace("m1", "m4", ["m2"]);
     fleet.internet.healAll();
     await fleet.scheduler.runUntil(() => m1.failure !== undefined);
@@ -228,7 +228,7 @@ describe("a replacement is rejected with a reason", () => {
       what: "another member is dead",
       arrange: () => fleet.kill("m3"),
       old: "m1",
-      reason: "adding a member could cause quorum loss, as m3 is missing: replace or start that one first",
+      reason: "adding a member could cause quorum loss, as m3 is missing: replace or start that member first",
     },
     {
       what: "a majority is dead",
@@ -267,9 +267,9 @@ describe("a replacement is rejected with a reason", () => {
 
   for (const { what, arrange, old, name = "m4", url, reason } of rejections) {
     test(what, async () => {
-      fleet = await VirtualFleet.found(3);
+      fleet = await VirtualFleet.bootstrap(3);
       await arrange?.();
-      await fleet.pass(3_000);
+      await fleet.advance(3_000);
       const before = fleet.machine("m2").running!.member.membership.members();
       const result = replace(old, name, ["m2"], url);
       await expect(result).rejects.toThrow(reason);
@@ -282,7 +282,7 @@ describe("a start with --join is rejected with a reason", () => {
   const join = "--join=http://10.0.0.2:2380";
 
   test("the member was not added, or was added with another address", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     await expect(fleet.run(fleet.start("m4", [join]))).rejects.toThrow(
       "--join: the cluster expects no new member: run `quorate member add m4=PEER_URL`, or `quorate member replace`, first",
     );
@@ -293,7 +293,7 @@ describe("a start with --join is rejected with a reason", () => {
   });
 
   test("the disk of a member is lost", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     fleet.wipe("m1");
     await expect(fleet.run(fleet.start("m1", [join]))).rejects.toThrow(
       "run `quorate member replace m1 --with m1=http://10.0.0.1:2380` first",
@@ -301,7 +301,7 @@ describe("a start with --join is rejected with a reason", () => {
   });
 
   test("the data directory belongs to a removed member", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     // Unsynced data is lost, so only the WAL records the member's identity, not the database.
     fleet.kill("m1", "powerFailed");
     await remove("m2", "m1");
@@ -309,8 +309,8 @@ describe("a start with --join is rejected with a reason", () => {
   });
 
   test("the data directory belongs to a removed member whose database records its cluster", async () => {
-    fleet = await VirtualFleet.found(3);
-    await fleet.pass(1_000);
+    fleet = await VirtualFleet.bootstrap(3);
+    await fleet.advance(1_000);
     fleet.kill("m1");
     await remove("m2", "m1");
     void fleet.start("m1", [join]);
@@ -320,7 +320,7 @@ describe("a start with --join is rejected with a reason", () => {
   });
 
   test("the URL is a client URL, or nothing listens there", async () => {
-    fleet = await VirtualFleet.found(1);
+    fleet = await VirtualFleet.bootstrap(1);
     await add("m1", "m4", true);
     for (const url of ["http://10.0.0.1:2379", "http://10.0.0.9:2380"]) {
       await expect(fleet.run(fleet.start("m4", [`--join=${url}`]))).rejects.toThrow(

@@ -12,7 +12,7 @@ test.each([
   { entries: 30, idleMs: 0, needsSnapshot: true, saved: 1 },
   { entries: 15, idleMs: 61_000, needsSnapshot: true, saved: 0 },
 ])("a follower misses $entries entries of 10 kB, then $idleMs ms pass", async ({ entries, idleMs, ...expected }) => {
-  const cluster = await VirtualCluster.found(3, { memory });
+  const cluster = await VirtualCluster.bootstrap(3, { memory });
   const leader = await cluster.leader();
   const follower = cluster.members.find((member) => member !== leader)!;
   const savedBefore = leader.member.counters.snapshotsSaved;
@@ -22,7 +22,7 @@ test.each([
   await cluster.run(cluster.start(follower));
   await cluster.scheduler.runUntil(() => follower.member.store.keyCount === entries);
   const saved = leader.member.counters.snapshotsSaved - savedBefore;
-  expect({ needsSnapshot: follower.said('"applying snapshot"'), saved }).toEqual(expected);
+  expect({ needsSnapshot: follower.hasLogged('"applying snapshot"'), saved }).toEqual(expected);
 });
 
 test("a follower accepts no further snapshot during a slow installation, and catches up afterwards", async () => {
@@ -36,7 +36,7 @@ test("a follower accepts no further snapshot during a slow installation, and cat
   cluster.crash(follower.virtual);
   await write(0);
   await cluster.run(cluster.start(follower.virtual));
-  await cluster.scheduler.runUntil(() => follower.virtual.said('"applying snapshot"'));
+  await cluster.scheduler.runUntil(() => follower.virtual.hasLogged('"applying snapshot"'));
   for (let round = 1; round < 10; round++) await write(round);
   await cluster.scheduler.runFor(30_000);
   const rejections = follower.virtual.lines.filter((line) => line.includes("an earlier snapshot is being installed"));

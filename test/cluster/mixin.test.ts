@@ -1,13 +1,13 @@
 /** Every metric that etcd's monitoring mixin (alerts and dashboard) reads is on `/metrics` once a cluster has been used. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { TestCluster } from "../support/cluster.ts";
-import { metricsOf, readMetrics, usedCluster } from "../support/mixin.ts";
+import { metricsOf, readMetrics, exercisedCluster } from "../support/mixin.ts";
 
 let cluster: TestCluster;
 let metrics: string;
 
 beforeAll(async () => {
-  cluster = await usedCluster();
+  cluster = await exercisedCluster();
   const { endpoint } = await cluster.leader();
   // These appear late: a send failure is counted at the next message to the killed member, and peers are probed
   // periodically.

@@ -4,7 +4,7 @@ import { get, put } from "../support/member.ts";
 import { VirtualCluster, type VirtualMember } from "../support/virtual-cluster.ts";
 
 async function start() {
-  const cluster = await VirtualCluster.found(3, { snapshotCount: 10, snapshotCatchUpEntries: 5 });
+  const cluster = await VirtualCluster.bootstrap(3, { snapshotCount: 10, snapshotCatchUpEntries: 5 });
   const leader = await cluster.leader();
   const [follower, other] = cluster.members.filter((member) => member !== leader);
   return { cluster, leader, follower, other };
@@ -35,12 +35,12 @@ test("a restarted follower needs a snapshot, but its peer URL accepts no connect
     reason: "the follower is running, but the leader cannot connect to its peer URL",
     error: expect.stringContaining("connection refused") as string,
   });
-  expect(leader.said("sent merged snapshot")).toBe(false);
+  expect(leader.hasLogged("sent merged snapshot")).toBe(false);
 
   internet.listeners.set(address, listener);
   await scheduler.runFor(3_000);
   expect([follower.member.isReady, get(follower.member, "key")]).toEqual([true, "250"]);
-  expect([leader, follower].map((member) => member.said("making progress again"))).toEqual([true, true]);
+  expect([leader, follower].map((member) => member.hasLogged("making progress again"))).toEqual([true, true]);
   expect(warnings(other)).toEqual([]);
 });
 

@@ -26,13 +26,13 @@ test("an explicitly encoded empty range_end means a single key", async () => {
 });
 
 test("a former leader with a blocked Raft loop forwards a lease renewal without waiting for a read index", async () => {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const { scheduler, members } = cluster;
   const first = await cluster.leader();
   const former = members.find((member) => member !== first)!;
   const failpoints = new Failpoints({
     delay: () => new Promise(() => undefined),
-    chance: () => 0,
+    random: () => 0,
     panic: expect.unreachable,
     print() {},
   });

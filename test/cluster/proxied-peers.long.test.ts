@@ -30,7 +30,7 @@ async function launch(
   const listening = await freePorts(3);
   const advertised = isDirect ? listening : await freePorts(3);
   const urls = advertised.map((port) => `${scheme}://${proxiedHost}:${port}`);
-  const founding = [`--initial-cluster=${urls.map((url, index) => `m${index}=${url}`).join(",")}`];
+  const bootstrapFlags = [`--initial-cluster=${urls.map((url, index) => `m${index}=${url}`).join(",")}`];
   for (const index of [0, 1]) {
     proxy.routes.set(advertised[index], listening[index]);
     const args = [
@@ -39,12 +39,12 @@ async function launch(
       `--initial-advertise-peer-urls=${urls[index]}`,
       ...flags,
     ];
-    members.push(await ServerProcess.launch({ dataDir: `${folder}/${index}`, args, founding, env }));
+    members.push(await ServerProcess.launch({ dataDir: `${folder}/${index}`, args, bootstrapFlags, env }));
   }
 }
 
 async function expectReplication(): Promise<void> {
-  for (const member of members) expect(await member.becomesReady(), member.lines.join("\n")).toBe(true);
+  for (const member of members) expect(await member.waitUntilReady(), member.lines.join("\n")).toBe(true);
   const value = "x".repeat(500_000);
   await eventually("a write succeeds", () => withClient(members[0].endpoint, (client) => put(client, "a", value)));
   expect(await withClient(members[1].endpoint, (client) => get(client, "a"))).toBe(value);

@@ -9,7 +9,7 @@ import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { ClusterMember, eventually } from "../support/cluster.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../support/fixture.ts";
-import { freePorts, patienceMs, program, ServerProcess } from "../support/process.ts";
+import { freePorts, defaultTimeoutMs, program, ServerProcess } from "../support/process.ts";
 
 interface RecordedState {
   readonly cluster_id: string;
@@ -23,7 +23,7 @@ interface Expected {
   readonly expect: { readonly shows: Readonly<Record<string, RecordedState>> };
 }
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 const members: ClusterMember[] = [];
 const folders: string[] = [];
 afterEach(async () => {
@@ -76,7 +76,7 @@ test.each(["cluster3", "cluster3-lagging"])(
       unpackFixture(`cluster-dirs/${name}/${id}.tar.gz`, work);
       await start(work, id, flags);
     }
-    for (const member of members) expect(await member.process?.becomesReady()).toBe(true);
+    for (const member of members) expect(await member.process?.waitUntilReady()).toBe(true);
     for (const member of members) {
       const recorded = expected.expect.shows[member.name];
       const { header } = await withClient(member.endpoint, (client) =>
@@ -102,7 +102,7 @@ test("one of three members becomes a single-member cluster with --force-new-clus
   folders.push(work);
   unpackFixture("cluster-dirs/cluster3/m2.tar.gz", work);
   const member = await start(work, "m2", expected.start_flags["m2"], ["--force-new-cluster"]);
-  expect(await member.process?.becomesReady()).toBe(true);
+  expect(await member.process?.waitUntilReady()).toBe(true);
   const recorded = expected.expect.shows["m2"];
   const { members: listed } = await withClient(member.endpoint, (client) =>
     client.call(methods.memberList, { linearizable: true }, callOptions),
@@ -112,5 +112,5 @@ test("one of three members becomes a single-member cluster with --force-new-clus
   // It then restarts as an ordinary member.
   await member.stop();
   await start(work, "m2", expected.start_flags["m2"]);
-  expect(await members.at(-1)?.process?.becomesReady()).toBe(true);
+  expect(await members.at(-1)?.process?.waitUntilReady()).toBe(true);
 });

@@ -10,7 +10,7 @@ let cluster: TestCluster;
 const foreignMembers: ServerProcess[] = [];
 
 beforeEach(async () => {
-  cluster = await TestCluster.found([undefined, undefined, undefined], ["--initial-cluster-token=right"]);
+  cluster = await TestCluster.bootstrap([undefined, undefined, undefined], ["--initial-cluster-token=right"]);
   await withClient(cluster.members[0].endpoint, (client) => put(client, "k", "v"));
 });
 
@@ -31,7 +31,7 @@ async function start({ name, ports, dataDir, initialCluster, args = [] }: Foreig
   const process = await ServerProcess.launch({
     dataDir: dataDir ?? join(cluster.folder, `stranger-${name}`),
     ports,
-    founding: [`--initial-cluster=${initialCluster}`],
+    bootstrapFlags: [`--initial-cluster=${initialCluster}`],
     args: [`--name=${name}`, "--initial-cluster-token=right", ...args],
   });
   foreignMembers.push(process);

@@ -7,7 +7,7 @@ import { VirtualCluster } from "../support/virtual-cluster.ts";
 const leaseId = 7n;
 
 async function removeLeader() {
-  const cluster = await VirtualCluster.found(2, { strictReconfigCheck: false });
+  const cluster = await VirtualCluster.bootstrap(2, { strictReconfigCheck: false });
   const removed = await cluster.leader();
   const [last] = cluster.members.filter((member) => member !== removed);
   const grant = LeaseGrantRequest.encode({ ID: leaseId, TTL: 60n }).finish();

@@ -47,7 +47,7 @@ describe("an old member with a compacted log and a compacted MVCC history", () =
 
   /** m3 is down with the old history and the higher term. m1 and m2 are restored and have acknowledged writes. */
   async function restoreWithoutM3(scenario: Scenario): Promise<void> {
-    fleet = await VirtualFleet.found(3, ["--snapshot-count=20", "--snapshot-catchup-entries=5"]);
+    fleet = await VirtualFleet.bootstrap(3, ["--snapshot-count=20", "--snapshot-catchup-entries=5"]);
     await write(fleet, "m1", "base", 3);
     let backup = backUp(fleet, "m1");
     if (scenario.isRepeated === true) for (const name of all) await restore(fleet, name, backup);
@@ -67,9 +67,9 @@ describe("an old member with a compacted log and a compacted MVCC history", () =
 
   async function returnWithoutQuorum(): Promise<void> {
     fleet.kill("m2");
-    await fleet.pass(3_000);
+    await fleet.advance(3_000);
     launch(fleet, "m3");
-    await fleet.pass(12_000);
+    await fleet.advance(12_000);
   }
 
   async function expectRestoredData(): Promise<void> {
@@ -85,7 +85,7 @@ describe("an old member with a compacted log and a compacted MVCC history", () =
   test.each<Scenario>([{}, { isUpgraded: true }, { isRepeated: true }])("gets no vote: %o", async (scenario) => {
     await restoreWithoutM3(scenario);
     await returnWithoutQuorum();
-    for (const name of ["m1", "m3"]) expect(fleet.machine(name).said("two different data directories")).toBe(true);
+    for (const name of ["m1", "m3"]) expect(fleet.machine(name).hasLogged("two different data directories")).toBe(true);
     await expectRestoredData();
   });
 
@@ -95,7 +95,7 @@ describe("an old member with a compacted log and a compacted MVCC history", () =
       withoutHistoryEndpoint();
       await restoreWithoutM3(scenario);
       await returnWithoutQuorum();
-      expect(fleet.machine("m1").said("contradicts the newest revisions")).toBe(true);
+      expect(fleet.machine("m1").hasLogged("contradicts the newest revisions")).toBe(true);
       await expectRestoredData();
     },
   );
@@ -121,7 +121,7 @@ describe("an old member with a compacted log and a compacted MVCC history", () =
     for (let count = 0; count < 3; count++) await restart(restored);
     await returnWithoutQuorum();
     expect(fleet.machine("m1").failure).toBeUndefined();
-    expect(fleet.machine("m1").said("lacks an entry that the peer has committed")).toBe(true);
+    expect(fleet.machine("m1").hasLogged("lacks an entry that the peer has committed")).toBe(true);
     await expectRestoredData();
   });
 });
@@ -132,18 +132,18 @@ test.each([
 ] as const)(
   "a member whose backup lacks only a $kind does not serve until it is restored again",
   async ({ kind, request }) => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     await write(fleet, "m1", "value");
     const earlier = backUp(fleet, "m1");
     await fleet.run(propose(memberOf(fleet, "m1"), kind, request));
-    await fleet.pass(300);
+    await fleet.advance(300);
     const later = backUp(fleet, "m1");
     for (const name of all) await restore(fleet, name, name === "m3" ? earlier : later);
     await startAll(fleet, restored);
     await restart(restored);
     launch(fleet, "m3");
-    await fleet.pass(5_000);
-    expect([await read(fleet, "m3"), fleet.machine("m3").said(isolation)]).toEqual(["refused", true]);
+    await fleet.advance(5_000);
+    expect([await read(fleet, "m3"), fleet.machine("m3").hasLogged(isolation)]).toEqual(["refused", true]);
     await restore(fleet, "m3", later);
     await startAll(fleet, ["m3"]);
     expect(await read(fleet, "m3")).toBe("value");
@@ -151,11 +151,11 @@ test.each([
 );
 
 test("a lagging member is admitted after its directory was copied without the identity files", async () => {
-  fleet = await VirtualFleet.found(3, ["--snapshot-count=10", "--snapshot-catchup-entries=5"]);
+  fleet = await VirtualFleet.bootstrap(3, ["--snapshot-count=10", "--snapshot-catchup-entries=5"]);
   await write(fleet, "m1", "first");
   fleet.kill("m3");
   removeIdentity(fleet, "m3");
   await write(fleet, "m1", "second", 130);
   await startAll(fleet, ["m3"]);
-  expect([await read(fleet, "m3"), fleet.machine("m3").said(isolation)]).toEqual(["second", false]);
+  expect([await read(fleet, "m3"), fleet.machine("m3").hasLogged(isolation)]).toEqual(["second", false]);
 });

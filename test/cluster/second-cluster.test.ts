@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { PeerClient } from "../../src/peer/client.ts";
-import { lookAtCluster, withMembers } from "../../src/repair/cluster-health.ts";
+import { inspectCluster, withClient } from "../../src/repair/cluster-health.ts";
 import {
   backUp,
   compact,
@@ -54,7 +54,7 @@ async function buildHistory(names: readonly string[], value: string, { writes, e
 
 /** Leaves m3 stopped with the first history, after m1 and m2 have lost their volumes and bootstrapped a second one. */
 async function bootstrapTwice(first: History, second: History, flags: readonly string[] = []): Promise<void> {
-  fleet = await VirtualFleet.found(3, flags);
+  fleet = await VirtualFleet.bootstrap(3, flags);
   await buildHistory(all, "first", first);
   fleet.kill("m3");
   fleet.wipe("m1");
@@ -86,9 +86,9 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
   ])("is isolated with $what, and the peers raise the alarm", async ({ first, second, flags = [] }) => {
     await bootstrapTwice(first, second, [...flags, "--quorate-repair"]);
     launch(fleet, "m3");
-    await fleet.pass(8_000);
+    await fleet.advance(8_000);
     expect(await read(fleet, "m3")).toBe("refused");
-    expect(fleet.machine("m3").said(isolation)).toBe(true);
+    expect(fleet.machine("m3").hasLogged(isolation)).toBe(true);
     expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([true, true]);
     await expectFirstHistory("m3", first.writes);
   });
@@ -98,14 +98,14 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
     await bootstrapTwice({ writes: 3 }, { writes: 3 });
     fleet.kill("m2");
     launch(fleet, "m3");
-    await fleet.pass(8_000);
+    await fleet.advance(8_000);
     expect([await read(fleet, "m1"), await read(fleet, "m3")]).toEqual(["refused", "refused"]);
     await expectFirstHistory("m3", 3);
   });
 
   test.each(endpoints)("is isolated when it was only partitioned: %o", async ({ hasHistory }) => {
     if (!hasHistory) withoutHistoryEndpoint();
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     await write(fleet, "m3", "first");
     for (const host of ["10.0.0.1", "10.0.0.2"]) fleet.internet.cut(host, "10.0.0.3");
     fleet.wipe("m1");
@@ -128,7 +128,7 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
     await bootstrapTwice({ writes: 20 }, { writes: 40 }, shortLog);
     fleet.diskOf("m3").rename(database, "/db");
     await expect(fleet.run(fleet.restart("m3", ["--quorate-repair"]))).rejects.toThrow("is missing");
-    expect(fleet.machine("m3").said("may have bootstrapped a second cluster")).toBe(true);
+    expect(fleet.machine("m3").hasLogged("may have bootstrapped a second cluster")).toBe(true);
     fleet.diskOf("m3").rename("/db", database);
     await expectFirstHistory("m3", 20);
   });
@@ -140,7 +140,7 @@ test.each(endpoints)(
     if (!hasHistory) withoutHistoryEndpoint();
     fleet = VirtualFleet.plan(3);
     await startAll(fleet, ["m1", "m3"]);
-    await fleet.pass(300);
+    await fleet.advance(300);
     fleet.kill("m1");
     await startAll(fleet, ["m2"]);
     await write(fleet, "m2", "first", 3);
@@ -149,7 +149,7 @@ test.each(endpoints)(
     await startAll(fleet, ["m1", "m2"]);
     await write(fleet, "m2", "second", 5);
     launch(fleet, "m3");
-    await fleet.pass(5_000);
+    await fleet.advance(5_000);
     expect(await read(fleet, "m3")).toBe("refused");
     fleet.kill("m3");
     // Only the checksums distinguish this history from corruption.
@@ -164,14 +164,14 @@ test("a survivor keeps its data if its only peer has no quorum and has compacted
   await bootstrapTwice({ writes: 2 }, { writes: 40, compacts: true }, shortLog);
   fleet.kill("m2");
   launch(fleet, "m3");
-  await fleet.pass(20_000);
+  await fleet.advance(20_000);
   expect(await read(fleet, "m3")).toBe("refused");
   await expectFirstHistory("m3", 2);
 });
 
 describe("a member whose directory returns after it also served in the second cluster", () => {
   async function bootstrapAgainWithAll(writes: number, second: History, flags: readonly string[] = []): Promise<void> {
-    fleet = await VirtualFleet.found(3, flags);
+    fleet = await VirtualFleet.bootstrap(3, flags);
     await write(fleet, "m3", "first", writes);
     const original = fleet.machine("m3").drive;
     for (const name of all) fleet.wipe(name);
@@ -186,7 +186,7 @@ describe("a member whose directory returns after it also served in the second cl
     fleet.diskOf("m3").rename(database, "/db");
     fleet.diskOf("m3").open(database, "create", 0o600).writeSync(new Uint8Array(8192).fill(0xee), 0);
     await expect(fleet.run(fleet.restart("m3"))).rejects.toThrow(database);
-    expect(fleet.machine("m3").said("have committed other Raft entries")).toBe(true);
+    expect(fleet.machine("m3").hasLogged("have committed other Raft entries")).toBe(true);
     fleet.diskOf("m3").rename("/db", database);
     await expectFirstHistory("m3", 3);
   });
@@ -195,8 +195,8 @@ describe("a member whose directory returns after it also served in the second cl
     await bootstrapAgainWithAll(1, { writes: 130 }, shortLog);
     await buildHistory(["m1", "m2"], "second", { writes: 0, elections: 1 });
     launch(fleet, "m3");
-    await fleet.pass(8_000);
-    expect(fleet.machine("m3").said("two different data directories")).toBe(true);
+    await fleet.advance(8_000);
+    expect(fleet.machine("m3").hasLogged("two different data directories")).toBe(true);
     await expectFirstHistory("m3", 1);
   });
 
@@ -206,8 +206,8 @@ describe("a member whose directory returns after it also served in the second cl
     // A new leader does not know this member's match index.
     await buildHistory(["m1", "m2"], "second", { writes: 0, elections: 1 });
     launch(fleet, "m3");
-    await fleet.pass(8_000);
-    expect(fleet.machine("m3").said("contradicts the newest revisions")).toBe(true);
+    await fleet.advance(8_000);
+    expect(fleet.machine("m3").hasLogged("contradicts the newest revisions")).toBe(true);
     await expectFirstHistory("m3", 3);
   });
 
@@ -235,7 +235,7 @@ test("a first member that bootstrapped alone again and has restarted raises the 
     expect(finding).toMatchObject({ check: "different-history", severity: "critical" });
   }
   fleet.internet.healAll();
-  await fleet.pass(10_000);
+  await fleet.advance(10_000);
   expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([true, false]);
   expect((await findingsOf(fleet, "m1"))[0].check).toBe("different-history");
 });
@@ -245,15 +245,15 @@ test("the leader that a quorum reports outranks a second cluster with a higher t
   for (const name of ["m2", "m3"]) fleet.internet.cut(fleet.machine(name).host, "10.0.0.1");
   fleet.wipe("m1");
   await buildHistory(["m1"], "second", { writes: 1, elections: 6 });
-  await fleet.pass(4_000);
+  await fleet.advance(4_000);
   expect(memberOf(fleet, "m1").raft.term).toBeGreaterThan(memberOf(fleet, "m2").raft.term);
-  const { members } = await fleet.run(lookAtCluster(fleet.access("m2")));
+  const { members } = await fleet.run(inspectCluster(fleet.access("m2")));
   expect(members.flatMap(({ name, isUp }) => (isUp ? [name] : [])).sort()).toEqual(["m2", "m3"]);
 });
 
 test("a forced cluster raises no alarm for a member whose addition it had missed", async () => {
-  fleet = await VirtualFleet.found(3, ["--strict-reconfig-check=false"]);
-  await fleet.pass(300);
+  fleet = await VirtualFleet.bootstrap(3, ["--strict-reconfig-check=false"]);
+  await fleet.advance(300);
   fleet.kill("m1");
   await write(fleet, "m2", "first");
   await fleet.run(memberOf(fleet, "m2").changes.add([fleet.machine("m4").peerUrl], false));
@@ -262,13 +262,13 @@ test("a forced cluster raises no alarm for a member whose addition it had missed
   await startAll(fleet, ["m1"], ["--force-new-cluster"]);
   await buildHistory(["m1"], "second", { writes: 5, elections: 1 });
   launch(fleet, "m4", [`--initial-cluster=m4=${fleet.machine("m4").peerUrl}`]);
-  await fleet.pass(8_000);
-  expect([fleet.machine("m1").said(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
+  await fleet.advance(8_000);
+  expect([fleet.machine("m1").hasLogged(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
 });
 
 test("a forced cluster raises no alarm for a member that has replaced all the members it removed", async () => {
-  fleet = await VirtualFleet.found(3, ["--strict-reconfig-check=false"]);
-  await fleet.pass(300);
+  fleet = await VirtualFleet.bootstrap(3, ["--strict-reconfig-check=false"]);
+  await fleet.advance(300);
   const replacedIds = ["m2", "m3"].map((name) => memberOf(fleet, name).memberId);
   fleet.kill("m1");
   await write(fleet, "m2", "first");
@@ -278,20 +278,20 @@ test("a forced cluster raises no alarm for a member that has replaced all the me
   }
   for (const id of replacedIds) {
     await fleet.run(memberOf(fleet, "m4").changes.remove(id));
-    await fleet.pass(5_000);
+    await fleet.advance(5_000);
   }
   for (const name of ["m2", "m3", "m4", "m5"]) fleet.kill(name);
   await startAll(fleet, ["m1"], ["--force-new-cluster"]);
   await buildHistory(["m1"], "second", { writes: 5, elections: 1 });
   launch(fleet, "m4", [`--initial-cluster=m4=${fleet.machine("m4").peerUrl}`]);
-  await fleet.pass(8_000);
-  expect([fleet.machine("m1").said(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
+  await fleet.advance(8_000);
+  expect([fleet.machine("m1").hasLogged(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
 });
 
 describe("members restored under the same IDs", () => {
   /** Backups with the values `old` and `new`. */
   async function twoBackups(): Promise<Record<string, Uint8Array>> {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     await write(fleet, "m1", "old");
     const old = backUp(fleet, "m1");
     await write(fleet, "m1", "new");
@@ -303,7 +303,7 @@ describe("members restored under the same IDs", () => {
     for (const name of all) {
       await restore(fleet, name, old);
       launch(fleet, name);
-      await fleet.pass(5_000);
+      await fleet.advance(5_000);
     }
     for (const name of all) expect([await read(fleet, name), hasAlarm(fleet, name)]).toEqual(["old", false]);
   });
@@ -313,14 +313,14 @@ describe("members restored under the same IDs", () => {
     fleet.kill("m3");
     await restore(fleet, "m1", old);
     launch(fleet, "m1");
-    await fleet.pass(5_000);
-    expect(fleet.machine("m1").said(isolation)).toBe(true);
+    await fleet.advance(5_000);
+    expect(fleet.machine("m1").hasLogged(isolation)).toBe(true);
     await restore(fleet, "m2", old);
     const failing = vi.spyOn(PeerClient.prototype, "history").mockRejectedValue(new Error("connection refused"));
     launch(fleet, "m2");
-    await fleet.pass(3_000);
+    await fleet.advance(3_000);
     failing.mockRestore();
-    await fleet.pass(10_000);
+    await fleet.advance(10_000);
     expect(await read(fleet, "m1")).toBe("old");
   });
 
@@ -332,7 +332,7 @@ describe("members restored under the same IDs", () => {
     await write(fleet, "m1", "restored", 30);
     launch(fleet, "m3");
     await buildHistory(["m1", "m2"], "restored", { writes: 1, elections: 1 });
-    await fleet.pass(5_000);
+    await fleet.advance(5_000);
     expect([await read(fleet, "m1"), hasAlarm(fleet, "m1")]).toEqual(["restored", false]);
     const findings = await findingsOf(fleet, "m1");
     expect(findings[0]).toMatchObject({ check: "different-history", severity: "critical", members: all });
@@ -354,11 +354,11 @@ describe("members restored under the same IDs", () => {
     if (row.isLate) await write(fleet, "m1", row.majority, 5);
     for (let count = 0; count < 2; count++) {
       if (row.isLate || count > 0) launch(fleet, "m3");
-      await fleet.pass(5_000);
+      await fleet.advance(5_000);
       expect([await read(fleet, "m1"), await read(fleet, "m3")]).toEqual([row.majority, "refused"]);
       fleet.kill("m3");
     }
-    expect(fleet.machine("m3").said(isolation)).toBe(true);
+    expect(fleet.machine("m3").hasLogged(isolation)).toBe(true);
   });
 });
 
@@ -376,7 +376,7 @@ test.each(endpoints)("lag, compaction, snapshots and restarts isolate no member:
   fleet.kill("m3", "powerFailed");
   await startAll(fleet, ["m2", "m3"]);
   for (const name of all) {
-    const state = [await read(fleet, name), hasAlarm(fleet, name), fleet.machine(name).said(isolation)];
+    const state = [await read(fleet, name), hasAlarm(fleet, name), fleet.machine(name).hasLogged(isolation)];
     expect(state).toEqual(["second", false, false]);
   }
 });
@@ -393,18 +393,18 @@ test("requests reach a leader that lagged when it was first checked, once it rec
   for (let count = 0; count < 2; count++) {
     fleet.kill("m2");
     await startAll(fleet, ["m2"]);
-    await fleet.pass(3_000);
+    await fleet.advance(3_000);
   }
   const leaderId = memberOf(fleet, "m2").memberId;
   const urls = ["m1", "m3"].map((name) => fleet.machine(name).clientUrl);
   const move = (url: string) =>
-    withMembers(fleet.access(), [url], (client) => client.call(methods.moveLeader, { targetID: leaderId }));
+    withClient(fleet.access(), [url], (client) => client.call(methods.moveLeader, { targetID: leaderId }));
   await fleet.run(Promise.any(urls.map(move)));
   expect(await read(fleet, "m3")).toBe("first");
 });
 
 test("a member that restarts causes no hash and misses no election", async () => {
-  fleet = await VirtualFleet.found(3);
+  fleet = await VirtualFleet.bootstrap(3);
   await write(fleet, "m1", "first");
   const hashKv = vi.spyOn(PeerClient.prototype, "hashKv");
   const { term } = memberOf(fleet, "m1").raft;

@@ -22,7 +22,7 @@ async function write(count: number): Promise<void> {
     [...fleet.machines.values()].some(({ running }) => running?.member.memberId === member.raft.leaderId),
   );
   for (let number = 0; number < count; number++) await fleet.run(put(member, `key-${number}`, `value-${number}`));
-  await fleet.pass(500);
+  await fleet.advance(500);
 }
 
 function overwrite(name: string, path: string, position: number, size: number): void {
@@ -40,13 +40,13 @@ function walSegmentOf(name: string, directory = "/etcd/member/wal"): string {
 }
 
 async function expectEqualData(...names: readonly string[]): Promise<void> {
-  await fleet.pass(1_000);
+  await fleet.advance(1_000);
   const hashes = names.map((name) => hashKv(fleet.machine(name).running!.member, 0).hash);
   expect(new Set(hashes).size).toBe(1);
 }
 
 test("a corrupt database is copied from the leader and the member keeps its ID, at most once a day", async () => {
-  fleet = await VirtualFleet.found(3, ["--snapshot-count=20"]);
+  fleet = await VirtualFleet.bootstrap(3, ["--snapshot-count=20"]);
   await write(30);
   const { memberId } = fleet.machine("m2").running!.member;
   fleet.kill("m2");
@@ -74,26 +74,26 @@ test("a corrupt database is copied from the leader and the member keeps its ID, 
   fleet.kill("m2");
   overwrite("m2", database, 0, 8192);
   await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow(database);
-  expect(fleet.machine("m2").said("it was already repaired within the last day")).toBe(true);
+  expect(fleet.machine("m2").hasLogged("it was already repaired within the last day")).toBe(true);
   fleet.diskOf("m2").rename(`${snapshots}/${quarantined[0]}`, `${snapshots}/db.20200101T000000Z.broken`);
   await fleet.run(fleet.restart("m2"));
   await expectEqualData("m1", "m2", "m3");
 });
 
 test("with --quorate-repair, a member with a corrupt WAL leaves the cluster and rejoins as a learner", async () => {
-  fleet = await VirtualFleet.found(3, ["--snapshot-count=10"]);
+  fleet = await VirtualFleet.bootstrap(3, ["--snapshot-count=10"]);
   await write(20);
   const { memberId } = fleet.machine("m2").running!.member;
   fleet.kill("m2");
   // An unmounted volume is not corruption.
   fleet.diskOf("m2").rename("/etcd/member/wal", "/wal");
   await expect(fleet.run(fleet.restart("m2", ["--quorate-repair"]))).rejects.toThrow("there is no WAL in");
-  expect(fleet.machine("m2").said("whether its volume is mounted")).toBe(true);
+  expect(fleet.machine("m2").hasLogged("whether its volume is mounted")).toBe(true);
   fleet.kill("m2");
   fleet.diskOf("m2").rename("/wal", "/etcd/member/wal");
   overwrite("m2", walSegmentOf("m2"), 700, 64);
   await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow("/etcd/member/wal");
-  expect(fleet.machine("m2").said("start it with --quorate-repair to allow that")).toBe(true);
+  expect(fleet.machine("m2").hasLogged("start it with --quorate-repair to allow that")).toBe(true);
   await fleet.run(fleet.restart("m2", ["--quorate-repair"]));
   const { member } = fleet.machine("m2").running!;
   expect(member.memberId).not.toBe(memberId);
@@ -103,7 +103,7 @@ test("with --quorate-repair, a member with a corrupt WAL leaves the cluster and 
 });
 
 test.each(["/logs/wal/", "/logs/./wal"])("a corrupt WAL is also repaired with --wal-dir=%s", async (walDir) => {
-  fleet = await VirtualFleet.found(3, ["--quorate-repair", `--wal-dir=${walDir}`]);
+  fleet = await VirtualFleet.bootstrap(3, ["--quorate-repair", `--wal-dir=${walDir}`]);
   await write(20);
   fleet.kill("m2");
   const path = walSegmentOf("m2", "/logs/wal");
@@ -118,7 +118,7 @@ test.each(["/logs/wal/", "/logs/./wal"])("a corrupt WAL is also repaired with --
 });
 
 test("a corrupt database is not mistaken for the WAL when the WAL path is a prefix of its path", async () => {
-  fleet = await VirtualFleet.found(3, ["--quorate-repair", "--wal-dir=/et"]);
+  fleet = await VirtualFleet.bootstrap(3, ["--quorate-repair", "--wal-dir=/et"]);
   await write(20);
   const { memberId } = fleet.machine("m2").running!.member;
   fleet.kill("m2");
@@ -141,13 +141,13 @@ async function corruptValue(name: string): Promise<void> {
 }
 
 test("a member with a CORRUPT alarm copies its peers' data, and the alarm is cleared", async () => {
-  fleet = await VirtualFleet.found(3);
+  fleet = await VirtualFleet.bootstrap(3);
   await write(10);
   const { memberId } = fleet.machine("m2").running!.member;
   const request = { action: AlarmAction.ACTIVATE, memberID: memberId, alarm: AlarmType.Corrupt };
   const { member } = fleet.machine("m1").running!;
   await fleet.run(propose(member, "alarm", AlarmRequest.encode(request).finish()));
-  await fleet.pass(500);
+  await fleet.advance(500);
   fleet.kill("m2");
   await corruptValue("m2");
   await fleet.run(fleet.restart("m2"));
@@ -157,7 +157,7 @@ test("a member with a CORRUPT alarm copies its peers' data, and the alarm is cle
 
 test("a running member that fails the periodic check exits, and copies its peers' data at its next start", async () => {
   const flags = ["--quorate-repair", "--corrupt-check-time=5s"];
-  fleet = await VirtualFleet.found(3, flags);
+  fleet = await VirtualFleet.bootstrap(3, flags);
   await write(10);
   const m2 = fleet.machine("m2");
   fleet.kill("m2");
@@ -173,7 +173,7 @@ test("a running member that fails the periodic check exits, and copies its peers
 
 test("when the only two members disagree, there is no majority and no automatic repair", async () => {
   const flags = ["--feature-gates=InitialCorruptCheck=true"];
-  fleet = await VirtualFleet.found(2, flags);
+  fleet = await VirtualFleet.bootstrap(2, flags);
   await write(10);
   fleet.kill("m2");
   await corruptValue("m2");

@@ -31,7 +31,7 @@ const alarms = (name: string): bigint[] =>
 
 /** Starts a cluster with m1 as the leader. */
 async function start(flags: readonly string[] = [], size = 3): Promise<void> {
-  fleet = await VirtualFleet.found(size, flags);
+  fleet = await VirtualFleet.bootstrap(size, flags);
   const leader = [...fleet.machines.keys()].map(member).find(({ raft }) => raft.isLeader)!;
   if (leader !== member("m1")) await fleet.run(leader.moveLeader(member("m1").memberId));
   await write("pay", value);
@@ -41,7 +41,7 @@ async function write(key: string, text: string, padding = 12): Promise<void> {
   await fleet.run(put(member("m1"), key, text));
   for (let number = 0; number < padding; number++)
     await fleet.run(put(member("m1"), `pad-${number}`, "x".repeat(1_000)));
-  await fleet.pass(300);
+  await fleet.advance(300);
 }
 
 function destroyMetaPages(name: string): void {
@@ -52,7 +52,7 @@ function destroyMetaPages(name: string): void {
 }
 
 async function until(condition: () => boolean): Promise<void> {
-  for (let waitedMs = 0; waitedMs < 30_000 && !condition(); waitedMs += 100) await fleet.pass(100);
+  for (let waitedMs = 0; waitedMs < 30_000 && !condition(); waitedMs += 100) await fleet.advance(100);
   expect(condition()).toBe(true);
 }
 
@@ -115,7 +115,7 @@ test.each([
   if (witness === "its WAL") fleet.diskOf("m2").remove(database);
   await fleet.run(fleet.restart("m2"));
   expect(get(member("m2"), "pay")).toBe(value);
-  expect(fleet.machine("m2").said("the database of a peer is corrupt")).toBe(true);
+  expect(fleet.machine("m2").hasLogged("the database of a peer is corrupt")).toBe(true);
 });
 
 test("without a majority neither a repair nor a replacement changes anything", async () => {
@@ -124,11 +124,13 @@ test("without a majority neither a repair nor a replacement changes anything", a
   await write("late", "LATE-1000");
   flip("m1", "LATE-1000");
   await expect(fleet.run(fleet.restart("m2"))).rejects.toThrow(database);
-  expect(fleet.machine("m2").said("no version has a majority (m1 differs from m3 at revision 15)")).toBe(true);
+  expect(fleet.machine("m2").hasLogged("no version has a majority (m1 differs from m3 at revision 15)")).toBe(true);
   expect(fleet.diskOf("m2").list("/etcd/member/snap")).toEqual(["db"]);
-  const wish = { old: "m2", name: "m4", peerUrls: [fleet.machine("m4").peerUrl] };
+  const replacement = { old: "m2", name: "m4", peerUrls: [fleet.machine("m4").peerUrl] };
   await expect(
-    fleet.run(replaceMember({ access: fleet.access("m1"), wish, say: () => undefined, isStartedByCaller: true })),
+    fleet.run(
+      replaceMember({ access: fleet.access("m1"), replacement, print: () => undefined, isStartedByCaller: true }),
+    ),
   ).rejects.toThrow("no version has a majority");
   expect(
     member("m1")
@@ -145,7 +147,7 @@ test("a member that rejoins after WAL corruption does not copy the corrupt leade
   fleet.kill("m2");
   flipBit(fleet.diskOf("m2"), wal, value);
   await fleet.run(fleet.restart("m2"));
-  expect(fleet.machine("m2").said("applied snapshot")).toBe(true);
+  expect(fleet.machine("m2").hasLogged("applied snapshot")).toBe(true);
   expect(get(member("m2"), "pay")).toBe(value);
 });
 
@@ -155,7 +157,7 @@ test("a follower rejects the snapshot of a corrupt leader, and accepts the next 
   await write("more", "keys", 110);
   flip("m1");
   const started = fleet.restart("m2");
-  await until(() => fleet.machine("m2").said("rejected a snapshot"));
+  await until(() => fleet.machine("m2").hasLogged("rejected a snapshot"));
   await fleet.run(member("m1").moveLeader(member("m3").memberId));
   await fleet.run(started);
   expect([get(member("m2"), "pay"), get(member("m2"), "more")]).toEqual([value, "keys"]);
@@ -177,9 +179,9 @@ test.each([true, false])(
       await expect(fleet.run(fleet.restart("m3", [initialCheck]))).rejects.toThrow("found data inconsistency");
     await fleet.run(fleet.restart("m3"));
     await until(() =>
-      fleet.machine("m2").said(isCorrupt ? "the installed snapshot differs" : "verified the installed snapshot"),
+      fleet.machine("m2").hasLogged(isCorrupt ? "the installed snapshot differs" : "verified the installed snapshot"),
     );
-    await fleet.pass(100);
+    await fleet.advance(100);
     expect(
       fleet
         .diskOf("m2")
@@ -216,9 +218,9 @@ test.each([
     if (other.raft.isLeader) await fleet.run(other.moveLeader(member(leader).memberId));
     const follower = fleet.machine("m3");
     fleet.restart("m3").catch(() => undefined);
-    await until(() => follower.said(isCorrupt ? "that no witness can confirm" : "applied snapshot"));
+    await until(() => follower.hasLogged(isCorrupt ? "that no witness can confirm" : "applied snapshot"));
     if (!isCorrupt) await until(() => member("m2").integrity.isVerified);
-    expect(follower.said("applied snapshot")).toBe(!isCorrupt);
+    expect(follower.hasLogged("applied snapshot")).toBe(!isCorrupt);
   },
 );
 

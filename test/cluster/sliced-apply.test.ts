@@ -3,7 +3,7 @@
  * snapshots.
  */
 import { expect, test, vi } from "vitest";
-import { runAtOnce } from "../../src/base/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import { slicerOf } from "../../src/platform/slicer.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { LeaseRevokeRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
@@ -28,14 +28,14 @@ function observe(member: Member): unknown {
     keyCount: store.keyCount,
     contents: dumpSha256(member, 0),
     hash: hashKv(member, 0),
-    leasedKeys: runAtOnce(lessor.keysOf(7n)).length,
-    compare: runAtOnce(store.readTxn(allVersionsAreOne)).response.succeeded,
+    leasedKeys: runToCompletion(lessor.keysOf(7n)).length,
+    compare: runToCompletion(store.readTxn(allVersionsAreOne)).response.succeeded,
   };
 }
 
 /** Returns when one member has deleted half of the keys. It needs several election timeouts for all of them. */
 async function halfApplied(kind: keyof typeof requests, role: "leader" | "follower") {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const leader = await cluster.leader();
   const follower = cluster.members.find((one) => one !== leader)!;
   const [slow, other] = role === "leader" ? [leader, follower] : [follower, leader];
@@ -66,7 +66,7 @@ test.each(["deleteRange", "leaseRevoke"] as const)(
     const { cluster, slow, other, before, term } = await halfApplied(kind, "leader");
     expect(observe(slow.member)).toEqual(before);
     const image = await cluster.run(slow.member.backend.snapshot());
-    expect(runAtOnce(image.lastRow())).toMatchObject({ main: keyCount + 2, sub: keyCount - 1 });
+    expect(runToCompletion(image.lastRow())).toMatchObject({ main: keyCount + 2, sub: keyCount - 1 });
     image.close();
     await expectToConverge(cluster, slow, other);
     expect(slow.member.raft.term).toBe(term);
@@ -81,7 +81,7 @@ test.each(["crash", "shutdown", "error"] as const)(
       vi.spyOn(slow.member.backend, "putRow").mockImplementationOnce(() => {
         throw new RangeError("Array buffer allocation failed");
       });
-      await cluster.scheduler.runUntil(() => slow.said("Array buffer allocation failed"));
+      await cluster.scheduler.runUntil(() => slow.hasLogged("Array buffer allocation failed"));
     }
     if (interruption !== "crash") await cluster.run(slow.member.stop());
     cluster.crash(slow);

@@ -1,12 +1,12 @@
 /** A member installs a leader's snapshot atomically, in many short event loop iterations. */
 import { expect, test } from "vitest";
-import { runAtOnce } from "../../src/base/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import { leaseGrant, get, propose, put, putRequest } from "../support/member.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 
 test("the key index of a received snapshot is built in many iterations, and readers see the old state until it is complete", async () => {
   const keyCount = 12_000;
-  const cluster = await VirtualCluster.found(3, { snapshotCount: 500, snapshotCatchUpEntries: 50 });
+  const cluster = await VirtualCluster.bootstrap(3, { snapshotCount: 500, snapshotCatchUpEntries: 50 });
   const leader = await cluster.leader();
   const lagging = cluster.members.find((member) => member !== leader)!;
   // The state that the follower has before the snapshot.
@@ -31,18 +31,18 @@ test("the key index of a received snapshot is built in many iterations, and read
   const gauges = { before: new Set<number>(), meanwhile: new Set<number>() };
   // Sample the state at the start of every event loop iteration.
   const { clock } = lagging.platform;
-  const nextTurn = clock.nextTurn.bind(clock);
-  clock.nextTurn = (callback) =>
-    nextTurn(() => {
-      if (lagging.said('"applying snapshot"')) {
+  const nextIteration = clock.nextIteration.bind(clock);
+  clock.nextIteration = (callback) =>
+    nextIteration(() => {
+      if (lagging.hasLogged('"applying snapshot"')) {
         const { keyCount: keys } = lagging.member.store;
         iterationsByKeyCount.set(keys, (iterationsByKeyCount.get(keys) ?? 0) + 1);
       }
-      if (!lagging.said('"applying snapshot"')) gauges.before.add(gauge());
-      else if (!lagging.said('"applied snapshot"')) gauges.meanwhile.add(gauge());
+      if (!lagging.hasLogged('"applying snapshot"')) gauges.before.add(gauge());
+      else if (!lagging.hasLogged('"applied snapshot"')) gauges.meanwhile.add(gauge());
       callback();
     });
-  await cluster.scheduler.runUntil(() => lagging.said('"applied snapshot"'));
+  await cluster.scheduler.runUntil(() => lagging.hasLogged('"applied snapshot"'));
   await cluster.scheduler.runFor(200);
   expect([gauges, gauge()]).toEqual([{ before: new Set([0]), meanwhile: new Set([1]) }, 0]);
   // Only the old and the new state are observed.
@@ -52,6 +52,6 @@ test("the key index of a received snapshot is built in many iterations, and read
 
   await cluster.run(put(leader.member, "after", "2"));
   await cluster.scheduler.runUntil(() => get(lagging.member, "after") === "2");
-  expect(runAtOnce(lagging.member.lessor.keysOf(7n))).toHaveLength(keyCount / 10);
+  expect(runToCompletion(lagging.member.lessor.keysOf(7n))).toHaveLength(keyCount / 10);
   expect(get(lagging.member, "key/11999")).toBe("x".repeat(50));
 });

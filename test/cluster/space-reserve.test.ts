@@ -1,6 +1,6 @@
 /** The space reserve under pressure, in virtual time. It holds six requests of the maximum size, as by default. */
 import { afterEach, expect, test } from "vitest";
-import { askMember } from "../../src/tools/diagnosis/space.ts";
+import { readMemberSpace } from "../../src/tools/diagnosis/space.ts";
 import { spaceText } from "../../src/cli/quorate/space/text.ts";
 import { methods } from "../../src/client/methods.ts";
 import { startCluster, type TestCluster } from "../../src/testing/index.ts";
@@ -50,7 +50,7 @@ async function fill(keyOf: (count: number) => string): Promise<string[]> {
 }
 
 const alarms = async () => (await cluster.run(cluster.client.call(methods.alarm, {}))).alarms;
-const space = () => cluster.run(askMember(cluster.client, { endpoint: "m1", limit: 1, timeoutMs: 5_000 }));
+const space = () => cluster.run(readMemberSpace(cluster.client, { endpoint: "m1", limit: 1, timeoutMs: 5_000 }));
 
 test.each([
   ["live data", (count: number) => `object-${count}`],

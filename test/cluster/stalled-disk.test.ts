@@ -16,7 +16,7 @@ async function readOnAll(cluster: VirtualCluster, key: string): Promise<(string 
 }
 
 test("a leader whose disk stalls transfers leadership within two election timeouts, and remains a follower", async () => {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const former = await cluster.leader();
   const peers = peersOf(cluster, former);
   await cluster.run(put(former.member, "before", "1"));
@@ -29,8 +29,8 @@ test("a leader whose disk stalls transfers leadership within two election timeou
   proposal.catch(() => undefined);
   const next = await cluster.leader(peers);
   expect(cluster.scheduler.nowMs - stalledAtMs).toBeLessThan(2 * electionTimeoutMs);
-  expect(former.said("disk is stalled; transferring leadership")).toBe(true);
-  expect(former.member.diskStalls).toEqual({ stalls: 1, handovers: 1, resignations: 0 });
+  expect(former.hasLogged("disk is stalled; transferring leadership")).toBe(true);
+  expect(former.member.diskStalls).toEqual({ stalls: 1, transfers: 1, resignations: 0 });
 
   await cluster.run(put(peers[0].member, "meanwhile", "3"));
   await cluster.run(put(peers[1].member, "meanwhile", "4"));
@@ -45,17 +45,17 @@ test("a leader whose disk stalls transfers leadership within two election timeou
   expect(await readOnAll(cluster, "after")).toEqual(["5", "5", "5"]);
   expect(await readOnAll(cluster, "through")).toEqual(["2", "2", "2"]);
   await cluster.scheduler.runFor(electionTimeoutMs);
-  expect(former.said("the disk has recovered from a stall")).toBe(true);
+  expect(former.hasLogged("the disk has recovered from a stall")).toBe(true);
   expect(next.isLeader).toBe(true);
 });
 
 test("a stalled leader steps down when its transfers fail, and the cluster recovers when the disks do", async () => {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const leader = await cluster.leader();
   for (const { platform } of cluster.members) platform.disk.times.isSyncStalled = true;
   put(leader.member, "lost or not", "1").catch(() => undefined);
   await cluster.scheduler.runUntil(() => leader.member.diskStalls.resignations > 0);
-  expect(leader.member.diskStalls).toEqual({ stalls: 1, handovers: 2, resignations: 1 });
+  expect(leader.member.diskStalls).toEqual({ stalls: 1, transfers: 2, resignations: 1 });
   expect(leader.isLeader).toBe(false);
   for (const { platform } of cluster.members) platform.disk.resumeSyncs();
   const next = await cluster.leader();
@@ -64,7 +64,7 @@ test("a stalled leader steps down when its transfers fail, and the cluster recov
 });
 
 test("a stalled leader keeps leadership and serves reads if its peers cannot form a quorum", async () => {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const leader = await cluster.leader();
   const [crashed, survivor] = peersOf(cluster, leader);
   await cluster.run(put(leader.member, "key", "value"));
@@ -75,14 +75,14 @@ test("a stalled leader keeps leadership and serves reads if its peers cannot for
   put(leader.member, "never", "1").catch(() => undefined);
   await cluster.scheduler.runFor(3 * electionTimeoutMs);
   expect(leader.isLeader).toBe(true);
-  expect(leader.member.diskStalls).toEqual({ stalls: 1, handovers: 0, resignations: 0 });
+  expect(leader.member.diskStalls).toEqual({ stalls: 1, transfers: 0, resignations: 0 });
   await cluster.run(readIndex(leader.member));
   await cluster.run(readIndex(survivor.member));
   expect(get(leader.member, "key")).toBe("value");
 });
 
 test("a single member remains the leader when its disk stalls", async () => {
-  const cluster = await VirtualCluster.found(1);
+  const cluster = await VirtualCluster.bootstrap(1);
   const [{ member, platform }] = cluster.members;
   platform.disk.times.isSyncStalled = true;
   const written = put(member, "key", "value");
@@ -94,7 +94,7 @@ test("a single member remains the leader when its disk stalls", async () => {
 });
 
 test("fsyncs of 120 ms cause no leader change or late heartbeat, and no read waits for an fsync", async () => {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const leader = await cluster.leader();
   for (const { platform } of cluster.members) platform.disk.times.syncMs = 120;
   const { term } = leader.member.raft;
@@ -118,11 +118,11 @@ test("fsyncs of 120 ms cause no leader change or late heartbeat, and no read wai
   expect(leader.member.raft.term).toBe(term);
   expect(leader.member.counters.heartbeatsLate).toBe(0);
   expect(leader.member.diskStalls.stalls).toBe(0);
-  expect(leader.said(lateHeartbeatLine)).toBe(false);
+  expect(leader.hasLogged(lateHeartbeatLine)).toBe(false);
 });
 
 test("fsyncs longer than an election timeout count as a stall, and writes continue under a new leader", async () => {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const former = await cluster.leader();
   former.platform.disk.times.syncMs = 1.5 * electionTimeoutMs;
   put(former.member, "through", "1").catch(() => undefined);
@@ -132,7 +132,7 @@ test("fsyncs longer than an election timeout count as a stall, and writes contin
 });
 
 test("a candidate cannot win an election before its own vote is durable", async () => {
-  const cluster = await VirtualCluster.found(5);
+  const cluster = await VirtualCluster.bootstrap(5);
   const leader = await cluster.leader();
   const [target] = peersOf(cluster, leader);
   const campaigns = (): number => target.lines.filter((line) => line.includes("became candidate")).length;
@@ -141,7 +141,7 @@ test("a candidate cannot win an election before its own vote is durable", async 
   leader.member.moveLeader(target.member.memberId).catch(() => undefined);
   await cluster.scheduler.runFor(10 * electionTimeoutMs);
   expect(campaigns()).toBeGreaterThan(before);
-  expect(target.said(`became leader at term ${target.member.raft.term}`)).toBe(false);
+  expect(target.hasLogged(`became leader at term ${target.member.raft.term}`)).toBe(false);
   expect(target.isLeader).toBe(false);
   const { term } = target.member.raft;
 

@@ -12,7 +12,7 @@ afterEach(async () => {
 });
 
 test("a suspended leader is replaced and becomes a follower when it resumes; no acknowledged write is lost", async () => {
-  cluster = await TestCluster.found([undefined, undefined, undefined]);
+  cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
   const leader = await cluster.leader();
   suspended = leader;
   const peers = cluster.members.filter((member) => member !== leader);

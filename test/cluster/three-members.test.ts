@@ -18,7 +18,7 @@ function expectAllEqual<T>(values: readonly T[]): T {
 }
 
 test("writes through any member reach all members, continue after the leader is killed, and reach it after its restart", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   const [first, second, third] = cluster.members;
   for (const member of cluster.members) {
     await withClient(member.endpoint, (client) => put(client, `through/${member.name}`, member.name));
@@ -43,7 +43,7 @@ test("writes through any member reach all members, continue after the leader is 
 });
 
 test("a member that lags behind the compacted log receives a snapshot, which survives a restart", async () => {
-  cluster = await TestCluster.found(threeMembers, ["--snapshot-count=200", "--snapshot-catchup-entries=50"]);
+  cluster = await TestCluster.bootstrap(threeMembers, ["--snapshot-count=200", "--snapshot-catchup-entries=50"]);
   const leader = await cluster.leader();
   const lagging = cluster.running(leader);
   await withClient(leader.endpoint, (client) => put(client, "before", "1"));
@@ -75,7 +75,7 @@ test("a member that lags behind the compacted log receives a snapshot, which sur
 });
 
 test("leadership is transferred on request, and before the leader shuts down", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   const leader = await cluster.leader();
   const next = cluster.running(leader);
   await cluster.moveLeader(next);
@@ -88,7 +88,7 @@ test("leadership is transferred on request, and before the leader shuts down", a
 });
 
 test("when all members are stopped together, the leader does not wait for a transfer to a stopped member", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   await cluster.leader();
   const processes = cluster.members.map(({ process }) => process);
   await Promise.all(cluster.members.map((member) => member.stop()));
@@ -97,7 +97,7 @@ test("when all members are stopped together, the leader does not wait for a tran
 });
 
 test("a member is replaced and the cluster grows to five; the removed member exits", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   const leader = await cluster.leader();
   await withClient(leader.endpoint, (client) => put(client, "k", "v"));
   const replaced = cluster.running(leader);
@@ -136,7 +136,7 @@ test("a member is replaced and the cluster grows to five; the removed member exi
 });
 
 test("without a quorum a member rejects linearizable reads and still serves serializable reads", async () => {
-  cluster = await TestCluster.found(threeMembers);
+  cluster = await TestCluster.bootstrap(threeMembers);
   await withClient(cluster.members[0].endpoint, (client) => put(client, "k", "v"));
   const [alone, ...others] = cluster.members;
   for (const other of others) await other.kill();

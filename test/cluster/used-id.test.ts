@@ -28,7 +28,7 @@ async function expectRejected(name: string, flags: readonly string[], meanwhile?
   machine.lines.length = 0;
   launch(fleet, name, flags);
   await meanwhile?.();
-  await fleet.pass(4_000);
+  await fleet.advance(4_000);
   expect(machine.failure).toBeInstanceOf(UsedIdError);
   expect(machine.failure?.message).toMatch(/^member [0-9a-f]+ has already been bootstrapped$/);
   expect(machine.lines.filter((line) => /cast Msg(Pre)?Vote|elected leader/.test(line))).toEqual([]);
@@ -36,20 +36,22 @@ async function expectRejected(name: string, flags: readonly string[], meanwhile?
 
 /** Runs `quorate member replace` up to the start of the new member. */
 function replaceInPlace(name: string, via: string): Promise<void> {
-  const wish = { old: name, name, peerUrls: [fleet.machine(name).peerUrl] };
-  return fleet.run(replaceMember({ access: fleet.access(via), wish, say: () => undefined, isStartedByCaller: true }));
+  const replacement = { old: name, name, peerUrls: [fleet.machine(name).peerUrl] };
+  return fleet.run(
+    replaceMember({ access: fleet.access(via), replacement, print: () => undefined, isStartedByCaller: true }),
+  );
 }
 
 describe("a member with an empty volume is rejected", () => {
   test.each([{ flags: [] }, { flags: existing }])("by a peer that lacks the last write: $flags", async ({ flags }) => {
-    fleet = await VirtualFleet.found(3);
-    await fleet.pass(300);
+    fleet = await VirtualFleet.bootstrap(3);
+    await fleet.advance(300);
     fleet.kill("m3");
     await write(fleet, "m1", "acknowledged");
     fleet.kill("m1");
     fleet.wipe("m2");
     launch(fleet, "m3");
-    await fleet.pass(300);
+    await fleet.advance(300);
     await expectRejected("m2", flags);
     await startAll(fleet, ["m1"]);
     expect(await read(fleet, "m1")).toBe("acknowledged");
@@ -60,11 +62,11 @@ describe("a member with an empty volume is rejected", () => {
     await startAll(fleet, ["m1", "m3"]);
     fleet.kill("m1");
     await startAll(fleet, ["m2"]);
-    await fleet.pass(300);
+    await fleet.advance(300);
     fleet.wipe("m2");
     fleet.internet.cut("10.0.0.1", "10.0.0.3");
     launch(fleet, "m1");
-    await fleet.pass(300);
+    await fleet.advance(300);
     await expectRejected("m2", flags);
   });
 
@@ -73,18 +75,18 @@ describe("a member with an empty volume is rejected", () => {
     { restarts: 2, flags: [] },
     { restarts: 1, flags: ["--pre-vote=false"] },
   ])("by a peer that starts later, after $restarts restarts: $flags", async ({ restarts, flags }) => {
-    fleet = await VirtualFleet.found(3, flags);
+    fleet = await VirtualFleet.bootstrap(3, flags);
     await write(fleet, "m1", "acknowledged");
     fleet.kill("m1");
     fleet.kill("m3");
     fleet.wipe("m2");
     for (let count = 0; count < restarts; count++) {
       launch(fleet, "m2");
-      await fleet.pass(4_000);
+      await fleet.advance(4_000);
       fleet.kill("m2");
     }
     await expectRejected("m2", [], async () => {
-      await fleet.pass(4_000);
+      await fleet.advance(4_000);
       expect(fleet.machine("m2").failure).toBeUndefined();
       launch(fleet, "m3");
     });
@@ -92,8 +94,8 @@ describe("a member with an empty volume is rejected", () => {
   });
 
   test("for a member that was added, and the remedy in the message works", async () => {
-    fleet = await VirtualFleet.found(2);
-    await fleet.pass(6_000);
+    fleet = await VirtualFleet.bootstrap(2);
+    await fleet.advance(6_000);
     const { peerUrl } = fleet.machine("m3");
     const cluster = `--initial-cluster=${[...fleet.machines.values()].map((one) => `${one.name}=${one.peerUrl}`).join(",")}`;
     await fleet.run(memberOf(fleet, "m1").changes.add([peerUrl], false));
@@ -105,11 +107,11 @@ describe("a member with an empty volume is rejected", () => {
       "advice",
       expect.stringContaining(`\`quorate member replace m3 --with m3=${peerUrl}\``),
     );
-    const say = (line: string): void => {
+    const print = (line: string): void => {
       if (line.startsWith("Start it now")) void fleet.start("m3", ["--join=http://10.0.0.1:2380"]);
     };
-    const wish = { old: "m3", name: "m3", peerUrls: [peerUrl] };
-    await fleet.run(replaceMember({ access: fleet.access("m1"), wish, say }));
+    const replacement = { old: "m3", name: "m3", peerUrls: [peerUrl] };
+    await fleet.run(replaceMember({ access: fleet.access("m1"), replacement, print }));
     expect(await read(fleet, "m3")).toBe("acknowledged");
   });
 
@@ -118,7 +120,7 @@ describe("a member with an empty volume is rejected", () => {
     fleet.wipe("m1");
     for (let count = 0; count < 2; count++) {
       launch(fleet, "m1");
-      await fleet.pass(4_000);
+      await fleet.advance(4_000);
       expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
     }
     await write(fleet, "m2", "later");
@@ -128,18 +130,18 @@ describe("a member with an empty volume is rejected", () => {
   test("for that member after it was replaced in place", async () => {
     fleet = await grownCluster();
     fleet.wipe("m1");
-    await fleet.pass(6_000);
+    await fleet.advance(6_000);
     await replaceInPlace("m1", "m2");
     launch(fleet, "m1");
-    await fleet.pass(6_000);
+    await fleet.advance(6_000);
     expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
     expect(await read(fleet, "m2")).toBe("acknowledged");
   });
 
   test("for a learner, which `member replace` removes and adds again", async () => {
-    fleet = await VirtualFleet.found(3);
+    fleet = await VirtualFleet.bootstrap(3);
     await write(fleet, "m1", "acknowledged");
-    await fleet.pass(6_000);
+    await fleet.advance(6_000);
     const join = ["--join=http://10.0.0.1:2380"];
     await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine("m4").peerUrl], true));
     await fleet.run(fleet.start("m4", join));
@@ -147,7 +149,7 @@ describe("a member with an empty volume is rejected", () => {
     await expect(fleet.run(fleet.start("m4", join))).rejects.toThrow("quorate member replace m4");
     await replaceInPlace("m4", "m1");
     await fleet.run(fleet.start("m4", join));
-    await fleet.pass(20_000);
+    await fleet.advance(20_000);
     expect(await read(fleet, "m4")).toBe("acknowledged");
   });
 
@@ -155,7 +157,7 @@ describe("a member with an empty volume is rejected", () => {
     fleet = await grownCluster();
     fleet.wipe("m1");
     launch(fleet, "m1");
-    await fleet.pass(4_000);
+    await fleet.advance(4_000);
     expect(fleet.diskOf("m1").exists("/etcd/member/used-id")).toBe(true);
     for (const name of ["m1", "m2", "m3"]) fleet.kill(name);
     await startAll(fleet, ["m1"], ["--force-new-cluster"]);
@@ -174,11 +176,11 @@ describe("a member with an empty volume is rejected", () => {
     });
     for (const host of ["10.0.0.2", "10.0.0.3"]) fleet.internet.cut(host, "10.0.0.1");
     launch(fleet, "m1");
-    await fleet.pass(1_500);
+    await fleet.advance(1_500);
     delayed.mockRestore();
     fleet.internet.healAll();
-    await fleet.pass(12_000);
-    expect(fleet.machine("m1").said("applied snapshot")).toBe(false);
+    await fleet.advance(12_000);
+    expect(fleet.machine("m1").hasLogged("applied snapshot")).toBe(false);
     expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
   });
 });
@@ -190,7 +192,7 @@ describe("a first start works", () => {
     await write(fleet, "m1", "early", 30);
     await startAll(fleet, ["m3"], flags);
     expect(await read(fleet, "m3")).toBe("early");
-    expect([...fleet.machines.values()].some((machine) => machine.said(isolation))).toBe(false);
+    expect([...fleet.machines.values()].some((machine) => machine.hasLogged(isolation))).toBe(false);
   });
 
   test.each([{ flags: [] }, { flags: existing }])(
@@ -207,7 +209,7 @@ describe("a first start works", () => {
         .spyOn(SnapshotVerifier.prototype, "verifyReceived")
         .mockReturnValue(new Promise(() => undefined));
       launch(fleet, "m3", flags);
-      await fleet.pass(3_000);
+      await fleet.advance(3_000);
       fleet.kill("m3");
       early.mockRestore();
       stalled.mockRestore();

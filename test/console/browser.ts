@@ -2,7 +2,7 @@
 import axe from "axe-core";
 import { type Browser, chromium, type Locator, type Page } from "playwright-core";
 import { expect, onTestFinished } from "vitest";
-import { patienceMs } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 import { findChromium } from "./install-programs.ts";
 
 export function launchChromium(): Promise<Browser> {
@@ -15,7 +15,7 @@ export function launchChromium(): Promise<Browser> {
 /** The page is closed at the end of the test. @param route - such as `keys?prefix=/a/`. */
 export async function openPage(browser: Browser, url: string, route?: string): Promise<Page> {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, reducedMotion: "reduce" });
-  context.setDefaultTimeout(patienceMs);
+  context.setDefaultTimeout(defaultTimeoutMs);
   const page = await context.newPage();
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(error.message));

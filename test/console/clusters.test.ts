@@ -5,7 +5,7 @@ import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
-import { theGoEtcd } from "../interop/go-etcd.ts";
+import { requireGoEtcd } from "../interop/go-etcd.ts";
 import { bytes, connect, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { restrictUsers } from "../support/console-data.ts";
@@ -24,7 +24,7 @@ async function startCluster(
   commands: readonly (string | undefined)[],
   flags: readonly string[] = [],
 ): Promise<[TestCluster, Client]> {
-  const cluster = await TestCluster.found(commands, ["--bcrypt-cost=4", ...flags]);
+  const cluster = await TestCluster.bootstrap(commands, ["--bcrypt-cost=4", ...flags]);
   const client = connect(cluster.members.map(({ endpoint }) => endpoint));
   onTestFinished(() => {
     client.close();
@@ -149,7 +149,7 @@ test("a restricted user sees their keys, and denied screens say so", async () =>
 });
 
 test("every screen works against upstream etcd, and reports what is unavailable", async () => {
-  const { etcd } = theGoEtcd("3.6");
+  const { etcd } = requireGoEtcd("3.6");
   const [cluster, client] = await startCluster([etcd, etcd, etcd]);
   const [page] = await openConsole(client);
   await shows(memberRow(page, await cluster.leader()), "leader");

@@ -2,12 +2,13 @@
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { peer, root } from "../support/process.ts";
+import { externalProgram, root } from "../support/process.ts";
 
 export function setup(): void {
   const options = { cwd: root, stdio: "inherit" } as const;
   if (findChromium() === undefined) execFileSync("bash", [".ci/install-tools", "chromium"], options);
-  if (peer("etcd36") === undefined) execFileSync(process.execPath, ["scripts/fetch-peers.mjs", "3.6"], options);
+  if (externalProgram("etcd36") === undefined)
+    execFileSync(process.execPath, ["scripts/fetch-peers.mjs", "3.6"], options);
 }
 
 export function findChromium(): string | undefined {

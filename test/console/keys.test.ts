@@ -15,7 +15,7 @@ let client: Client;
 let consoleProcess: ConsoleProcess;
 
 beforeAll(async () => {
-  [browser, cluster] = await Promise.all([launchChromium(), TestCluster.found([undefined])]);
+  [browser, cluster] = await Promise.all([launchChromium(), TestCluster.bootstrap([undefined])]);
   client = connect(cluster.members[0].endpoint);
   consoleProcess = await ConsoleProcess.start(client.endpoints, ["--allow-writes", "--command-timeout=60s"]);
 });

@@ -119,7 +119,7 @@ const table: Corruption[] = [
   {
     what: "database: truncated",
     damage: ({ db }) => truncateSync(db, pageSize * 3),
-    refusal: ({ db }) => [new RegExp(db), /it was cut short/, advice],
+    refusal: ({ db }) => [new RegExp(db), /it is truncated/, advice],
   },
   { what: "database: one of the two meta pages corrupt", damage: ({ db }) => flip(db, newestMeta(db) + 40) },
   {
@@ -128,7 +128,7 @@ const table: Corruption[] = [
       flip(db, 40);
       flip(db, pageSize + 40);
     },
-    refusal: ({ db }) => [new RegExp(db), /offset 0/, /both meta pages are damaged/, advice],
+    refusal: ({ db }) => [new RegExp(db), /offset 0/, /both meta pages are corrupt/, advice],
   },
   {
     what: "database: the header of the root page corrupt",

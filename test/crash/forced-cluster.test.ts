@@ -27,7 +27,7 @@ let settled: VirtualMachine;
 let follower: VirtualMachine;
 
 beforeAll(async () => {
-  const cluster = await VirtualCluster.found(3, settings);
+  const cluster = await VirtualCluster.bootstrap(3, settings);
   const leader = await cluster.leader();
   const other = cluster.members.find((member) => member !== leader)!;
   const write = (some: readonly string[]): Promise<unknown> =>
@@ -95,7 +95,7 @@ test("a survivor keeps its whole Raft log, whether it was leader or follower", a
 });
 
 test("a surviving learner becomes a voter", async () => {
-  const cluster = await VirtualCluster.found(1, settings);
+  const cluster = await VirtualCluster.bootstrap(1, settings);
   const learner = await cluster.addLearner();
   for (const key of keys) await cluster.run(put(cluster.members[0].member, key, "stored"));
   await cluster.scheduler.runUntil(() => get(learner.member, keys.at(-1)!) === "stored");
@@ -132,7 +132,7 @@ test("a start that fails because of invalid flags leaves the WAL unchanged", asy
 
 test("a database of another cluster is rejected before anything is written, and the correct database works afterwards", async () => {
   const machine = machineWith(halfway.drive.root);
-  const other = await VirtualCluster.found(1, { ...settings, initialClusterToken: "another" });
+  const other = await VirtualCluster.bootstrap(1, { ...settings, initialClusterToken: "another" });
   const [{ drive, member }] = other.members;
   for (let number = 0; number < 2 * puts; number++) await other.run(put(member, "other", String(number)));
   await other.run(member.stop());

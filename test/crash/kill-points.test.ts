@@ -3,10 +3,10 @@
  * times.
  */
 import { test } from "vitest";
-import { patienceMs } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 import { compact, defragment, killDefragInEach, killInEach, killReceiverInEach } from "./killed-member.ts";
 
-const options = { timeout: 4 * patienceMs };
+const options = { timeout: 4 * defaultTimeoutMs };
 
 test(
   "a member recovers from a crash around a WAL fsync, in a commit, a compaction and a defragmentation",

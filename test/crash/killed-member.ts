@@ -13,15 +13,15 @@ import { connect, get, put } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import {
   freePorts,
-  patienceMs,
+  defaultTimeoutMs,
   program,
   removeFolder,
-  runToEnd,
+  runSync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
 /** Runs concurrently with the writes. It may fail, because the server is killed. */
@@ -103,7 +103,7 @@ class RunningServer {
   }
 
   async waitForExit(): Promise<void> {
-    await this.server.ends();
+    await this.server.exitWithinTimeout();
     this.client.close();
   }
 }
@@ -166,7 +166,7 @@ export async function killDefragInEach(points: readonly FailpointName[]): Promis
     const dataDir = join(folder, "data");
     for (const point of points) {
       const env = { GOFAIL_FAILPOINTS: `${point}=panic` };
-      const { stderr } = runToEnd(program("etcdutl"), ["defrag", `--data-dir=${dataDir}`], { env });
+      const { stderr } = runSync(program("etcdutl"), ["defrag", `--data-dir=${dataDir}`], { env });
       expect(stderr).toContain(`panic: failpoint panic: ${point}`);
     }
     running = await RunningServer.start(folder);
@@ -182,7 +182,7 @@ export async function killDefragInEach(points: readonly FailpointName[]): Promis
 /** Crashes a follower at each failpoint of a snapshot installation. It must catch up and match its peers' hashes. */
 export async function killReceiverInEach(points: readonly FailpointName[]): Promise<void> {
   const args = ["--snapshot-count=20", "--experimental-snapshot-catchup-entries=5"];
-  const cluster = await TestCluster.found([undefined, undefined, undefined], args);
+  const cluster = await TestCluster.bootstrap([undefined, undefined, undefined], args);
   try {
     for (const point of points) {
       const leader = await cluster.leader();
@@ -197,7 +197,7 @@ export async function killReceiverInEach(points: readonly FailpointName[]): Prom
       await Promise.all(others.map((member) => member.kill()));
       await Promise.all(others.map((member) => cluster.start(member)));
       await cluster.launch(follower, { GOFAIL_FAILPOINTS: `${point}=panic` });
-      await follower.process?.ends();
+      await follower.process?.exitWithinTimeout();
       expect(follower.process?.lines.join("\n")).toContain(`panic: failpoint panic: ${point}`);
       await cluster.start(follower);
       const hashes = await cluster.hashes();

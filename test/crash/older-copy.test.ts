@@ -6,7 +6,7 @@ import { put } from "../support/member.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 
 test("a member started on an older copy of its data directory stops with a log mismatch error", async () => {
-  const cluster = await VirtualCluster.found(3);
+  const cluster = await VirtualCluster.bootstrap(3);
   const leader = await cluster.leader();
   const target = cluster.members.find((member) => member !== leader)!;
   const copy = new VirtualDrive({ seed: 1 });

@@ -15,7 +15,7 @@ import {
   type Ports,
   program,
   removeFolder,
-  runToEnd,
+  runSync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
@@ -156,7 +156,7 @@ describe("one member", () => {
   test("etcdutl reports how to repair the WAL", () => {
     const dataDir = copyOf(plain);
     overwrite(disk, segmentsOf(dataDir)[0], repeated, placed);
-    const result = runToEnd(program("etcdutl"), ["migrate", "--data-dir", dataDir, "--target-version", "3.5"]);
+    const result = runSync(program("etcdutl"), ["migrate", "--data-dir", dataDir, "--target-version", "3.5"]);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain("start the member once to repair it");
   });
@@ -177,7 +177,7 @@ describe("one member", () => {
     const before = readFileSync(path);
     const server = await ServerProcess.launch({ dataDir, ports });
     running = server;
-    expect(await server.ends()).toBe(1);
+    expect(await server.exitWithinTimeout()).toBe(1);
     const last = server.lines.at(-1);
     expect(last).toContain("the data of this member cannot be used");
     expect(last).toContain(path);
@@ -187,7 +187,7 @@ describe("one member", () => {
 });
 
 test("repaired members of a cluster keep their IDs and catch up", async () => {
-  const cluster = await TestCluster.found([undefined, undefined, undefined]);
+  const cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
   const expectRepaired = async (member: ClusterMember): Promise<void> => {
     const before = await member.status();
     // After a graceful shutdown its database has every entry.

@@ -34,7 +34,7 @@ interface LostCluster {
 let lostCluster: LostCluster;
 
 beforeAll(async () => {
-  const cluster = await VirtualCluster.found(3, settings);
+  const cluster = await VirtualCluster.bootstrap(3, settings);
   const leader = await cluster.leader();
   let halfway: VirtualDrive[] = [];
   for (const [number, key] of keys.entries()) {
@@ -282,7 +282,7 @@ test("no member may start on the disks, and no second recovery may begin, before
 
 test.each([
   { how: "copies", from: ["/m0", "/m1"], room: CopyStrategy.Copies, step: 11 },
-  { how: "a reused database", from: ["/m0"], room: CopyStrategy.TakenOver, step: 5 },
+  { how: "a reused database", from: ["/m0"], room: CopyStrategy.InPlace, step: 5 },
   { how: "a separate WAL directory", from: ["/m0"], walDirs: ["/log"], room: CopyStrategy.Copies, step: 3 },
 ])("with $how, the power may fail at any disk operation, and the recovery can be repeated", async (testCase) => {
   const { from, room, step, walDirs } = testCase;
@@ -291,9 +291,9 @@ test.each([
   for (let operation = 1; ; operation += step) {
     const host = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.last[1] });
     if (walDirs !== undefined) host.moveWal("/m0", walDirs[0]);
-    if (room === CopyStrategy.TakenOver) host.fill();
+    if (room === CopyStrategy.InPlace) host.fill();
     const prepared = await host.prepare(options);
-    expect(prepared.work?.room).toBe(room);
+    expect(prepared.work?.strategy).toBe(room);
     if (!(await host.crashDuring(operation, prepared))) break;
     crashes++;
     host.boot();
@@ -324,7 +324,7 @@ test("when space is short, the directories for other machines share a file, and 
   const { sizeBytes } = inspected.source.databases[0];
   shared.fill(2 * (sizeBytes + spareBytes));
   const { prepared, directories } = await shared.recover({ from: ["/m0"] });
-  expect(prepared.work?.room).toBe(CopyStrategy.Shared);
+  expect(prepared.work?.strategy).toBe(CopyStrategy.Shared);
   const [own, second, third] = directories.map((directory) => shared.drive.find(`${directory}/member/snap/db`));
   expect(second).toBe(third);
   expect(own).not.toBe(second);
@@ -333,7 +333,7 @@ test("when space is short, the directories for other machines share a file, and 
   full.fill();
   await expect(full.prepare({ from: ["/m0"] })).rejects.toThrow("not enough disk space: 3 database(s)");
   const alone = await full.recover({ from: ["/m0"], initialCluster: "m0" });
-  expect(alone.prepared.work?.room).toBe(CopyStrategy.TakenOver);
+  expect(alone.prepared.work?.strategy).toBe(CopyStrategy.InPlace);
   full.drive.capacity = Infinity;
   await expectRecovered(full, alone.directories);
 });
@@ -351,7 +351,7 @@ test("a recovery that fills the disk loses nothing and can be repeated", async (
 });
 
 test("the only survivor may be a learner, and the members of the new cluster become voters", async () => {
-  const cluster = await VirtualCluster.found(1, settings);
+  const cluster = await VirtualCluster.bootstrap(1, settings);
   const learner = await cluster.addLearner();
   for (const key of keys) await cluster.run(put(cluster.members[0].member, key, "stored"));
   await cluster.scheduler.runUntil(() => get(learner.member, keys.at(-1)!) === "stored");

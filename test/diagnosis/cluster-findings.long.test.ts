@@ -18,7 +18,7 @@ let failpointsUrl: string;
 
 beforeAll(async () => {
   // No fault of these tests lasts long enough to cause an election.
-  cluster = await TestCluster.found([undefined, undefined, undefined], ["--election-timeout=2000"]);
+  cluster = await TestCluster.bootstrap([undefined, undefined, undefined], ["--election-timeout=2000"]);
   [m1, m2, m3] = cluster.members;
   await cluster.moveLeader(m1);
 });
@@ -28,7 +28,7 @@ afterAll(() => cluster.close());
 async function restart(member: ClusterMember, env: Record<string, string>): Promise<void> {
   await member.kill();
   await cluster.launch(member, env);
-  expect(await member.process?.becomesReady()).toBe(true);
+  expect(await member.process?.waitUntilReady()).toBe(true);
 }
 
 async function withFailpoint(name: string, terms: string, action: () => Promise<unknown>): Promise<void> {

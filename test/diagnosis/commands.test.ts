@@ -10,7 +10,7 @@ import { methods } from "../../src/client/methods.ts";
 import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
 import { NodeClock } from "../../src/platform/node/clock.ts";
 import { bytes, connect, put, withClient } from "../support/client.ts";
-import { program as programPath, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program as programPath, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { doctor, NamedClient, quorate, top } from "./support.ts";
 
 const hostileAgent = "evil\x9b2J\xff";
@@ -113,7 +113,7 @@ test("doctor exits with 3 for a certificate file that it cannot read", async () 
 });
 
 test("the help names every command", () => {
-  const { stdout } = runToEnd(programPath("quorate"), ["--help"]);
+  const { stdout } = runSync(programPath("quorate"), ["--help"]);
   const commands = program.root.commands?.map(({ name }) => name) ?? [];
   expect(commands).toContain("console");
   expect(commands.filter((name) => !stdout.includes(`quorate ${name} `))).toEqual([]);

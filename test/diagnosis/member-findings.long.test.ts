@@ -135,7 +135,7 @@ test.skipIf(certificatesMissing)(
         "--client-cert-auth",
       ],
     });
-    onTestFinished(() => member.stop());
+    onTestFinished(() => member.kill());
     const flags = [`--cacert=${authority.cert}`, `--cert=${user.cert}`, `--key=${user.key}`];
     const expiring = [
       { members: ["default"], evidence: [expect.stringMatching(/^--cert-file: CN=member, valid until /)] },

@@ -5,11 +5,11 @@ import { expect } from "vitest";
 import { program } from "../../src/cli/quorate/program.ts";
 import type { Method } from "../../src/client/methods.ts";
 import type { CheckName, Diagnosis, Finding, LoadReport } from "../../src/tools/diagnosis/types.ts";
-import { runHere } from "../support/command-line.ts";
+import { runInProcess } from "../support/command-line.ts";
 import { eventually } from "../support/eventually.ts";
 
 export async function quorate(...args: string[]): Promise<{ exit: number; stdout: string; stderr: string }> {
-  const { exit, stdout, stderr } = await runHere(program, ["--dial-timeout=20s", ...args]);
+  const { exit, stdout, stderr } = await runInProcess(program, ["--dial-timeout=20s", ...args]);
   return { exit, stdout: stdout.toString(), stderr: stderr.toString() };
 }
 

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { SecureContextOptions } from "node:tls";
-import { theGoEtcd } from "../interop/go-etcd.ts";
+import { requireGoEtcd } from "../interop/go-etcd.ts";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
@@ -58,7 +58,7 @@ export class Member {
     this.process = undefined;
     if (signal === "SIGTERM") this.connection.close();
     process?.signal(signal);
-    await process?.ends();
+    await process?.exitWithinTimeout();
     this.connection.close();
   }
 }
@@ -104,7 +104,7 @@ export class Deployment {
     const isQuorate = member.program === "quorate";
     const release = this.setup.newer?.[this.members.indexOf(member)] ?? this.setup.version;
     const server = ServerProcess.spawn({
-      command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : theGoEtcd(release).etcd,
+      command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : requireGoEtcd(release).etcd,
       flags: [...this.#flagsOf(member), ...flags],
       // Upstream's verification takes a stack trace at every lock, which is slow.
       env: isQuorate ? (this.#instrumented?.env ?? {}) : { ETCD_VERIFY: "" },
@@ -117,7 +117,7 @@ export class Deployment {
       if (member.process === server && !member.isLeaving)
         member.crash = `exited with ${code}:\n${causeOfExit(server.lines)}`;
     });
-    if (await server.becomesReady()) return;
+    if (await server.waitUntilReady()) return;
     await exited;
     throw new Error(`${member.label} did not start`);
   }

@@ -35,7 +35,7 @@ export class MixedRun {
   async run(): Promise<void> {
     const { members } = this.#deployment;
     for (const [position, member] of members.entries()) {
-      const header = messageOf(await this.#session.ask(member, "Maintenance/Status"), "header");
+      const header = messageOf(await this.#session.request(member, "Maintenance/Status"), "header");
       this.#session.memberIds.set(`member${position}`, BigInt(textOf(header, "member_id")));
     }
     try {
@@ -122,10 +122,10 @@ export class MixedRun {
     /** Sends the next request that is needed until there is none, because the outcome of a request may be unknown. */
     const reconfigure = (what: string, next: (listed: Message[]) => [string, Message] | undefined): Promise<void> =>
       this.#retried(what, async () => {
-        const list = await session.ask(peers[0], "Cluster/MemberList", { linearizable: true }, requestTimeoutMs);
+        const list = await session.request(peers[0], "Cluster/MemberList", { linearizable: true }, requestTimeoutMs);
         const request = next(messagesOf(list, "members"));
         if (request === undefined) return undefined;
-        await session.ask(peers[0], `Cluster/${request[0]}`, request[1], requestTimeoutMs);
+        await session.request(peers[0], `Cluster/${request[0]}`, request[1], requestTimeoutMs);
         return false;
       });
     const isMember = (listed: Message): boolean => textOf(listed, "peerURLs") === member.peerUrl;
@@ -168,15 +168,21 @@ export class MixedRun {
   /** A linearizable read. */
   async #catchUp(member: Member): Promise<void> {
     await this.#retried(`${member.label} serves a read`, () =>
-      this.#session.ask(member, "KV/Range", { key: "a", count_only: true }, requestTimeoutMs),
+      this.#session.request(member, "KV/Range", { key: "a", count_only: true }, requestTimeoutMs),
     );
   }
 
   async #readSituation(member: Member): Promise<void> {
     await this.#retried("the alarms and the auth status are known", async () => {
-      const alarms = messagesOf(await this.#session.ask(member, "Maintenance/Alarm", {}, requestTimeoutMs), "alarms");
+      const alarms = messagesOf(
+        await this.#session.request(member, "Maintenance/Alarm", {}, requestTimeoutMs),
+        "alarms",
+      );
       this.#alarms = new Set(alarms.map((alarm) => numberOf(alarm, "alarm")));
-      this.#isAuthEnabled = isSet(await this.#session.ask(member, "Auth/AuthStatus", {}, requestTimeoutMs), "enabled");
+      this.#isAuthEnabled = isSet(
+        await this.#session.request(member, "Auth/AuthStatus", {}, requestTimeoutMs),
+        "enabled",
+      );
     });
   }
 

@@ -45,7 +45,7 @@ export class PairRun {
 
   async run(): Promise<void> {
     await this.#onBoth(async ({ member, session }) => {
-      const header = messageOf(await session.ask(member, "Maintenance/Status"), "header");
+      const header = messageOf(await session.request(member, "Maintenance/Status"), "header");
       session.memberIds.set("member0", BigInt(textOf(header, "member_id")));
     });
     for (const step of [...this.#plan.steps, { check: true } as const]) {
@@ -113,7 +113,7 @@ export class PairRun {
     await this.#onBoth(async ({ member, session }) => {
       // A replay makes upstream 3.6 write a transaction that it had rejected (range-checked-by-proposer). Hash forces a commit.
       if (this.#plan.setup.version === "3.6" && member.program === "upstream")
-        await session.ask(member, "Maintenance/Hash");
+        await session.request(member, "Maintenance/Hash");
       await this.#deployment.stop(member, restart);
       await this.#deployment.launch(member);
       // Which simple tokens survive depends on how much of the WAL is replayed.
@@ -137,7 +137,7 @@ export class PairRun {
     });
     const { key, lease, alarm, auth, authRoles, authUsers } = buckets;
     const unsalted = Object.entries(authUsers).map(([name, row]) => [name, row.replace(/\$2.\$04\$.{53}/, "HASH")]);
-    const hash = withoutIdentity(await session.ask(member, "Maintenance/HashKV"), session);
+    const hash = withoutIdentity(await session.request(member, "Maintenance/HashKV"), session);
     return { key, lease, alarm, auth, authRoles, authUsers: Object.fromEntries(unsalted) as Message, hash };
   }
 

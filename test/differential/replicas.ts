@@ -10,7 +10,7 @@ const allKeys = { key: "\0", range_end: "\0" };
 /** Returns false if the members were not at one Raft index throughout, as when a lease expires. */
 export async function readReplicas(session: Session, members: Member[], folder: string): Promise<Message[] | false> {
   const indexes = async (): Promise<number[]> => {
-    const all = await Promise.all(members.map((member) => session.ask(member, "Maintenance/Status")));
+    const all = await Promise.all(members.map((member) => session.request(member, "Maintenance/Status")));
     return all.flatMap((status) => [numberOf(status, "raftIndex"), numberOf(status, "raftAppliedIndex")]);
   };
   const before = await indexes();
@@ -25,12 +25,12 @@ export async function readReplicas(session: Session, members: Member[], folder: 
 }
 
 async function readServed(session: Session, member: Member, compacted: number): Promise<Message> {
-  const range = await session.ask(member, "KV/Range", { ...allKeys, serializable: true });
+  const range = await session.request(member, "KV/Range", { ...allKeys, serializable: true });
   const revision = numberOf(messageOf(range, "header"), "revision");
   // A member caches the hash of each compaction until it restarts. It responds from that cache for the compaction revision,
   // and after a compaction at 0 for a request without a revision too.
-  const hashKv = revision === compacted ? undefined : await session.ask(member, "Maintenance/HashKV", { revision });
-  const leases = messagesOf(await session.ask(member, "Lease/LeaseLeases"), "leases");
+  const hashKv = revision === compacted ? undefined : await session.request(member, "Maintenance/HashKV", { revision });
+  const leases = messagesOf(await session.request(member, "Lease/LeaseLeases"), "leases");
   const stream = new WatchStream(member, session, await session.tokenOf(member, "root"));
   await stream.create({ ...allKeys, start_revision: Math.max(compacted, 0) + 1, prev_kv: true });
   const events = messagesOf(messageOf(await stream.close([], revision), "watchers"), "0");

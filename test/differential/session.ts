@@ -1,5 +1,5 @@
 /** The client of one cluster: it holds the users' tokens and resolves the symbols in requests. */
-import { patienceMs } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 import type { Status } from "./connection.ts";
 import type { Member } from "./deployment.ts";
 import { decode, encode, type Message, messageOf, methodOf, numberOf, rewrite, textOf, valuesOf } from "./message.ts";
@@ -36,7 +36,7 @@ export class Session {
   };
 
   /** A token is used until a member rejects it, so stale tokens are sent too. */
-  async send(member: Member, step: Call, timeoutMs = patienceMs): Promise<Outcome> {
+  async send(member: Member, step: Call, timeoutMs = defaultTimeoutMs): Promise<Outcome> {
     const method = methodOf(step.call);
     const token = await this.tokenOf(member, step.as, timeoutMs);
     const request = encode(method.request, this.#withLearnerPort(step.request), this.resolve);
@@ -63,21 +63,26 @@ export class Session {
   }
 
   /** Sends a request of the test itself, with a new token of root if the old one is rejected. */
-  async sendAsRoot(member: Member, call: string, request: Message = {}, timeoutMs = patienceMs): Promise<Outcome> {
+  async sendAsRoot(
+    member: Member,
+    call: string,
+    request: Message = {},
+    timeoutMs = defaultTimeoutMs,
+  ): Promise<Outcome> {
     const step = { call, request, as: "root" };
     const outcome = await this.send(member, step, timeoutMs);
     return staleToken.test(outcome.message) ? this.send(member, step, timeoutMs) : outcome;
   }
 
   /** Like {@link sendAsRoot}, but returns the response. @throws if the request fails. */
-  async ask(member: Member, call: string, request: Message = {}, timeoutMs = patienceMs): Promise<Message> {
+  async request(member: Member, call: string, request: Message = {}, timeoutMs = defaultTimeoutMs): Promise<Message> {
     const { code, message, responses } = await this.sendAsRoot(member, call, request, timeoutMs);
     if (code !== 0) throw new Error(`${call} on ${member.label} failed: ${message}`);
     return responses[0];
   }
 
   /** Logs in if the user has no token. Undefined if that fails, as it does while authentication is disabled. */
-  async tokenOf(member: Member, user: string | undefined, timeoutMs = patienceMs): Promise<string | undefined> {
+  async tokenOf(member: Member, user: string | undefined, timeoutMs = defaultTimeoutMs): Promise<string | undefined> {
     if (user === undefined) return undefined;
     if (user === forger) return "forged.1";
     if (!this.#tokens.has(user)) {

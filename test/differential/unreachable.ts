@@ -12,7 +12,7 @@ const exceptions: readonly Exception[] = [
     patterns: [
       /InvariantError|unreachable\(|instanceof EtcdError\)\) »throw/,
       /entry-applier.ts \| \*apply\(.*»} else/,
-      /entry-request.ts \| function decodeOld.*»} catch/,
+      /entry-request.ts \| function decodeV2.*»} catch/,
       /»case "none"/,
     ],
   },
@@ -34,11 +34,11 @@ const exceptions: readonly Exception[] = [
       /»case "(range|downgradeVersionTest)"/,
       /request.kind === "v2"\) »/,
       /memberAttributes \?\? /,
-      /membership-applier.ts \| applyOld.*StartError/,
+      /membership-applier.ts \| applyV2.*StartError/,
       /role-access.ts.*»successor\(start\)/,
       /options\?\.»noPassword === true \? new/,
       /password !== "" && »|hashPassword/,
-      /conf-change.ts \| #promoteAgain.*(promoted = |Forcibly)/,
+      /conf-change.ts \| #replayPromotion.*(promoted = |Forcibly)/,
     ],
   },
   {
@@ -51,7 +51,7 @@ const exceptions: readonly Exception[] = [
   },
   {
     reason: "A cluster version above the newest supported one",
-    patterns: [/function refuseNewerCluster/],
+    patterns: [/function rejectNewerCluster/],
   },
   {
     reason: "Selected by flags or by the size of the deployment, not by requests",

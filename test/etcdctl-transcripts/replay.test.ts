@@ -28,7 +28,7 @@ const programs: Programs = {
   etcd: process.env["QUORATE_TEST_ETCD"] ?? join(root, "bin/etcd"),
   etcdctl: process.env["QUORATE_TEST_ETCDCTL"] ?? join(root, "bin/etcdctl"),
   etcdutl: process.env["QUORATE_TEST_ETCDUTL"] ?? join(root, "bin/etcdutl"),
-  areHere: process.env["QUORATE_TEST_ETCDCTL"] === undefined && process.env["QUORATE_TEST_ETCDUTL"] === undefined,
+  inProcess: process.env["QUORATE_TEST_ETCDCTL"] === undefined && process.env["QUORATE_TEST_ETCDUTL"] === undefined,
 };
 
 const scenes = [
@@ -52,7 +52,7 @@ const sceneTimeoutMs = 300_000;
 
 /** Each of these scenes waits for twenty seconds; `npm run test:long` runs them. */
 const slowScenes = ["endpoint-maintenance", "cluster3"];
-const usualScenes = programs.areHere ? scenes.filter((name) => !slowScenes.includes(name)) : scenes;
+const usualScenes = programs.inProcess ? scenes.filter((name) => !slowScenes.includes(name)) : scenes;
 const selectedScenes = process.env["QUORATE_TEST_SCENES"]?.split(",") ?? usualScenes;
 
 if (recordFrom !== undefined) {

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { closeClients } from "../../src/cli/etcdctl/connect.ts";
 import { program as etcdctl } from "../../src/cli/etcdctl/program.ts";
 import { program as etcdutl } from "../../src/cli/etcdutl/program.ts";
-import { runHere } from "../support/command-line.ts";
+import { runInProcess } from "../support/command-line.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/process.ts";
 import { Aliases } from "./aliases.ts";
@@ -20,7 +20,7 @@ export interface Programs {
   /** Added to the scene's flags. */
   readonly serverFlags?: readonly string[];
   /** Run etcdctl and etcdutl in this process where possible, because starting processes dominates the run time. */
-  readonly areHere?: boolean;
+  readonly inProcess?: boolean;
 }
 
 /** A step with its result in this run; `variables` are the values captured so far. */
@@ -204,7 +204,7 @@ class Player {
 
   async #run(step: Step): Promise<Observed> {
     const input = Buffer.from(step.stdin_b64 ?? step.stdin ?? "", step.stdin_b64 === undefined ? "utf8" : "base64");
-    if (this.#programs.areHere && !needsProcess(step)) return this.#runInProcess(step, input);
+    if (this.#programs.inProcess && !needsProcess(step)) return this.#runInProcess(step, input);
     const running = this.#spawn(step);
     running.endInput(input);
     const timer = step.may_hang === true ? setTimeout(() => running.kill("SIGTERM"), step.timeout_ms ?? 0) : undefined;
@@ -217,7 +217,7 @@ class Player {
   async #runInProcess(step: Step, input: Uint8Array): Promise<Observed> {
     const program = step.tool === "etcdutl" ? etcdutl : etcdctl;
     const { argv, environment } = this.#commandOf(step);
-    const { exit, stdout, stderr } = await runHere(program, argv, { input, environment, directory: this.#work });
+    const { exit, stdout, stderr } = await runInProcess(program, argv, { input, environment, directory: this.#work });
     closeClients();
     const contract = (text: string): string => this.#contract(text);
     this.#capture(step, stdout.toString("utf8"));

@@ -46,7 +46,7 @@ export function filesOf(dataDir: string, walDir?: string): string[] {
 }
 
 /** The IDs, hard state, entry count and snapshots in the WAL of a restored member, and its snapshot file's metadata. */
-export function logFacts(dataDir: string, walDir: string): object {
+export function walFacts(dataDir: string, walDir: string): object {
   const snapshots = readValidSnapshots(disk, walDir);
   const { contents } = readWal(disk, walDir, { index: 0, term: 0 });
   const { NodeID, ClusterID } = Metadata.decode(contents.metadata);

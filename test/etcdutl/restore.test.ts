@@ -20,7 +20,7 @@ import { inTransaction } from "../../src/offline/inspect/database.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { checkDatabase } from "../../src/storage/bbolt/check.ts";
 import { fixtureText, removeDirectory, temporaryDirectory } from "../support/fixture.ts";
-import { bucketFacts, filesOf, logFacts, platform, sha256OfFile } from "./offline.ts";
+import { bucketFacts, filesOf, walFacts, platform, sha256OfFile } from "./offline.ts";
 import { comparableLog, run } from "./run.ts";
 
 interface RestoredMember {
@@ -107,7 +107,7 @@ describe.each(snapshots)("%s", (name) => {
         if (wal !== undefined) {
           const { index, term } = wal.snapshot_records[1];
           const { vote } = wal.hard_state;
-          expect(logFacts(dataDir, walDir)).toEqual({
+          expect(walFacts(dataDir, walDir)).toEqual({
             ids: [wal.metadata.node_id, wal.metadata.cluster_id],
             hardState: { term: Number(wal.hard_state.term), vote, commit: Number(wal.hard_state.commit) },
             entries: wal.last_index,

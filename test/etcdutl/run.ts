@@ -1,9 +1,9 @@
 /** Runs etcdutl inside the test process. */
 import { program } from "../../src/cli/etcdutl/program.ts";
-import { runHere } from "../support/command-line.ts";
+import { runInProcess } from "../support/command-line.ts";
 
 export async function run(args: readonly string[]): Promise<{ exit: number; stdout: string; stderr: string }> {
-  const { exit, stdout, stderr } = await runHere(program, args);
+  const { exit, stdout, stderr } = await runInProcess(program, args);
   return { exit, stdout: stdout.toString("utf8"), stderr: stderr.toString("utf8") };
 }
 

@@ -8,7 +8,7 @@ import { GrpcError } from "../../src/grpc/status.ts";
 import { FrameType } from "../../src/http2/frame.ts";
 import { HpackEncoder, type HeaderPair } from "../../src/http2/hpack-encoder.ts";
 import { parsePeerUrls, parseUrlsMap } from "../../src/membership/peer-urls.ts";
-import { PeerAnswerError, PeerClient } from "../../src/peer/client.ts";
+import { PeerResponseError, PeerClient } from "../../src/peer/client.ts";
 import { HttpSyntaxError } from "../../src/http1/head.ts";
 import { NetworkError } from "../../src/platform/network.ts";
 import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
@@ -114,7 +114,7 @@ const grpcClient: FuzzTarget = {
     };
     read().then(settled, settled);
     await clock.settle();
-    far.pieceBytes = 1 + (input[input.length - 1] ?? 0);
+    far.chunkBytes = 1 + (input[input.length - 1] ?? 0);
     far.write(input);
     await clock.settle();
     far.destroy();
@@ -178,7 +178,7 @@ const peerResponses: FuzzTarget = {
       (error: unknown) => (failure = error),
     );
     await clock.settle();
-    far.pieceBytes = 40;
+    far.chunkBytes = 40;
     far.write(bytes);
     far.end();
     await clock.advanceAsync(2_000);
@@ -186,7 +186,7 @@ const peerResponses: FuzzTarget = {
     await finished;
     if (failure !== undefined) throw failure;
   },
-  isExpectedError: isInstanceOf(PeerAnswerError, EtcdError, HttpSyntaxError, NetworkError),
+  isExpectedError: isInstanceOf(PeerResponseError, EtcdError, HttpSyntaxError, NetworkError),
 };
 
 const secret = "a secret";
@@ -211,7 +211,7 @@ const jwt: FuzzTarget = {
     if (method === undefined) throw new TypeError("HS256 is not known");
     const secretKey = createSecretKey(Buffer.from(secret));
     const keys = { signingKey: secretKey, verifyingKey: secretKey };
-    const tokens = new JwtTokens({ method, ...keys, ttlMs: 60_000, now: () => nowMs, refused: () => undefined });
+    const tokens = new JwtTokens({ method, ...keys, ttlMs: 60_000, now: () => nowMs, onRejected: () => undefined });
     const kind = (input[0] ?? 0) % 3;
     const bytes = input.subarray(1);
     const candidates = [
@@ -260,4 +260,4 @@ const discovery: FuzzTarget = {
   isExpectedError: isUserFacingError,
 };
 
-export const answerTargets: readonly FuzzTarget[] = [clientMessages, grpcClient, peerResponses, jwt, discovery];
+export const responseTargets: readonly FuzzTarget[] = [clientMessages, grpcClient, peerResponses, jwt, discovery];

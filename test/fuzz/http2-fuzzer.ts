@@ -68,15 +68,15 @@ export interface FuzzOutcome {
 export async function fuzzConnection(seed: number): Promise<FuzzOutcome> {
   const random = generator(seed);
   const peer = new RawPeer({ maxReceiveBytes: 5000, maxHeldBytes: 4_000_000 });
-  peer.near.pieceBytes = 1 + random(random(2) === 0 ? 20 : 5000);
+  peer.near.chunkBytes = 1 + random(random(2) === 0 ? 20 : 5000);
   const next = { id: 1 };
-  await peer.say(random(30) === 0 ? randomBytes(random, 60) : preface, settings());
+  await peer.send(random(30) === 0 ? randomBytes(random, 60) : preface, settings());
   const wellBehaved = random(2) === 0;
   const steps = 1 + random(40);
   for (let step = 0; step < steps && !peer.far.destroyed; step++) {
     if (random(20) === 0) peer.far.stalled = !peer.far.stalled;
     const clientFrame = nextFrame(peer, random, next, wellBehaved);
-    await peer.say(wellBehaved ? clientFrame : mutate(clientFrame, random));
+    await peer.send(wellBehaved ? clientFrame : mutate(clientFrame, random));
     if (random(10) === 0) await peer.clock.advanceAsync(random(3000));
     if (peer.far.waitingBytes > 8_000_000) throw new Error(`seed ${seed}: ${peer.far.waitingBytes} bytes are queued`);
   }

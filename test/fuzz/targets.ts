@@ -3,7 +3,7 @@
  * error type. Any other error is a bug.
  */
 import { CorruptionError } from "../../src/base/corruption.ts";
-import { runAtOnce, WorkMeter } from "../../src/base/steps.ts";
+import { runToCompletion, WorkMeter } from "../../src/base/steps.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
 import { resolveSettings } from "../../src/embed/settings/settings.ts";
 import { copySnapshot } from "../../src/offline/restore/copy-snapshot.ts";
@@ -58,7 +58,7 @@ import { RaftDecodeError } from "../../src/wire/raft/reader.ts";
 import { createMessage, EntryType, MessageType, type Snapshot } from "../../src/wire/raft/types.ts";
 import { decodeRequest, WireError } from "../../src/wire/wire-error.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
-import { answerTargets } from "./answer-targets.ts";
+import { responseTargets } from "./answer-targets.ts";
 import { fuzzConnection } from "./http2-fuzzer.ts";
 import { isUserFacingError, type FuzzTarget, isInstanceOf, picked, text, withPick } from "./target.ts";
 
@@ -422,7 +422,7 @@ const json: FuzzTarget = {
     });
     for (let at = 0; at < bytes.length; at += 11) splitter.push(new Uint8Array(bytes.subarray(at, at + 11)));
     splitter.end();
-    for (const value of values) messageToJsonText(type, runAtOnce(jsonToMessage(type, value, new WorkMeter())));
+    for (const value of values) messageToJsonText(type, runToCompletion(jsonToMessage(type, value, new WorkMeter())));
   },
   isExpectedError: isInstanceOf(JsonSyntaxError, JsonValueError),
 };
@@ -492,5 +492,5 @@ export const fuzzTargets: readonly FuzzTarget[] = [
   json,
   flags,
   yaml,
-  ...answerTargets,
+  ...responseTargets,
 ];

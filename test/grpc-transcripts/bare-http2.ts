@@ -1,7 +1,7 @@
 /** Sends one raw HTTP/2 request with Node's implementation, independently of quorate's client. */
 import { connect, type IncomingHttpHeaders } from "node:http2";
-import { withPatience } from "./patience.ts";
-import type { Http2Answer, Http2Step } from "./transcript.ts";
+import { withTimeout } from "./patience.ts";
+import type { Http2Result, Http2Step } from "./transcript.ts";
 
 /** A request counts as unanswered after this long. */
 const silenceMs = 1000;
@@ -9,20 +9,20 @@ const silenceMs = 1000;
 /** Headers that are irrelevant to gRPC. */
 const unrecorded = new Set(["date"]);
 
-export async function bareRequest(endpoint: string, step: Http2Step): Promise<Http2Answer> {
+export async function bareRequest(endpoint: string, step: Http2Step): Promise<Http2Result> {
   const session = connect(endpoint);
   try {
-    return await withPatience(exchange(session, step), () => "the request got no response");
+    return await withTimeout(exchange(session, step), () => "the request got no response");
   } finally {
     session.destroy();
   }
 }
 
-function exchange(session: ReturnType<typeof connect>, { h2_headers, h2_body_b64 }: Http2Step): Promise<Http2Answer> {
+function exchange(session: ReturnType<typeof connect>, { h2_headers, h2_body_b64 }: Http2Step): Promise<Http2Result> {
   return new Promise((resolve, reject) => {
     const isGet = h2_headers[":method"] === "GET";
     const request = session.request(h2_headers, { endStream: isGet });
-    const result: { -readonly [K in keyof Http2Answer]: Http2Answer[K] } = {};
+    const result: { -readonly [K in keyof Http2Result]: Http2Result[K] } = {};
     const body: Buffer[] = [];
     const finish = (): void => {
       clearTimeout(silence);

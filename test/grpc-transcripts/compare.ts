@@ -1,5 +1,5 @@
 /** Normalizes responses for comparison: removes times, sizes, Raft terms and indexes, and sorts unordered lists. */
-import type { Answer, Json } from "./transcript.ts";
+import type { CallResult, Json } from "./transcript.ts";
 
 type Fields = { [name: string]: Json };
 
@@ -23,7 +23,7 @@ const perMethod: readonly (readonly [RegExp, (response: Fields) => void])[] = [
 ];
 
 /** @param norm - paths that this step does not compare, such as `res.header.revision`. */
-export function comparable(method: string, { res, res_b64, status }: Answer, norm: readonly string[]): Fields {
+export function comparable(method: string, { res, res_b64, status }: CallResult, norm: readonly string[]): Fields {
   const fields: Fields = {};
   if (res !== undefined) fields["res"] = comparableMessage(method, res);
   if (res_b64 !== undefined) fields["res_b64"] = res_b64;

@@ -3,7 +3,7 @@
  * equal. The table holds for upstream etcd 3.6 too, apart from the patch version: QUORATE_TEST_ETCD=/path/to/etcd
  * replays the scenes against another server.
  */
-import type { Answer, Json, Step, UnaryStep } from "./transcript.ts";
+import type { CallResult, Json, Step, UnaryStep } from "./transcript.ts";
 
 type Fields = { readonly [name: string]: Json };
 
@@ -180,7 +180,7 @@ function withFields(step: UnaryStep, fields: Fields): UnaryStep {
   return step.res === undefined ? step : { ...step, res: { ...fieldsOf(step), ...fields } };
 }
 
-function withResponse(step: UnaryStep, response: Answer): UnaryStep {
+function withResponse(step: UnaryStep, response: CallResult): UnaryStep {
   const { res: _res, res_b64: _bytes, status: _status, ...rest } = step;
   return { ...rest, ...response };
 }

@@ -1,11 +1,11 @@
 /** Timeouts and pauses. */
-import { patienceMs } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 
 /** @throws an error that includes `state()` if the promise does not settle within the tests' standard timeout. */
-export async function withPatience<T>(promise: Promise<T>, state: () => string): Promise<T> {
+export async function withTimeout<T>(promise: Promise<T>, state: () => string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(`timed out: ${state()}`)), patienceMs);
+    timer = setTimeout(() => reject(new Error(`timed out: ${state()}`)), defaultTimeoutMs);
   });
   try {
     return await Promise.race([promise, timeout]);

@@ -11,11 +11,11 @@ import { bareRequest } from "./bare-http2.ts";
 import { comparable } from "./compare.ts";
 import { translate } from "./differences.ts";
 import { decodeResponse, encodeRequest, expandVariables } from "./messages.ts";
-import { pause, withPatience } from "./patience.ts";
+import { pause, withTimeout } from "./patience.ts";
 import { SceneServer } from "./server.ts";
 import { StreamInbox } from "./stream-inbox.ts";
 import type {
-  Answer,
+  CallResult,
   AwaitStep,
   DrainStep,
   EndStep,
@@ -160,7 +160,7 @@ class Player {
         await pause(50);
       }
     };
-    await withPatience(poll(), () => `${server.plan.id} did not become the leader`);
+    await withTimeout(poll(), () => `${server.plan.id} did not become the leader`);
   }
 
   async #unary(step: UnaryStep): Promise<void> {
@@ -174,9 +174,9 @@ class Player {
   }
 
   /** Returns the response in the format of the transcripts. */
-  async #call(step: UnaryStep, call: () => Promise<Uint8Array>): Promise<Answer> {
+  async #call(step: UnaryStep, call: () => Promise<Uint8Array>): Promise<CallResult> {
     try {
-      const bytes = await withPatience(call(), () => "the call got no response");
+      const bytes = await withTimeout(call(), () => "the call got no response");
       if (step.raw === true) return { res_b64: Buffer.from(bytes).toString("base64") };
       return { res: decodeResponse(step.method, bytes) };
     } catch (error) {
@@ -250,7 +250,7 @@ class Player {
         await pause(50);
       }
     };
-    await withPatience(poll(), () => `${step.field} does not become ${step.equals}`);
+    await withTimeout(poll(), () => `${step.field} does not become ${step.equals}`);
   }
 
   #compare(step: Step, actual: unknown, recorded: unknown): void {
@@ -258,7 +258,7 @@ class Player {
   }
 
   /** The recorded response, with this run's variables. */
-  #recorded({ res, res_b64, status }: Answer): Answer {
+  #recorded({ res, res_b64, status }: CallResult): CallResult {
     if (status !== undefined) return { status };
     // A `raw` step records only bytes.
     return res === undefined ? { res_b64: res_b64 ?? "" } : { res: expandVariables(res, this.#variables) };

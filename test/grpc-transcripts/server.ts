@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { GrpcClient } from "../../src/grpc/client.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { StatusResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
-import { pause, withPatience } from "./patience.ts";
+import { pause, withTimeout } from "./patience.ts";
 import { freePorts, ServerProcess, type ServerOptions } from "../support/process.ts";
 import type { ServerPlan } from "./transcript.ts";
 
@@ -66,7 +66,7 @@ export class SceneServer {
     const connection = await this.#platform.network.connect({ host: "127.0.0.1", port });
     this.#client = new GrpcClient(connection, { clock: this.#platform.clock, authority: `127.0.0.1:${port}` });
     if (this.plan.state === undefined) {
-      await withPatience(this.#settled(), () => "the cluster version is not decided");
+      await withTimeout(this.#settled(), () => "the cluster version is not decided");
     }
   }
 

@@ -2,7 +2,7 @@
 import type { ClientStream } from "../../src/grpc/client.ts";
 import { GrpcError } from "../../src/grpc/status.ts";
 import type { Status } from "./transcript.ts";
-import { withPatience } from "./patience.ts";
+import { withTimeout } from "./patience.ts";
 
 export class StreamInbox {
   readonly stream: ClientStream;
@@ -36,20 +36,20 @@ export class StreamInbox {
         );
       }
       const next = new Promise<void>((resolve) => (this.#arrived = resolve));
-      await withPatience(next, () => `${this.#messages.length} of ${count} messages arrived`);
+      await withTimeout(next, () => `${this.#messages.length} of ${count} messages arrived`);
     }
     return this.#messages.splice(0, count);
   }
 
   /** Waits for the end of the stream and removes all messages. */
   async takeAll(): Promise<{ messages: Uint8Array[]; status: Status }> {
-    const status = await withPatience(this.#finished, () => "the stream does not end");
+    const status = await withTimeout(this.#finished, () => "the stream does not end");
     return { messages: this.#messages.splice(0), status };
   }
 
   /** Waits for the status, and leaves unread messages in the buffer. */
   ended(): Promise<Status> {
-    return withPatience(this.#finished, () => "the stream does not end");
+    return withTimeout(this.#finished, () => "the stream does not end");
   }
 
   async #read(): Promise<Status> {

@@ -39,7 +39,7 @@ export interface Status {
 }
 
 /** A response message or an error status. */
-export interface Answer {
+export interface CallResult {
   res?: Json;
   /** Only for `raw` steps, which have no message type. */
   res_b64?: string;
@@ -60,7 +60,7 @@ interface RequestParts {
   readonly vars?: boolean;
 }
 
-export interface UnaryStep extends Numbered, RequestParts, Answer {
+export interface UnaryStep extends Numbered, RequestParts, CallResult {
   readonly kind: "unary";
   readonly on: string;
   readonly meta?: Readonly<Record<string, string>>;
@@ -89,7 +89,7 @@ export interface ReceiveStep extends Numbered {
   readonly stream: string;
   readonly method: string;
   readonly count: number;
-  readonly messages: readonly Answer[];
+  readonly messages: readonly CallResult[];
   readonly unordered?: boolean;
 }
 
@@ -143,7 +143,7 @@ export interface ServerStep extends Numbered {
   readonly cluster?: string;
 }
 
-export interface Http2Step extends Numbered, Http2Answer {
+export interface Http2Step extends Numbered, Http2Result {
   readonly kind: "h2";
   readonly on: string;
   readonly h2_headers: Readonly<Record<string, string>>;
@@ -152,7 +152,7 @@ export interface Http2Step extends Numbered, Http2Answer {
 }
 
 /** The response to a raw HTTP/2 request. */
-export interface Http2Answer {
+export interface Http2Result {
   readonly headers?: Readonly<Record<string, string | number>>;
   readonly trailers?: Readonly<Record<string, string>>;
   readonly rst_code?: number;

@@ -8,7 +8,14 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { ConsoleProcess } from "../support/console-process.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, patienceMs, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
+import {
+  freePorts,
+  defaultTimeoutMs,
+  removeFolder,
+  runAsync,
+  ServerProcess,
+  temporaryFolder,
+} from "../support/process.ts";
 
 /** No HOME, no writable working directory and, if possible, a user that owns nothing. */
 const unprivileged = {
@@ -18,7 +25,7 @@ const unprivileged = {
 };
 
 function execute(program: string, ...args: string[]): string {
-  return execFileSync(program, args, { ...unprivileged, encoding: "utf8", stdio: "pipe", timeout: patienceMs });
+  return execFileSync(program, args, { ...unprivileged, encoding: "utf8", stdio: "pipe", timeout: defaultTimeoutMs });
 }
 
 /** Starts a member from the folder `bin`, uses each tool, and stops the member gracefully. */
@@ -67,7 +74,7 @@ async function expectS3Client(bin: string): Promise<void> {
   const args = ["--quorate-backup-url=s3://bucket", `--quorate-backup-s3-endpoint=${endpoint}`];
   const member = await ServerProcess.launch({ command: join(bin, "etcd"), dataDir: join(folder, "data"), args, env });
   try {
-    const list = await runBeside(
+    const list = await runAsync(
       join(bin, "quorate"),
       ["backup", "list", "--dir=s3://bucket", `--s3-endpoint=${endpoint}`],
       env,
@@ -84,7 +91,7 @@ async function expectS3Client(bin: string): Promise<void> {
 /** The body of an async function that has `startEtcd` and `connect` in scope. */
 export const greeting = `
   const etcd = await startEtcd();
-  const client = await connect({ endpoints: etcd.endpoint, timeoutMs: ${patienceMs} });
+  const client = await connect({ endpoints: etcd.endpoint, timeoutMs: ${defaultTimeoutMs} });
   await etcd.client.put("greeting", "hello");
   const lock = await client.lock("reader");
   for await (const { value } of await client.list({ prefix: "greet" })) console.log(value);

@@ -12,11 +12,11 @@ import { GrpcClient } from "../../src/grpc/client.ts";
 import { GrpcError } from "../../src/grpc/status.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
-import { patienceMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { checkUsersInCluster } from "../support/auth-cluster.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { call } from "../support/service-member.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const platform = createNodePlatform({ log: createStderrLogger("fatal") });
 const args = ["--bcrypt-cost=4"];
@@ -144,7 +144,7 @@ async function stop({ server, client }: Side): Promise<void> {
 /** The response without the fields that differ between any two servers, or the error. */
 async function responseTo({ client, tokens }: Side, [what, fields, caller]: Request): Promise<unknown> {
   const token = caller === undefined ? undefined : tokens.get(caller);
-  const options = { timeoutMs: patienceMs, ...(token === undefined ? {} : { metadata: { token } }) };
+  const options = { timeoutMs: defaultTimeoutMs, ...(token === undefined ? {} : { metadata: { token } }) };
   try {
     const response = await call(client, methods[what] as Method<object, object>, fields, options);
     const { header, keys, ...rest } = response as { header?: { revision: bigint }; keys?: Uint8Array[] };
@@ -181,56 +181,60 @@ function rows(directory: string): string[] {
   return found;
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "users and roles"), { timeout: 10 * patienceMs }, () => {
-  test("the same requests produce the same users, roles, responses and keys", async () => {
-    const upstream = await start(theGoEtcd("3.6").etcd, "upstream");
-    const quorate = await start(program("etcd"), "quorate");
-    const expectSame = async (request: Request): Promise<void> => {
-      expect(await responseTo(quorate, request), JSON.stringify(request, printable)).toEqual(
-        await responseTo(upstream, request),
-      );
-    };
-    for (const request of fc.sample(authChanges, { numRuns: 600, seed })) await expectSame(request);
-    for (const request of setUp) await expectSame(request);
-    for (const side of [upstream, quorate]) await logIn(side);
-    await expectSame(["leaseGrant", { ID: 7n, TTL: 1000n }, "root"]);
-    for (const request of fc.sample(dataRequests, { numRuns: 1500, seed })) await expectSame(request);
-    await expectSame(["hashKv", {}, "root"]);
-    await stop(upstream);
-    await stop(quorate);
-    expect(rows("quorate")).toEqual(rows("upstream"));
-
-    // Each server starts on the other's directory: passwords, permissions and the enabled flag are preserved.
-    const [upstreamOnQuorateDir, quorateOnUpstreamDir] = [
-      await start(theGoEtcd("3.6").etcd, "quorate"),
-      await start(program("etcd"), "upstream"),
-    ];
-    for (const side of [upstreamOnQuorateDir, quorateOnUpstreamDir]) await logIn(side);
-    for (const request of fc.sample(dataRequests, { numRuns: 200, seed: seed + 1 })) {
-      expect(await responseTo(quorateOnUpstreamDir, request), JSON.stringify(request, printable)).toEqual(
-        await responseTo(upstreamOnQuorateDir, request),
-      );
-    }
-  });
-
-  test("permissions are enforced by every member of a mixed cluster", async () => {
-    const { etcd } = theGoEtcd("3.6");
-    for (const commands of [
-      [undefined, etcd, undefined],
-      [etcd, undefined, etcd],
-    ]) {
-      const cluster = await TestCluster.found(commands, args);
-      try {
-        await checkUsersInCluster(
-          cluster,
-          commands.map((command) => command === etcd),
+describe.skipIf(goEtcd("3.6") === undefined)(
+  titleFor("3.6", "users and roles"),
+  { timeout: 10 * defaultTimeoutMs },
+  () => {
+    test("the same requests produce the same users, roles, responses and keys", async () => {
+      const upstream = await start(requireGoEtcd("3.6").etcd, "upstream");
+      const quorate = await start(program("etcd"), "quorate");
+      const expectSame = async (request: Request): Promise<void> => {
+        expect(await responseTo(quorate, request), JSON.stringify(request, printable)).toEqual(
+          await responseTo(upstream, request),
         );
-      } finally {
-        await cluster.close();
+      };
+      for (const request of fc.sample(authChanges, { numRuns: 600, seed })) await expectSame(request);
+      for (const request of setUp) await expectSame(request);
+      for (const side of [upstream, quorate]) await logIn(side);
+      await expectSame(["leaseGrant", { ID: 7n, TTL: 1000n }, "root"]);
+      for (const request of fc.sample(dataRequests, { numRuns: 1500, seed })) await expectSame(request);
+      await expectSame(["hashKv", {}, "root"]);
+      await stop(upstream);
+      await stop(quorate);
+      expect(rows("quorate")).toEqual(rows("upstream"));
+
+      // Each server starts on the other's directory: passwords, permissions and the enabled flag are preserved.
+      const [upstreamOnQuorateDir, quorateOnUpstreamDir] = [
+        await start(requireGoEtcd("3.6").etcd, "quorate"),
+        await start(program("etcd"), "upstream"),
+      ];
+      for (const side of [upstreamOnQuorateDir, quorateOnUpstreamDir]) await logIn(side);
+      for (const request of fc.sample(dataRequests, { numRuns: 200, seed: seed + 1 })) {
+        expect(await responseTo(quorateOnUpstreamDir, request), JSON.stringify(request, printable)).toEqual(
+          await responseTo(upstreamOnQuorateDir, request),
+        );
       }
-    }
-  });
-});
+    });
+
+    test("permissions are enforced by every member of a mixed cluster", async () => {
+      const { etcd } = requireGoEtcd("3.6");
+      for (const commands of [
+        [undefined, etcd, undefined],
+        [etcd, undefined, etcd],
+      ]) {
+        const cluster = await TestCluster.bootstrap(commands, args);
+        try {
+          await checkUsersInCluster(
+            cluster,
+            commands.map((command) => command === etcd),
+          );
+        } finally {
+          await cluster.close();
+        }
+      }
+    });
+  },
+);
 
 function printable(_name: string, value: unknown): unknown {
   return typeof value === "bigint" ? String(value) : value;

@@ -11,14 +11,14 @@ import { parseCertificate } from "../../src/x509/certificate.ts";
 import { CertificateError } from "../../src/x509/certificate-error.ts";
 import { handshakeWith } from "../support/certificate-handshake.ts";
 import { type CertificateCase, certificateMatrix } from "../support/certificate-matrix.ts";
-import { comparable, judgeCase, verdictLines, verdictsFile } from "../support/certificate-verdicts.ts";
+import { comparable, verifyCase, verdictLines, verdictsFile } from "../support/certificate-verdicts.ts";
 import { alternativeNames, makeCertificate } from "../support/made-certificates.ts";
-import { patienceMs, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
 import { buildGo, buildMs, hasGo } from "./go-build.ts";
 
 const title = `certificate verification compared with Go${hasGo ? "" : " (skipped: Go is not installed)"}`;
 
-describe.skipIf(!hasGo)(title, { timeout: 5 * patienceMs }, () => {
+describe.skipIf(!hasGo)(title, { timeout: 5 * defaultTimeoutMs }, () => {
   let folder = "";
   let program = "";
   let cases: readonly CertificateCase[] = [];
@@ -47,13 +47,13 @@ describe.skipIf(!hasGo)(title, { timeout: 5 * patienceMs }, () => {
 
   function runGoProgram(mode: string, file: string, input: unknown): unknown {
     writeFileSync(join(folder, file), JSON.stringify(input));
-    const { code, stdout, stderr } = runToEnd(program, [mode, folder]);
+    const { code, stdout, stderr } = runSync(program, [mode, folder]);
     expect([code, stderr]).toEqual([0, ""]);
     return JSON.parse(stdout);
   }
 
   test("every certificate of the matrix gets the same verdict and reason as in Go", async () => {
-    const quorate = await Promise.all(cases.map(judgeCase));
+    const quorate = await Promise.all(cases.map(verifyCase));
     expect(verdictLines(cases, quorate)).toBe(verdictLines(cases, verdicts));
   });
 

@@ -1,9 +1,9 @@
 /** Upstream etcdctl as the client of a quorate cluster that loses members. */
 import { afterEach, describe, expect, test } from "vitest";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { runBeside } from "../support/process.ts";
+import { runAsync } from "../support/process.ts";
 import { watchOverLeaderLoss } from "../support/watch-over-loss.ts";
-import { goEtcd, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 describe.each(releasesOr("3.7"))("upstream etcdctl %s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "etcdctl while members fail"), () => {
@@ -13,16 +13,17 @@ describe.each(releasesOr("3.7"))("upstream etcdctl %s", (release) => {
     });
 
     test("a watch receives every event exactly once while leaders are killed", async () => {
-      cluster = await TestCluster.found([undefined, undefined, undefined]);
-      await watchOverLeaderLoss(cluster, theGoEtcd(release).etcdctl);
+      cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
+      await watchOverLeaderLoss(cluster, requireGoEtcd(release).etcdctl);
     });
 
     test("etcdctl fails over to another endpoint when the first is suspended or killed", async () => {
-      cluster = await TestCluster.found([undefined, undefined, undefined]);
+      cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
       const [first, second] = cluster.members;
       await cluster.moveLeader(second);
       const endpoints = cluster.members.map(({ endpoint }) => endpoint).join();
-      const etcdctl = (...args: string[]) => runBeside(theGoEtcd(release).etcdctl, ["--endpoints", endpoints, ...args]);
+      const etcdctl = (...args: string[]) =>
+        runAsync(requireGoEtcd(release).etcdctl, ["--endpoints", endpoints, ...args]);
       expect(await etcdctl("put", "k", "v")).toMatchObject({ code: 0, stdout: "OK\n" });
       first.process?.signal("SIGSTOP");
       for (let count = 0; count < 3; count++) {

@@ -9,9 +9,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parseDuration } from "../../src/base/duration.ts";
 import { parseConfigFile } from "../../src/embed/settings/config-file.ts";
 import { formatUrlsMap, parseUrlsMap } from "../../src/membership/peer-urls.ts";
-import { refused, spellings } from "../support/config-spellings.ts";
+import { rejected, spellings } from "../support/config-spellings.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 /** Ephemeral ports: these members are killed as soon as they have logged their settings. */
 const addresses =
@@ -34,7 +34,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "configuration file
     const home = mkdtempSync(join(folder, "go-"));
     const file = join(home, "etcd.yml");
     writeFileSync(file, text);
-    const child = spawn(theGoEtcd("3.6").etcd, ["--config-file", file], { cwd: home, env: {} });
+    const child = spawn(requireGoEtcd("3.6").etcd, ["--config-file", file], { cwd: home, env: {} });
     let output = "";
     let settings: UpstreamSettings | undefined;
     child.stderr.setEncoding("utf8").on("data", (chunk: string) => {
@@ -72,7 +72,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "configuration file
       for (let next = remaining.pop(); next !== undefined; next = remaining.pop()) {
         const upstream = await upstreamSettings(`${addresses}${key}:${next.written}\n`);
         const expected = next[column];
-        const isRejected = expected === refused || typeof expected === "object";
+        const isRejected = expected === rejected || typeof expected === "object";
         const same = upstream === undefined ? isRejected : !isRejected && isNear(convert(upstream[field]), expected);
         if (!same) differences.push(`${key}:${next.written}: upstream has ${JSON.stringify(upstream?.[field])}`);
       }

@@ -1,9 +1,9 @@
 /** Reads a server's state in a form that must not change when another implementation starts on its data directory. */
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
-import { patienceMs } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 const everyKey = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
 /** How many revisions are hashed, spread over the uncompacted history. */

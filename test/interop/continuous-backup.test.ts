@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 import { withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { metricLines } from "../support/metrics.ts";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, theGoEtcd } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd } from "./go-etcd.ts";
 import { mixedLoad } from "./workload.ts";
 
 test.skipIf(goEtcd("3.6") === undefined)(
@@ -14,8 +14,8 @@ test.skipIf(goEtcd("3.6") === undefined)(
   async () => {
     const folder = temporaryFolder();
     const repository = join(folder, "repository");
-    const upstream = theGoEtcd("3.6").etcd;
-    const cluster = await TestCluster.found([upstream, upstream, undefined], (command) =>
+    const upstream = requireGoEtcd("3.6").etcd;
+    const cluster = await TestCluster.bootstrap([upstream, upstream, undefined], (command) =>
       command === upstream ? [] : [`--quorate-backup-url=${repository}`],
     );
     let restored: ServerProcess | undefined;
@@ -37,11 +37,11 @@ test.skipIf(goEtcd("3.6") === undefined)(
         { pauseMs: 200 },
       );
       await Promise.all(cluster.members.map((member) => member.kill()));
-      expect(runToEnd(program("quorate"), ["backup", "verify", repository])).toMatchObject({ code: 0 });
+      expect(runSync(program("quorate"), ["backup", "verify", repository])).toMatchObject({ code: 0 });
       for (const bump of [0, 1_000_000_000]) {
         const dataDir = join(folder, `restored-${bump}`);
         expect(
-          runToEnd(program("quorate"), [
+          runSync(program("quorate"), [
             "restore",
             `--from=${repository}`,
             `--data-dir=${dataDir}`,

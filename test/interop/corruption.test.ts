@@ -10,10 +10,10 @@ import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { PutRequest, RangeRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, get, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
-import { patienceMs, runBeside, ServerProcess } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { defaultTimeoutMs, runAsync, ServerProcess } from "../support/process.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 import { commandOf, type Kind } from "./mixed-cluster.ts";
-import { patient } from "./workload.ts";
+import { retrying } from "./workload.ts";
 
 const { disk } = createNodePlatform({ log: createStderrLogger("fatal") });
 
@@ -33,7 +33,7 @@ afterEach(async () => {
  * is the leader, the interim leader may have detected the corruption first, so there may be two alarms.
  */
 async function effects({ endpoint }: ClusterMember): Promise<unknown> {
-  const { etcdctl } = theGoEtcd("3.6");
+  const { etcdctl } = requireGoEtcd("3.6");
   const key = bytes("k");
   return withClient(endpoint, async (client) => {
     const outcomeOf = async (call: Promise<unknown>): Promise<unknown> => {
@@ -71,8 +71,8 @@ async function effects({ endpoint }: ClusterMember): Promise<unknown> {
       results[path] = [response.status, ...(await response.text()).split("\n").toSorted()];
     }
     const { errors } = await client.call(methods.status, {});
-    const list = await runBeside(etcdctl, ["--endpoints", endpoint, "alarm", "list"]);
-    const health = await runBeside(etcdctl, ["--endpoints", endpoint, "endpoint", "health"]);
+    const list = await runAsync(etcdctl, ["--endpoints", endpoint, "alarm", "list"]);
+    const health = await runAsync(etcdctl, ["--endpoints", endpoint, "endpoint", "health"]);
     const normalize = (text: string): string =>
       text
         .replaceAll(/memberID:\d+/g, "memberID:ID")
@@ -121,12 +121,12 @@ async function alteredCluster({
   flags,
   isLeaderAltered,
 }: Scenario): Promise<{ leader: ClusterMember; altered: ClusterMember }> {
-  cluster = await TestCluster.found(kinds.map(commandOf), flags);
+  cluster = await TestCluster.bootstrap(kinds.map(commandOf), flags);
   const { members } = cluster;
   const [leader, follower] = members;
   const altered = isLeaderAltered ? leader : follower;
   await withClient(leader.endpoint, async (client) => {
-    const caller = patient(client);
+    const caller = retrying(client);
     await caller.call(methods.leaseGrant, { ID: 5n, TTL: 10_000n });
     for (let index = 0; index < 10; index++) await put(caller, `k/${index}`, "right");
   });
@@ -163,7 +163,7 @@ const reference = new Map<string, unknown>();
 
 describe.skipIf(goEtcd("3.6") === undefined)(
   titleFor("3.6", "one member was altered"),
-  { timeout: 6 * patienceMs },
+  { timeout: 6 * defaultTimeoutMs },
   () => {
     for (const kinds of [["3.6", "3.6", "3.6"] as const, ...mixes, ["quorate", "quorate", "quorate"] as const]) {
       const title = kinds.join(", ");
@@ -176,7 +176,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
         const { leader, altered } = await alteredCluster({ kinds, flags, isLeaderAltered });
         const { members } = cluster!;
         if (flags === compactHashCheck)
-          await withClient(leader.endpoint, (client) => patient(client).call(methods.compact, { revision: 6n }));
+          await withClient(leader.endpoint, (client) => retrying(client).call(methods.compact, { revision: 6n }));
         const ids = await Promise.all(members.map(async (member) => (await member.status()).memberId));
         // Upstream's periodic check trusts the leader, and blames the follower with the smallest ID.
         const followerIds = ids.filter((id) => id !== ids[0]).toSorted((a, b) => (a < b ? -1 : 1));
@@ -192,7 +192,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
           expect(observed).toEqual(reference.get("effects"));
         }
         // Disarm the alarm as an operator would. The leader raises it again as long as the data differs.
-        const { code, stdout } = await runBeside(theGoEtcd("3.6").etcdctl, [
+        const { code, stdout } = await runAsync(requireGoEtcd("3.6").etcdctl, [
           "--endpoints",
           altered.endpoint,
           "alarm",
@@ -205,10 +205,10 @@ describe.skipIf(goEtcd("3.6") === undefined)(
       });
 
       test(`${title}: with the initial corruption check, an upstream member exits and a quorate member copies the leader's database`, async () => {
-        cluster = await TestCluster.found(kinds.map(commandOf));
+        cluster = await TestCluster.bootstrap(kinds.map(commandOf));
         const [, member] = cluster.members;
         await withClient(member.endpoint, async (client) => {
-          for (let index = 0; index < 10; index++) await put(patient(client), `k/${index}`, "right");
+          for (let index = 0; index < 10; index++) await put(retrying(client), `k/${index}`, "right");
         });
         await cluster.hashes();
         await member.stop();
@@ -226,7 +226,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
           args: flags,
         });
         const isQuorate = kinds[1] === "quorate";
-        expect(await process.becomesReady()).toBe(isQuorate);
+        expect(await process.waitUntilReady()).toBe(isQuorate);
         const log = process.lines.join("\n");
         expect(log).toContain("found different hash values from remote peer");
         if (isQuorate) {
@@ -235,7 +235,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
           await process.stop();
         } else {
           expect(log).toMatch(/"level":"fatal".*found data inconsistency with peers/);
-          expect(await process.ends()).toBe(1);
+          expect(await process.exitWithinTimeout()).toBe(1);
         }
       });
     }

@@ -5,8 +5,8 @@ import { afterEach, describe, expect, onTestFinished, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { get, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { program, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const servers: ServerProcess[] = [];
 afterEach(async () => {
@@ -21,7 +21,7 @@ async function launch(options: Parameters<typeof ServerProcess.launch>[0]): Prom
 
 async function start(options: Parameters<typeof launch>[0]): Promise<ServerProcess> {
   const server = await launch(options);
-  expect(await server.becomesReady()).toBe(true);
+  expect(await server.waitUntilReady()).toBe(true);
   return server;
 }
 
@@ -42,14 +42,14 @@ async function launchWaiter(command: string, dataDir: string): Promise<ServerPro
 }
 
 async function expectRejected(waiter: ServerProcess): Promise<void> {
-  expect(await waiter.becomesReady()).toBe(false);
+  expect(await waiter.waitUntilReady()).toBe(false);
   await eventually("upstream logs why", () => waiter.lines.some((line) => line.includes("invalid database")));
 }
 
 describe.each(releasesOr("3.6"))("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "one data directory"), () => {
     test("a waiting upstream member stays locked out across online and offline defragmentations", async () => {
-      const { etcd } = theGoEtcd(release);
+      const { etcd } = requireGoEtcd(release);
       const dataDir = folder();
       const member = await start({ dataDir });
       await withClient(member.endpoint, (client) => put(client, "key", "value"));
@@ -61,14 +61,14 @@ describe.each(releasesOr("3.6"))("%s", (release) => {
       await member.stop();
 
       const env = { GOFAIL_FAILPOINTS: 'defragBeforeRename=sleep("3s")' };
-      const tool = runBeside(program("etcdutl"), ["defrag", "--data-dir", dataDir], env);
+      const tool = runAsync(program("etcdutl"), ["defrag", "--data-dir", dataDir], env);
       await eventually("the tool has started its copy", () =>
         readdirSync(join(dataDir, "member", "snap")).includes("db.tmp.0"),
       );
       const waiter = await launchWaiter(etcd, dataDir);
       expect((await tool).code).toBe(0);
       // On a slow machine the waiter opens the new file, and may then start.
-      if (await waiter.becomesReady())
+      if (await waiter.waitUntilReady())
         expect(readFileSync(`/proc/${waiter.pid}/maps`, "latin1")).not.toContain("db (deleted)");
       await waiter.kill();
 
@@ -80,7 +80,7 @@ describe.each(releasesOr("3.6"))("%s", (release) => {
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory"), () => {
   test("a waiting upstream member stays locked out when quorate installs a snapshot", async () => {
-    const cluster = await TestCluster.found(
+    const cluster = await TestCluster.bootstrap(
       [undefined, undefined, undefined],
       ["--snapshot-count=10", "--snapshot-catchup-entries=1"],
     );
@@ -96,7 +96,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory
     for (const peer of peers) peer.process?.signal("SIGSTOP");
     await cluster.launch(lagging, {});
     await lagging.process?.waitForLine("restarting local member");
-    const waiter = await launchWaiter(theGoEtcd("3.6").etcd, lagging.dataDir);
+    const waiter = await launchWaiter(requireGoEtcd("3.6").etcd, lagging.dataDir);
     for (const peer of peers) peer.process?.signal("SIGCONT");
     await expectRejected(waiter);
     expect(
@@ -106,7 +106,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory
 
   test("a waiting quorate member stays locked out while upstream replaces its database, and then reads the final state", async () => {
     const dataDir = folder();
-    const upstream = await start({ command: theGoEtcd("3.6").etcd, dataDir, args: ["--snapshot-count=5"] });
+    const upstream = await start({ command: requireGoEtcd("3.6").etcd, dataDir, args: ["--snapshot-count=5"] });
     const waiter = await launch({ dataDir });
     expect(await waiter.waitForLine("another process is using this data directory")).toBe(true);
     await withClient(upstream.endpoint, async (client) => {
@@ -117,7 +117,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory
     });
     expect(waiter.lines.join("\n")).not.toContain("opened backend db");
     await upstream.kill();
-    expect(await waiter.becomesReady()).toBe(true);
+    expect(await waiter.waitUntilReady()).toBe(true);
     expect(await withClient(waiter.endpoint, (client) => get(client, "key"))).toBe("30");
   });
 
@@ -128,9 +128,9 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory
     await withClient(member.endpoint, (client) => put(client, "key", "value"));
     await member.kill();
     const script = 'set -o pipefail; tar -Scf - -C "$0" . | tar -xf - -C "$1"';
-    expect((await runBeside("bash", ["-c", script, dataDir, unpacked])).code).toBe(0);
+    expect((await runAsync("bash", ["-c", script, dataDir, unpacked])).code).toBe(0);
     for (const directory of [dataDir, unpacked]) {
-      const upstream = await start({ command: theGoEtcd("3.6").etcd, dataDir: directory });
+      const upstream = await start({ command: requireGoEtcd("3.6").etcd, dataDir: directory });
       expect(await withClient(upstream.endpoint, (client) => get(client, "key"))).toBe("value");
     }
   });

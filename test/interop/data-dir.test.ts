@@ -10,9 +10,9 @@ import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { DowngradeRequest_DowngradeAction as Action } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { put, withClient } from "../support/client.ts";
-import { patienceMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, releasesOr, theGoEtcd, titleFor, type Release } from "./go-etcd.ts";
+import { goEtcd, releasesOr, requireGoEtcd, titleFor, type Release } from "./go-etcd.ts";
 import { largePuts, manyPuts, mixedLoad } from "./workload.ts";
 
 interface Plan {
@@ -39,7 +39,7 @@ const plans: readonly Plan[] = [
     title: "a defragmented database",
     async load(client, seed) {
       await mixedLoad(client, seed);
-      await client.call(methods.defragment, {}, { timeoutMs: patienceMs });
+      await client.call(methods.defragment, {}, { timeoutMs: defaultTimeoutMs });
     },
   },
 ];
@@ -81,7 +81,9 @@ async function prepareFor(release: Release): Promise<void> {
   if (release !== "3.5" || running === undefined) return;
   const { endpoint } = running;
   const downgrade = (action: Action, version: string): Promise<unknown> =>
-    withClient(endpoint, (client) => client.call(methods.downgrade, { action, version }, { timeoutMs: patienceMs }));
+    withClient(endpoint, (client) =>
+      client.call(methods.downgrade, { action, version }, { timeoutMs: defaultTimeoutMs }),
+    );
   // The downgrade of an earlier phase still pins the cluster to 3.5 if etcd 3.5 had no time to complete it.
   await downgrade(Action.CANCEL, "").catch((error: unknown) => {
     expect(String(error)).toContain("no inflight downgrade");
@@ -94,13 +96,13 @@ async function prepareFor(release: Release): Promise<void> {
 async function waitForVersion(endpoint: string, part: "etcdcluster" | "storage", version: string): Promise<void> {
   const read = async (): Promise<unknown> =>
     ((await (await fetch(`${endpoint}/version`)).json()) as Record<string, unknown>)[part];
-  await expect.poll(read, { timeout: patienceMs }).toBe(version);
+  await expect.poll(read, { timeout: defaultTimeoutMs }).toBe(version);
 }
 
 describe.each(releasesOr("3.6"))("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "shares a data directory with quorate"), () => {
     test.each(plans)("quorate → upstream → quorate → upstream: $title", async (plan) => {
-      const { etcd } = theGoEtcd(release);
+      const { etcd } = requireGoEtcd(release);
       const first = await runPhase(program("etcd"), plan, 1);
       await prepareFor(release);
       await first.end();
@@ -114,7 +116,7 @@ describe.each(releasesOr("3.6"))("%s", (release) => {
     });
 
     test.each(plans)("upstream → quorate → upstream: $title", async (plan) => {
-      const { etcd } = theGoEtcd(release);
+      const { etcd } = requireGoEtcd(release);
       const first = await runPhase(etcd, plan, 1);
       await first.end();
       const second = await runPhase(program("etcd"), plan, 2, first.contents);
@@ -130,13 +132,13 @@ describe.skipIf(goEtcd("3.5") === undefined || goEtcd("3.6") === undefined)("a d
   test.each(["quorate", "upstream 3.6"])(
     "written by %s is rejected by etcd 3.5 with the same message",
     async (writer) => {
-      const command = writer === "quorate" ? program("etcd") : theGoEtcd("3.6").etcd;
+      const command = writer === "quorate" ? program("etcd") : requireGoEtcd("3.6").etcd;
       const dataDir = `${folder}/data`;
       running = await ServerProcess.start({ command, dataDir });
       await withClient(running.endpoint, (client) => put(client, "a", "b"));
       await waitForVersion(running.endpoint, "storage", "3.6.0");
       await running.stop();
-      running = await ServerProcess.launch({ command: theGoEtcd("3.5").etcd, dataDir });
+      running = await ServerProcess.launch({ command: requireGoEtcd("3.5").etcd, dataDir });
       expect(await running.exit()).toBe(1);
       const fatal = running.lines.find((line) => line.includes('"level":"fatal"')) ?? "{}";
       expect(JSON.parse(fatal)).toMatchObject({

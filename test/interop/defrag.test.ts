@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
-import { type Finished, patienceMs, peer, program, runToEnd } from "../support/process.ts";
+import { type RunResult, defaultTimeoutMs, externalProgram, program, runSync } from "../support/process.ts";
 
-const etcdDefrag = peer("etcd-defrag") ?? "";
+const etcdDefrag = externalProgram("etcd-defrag") ?? "";
 
 /** True, false and invalid rules, including some that only one of the two tools might accept. */
 const rules = [
@@ -44,32 +44,32 @@ const rules = [
 /** To run these tests, build etcd-defrag from its repository and put it in the peers directory. */
 const withEtcdDefrag = test.skipIf(etcdDefrag === "");
 
-describe("etcd-defrag", { timeout: 5 * patienceMs }, () => {
+describe("etcd-defrag", { timeout: 5 * defaultTimeoutMs }, () => {
   let cluster: TestCluster;
   let endpoints: string[];
 
   beforeAll(async () => {
-    cluster = await TestCluster.found([undefined, undefined, undefined]);
+    cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
     endpoints = cluster.members.map(({ endpoint }) => endpoint);
     await withClient(endpoints[0], async (client) => {
       const big = new Uint8Array(100_000);
       for (let index = 0; index < 60; index++) await put(client, `key${index % 3}`, big);
-      await client.call(methods.compact, { revision: 50n, physical: true }, { timeoutMs: patienceMs });
+      await client.call(methods.compact, { revision: 50n, physical: true }, { timeoutMs: defaultTimeoutMs });
     });
   });
 
   afterAll(() => cluster.close());
 
-  function runEtcdDefrag(...args: string[]): Finished {
-    return runToEnd(etcdDefrag, [`--endpoints=${endpoints[0]}`, "--cluster", "--compaction=false", ...args]);
+  function runEtcdDefrag(...args: string[]): RunResult {
+    return runSync(etcdDefrag, [`--endpoints=${endpoints[0]}`, "--cluster", "--compaction=false", ...args]);
   }
 
-  function runQuorateDefrag(...args: string[]): Finished {
-    return runToEnd(program("quorate"), ["defrag", `--endpoints=${endpoints[0]}`, "--cluster", ...args]);
+  function runQuorateDefrag(...args: string[]): RunResult {
+    return runSync(program("quorate"), ["defrag", `--endpoints=${endpoints[0]}`, "--cluster", ...args]);
   }
 
   /** The endpoints that a dry run would defragment, in order, or "rejected" for an invalid rule. */
-  function picked({ code, stdout, stderr }: Finished): string[] | "rejected" {
+  function picked({ code, stdout, stderr }: RunResult): string[] | "rejected" {
     const text = stdout + stderr;
     if (code !== 0) {
       expect(text).toMatch(/\binvalid\b/);
@@ -114,7 +114,7 @@ describe("etcd-defrag", { timeout: 5 * patienceMs }, () => {
 
   async function sizeOf(endpoint: string): Promise<number> {
     const { dbSize } = await withClient(endpoint, (client) =>
-      client.call(methods.status, {}, { timeoutMs: patienceMs }),
+      client.call(methods.status, {}, { timeoutMs: defaultTimeoutMs }),
     );
     return Number(dbSize);
   }

@@ -6,7 +6,7 @@ import { CertificateAuthority, certificatesMissing } from "../support/certificat
 import { bytes, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { TlsMember } from "../support/tls-member.ts";
-import { goEtcd, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 for (const release of releasesOr("3.7")) {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "quorate doctor and top"), () => {
@@ -14,8 +14,8 @@ for (const release of releasesOr("3.7")) {
     let endpoint: string;
 
     beforeAll(async () => {
-      const { etcd } = theGoEtcd(release);
-      cluster = await TestCluster.found([etcd, etcd, etcd], ["--quota-backend-bytes=16000000"]);
+      const { etcd } = requireGoEtcd(release);
+      cluster = await TestCluster.bootstrap([etcd, etcd, etcd], ["--quota-backend-bytes=16000000"]);
       ({ endpoint } = cluster.members[0]);
     });
 
@@ -62,8 +62,8 @@ for (const release of releasesOr("3.7")) {
       const authority = new CertificateAuthority(folder);
       const own = authority.sign("member", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
       const flags = [`--cert-file=${own.cert}`, `--key-file=${own.key}`];
-      const member = await TlsMember.start({ folder, command: theGoEtcd(release).etcd, flags });
-      onTestFinished(() => member.stop());
+      const member = await TlsMember.start({ folder, command: requireGoEtcd(release).etcd, flags });
+      onTestFinished(() => member.kill());
       const expiring = [{ members: ["default"], evidence: [expect.stringContaining("CN=member")] }];
       const { limitations } = await expectFindings(
         "expiring-certificate",

@@ -4,20 +4,20 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { get, put, withClient } from "../support/client.ts";
-import { Discovered, mayServeDns, namesAt, zoneOfThree } from "../support/discovery.ts";
-import { program, runBeside } from "../support/process.ts";
+import { DiscoveryFixture, mayServeDns, namesAt, zoneOfThree } from "../support/discovery.ts";
+import { program, runAsync } from "../support/process.ts";
 import { V2Service } from "../support/v2-service.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () => {
-  let discovery: Discovered;
+  let discovery: DiscoveryFixture;
   beforeEach(() => {
-    discovery = new Discovered();
+    discovery = new DiscoveryFixture();
   });
   afterEach(() => discovery.close());
 
   async function expectOneCluster(): Promise<void> {
-    for (const member of discovery.members) expect(await member.becomesReady()).toBe(true);
+    for (const member of discovery.members) expect(await member.waitUntilReady()).toBe(true);
     const [first, second, third] = discovery.members.map(({ endpoint }) => endpoint);
     expect(await namesAt(first)).toEqual(["m1", "m2", "m3"]);
     await withClient(second, (client) => put(client, "k", "found"));
@@ -27,7 +27,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
   test.each(["upstream", "quorate"] as const)(
     "a mixed cluster bootstraps through a discovery service run by %s",
     async (kind) => {
-      const { etcd } = theGoEtcd("3.6");
+      const { etcd } = requireGoEtcd("3.6");
       await discovery.openRegistry(kind === "upstream" ? etcd : undefined, "mixed", "3");
       await discovery.register("m1", "mixed");
       await discovery.register("m2", "mixed", etcd);
@@ -48,7 +48,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
   test.skipIf(!mayServeDns())(
     "a mixed cluster bootstraps from SRV records, and either etcdctl discovers it",
     async () => {
-      const { etcd, etcdctl } = theGoEtcd("3.6");
+      const { etcd, etcdctl } = requireGoEtcd("3.6");
       const { ports, zone } = await zoneOfThree();
       await discovery.openDns(zone);
       await discovery.startBySrv("m1", ports[0], { command: etcd });
@@ -56,11 +56,11 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
       await discovery.startBySrv("m3", ports[2]);
       await expectOneCluster();
       for (const tool of [etcdctl, program("etcdctl")]) {
-        const result = await runBeside(discovery.withDns(tool), ["--discovery-srv=quorate.test", "get", "k"]);
+        const result = await runAsync(discovery.withDns(tool), ["--discovery-srv=quorate.test", "get", "k"]);
         expect(result).toMatchObject({ code: 0, stdout: "k\nfound\n" });
       }
       const withoutRecords = async (tool: string): Promise<string | undefined> => {
-        const { code, stderr } = await runBeside(discovery.withDns(tool), ["--discovery-srv=nobody.test", "get", "k"]);
+        const { code, stderr } = await runAsync(discovery.withDns(tool), ["--discovery-srv=nobody.test", "get", "k"]);
         expect(code).not.toBe(0);
         return /^Error: .*$/m.exec(stderr)?.[0];
       };
@@ -69,7 +69,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
   );
 
   test("a mixed cluster bootstraps through a v2 discovery service", async () => {
-    const { etcd } = theGoEtcd("3.6");
+    const { etcd } = requireGoEtcd("3.6");
     const service = await V2Service.start();
     try {
       service.set("/token/_config/size", "3");
@@ -83,7 +83,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
   });
 
   test("quorate logs the same v2 discovery errors as upstream", async () => {
-    const { etcd } = theGoEtcd("3.6");
+    const { etcd } = requireGoEtcd("3.6");
     const service = await V2Service.start();
     try {
       service.set("/full/_config/size", "1");
@@ -97,7 +97,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
         // The outcome depends on the order of events, not on timing. Upstream does not panic here; both exit with 1.
         const folder = `m-${token}-${command === undefined ? "quorate" : "upstream"}`;
         const member = await discovery.registerAtV2(folder, `${service.url}/${token}`, command, ["--name=m"]);
-        expect(await member.ends()).toBe(1);
+        expect(await member.exitWithinTimeout()).toBe(1);
         const lines = member.lines.map((line) => JSON.parse(line) as Record<string, unknown>);
         return lines
           .filter(({ msg }) => /discovery token|duplicated name|has been registered|cURL/.test(String(msg)))

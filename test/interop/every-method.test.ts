@@ -9,7 +9,7 @@ import { GrpcError } from "../../src/grpc/status.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { eventually, type ClusterMember, TestCluster } from "../support/cluster.ts";
 import { call, TypedStream } from "../support/service-member.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const platform = createNodePlatform({ log: createStderrLogger("fatal") });
 const key = Buffer.from("k");
@@ -152,14 +152,14 @@ afterEach(async () => {
 
 /** Starts a quorate cluster in 3.7 mode and an upstream cluster, each of `count` members. */
 async function startClusters(count: number): Promise<TestCluster[]> {
-  const { etcd } = theGoEtcd("3.7");
+  const { etcd } = requireGoEtcd("3.7");
   const flags = (command: string): string[] => [
     "--bcrypt-cost=4",
     ...(command === etcd ? [] : ["--quorate-etcd-version=3.7"]),
   ];
   const both = await Promise.all(
     [undefined, etcd].map((command) =>
-      TestCluster.found(
+      TestCluster.bootstrap(
         Array.from({ length: count }, () => command),
         flags,
       ),
@@ -191,8 +191,8 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "every method"), ()
   });
 
   test("a learner", async () => {
-    const { etcd } = theGoEtcd("3.7");
-    const cluster = await TestCluster.found([etcd], ["--max-learners=2"]);
+    const { etcd } = requireGoEtcd("3.7");
+    const cluster = await TestCluster.bootstrap([etcd], ["--max-learners=2"]);
     openClusters.push(cluster);
     const learners = [
       await cluster.join("quorate", { isLearner: true }),

@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const range = (key: string, more = {}) => ({ requestRange: { key: base64(key), ...more } });
@@ -107,7 +107,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "requests with two 
 
   beforeAll(async () => {
     servers = await Promise.all([
-      ServerProcess.start({ command: theGoEtcd("3.6").etcd, dataDir: join(folder, "upstream"), args }),
+      ServerProcess.start({ command: requireGoEtcd("3.6").etcd, dataDir: join(folder, "upstream"), args }),
       ServerProcess.start({ dataDir: join(folder, "quorate"), args }),
     ]);
     await both(prepare);

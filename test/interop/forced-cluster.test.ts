@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const clients = 20;
 
@@ -86,7 +86,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "--force-new-cluste
     await expectKeys(acknowledged);
     await write("after", 10, acknowledged);
     await running.kill();
-    await start(theGoEtcd("3.6").etcd);
+    await start(requireGoEtcd("3.6").etcd);
     await expectKeys(acknowledged);
   });
 });

@@ -6,14 +6,14 @@ import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { TestCluster } from "../support/cluster.ts";
-import { patienceMs, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { buildGo, buildMs, hasGo } from "./go-build.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const isSkipped = goEtcd("3.6") === undefined || !hasGo;
 const title = titleFor("3.6", `clientv3${hasGo ? "" : " (skipped: Go is not installed)"}`);
 
-describe.skipIf(isSkipped)(title, { timeout: 5 * patienceMs }, () => {
+describe.skipIf(isSkipped)(title, { timeout: 5 * defaultTimeoutMs }, () => {
   let folder = "";
   let client = "";
   const servers: ServerProcess[] = [];
@@ -33,11 +33,11 @@ describe.skipIf(isSkipped)(title, { timeout: 5 * patienceMs }, () => {
 
   /** The program's output in `mode`, against upstream and against quorate. */
   async function runAgainstBoth(mode: string, args: readonly string[]): Promise<string[][]> {
-    const outcomes = [theGoEtcd("3.6").etcd, undefined].map(async (command, index) => {
+    const outcomes = [requireGoEtcd("3.6").etcd, undefined].map(async (command, index) => {
       const dataDir = join(folder, `${mode}-${index}`);
       const server = await ServerProcess.start({ dataDir, args, ...(command === undefined ? {} : { command }) });
       servers.push(server);
-      const { code, stdout, stderr } = await runBeside(client, [mode, server.endpoint]);
+      const { code, stdout, stderr } = await runAsync(client, [mode, server.endpoint]);
       expect([code, stderr]).toEqual([0, ""]);
       return stdout.split("\n");
     });
@@ -57,8 +57,8 @@ describe.skipIf(isSkipped)(title, { timeout: 5 * patienceMs }, () => {
 
   test("a member without a quorum rejects clients that require a leader, and serves the other clients", async () => {
     const printed: string[][] = [];
-    for (const command of [theGoEtcd("3.6").etcd, undefined]) {
-      const started = await TestCluster.found([command, command, command]);
+    for (const command of [requireGoEtcd("3.6").etcd, undefined]) {
+      const started = await TestCluster.bootstrap([command, command, command]);
       cluster = started;
       const [survivor, ...killed] = started.members;
       const child = spawn(client, ["leader", survivor.endpoint], { stdio: ["pipe", "pipe", "inherit"] });

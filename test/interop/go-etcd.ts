@@ -2,7 +2,7 @@
  * Locates the upstream etcd binaries of a release. A suite that needs them is skipped with a message if they are
  * missing.
  */
-import { peer } from "../support/process.ts";
+import { externalProgram } from "../support/process.ts";
 
 export type Release = "3.5" | "3.6" | "3.7";
 
@@ -23,13 +23,13 @@ export interface GoEtcd {
 /** Undefined if one of the binaries is missing. */
 export function goEtcd(release: Release): GoEtcd | undefined {
   const suffix = release.replace(".", "");
-  const [etcd, etcdctl, etcdutl] = ["etcd", "etcdctl", "etcdutl"].map((name) => peer(name + suffix));
+  const [etcd, etcdctl, etcdutl] = ["etcd", "etcdctl", "etcdutl"].map((name) => externalProgram(name + suffix));
   if (etcd === undefined || etcdctl === undefined || etcdutl === undefined) return undefined;
   return { release, etcd, etcdctl, etcdutl };
 }
 
 /** The binaries of a release. @throws if they are missing, in which case the suite should have been skipped. */
-export function theGoEtcd(release: Release): GoEtcd {
+export function requireGoEtcd(release: Release): GoEtcd {
   const found = goEtcd(release);
   if (found === undefined)
     throw new Error(`upstream etcd ${release} is not installed: run node scripts/fetch-peers.mjs`);

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { newerHelp } from "../etcdctl-transcripts/normalize.ts";
-import { program, runToEnd } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { program, runSync } from "../support/process.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "help"), () => {
   test.each(["etcdctl", "etcdutl"] as const)("the help of every %s command matches upstream", (name) => {
@@ -13,9 +13,9 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "help"), () => {
     for (const command of Object.keys(table)) {
       if (command.startsWith("completion ") || command === "options") continue;
       const args = [...command.split(" ").filter((word) => word !== ""), "--help"];
-      const quorate = runToEnd(program(name), args);
+      const quorate = runSync(program(name), args);
       expect({ ...quorate, stdout: quorate.stdout.replace(newerHelp, "") }, command).toEqual(
-        runToEnd(theGoEtcd("3.6")[name], args),
+        runSync(requireGoEtcd("3.6")[name], args),
       );
     }
   });

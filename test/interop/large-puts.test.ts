@@ -3,8 +3,8 @@ import { afterEach, describe, expect, test } from "vitest";
 import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect } from "../support/client.ts";
-import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const valueBytes = 1_400_000;
 const streams = 96;
@@ -30,7 +30,7 @@ async function load(endpoint: string): Promise<Map<string, number>> {
         await clients[stream % connections].call(
           methods.put,
           { key: bytes(`large/${index % 50}`), value },
-          { timeoutMs: patienceMs },
+          { timeoutMs: defaultTimeoutMs },
         );
       } catch (error) {
         const text = messageOf(error);
@@ -43,10 +43,10 @@ async function load(endpoint: string): Promise<Map<string, number>> {
   return errors;
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large writes"), { timeout: 4 * patienceMs }, () => {
+describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large writes"), { timeout: 4 * defaultTimeoutMs }, () => {
   test.each(["upstream", "quorate"] as const)("no write is rejected: %s", async (kind) => {
     folder = temporaryFolder();
-    const command = kind === "upstream" ? { command: theGoEtcd("3.6").etcd } : {};
+    const command = kind === "upstream" ? { command: requireGoEtcd("3.6").etcd } : {};
     server = await ServerProcess.start({ dataDir: folder, args: ["--quota-backend-bytes=8589934592"], ...command });
     const errors = await load(server.endpoint);
     // On a slow disk, writes time out with either server. That is not a rejection.

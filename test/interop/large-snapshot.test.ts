@@ -8,8 +8,8 @@ import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
-import { patient } from "./workload.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { retrying } from "./workload.ts";
 
 const valueBytes = 256 << 10;
 const valueCount = 1_200;
@@ -33,7 +33,7 @@ const flags = (command: string): string[] =>
 
 async function fill({ endpoint }: ClusterMember): Promise<void> {
   await withClient(endpoint, async (client) => {
-    const caller = patient(client);
+    const caller = retrying(client);
     let next = 0;
     const writeNext = async (): Promise<void> => {
       while (next < valueCount) {
@@ -85,7 +85,7 @@ async function promote(learner: ClusterMember): Promise<void> {
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large snapshots"), () => {
   test("memory stays bounded while snapshots of hundreds of megabytes are sent to and received from quorate and upstream", async () => {
-    cluster = await TestCluster.found([undefined], flags);
+    cluster = await TestCluster.bootstrap([undefined], flags);
     const [first] = cluster.members;
     await cluster.step("the first member is filled", () => fill(first), 300_000);
     await cluster.step("quorate to quorate", async () => {
@@ -96,7 +96,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large snapshots"),
     await cluster.step("quorate to upstream", async () => {
       // One learner at a time is allowed.
       await promote(cluster!.members[1]);
-      const [sent] = await receive("quorate-to-upstream", first, theGoEtcd("3.6").etcd);
+      const [sent] = await receive("quorate-to-upstream", first, requireGoEtcd("3.6").etcd);
       expect(sent).toBeLessThan(maxGrowthBytes);
     });
     const third = cluster.members[2];
@@ -106,7 +106,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large snapshots"),
       await cluster!.moveLeader(third);
       // Its Raft log reaches back to when it joined; further writes trigger snapshots that compact the log.
       await withClient(third.endpoint, async (client) => {
-        for (let index = 0; index < 300; index++) await put(patient(client), "small", `${index}`);
+        for (let index = 0; index < 300; index++) await put(retrying(client), "small", `${index}`);
       });
     });
     await cluster.step("upstream to quorate", async () => {

@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const root = { user: "root", password: "root" };
 
@@ -17,7 +17,7 @@ class EtcdctlProcess {
 
   constructor(endpoints: readonly string[], withAuth: boolean, ...args: string[]) {
     const user = withAuth ? ["--user=root:root"] : [];
-    const { etcdctl } = theGoEtcd("3.6");
+    const { etcdctl } = requireGoEtcd("3.6");
     this.#child = spawn(etcdctl, [`--endpoints=${endpoints.join()}`, ...user, ...args], {
       stdio: ["ignore", "pipe", "pipe"],
     });
@@ -37,7 +37,7 @@ class EtcdctlProcess {
 
 /** @returns the state of each etcdctl process after the leader has stopped. */
 async function observe(withAuth: boolean): Promise<Record<string, string>> {
-  const cluster = await TestCluster.found([undefined, undefined, undefined]);
+  const cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
   const tools: Record<string, EtcdctlProcess> = {};
   try {
     const leader = await cluster.leader();

@@ -7,9 +7,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { freePorts, peer, program, runBeside } from "../support/process.ts";
+import { freePorts, externalProgram, program, runAsync } from "../support/process.ts";
 
-const haproxy = peer("haproxy");
+const haproxy = externalProgram("haproxy");
 const skipped = haproxy === undefined ? " (skipped: node scripts/fetch-peers.mjs haproxy installs it)" : "";
 
 const children: ChildProcess[] = [];
@@ -68,10 +68,10 @@ function watchThrough(endpoint: string, key: string): string[] {
 
 describe.skipIf(haproxy === undefined)(`behind a load balancer${skipped}`, () => {
   test("etcdctl works and a watch receives every event once and in order while each member is killed in turn", async () => {
-    cluster = await TestCluster.found([undefined, undefined, undefined]);
+    cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
     const { members, folder } = cluster;
     const endpoint = await startBalancer(members, folder);
-    const etcdctl = (...args: string[]) => runBeside(program("etcdctl"), [`--endpoints=${endpoint}`, ...args]);
+    const etcdctl = (...args: string[]) => runAsync(program("etcdctl"), [`--endpoints=${endpoint}`, ...args]);
     const put = (value: string): Promise<void> =>
       eventually(`${value} is written`, async () => {
         // A failed put may have been applied, so write only if the value is absent.

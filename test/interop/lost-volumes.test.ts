@@ -7,9 +7,9 @@ import { CertificateAuthority } from "../support/certificates.ts";
 import { bytes, get, put, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
 import { isolation } from "../support/lost-volumes.ts";
-import { freePorts, program, removeFolder, runBeside, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, runAsync, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
-import { goEtcd, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const all = [0, 1, 2];
 let folder: string;
@@ -61,7 +61,7 @@ async function start(...indexes: number[]): Promise<void> {
 }
 
 async function stop(...indexes: number[]): Promise<void> {
-  await Promise.all(indexes.map(async (index) => await members[index]?.stop()));
+  await Promise.all(indexes.map(async (index) => await members[index]?.kill()));
 }
 
 async function wipe(...indexes: number[]): Promise<void> {
@@ -103,14 +103,14 @@ function expectAlarm(): Promise<void> {
 test("doctor explains the alarm of a second cluster, and its remedy recovers the survivor's data", async () => {
   commands = all.map(() => program("etcd"));
   await bootstrapTwice(3, 3);
-  expect(await (await launch(2)).says(isolation)).toBe(true);
+  expect(await (await launch(2)).waitForLine(isolation)).toBe(true);
   await expectAlarm();
   await expectFindings("alarm", [{ commands: ["quorate recover --from DATA_DIR"] }], endpoint(0));
   const { clusterId = "" } = await doctor(endpoint(0));
   await stop(...all);
   const to = join(folder, "recovered");
   const args = ["recover", `--from=${dataDir(2)}`, `--to=${to}`, `--yes=${clusterId}`];
-  expect(await runBeside(program("quorate"), args)).toMatchObject({ code: 0 });
+  expect(await runAsync(program("quorate"), args)).toMatchObject({ code: 0 });
   await Promise.all(all.map(async (index) => (await launch(index, `--data-dir=${join(to, `m${index}`)}`)).ready()));
   for (const index of all) expect(await read(index)).toBe("first");
 });
@@ -119,7 +119,7 @@ for (const release of releasesOr("3.6")) {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "lost volumes"), () => {
     /** @param layout - `q` for quorate and `u` for upstream, per member. */
     function use(layout: string): void {
-      commands = all.map((index) => (layout[index] === "q" ? program("etcd") : theGoEtcd(release).etcd));
+      commands = all.map((index) => (layout[index] === "q" ? program("etcd") : requireGoEtcd(release).etcd));
     }
 
     test("a member that lost its data exits until it is replaced, whether its upstream peers start before or after it", async () => {
@@ -127,8 +127,8 @@ for (const release of releasesOr("3.6")) {
       await start(...all);
       await write("first", 1, all);
       const expectRejected = async (member: TlsMember): Promise<void> => {
-        expect(await member.says(`quorate member replace m2 --with m2=${peerUrl(2)}`)).toBe(true);
-        expect(await member.says("ready to serve client requests")).toBe(false);
+        expect(await member.waitForLine(`quorate member replace m2 --with m2=${peerUrl(2)}`)).toBe(true);
+        expect(await member.waitForLine("ready to serve client requests")).toBe(false);
         expect(member.log()).toContain("has already been bootstrapped");
         await wipe(2);
       };
@@ -136,11 +136,11 @@ for (const release of releasesOr("3.6")) {
       await expectRejected(await launch(2, "--initial-cluster-state=existing"));
       await stop(0, 1);
       const early = await launch(2);
-      await early.says("now serving peer/client/metrics");
+      await early.waitForLine("now serving peer/client/metrics");
       await start(0, 1);
       await expectRejected(early);
       const args = ["member", "replace", "m2", `--with=m2=${peerUrl(2)}`, `--endpoints=${endpoint(0)}`];
-      const replacing = runBeside(program("quorate"), args);
+      const replacing = runAsync(program("quorate"), args);
       await eventually("the learner is added", async () => {
         const list = await withClient(endpoint(0), (client) => client.call(methods.memberList, {}));
         expect(list.members.filter(({ isLearner }) => isLearner)).toHaveLength(1);
@@ -174,10 +174,10 @@ for (const release of releasesOr("3.6")) {
     test("doctor is silent on upstream members under load, and reports those restored from different snapshots", async () => {
       use("uuu");
       await start(...all);
-      const { etcdctl, etcdutl } = theGoEtcd(release);
+      const { etcdctl, etcdutl } = requireGoEtcd(release);
       const load = { isRunning: true };
       const save = (name: string) =>
-        runBeside(etcdctl, [`--endpoints=${endpoint(0)}`, "snapshot", "save", join(folder, name)]);
+        runAsync(etcdctl, [`--endpoints=${endpoint(0)}`, "snapshot", "save", join(folder, name)]);
       await save("old.db");
       const writing = withClient(endpoint(0), async (client) => {
         for (let count = 1; load.isRunning; count++) {
@@ -196,7 +196,7 @@ for (const release of releasesOr("3.6")) {
           join(folder, index === 2 ? "old.db" : "new.db"),
           `--initial-advertise-peer-urls=${peerUrl(index)}`,
         ];
-        expect(await runBeside(etcdutl, ["snapshot", "restore", ...args, ...flags])).toMatchObject({ code: 0 });
+        expect(await runAsync(etcdutl, ["snapshot", "restore", ...args, ...flags])).toMatchObject({ code: 0 });
       }
       await start(...all);
       const evidence = [expect.stringContaining("m2 is at revision 1 after a linearizable read")];

@@ -9,15 +9,15 @@ import { createNodePlatform, createStderrLogger } from "../../src/platform/node/
 import { put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { flipBit } from "../support/flip-bit.ts";
-import { freePorts, program, runBeside, ServerProcess } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { freePorts, program, runAsync, ServerProcess } from "../support/process.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 describe.skipIf(goEtcd("3.6") === undefined)(
   titleFor("3.6", "member replacement and repair in a mixed cluster"),
   () => {
     test("an upstream member is replaced, and the quorate member copies its database from a peer", async () => {
-      const upstream = theGoEtcd("3.6").etcd;
-      const cluster = await TestCluster.found([upstream, upstream, undefined]);
+      const upstream = requireGoEtcd("3.6").etcd;
+      const cluster = await TestCluster.bootstrap([upstream, upstream, undefined]);
       const [dead, other, quorateMember] = cluster.members;
       let replacement: ServerProcess | undefined;
       try {
@@ -31,13 +31,13 @@ describe.skipIf(goEtcd("3.6") === undefined)(
         const peerUrl = `http://127.0.0.1:${peerPort}`;
         const endpoint = `http://127.0.0.1:${clientPort}`;
         const command = ["member", "replace", dead.name, "--with", `m4=${peerUrl}`, `--endpoints=${other.endpoint}`];
-        const replaced = runBeside(program("quorate"), command);
+        const replaced = runAsync(program("quorate"), command);
         await cluster.step("m4 joins", async () => {
           const flags = [`--join=${other.peerUrl}`, "--name=m4", `--data-dir=${join(cluster.folder, "m4")}`];
           flags.push(`--listen-client-urls=${endpoint}`, `--advertise-client-urls=${endpoint}`);
           await eventually("m4 is allowed to join", async () => {
             replacement = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port: clientPort, peerUrl });
-            if (!(await replacement.becomesReady())) throw new Error(replacement.lines.at(-1));
+            if (!(await replacement.waitUntilReady())) throw new Error(replacement.lines.at(-1));
           });
           expect(await replaced).toMatchObject({
             code: 0,

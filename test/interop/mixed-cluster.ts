@@ -7,12 +7,13 @@ import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { Writer } from "../support/writer.ts";
-import { goEtcd, type Release, theGoEtcd } from "./go-etcd.ts";
+import { goEtcd, type Release, requireGoEtcd } from "./go-etcd.ts";
 
 /** The implementation that a member runs: quorate or an upstream release. */
 export type Kind = "quorate" | Release;
 
-export const commandOf = (kind: Kind): string | undefined => (kind === "quorate" ? undefined : theGoEtcd(kind).etcd);
+export const commandOf = (kind: Kind): string | undefined =>
+  kind === "quorate" ? undefined : requireGoEtcd(kind).etcd;
 
 /** The three-member clusters that contain both implementations. */
 export const mixes = (release: Release): readonly (readonly Kind[])[] => [
@@ -61,7 +62,7 @@ export class MixedCluster {
         all.push(`--${is35 ? "experimental-" : ""}snapshot-catchup-entries=${catchUpEntries}`);
       return all;
     };
-    return new MixedCluster(await TestCluster.found(kinds.map(commandOf), flagsFor));
+    return new MixedCluster(await TestCluster.bootstrap(kinds.map(commandOf), flagsFor));
   }
 
   get members(): readonly ClusterMember[] {
@@ -78,7 +79,7 @@ export class MixedCluster {
     await this.cluster.step(title, async () => {
       await action();
       await eventually("all members have equal data", () => this.expectEqual());
-      await this.#writer?.goesOn();
+      await this.#writer?.waitForProgress();
     });
   }
 
@@ -99,7 +100,7 @@ export class MixedCluster {
   async finish(): Promise<void> {
     await this.cluster.step("every acknowledged write is present", async () => {
       await this.#writer?.stop();
-      for (const member of this.members) await this.#writer?.expectAllThere(member);
+      for (const member of this.members) await this.#writer?.expectNoLostWrites(member);
       await this.expectEqual();
     });
     await this.cluster.step("no member reports inconsistent data", async () => {

@@ -8,7 +8,7 @@ import { withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
 import { goEtcd, releasesOr, titleFor } from "./go-etcd.ts";
 import { MixedCluster, mixes, versionsOf } from "./mixed-cluster.ts";
-import { mixedLoad, patient } from "./workload.ts";
+import { mixedLoad, retrying } from "./workload.ts";
 
 let mixed: MixedCluster | undefined;
 afterEach(async () => {
@@ -27,7 +27,7 @@ describe.each(releasesOr("3.7"))("%s", (release) => {
           await mixed.step(`${leader.name} leads`, () => mixed!.cluster.moveLeader(leader));
           for (const via of mixed.members) {
             await mixed.step(`writes of all kinds through ${via.name} while ${leader.name} leads`, () =>
-              withClient(via.endpoint, (client) => mixedLoad(patient(client), seed++)),
+              withClient(via.endpoint, (client) => mixedLoad(retrying(client), seed++)),
             );
           }
         }

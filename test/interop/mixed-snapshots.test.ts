@@ -8,7 +8,7 @@ import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually } from "../support/cluster.ts";
 import { goEtcd, releasesOr, titleFor } from "./go-etcd.ts";
 import { commandOf, MixedCluster, mixes } from "./mixed-cluster.ts";
-import { patient } from "./workload.ts";
+import { retrying } from "./workload.ts";
 
 let mixed: MixedCluster | undefined;
 afterEach(async () => {
@@ -24,7 +24,7 @@ const options = { flags: ["--snapshot-count=100"], catchUpEntries: 50 };
 
 async function fill({ endpoint }: ClusterMember): Promise<void> {
   await withClient(endpoint, async (client) => {
-    const caller = patient(client);
+    const caller = retrying(client);
     const values = Array.from({ length: valueCount }, (_, index) => index);
     const writeNext = async (): Promise<void> => {
       for (let index = values.pop(); index !== undefined; index = values.pop()) {

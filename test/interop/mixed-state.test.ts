@@ -8,7 +8,7 @@ import { get, put, withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
 import { goEtcd, releases, titleFor } from "./go-etcd.ts";
 import { MixedCluster, mixes } from "./mixed-cluster.ts";
-import { patient } from "./workload.ts";
+import { retrying } from "./workload.ts";
 
 let mixed: MixedCluster | undefined;
 afterEach(async () => {
@@ -39,7 +39,7 @@ describe.each(releases)("%s", (release) => {
         await mixed.step(`${leader.name} leads`, () => cluster.moveLeader(leader));
         await mixed.step("leases are granted and expire on all members", async () => {
           await withClient(via.endpoint, async (client) => {
-            const caller = patient(client);
+            const caller = retrying(client);
             await caller.call(methods.leaseGrant, { ID: long, TTL: 3_600n });
             await caller.call(methods.leaseGrant, { ID: short, TTL: 2n });
             await put(caller, `long/${position}`, "v", long);
@@ -63,7 +63,7 @@ describe.each(releases)("%s", (release) => {
           }
         });
         await mixed.step("revoking the lease through another member deletes its keys", async () => {
-          await withClient(other.endpoint, (client) => patient(client).call(methods.leaseRevoke, { ID: long }));
+          await withClient(other.endpoint, (client) => retrying(client).call(methods.leaseRevoke, { ID: long }));
           for (const { endpoint } of members) {
             expect(await withClient(endpoint, (client) => get(client, `long/${position}`))).toBeUndefined();
           }
@@ -98,7 +98,7 @@ describe.each(releases)("%s", (release) => {
           await withClient(other.endpoint, (client) =>
             client.call(methods.alarm, { ...alarm, action: AlarmAction.DEACTIVATE }),
           );
-          for (const { endpoint } of members) await withClient(endpoint, (client) => put(patient(client), "k", "v"));
+          for (const { endpoint } of members) await withClient(endpoint, (client) => put(retrying(client), "k", "v"));
         });
       }
       await mixed.finish();

@@ -6,7 +6,7 @@ import { withClient } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { testPlatform } from "../support/member.ts";
 import { overwrite } from "../support/overwritten-log.ts";
-import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
 import { manyPuts } from "./workload.ts";
 
 let cluster: TestCluster | undefined;
@@ -18,8 +18,8 @@ afterEach(async () => {
 
 describe.each(releases)("%s", (release) => {
   test.skipIf(goEtcd(release) === undefined)(titleFor(release, "starts on a repaired WAL"), async () => {
-    const { etcd } = theGoEtcd(release);
-    cluster = await TestCluster.found([etcd, etcd, undefined]);
+    const { etcd } = requireGoEtcd(release);
+    cluster = await TestCluster.bootstrap([etcd, etcd, undefined]);
     const [first, , member] = cluster.members;
     const { memberId } = await member.status();
     await withClient(first.endpoint, (client) => manyPuts(client, 100));

@@ -9,9 +9,9 @@ import { methods } from "../../src/client/methods.ts";
 import { MessageType } from "../../src/wire/raft/types.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
-import { freePorts, patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
-import { patient } from "./workload.ts";
+import { freePorts, defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { retrying } from "./workload.ts";
 
 /** The bytes of one connection, in each direction. */
 interface Recording {
@@ -79,24 +79,24 @@ async function record(command: string | undefined, flags: readonly string[] = []
       ServerProcess.launch({
         dataDir: join(folder, `m${index}`),
         ports: { client: clients[index], peer: peers[index] },
-        founding: [`--initial-cluster=${initialCluster}`],
+        bootstrapFlags: [`--initial-cluster=${initialCluster}`],
         args: [`--name=m${index}`, `--initial-advertise-peer-urls=http://127.0.0.1:${advertised[index]}`, ...flags],
         ...(command === undefined ? {} : { command }),
       }),
     ),
   );
-  for (const member of members) expect(await member.becomesReady()).toBe(true);
+  for (const member of members) expect(await member.waitUntilReady()).toBe(true);
   for (const { endpoint } of members) {
     await withClient(endpoint, async (client) => {
-      for (let index = 0; index < 3; index++) await put(patient(client), "k", `${index}`);
-      const { ID } = await patient(client).call(methods.leaseGrant, { TTL: 100n });
+      for (let index = 0; index < 3; index++) await put(retrying(client), "k", `${index}`);
+      const { ID } = await retrying(client).call(methods.leaseGrant, { TTL: 100n });
       for (const other of members)
-        await withClient(other.endpoint, (via) => patient(via).call(methods.leaseTimeToLive, { ID }));
+        await withClient(other.endpoint, (via) => retrying(via).call(methods.leaseTimeToLive, { ID }));
     });
   }
   const completeTraffic = async (): Promise<Traffic> => {
     // Messages sent before their stream was open went through the pipeline, so write again.
-    for (const { endpoint } of members) await withClient(endpoint, (client) => put(patient(client), "k", "again"));
+    for (const { endpoint } of members) await withClient(endpoint, (client) => put(retrying(client), "k", "again"));
     const traffic = summary(recordings);
     expect(Object.keys(traffic.headers)).toEqual(expect.arrayContaining([...streams, ...probePaths]));
     expect(Object.keys(traffic.messages)).toEqual(expect.arrayContaining(requiredTypes));
@@ -236,9 +236,9 @@ const fieldNumbers = (shape: string): string[] =>
 
 describe.each(["3.6", "3.7"] as const)("%s", (release) => {
   const title = titleFor(release, "peer traffic");
-  describe.skipIf(goEtcd(release) === undefined)(title, { timeout: 6 * patienceMs }, () => {
+  describe.skipIf(goEtcd(release) === undefined)(title, { timeout: 6 * defaultTimeoutMs }, () => {
     test("quorate sends the same headers and message fields as upstream", async () => {
-      const expected = await record(theGoEtcd(release).etcd);
+      const expected = await record(requireGoEtcd(release).etcd);
       await Promise.all(members.map((member) => member.kill()));
       removeFolder(folder);
       const actual = await record(undefined, [`--quorate-etcd-version=${release}`]);

@@ -7,11 +7,11 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, patienceMs, peer } from "../support/process.ts";
-import { readMetrics, type ReadMetric, usedCluster } from "../support/mixin.ts";
+import { freePorts, defaultTimeoutMs, externalProgram } from "../support/process.ts";
+import { readMetrics, type ReadMetric, exercisedCluster } from "../support/mixin.ts";
 
 const inPath = spawnSync("prometheus", ["--version"]).error === undefined;
-const prometheus = peer("prometheus") ?? (inPath ? "prometheus" : "");
+const prometheus = externalProgram("prometheus") ?? (inPath ? "prometheus" : "");
 
 /** Queries a metric as the alerts and panels do: the rate of a counter, a quantile of a histogram, or a plain gauge. */
 function expressionOf(name: string, { type, labels }: ReadMetric): string {
@@ -30,9 +30,9 @@ interface QueryResponse {
 
 test.skipIf(prometheus === "")(
   "Prometheus has values for every metric of etcd's alerts and dashboard",
-  { timeout: 5 * patienceMs },
+  { timeout: 5 * defaultTimeoutMs },
   async () => {
-    const cluster = await usedCluster();
+    const cluster = await exercisedCluster();
     const [port] = await freePorts(1);
     const config = join(cluster.folder, "prometheus.yml");
     const targets = cluster.members.map(({ endpoint }) => endpoint.replace("http://", ""));
@@ -56,7 +56,7 @@ test.skipIf(prometheus === "")(
           const result = await query(expression);
           return result.length > 0 && result;
         },
-        { limitMs: 2 * patienceMs, pauseMs: 100 },
+        { limitMs: 2 * defaultTimeoutMs, pauseMs: 100 },
       );
     const expectCount = (expression: string, count: number): Promise<void> =>
       eventually(`${expression} has ${count} series`, async () => expect(await query(expression)).toHaveLength(count));

@@ -10,10 +10,10 @@ import { ClientError } from "../../src/client/client-error.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { RangeRequest, RangeResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, connect, put } from "../support/client.ts";
-import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 const all = { key: bytes("k"), rangeEnd: bytes("l") };
 const keyCount = 100;
 /** The compact revision. */
@@ -86,7 +86,7 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "RangeStream"), () 
   const clients: Client[] = [];
 
   beforeAll(async () => {
-    for (const [name, command] of Object.entries({ quorate: undefined, upstream: theGoEtcd("3.7").etcd })) {
+    for (const [name, command] of Object.entries({ quorate: undefined, upstream: requireGoEtcd("3.7").etcd })) {
       const server = await ServerProcess.start({
         dataDir: join(folder, name),
         ...(command === undefined ? {} : { command }),

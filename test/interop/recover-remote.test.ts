@@ -6,13 +6,13 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { program, removeFolder, runToEnd, type ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runSync, type ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
 import { goEtcd } from "./go-etcd.ts";
-import { type SshServer, startSshServer, withoutSsh } from "./ssh-server.ts";
-import { type Report, startPrinted, wreck } from "./wrecked-cluster.ts";
+import { type SshServer, startSshServer, sshMissing } from "./ssh-server.ts";
+import { type Report, startPrinted, killUnderLoad } from "./wrecked-cluster.ts";
 
-const missing = withoutSsh();
+const missing = sshMissing();
 let folder: string;
 let servers: ServerProcess[];
 let ssh: SshServer;
@@ -35,7 +35,9 @@ describe.skipIf(missing !== undefined)(
     test("are fetched over SSH, and the new members are copied back to the old locations", async () => {
       const walDirOf = (name: string): string => join(folder, `log of ${name}`);
       const commands = [program("etcd"), goEtcd("3.6")?.etcd ?? program("etcd"), program("etcd")];
-      const acknowledged = await wreck({ folder, servers }, commands, (name) => [`--wal-dir=${walDirOf(name)}`]);
+      const acknowledged = await killUnderLoad({ folder, servers }, commands, (name) => [
+        `--wal-dir=${walDirOf(name)}`,
+      ]);
       for (const name of ["m2", "m3"])
         for (const path of [join(folder, name), walDirOf(name)]) spawnSync("chown", ["-R", `${ssh.uid}`, path]);
       // Only the WAL of m1 and the database of m2 remain.
@@ -47,7 +49,7 @@ describe.skipIf(missing !== undefined)(
         const from = [join(folder, "m1"), `node2:${join(folder, "m2")}`].flatMap((path) => ["--from", path]);
         const walFlags = ["m1", "m2"].flatMap((name) => ["--wal-dir", walDirOf(name)]);
         const all = ["recover", "-w", "json", ...from, ...walFlags, "--ssh", ssh.command, ...args];
-        const { code, stdout, stderr } = runToEnd(program("quorate"), all);
+        const { code, stdout, stderr } = runSync(program("quorate"), all);
         expect(code, stderr).toBe(0);
         return JSON.parse(stdout) as Report;
       };
@@ -57,10 +59,10 @@ describe.skipIf(missing !== undefined)(
       expect(newMembers.map(({ copy }) => copy === undefined)).toEqual([true, false, false]);
 
       expect(newMembers[1].copy).toContain(`node2:${join(folder, "m2")}`);
-      const sent = runToEnd("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithQuorate() } });
+      const sent = runSync("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithQuorate() } });
       expect(sent.code, sent.stderr).toBe(0);
       expect(readdirSync(join(folder, "m2"))).toEqual(["member", expect.stringMatching(/^member.before-/)]);
-      const repeated = runToEnd("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithQuorate() } });
+      const repeated = runSync("sh", ["-c", newMembers[1].copy!], { env: { PATH: pathWithQuorate() } });
       expect([repeated.code, repeated.stderr]).toEqual([
         1,
         expect.stringContaining("has already received its new member"),
@@ -70,7 +72,7 @@ describe.skipIf(missing !== undefined)(
       const started = newMembers.map(({ start }, at) =>
         startPrinted({ folder, servers }, { start, dataDir: dataDirs[at] }, commands[at]),
       );
-      for (const server of started) expect(await server.becomesReady(), server.lines.join("\n")).toBe(true);
+      for (const server of started) expect(await server.waitUntilReady(), server.lines.join("\n")).toBe(true);
       const contents = await Promise.all(started.map(({ endpoint }) => readContents(endpoint)));
       expect(contents[1]).toEqual(contents[0]);
       expect(contents[2]).toEqual(contents[0]);

@@ -6,10 +6,10 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { program, removeFolder, runToEnd, type ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runSync, type ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, type Release, releasesOr, theGoEtcd, titleFor } from "./go-etcd.ts";
-import { type Report, startPrinted, wreck } from "./wrecked-cluster.ts";
+import { goEtcd, type Release, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { type Report, startPrinted, killUnderLoad } from "./wrecked-cluster.ts";
 
 let folder: string;
 let servers: ServerProcess[];
@@ -25,7 +25,7 @@ afterEach(async () => {
 });
 
 function recover(...args: string[]): Report {
-  const { code, stdout, stderr } = runToEnd(program("quorate"), ["recover", "-w", "json", ...args]);
+  const { code, stdout, stderr } = runSync(program("quorate"), ["recover", "-w", "json", ...args]);
   expect(code, stderr).toBe(0);
   return JSON.parse(stdout) as Report;
 }
@@ -33,8 +33,8 @@ function recover(...args: string[]): Report {
 describe.each(releasesOr("3.6"))("%s", (release: Release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "a recovered cluster"), () => {
     test("is built from one of three disks, and its upstream and quorate members have the same contents", async () => {
-      const { etcd: upstream } = theGoEtcd(release);
-      const acknowledged = await wreck({ folder, servers }, [upstream, program("etcd"), upstream]);
+      const { etcd: upstream } = requireGoEtcd(release);
+      const acknowledged = await killUnderLoad({ folder, servers }, [upstream, program("etcd"), upstream]);
       for (const lost of ["m2", "m3"]) rmSync(join(folder, lost), { recursive: true });
       const from = ["--from", join(folder, "m1")];
       const { clusterId } = recover(...from);
@@ -43,7 +43,7 @@ describe.each(releasesOr("3.6"))("%s", (release: Release) => {
       const started = newMembers.map((member, at) =>
         startPrinted({ folder, servers }, member, at === 2 ? program("etcd") : upstream),
       );
-      for (const server of started) expect(await server.becomesReady(), server.lines.join("\n")).toBe(true);
+      for (const server of started) expect(await server.waitUntilReady(), server.lines.join("\n")).toBe(true);
       const contents = await Promise.all(started.map(({ endpoint }) => readContents(endpoint)));
       expect(contents[1]).toEqual(contents[0]);
       expect(contents[2]).toEqual(contents[0]);

@@ -14,7 +14,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "the leader of two 
     ["3.6", "quorate"],
     ["quorate", "3.6"],
   ] as const)("%s serves no stale read after %s has acknowledged a write", async (...kinds) => {
-    const cluster = await TestCluster.found(kinds.map(commandOf), ["--strict-reconfig-check=false"]);
+    const cluster = await TestCluster.bootstrap(kinds.map(commandOf), ["--strict-reconfig-check=false"]);
     const [leader] = cluster.members;
     const [removed, last] = cluster.members.map(({ endpoint }) => connect([endpoint]));
     onTestFinished(async () => {

@@ -7,17 +7,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { fixtureText } from "../support/fixture.ts";
-import {
-  freePorts,
-  program,
-  removeFolder,
-  root,
-  runToEnd,
-  ServerProcess,
-  temporaryFolder,
-} from "../support/process.ts";
+import { freePorts, program, removeFolder, root, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 interface MemberState {
   readonly revision: number;
@@ -52,7 +44,7 @@ function recordedState(name: string, variant: string): MemberState {
 }
 
 function restore(...args: string[]): void {
-  const { code, stderr } = runToEnd(program("etcdutl"), ["snapshot", "restore", ...args]);
+  const { code, stderr } = runSync(program("etcdutl"), ["snapshot", "restore", ...args]);
   expect(code, stderr).toBe(0);
 }
 
@@ -76,7 +68,7 @@ describe.each(releases)("%s", (release) => {
     ] as const)("%s, %s: upstream etcd and then quorate serve the restored data", async (name, variant, flags) => {
       const dataDir = join(folder, "data");
       restore(unpack(name), `--data-dir=${dataDir}`, ...flags);
-      for (const command of [theGoEtcd(release).etcd, program("etcd")]) {
+      for (const command of [requireGoEtcd(release).etcd, program("etcd")]) {
         const server = await ServerProcess.start({ command, dataDir });
         servers.push(server);
         await expectState(server.endpoint, recordedState(name, variant));
@@ -88,7 +80,7 @@ describe.each(releases)("%s", (release) => {
       const file = unpack("with-members");
       const ports = await freePorts(6);
       const peers = [1, 2, 3].map((number) => `m${number}=http://127.0.0.1:${ports[number + 2]}`);
-      const { etcd } = theGoEtcd(release);
+      const { etcd } = requireGoEtcd(release);
       for (const [index, command] of [etcd, program("etcd"), etcd].entries()) {
         const dataDir = join(folder, `m${index + 1}`);
         const [name, url] = peers[index].split("=");
@@ -102,7 +94,7 @@ describe.each(releases)("%s", (release) => {
         const member = { client: ports[index], peer: ports[index + 3] };
         servers.push(await ServerProcess.launch({ command, dataDir, args: [`--name=${name}`], ports: member }));
       }
-      for (const server of servers) expect(await server.becomesReady(), server.lines.join("\n")).toBe(true);
+      for (const server of servers) expect(await server.waitUntilReady(), server.lines.join("\n")).toBe(true);
       for (const { endpoint } of servers) await expectState(endpoint, recordedState("with-members", "three"));
     });
   });

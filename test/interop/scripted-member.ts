@@ -129,7 +129,7 @@ export class ScriptedMember {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#platform.clock.nextTurn(() => {
+    this.#platform.clock.nextIteration(() => {
       this.#isScheduled = false;
       while (this.node.hasReady()) this.#processReady();
     });

@@ -7,17 +7,17 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import {
-  type Finished,
-  patienceMs,
+  type RunResult,
+  defaultTimeoutMs,
   program,
   removeFolder,
-  runToEnd,
+  runSync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
 import { spawn } from "node:child_process";
 import { newerHelp } from "../etcdctl-transcripts/normalize.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const formats = ["simple", "json", "fields", "table", "protobuf", "unknown"];
 
@@ -268,7 +268,7 @@ const serverFlags = { "3.6": [], "3.7": ["--quorate-etcd-version=3.7"] };
 
 describe.each(["3.6", "3.7"] as const)("%s", (release) => {
   const suite = titleFor(release, "etcdctl compared with quorate's");
-  describe.skipIf(goEtcd(release) === undefined)(suite, { timeout: 4 * patienceMs }, () => compareWith(release));
+  describe.skipIf(goEtcd(release) === undefined)(suite, { timeout: 4 * defaultTimeoutMs }, () => compareWith(release));
 });
 
 function compareWith(release: "3.6" | "3.7"): void {
@@ -281,7 +281,7 @@ function compareWith(release: "3.6" | "3.7"): void {
     mkdirSync(join(folder, "files"));
     member = await ServerProcess.start({ dataDir: join(folder, "data"), args: serverFlags[release] });
     const etcdctl = (...args: string[]): string => {
-      const { code, stdout, stderr } = runToEnd(program("etcdctl"), [`--endpoints=${member.endpoint}`, ...args]);
+      const { code, stdout, stderr } = runSync(program("etcdctl"), [`--endpoints=${member.endpoint}`, ...args]);
       expect(code, stderr).toBe(0);
       return stdout;
     };
@@ -320,7 +320,7 @@ function compareWith(release: "3.6" | "3.7"): void {
     const differing: unknown[] = [];
     const work = async (): Promise<void> => {
       for (let next = remaining.shift(); next !== undefined; next = remaining.shift()) {
-        const upstream = await printedBy(theGoEtcd(release).etcdctl, next);
+        const upstream = await printedBy(requireGoEtcd(release).etcdctl, next);
         const quorate = await printedBy(program("etcdctl"), next);
         if (JSON.stringify(quorate) !== JSON.stringify(upstream)) differing.push({ ...next, upstream, quorate });
       }
@@ -329,11 +329,11 @@ function compareWith(release: "3.6" | "3.7"): void {
     expect(differing).toEqual([]);
   }
 
-  async function printedBy(command: string, { args, env = {}, input = "" }: Comparison): Promise<Finished> {
+  async function printedBy(command: string, { args, env = {}, input = "" }: Comparison): Promise<RunResult> {
     const child = spawn(command, [`--endpoints=${member.endpoint}`, ...args], {
       env: { PATH: process.env["PATH"] ?? "", ...env },
       cwd: join(folder, "files"),
-      timeout: patienceMs,
+      timeout: defaultTimeoutMs,
     });
     const [stdout, stderr]: Buffer[][] = [[], []];
     child.stdout.on("data", (chunk: Buffer) => stdout.push(chunk));

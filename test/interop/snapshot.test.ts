@@ -1,9 +1,9 @@
 /** Upstream etcdutl accepts and restores a snapshot that either etcdctl saved from quorate, and computes the same hash. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { withClient } from "../support/client.ts";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
 import { mixedLoad } from "./workload.ts";
 
 let folder: string;
@@ -26,7 +26,7 @@ interface Status {
 }
 
 function statusOf(etcdutl: string, file: string): Status {
-  const { code, stdout, stderr } = runToEnd(etcdutl, ["snapshot", "status", file, "-w", "json"]);
+  const { code, stdout, stderr } = runSync(etcdutl, ["snapshot", "status", file, "-w", "json"]);
   expect(code, stderr).toBe(0);
   return JSON.parse(stdout) as Status;
 }
@@ -34,12 +34,12 @@ function statusOf(etcdutl: string, file: string): Status {
 describe.each(releases)("%s", (release) => {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "snapshots of a quorate member"), () => {
     test.each(["upstream etcdctl", "quorate's etcdctl"])("saved by %s", async (tool) => {
-      const upstream = theGoEtcd(release);
+      const upstream = requireGoEtcd(release);
       await withClient(server.endpoint, (client) => mixedLoad(client, 1));
       const before = await readContents(server.endpoint);
       const file = `${folder}/snapshot.db`;
       const etcdctl = tool === "upstream etcdctl" ? upstream.etcdctl : program("etcdctl");
-      const saved = runToEnd(etcdctl, [`--endpoints=${server.endpoint}`, "snapshot", "save", file]);
+      const saved = runSync(etcdctl, [`--endpoints=${server.endpoint}`, "snapshot", "save", file]);
       expect(saved.code, saved.stderr).toBe(0);
 
       const status = statusOf(upstream.etcdutl, file);
@@ -52,7 +52,7 @@ describe.each(releases)("%s", (release) => {
       // In 3.5, `totalKey` counts revisions.
       if (release === "3.6") expect(quorateStatus.totalKey).toBe(status.totalKey);
 
-      const restored = runToEnd(upstream.etcdutl, ["snapshot", "restore", file, `--data-dir=${folder}/restored`]);
+      const restored = runSync(upstream.etcdutl, ["snapshot", "restore", file, `--data-dir=${folder}/restored`]);
       expect(restored.code, restored.stderr).toBe(0);
       for (const command of [upstream.etcd, program("etcd")]) {
         await server.stop();

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { put, withClient } from "../support/client.ts";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, releases, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 for (const release of releases) {
   describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "quorate space"), () => {
@@ -12,7 +12,7 @@ for (const release of releases) {
 
     beforeAll(async () => {
       folder = temporaryFolder();
-      server = await ServerProcess.start({ command: theGoEtcd(release).etcd, dataDir: join(folder, "data") });
+      server = await ServerProcess.start({ command: requireGoEtcd(release).etcd, dataDir: join(folder, "data") });
     });
 
     afterAll(async () => {
@@ -21,7 +21,7 @@ for (const release of releases) {
     });
 
     const space = (...args: string[]) =>
-      runToEnd(program("quorate"), ["space", ...args], { env: { ETCDCTL_ENDPOINTS: server.endpoint } });
+      runSync(program("quorate"), ["space", ...args], { env: { ETCDCTL_ENDPOINTS: server.endpoint } });
 
     test("reports an empty member, and then keys by prefix, without a warning", async () => {
       expect(space()).toMatchObject({

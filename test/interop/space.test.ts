@@ -2,28 +2,28 @@
 import { describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { AlarmRequest_AlarmAction as AlarmAction } from "../../src/wire/gen/etcdserverpb/rpc.ts";
-import { fillAgainAndAgain, spaceScenario } from "../support/api-server.ts";
+import { overfillQuota, spaceScenario } from "../support/api-server.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { patienceMs } from "../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "./go-etcd.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 const scenario = spaceScenario(30);
 
 describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "an exhausted quota"), () => {
   test(
     "the compactor's write is rejected, so no space is freed",
-    { timeout: scenario.seconds * 1_000 + 5 * patienceMs },
+    { timeout: scenario.seconds * 1_000 + 5 * defaultTimeoutMs },
     async () => {
-      const cluster = await TestCluster.found(
-        [theGoEtcd("3.6").etcd],
+      const cluster = await TestCluster.bootstrap(
+        [requireGoEtcd("3.6").etcd],
         [`--quota-backend-bytes=${scenario.quotaBytes}`],
       );
       const { endpoint } = cluster.members[0];
       try {
-        const load = await fillAgainAndAgain([endpoint], scenario);
+        const load = await overfillQuota([endpoint], scenario);
         load.close();
-        expect(load.refused).toBeGreaterThan(0);
+        expect(load.rejected).toBeGreaterThan(0);
         await withClient(endpoint, async (client) => {
           await expect(put(client, "compact_rev_key", "1")).rejects.toThrow("database space exceeded");
           expect((await client.call(methods.alarm, { action: AlarmAction.GET })).alarms).toHaveLength(1);
@@ -35,11 +35,11 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "an exhausted quota
   );
 
   test("quorate members free space in the database of an upstream member that has raised the alarm", async () => {
-    const { etcd } = theGoEtcd("3.6");
+    const { etcd } = requireGoEtcd("3.6");
     const upstreamQuota = 4 << 20;
     const flagsOf = (command: string): string[] =>
       command === etcd ? [`--quota-backend-bytes=${upstreamQuota}`] : ["--quorate-space-history=1s"];
-    const cluster = await TestCluster.found([undefined, undefined, etcd], flagsOf);
+    const cluster = await TestCluster.bootstrap([undefined, undefined, etcd], flagsOf);
     const [quorate, , upstream] = cluster.members;
     const upstreamDbSize = (): Promise<number> =>
       withClient(upstream.endpoint, async (client) => Number((await client.call(methods.status, {})).dbSize));

@@ -4,7 +4,7 @@ import { chmodSync, chownSync, copyFileSync, mkdirSync, writeFileSync } from "no
 import { join } from "node:path";
 import { expect } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, peer, runToEnd } from "../support/process.ts";
+import { freePorts, externalProgram, runSync } from "../support/process.ts";
 
 /** The login user. Root can log in only on systems that are set up for sshd's privilege separation. */
 const uid = process.getuid?.() === 0 ? 65_534 : (process.getuid?.() ?? 0);
@@ -17,10 +17,10 @@ export interface SshServer {
 }
 
 /** The reason why an SSH server cannot run here, or undefined if it can. */
-export function withoutSsh(): string | undefined {
-  if (peer("sshd") === undefined) return "node scripts/fetch-peers.mjs sshd installs it";
+export function sshMissing(): string | undefined {
+  if (externalProgram("sshd") === undefined) return "node scripts/fetch-peers.mjs sshd installs it";
   try {
-    runToEnd("ssh", ["-V"]);
+    runSync("ssh", ["-V"]);
     return undefined;
   } catch {
     return "ssh is not installed";
@@ -33,7 +33,7 @@ export async function startSshServer(folder: string): Promise<SshServer> {
   mkdirSync(sshDir);
   chmodSync(folder, 0o711);
   for (const name of ["host", "user"]) {
-    const { code, stderr } = runToEnd("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", path(name)]);
+    const { code, stderr } = runSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", path(name)]);
     expect(code, stderr).toBe(0);
   }
   copyFileSync(path("user.pub"), path("authorized"));
@@ -64,7 +64,7 @@ export async function startSshServer(folder: string): Promise<SshServer> {
   ];
   writeFileSync(path("client"), `${client.join("\n")}\n`);
   for (const name of ["host", "authorized", "passwd", "group", "server"]) chownSync(path(name), uid, uid);
-  const child = spawn(peer("sshd")!, ["-D", "-e", "-f", path("server")], {
+  const child = spawn(externalProgram("sshd")!, ["-D", "-e", "-f", path("server")], {
     uid,
     gid: uid,
     env: { PATH: process.env["PATH"], NSS_WRAPPER_PASSWD: path("passwd"), NSS_WRAPPER_GROUP: path("group") },

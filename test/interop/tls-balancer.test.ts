@@ -8,15 +8,22 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { eventually } from "../support/cluster.ts";
-import { freePorts, patienceMs, peer, program, removeFolder, temporaryFolder } from "../support/process.ts";
-import { clientFlags, etcdctl, fetchPage, TlsMember } from "../support/tls-member.ts";
+import {
+  freePorts,
+  defaultTimeoutMs,
+  externalProgram,
+  program,
+  removeFolder,
+  temporaryFolder,
+} from "../support/process.ts";
+import { clientFlags, etcdctl, httpsRequest, TlsMember } from "../support/tls-member.ts";
 
-const haproxy = peer("haproxy");
+const haproxy = externalProgram("haproxy");
 const missing =
   certificatesMissing ?? (haproxy === undefined ? "node scripts/fetch-peers.mjs haproxy installs it" : undefined);
 const title = `behind a load balancer that terminates TLS${missing === undefined ? "" : ` (skipped: ${missing})`}`;
 
-describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(missing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   let folder: string;
   let authority: CertificateAuthority;
   let member: TlsMember;
@@ -49,19 +56,19 @@ describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () =>
     balancer = spawn(haproxy!, ["-db", "-f", file], { stdio: "ignore" });
     endpoint = [`--endpoints=https://127.0.0.1:${port}`, ...clientFlags(authority, undefined)];
     await eventually("the balancer serves", async () => {
-      expect(await fetchPage({ port, path: "/health", authority })).toMatchObject({ status: 200 });
+      expect(await httpsRequest({ port, path: "/health", authority })).toMatchObject({ status: 200 });
     });
-  }, 3 * patienceMs);
+  }, 3 * defaultTimeoutMs);
 
   afterAll(async () => {
     balancer.kill("SIGKILL");
-    await member.stop();
+    await member.kill();
     removeFolder(folder);
   });
 
   test.for([
     ["quorate", program("etcdctl")],
-    ["upstream 3.6", peer("etcdctl36")],
+    ["upstream 3.6", externalProgram("etcdctl36")],
   ])("etcdctl, %s", ([, tool], { skip }) => {
     skip(tool === undefined, "upstream etcd is missing");
     expect(etcdctl([...endpoint, "put", "a", "1"], tool)).toMatchObject({ code: 0, stdout: "OK\n" });
@@ -70,7 +77,7 @@ describe.skipIf(missing !== undefined)(title, { timeout: 2 * patienceMs }, () =>
 
   test("the JSON gateway and /version", async () => {
     const body = JSON.stringify({ key: Buffer.from("b").toString("base64"), value: "Mg==" });
-    expect(await fetchPage({ port, path: "/v3/kv/put", body, authority })).toMatchObject({ status: 200 });
-    expect((await fetchPage({ port, path: "/version", authority })).text).toContain('"etcdserver":"3.6.18"');
+    expect(await httpsRequest({ port, path: "/v3/kv/put", body, authority })).toMatchObject({ status: 200 });
+    expect((await httpsRequest({ port, path: "/version", authority })).text).toContain('"etcdserver":"3.6.18"');
   });
 });

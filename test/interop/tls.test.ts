@@ -3,10 +3,19 @@ import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
-import { freePorts, patienceMs, peer, program, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
-import { clientFlags, memberFiles, TlsMember } from "../support/tls-member.ts";
+import {
+  freePorts,
+  defaultTimeoutMs,
+  externalProgram,
+  program,
+  removeFolder,
+  runSync,
+  temporaryFolder,
+} from "../support/process.ts";
+import { clientFlags, mutualTlsFlags, TlsMember } from "../support/tls-member.ts";
 
-const missing = certificatesMissing ?? (peer("etcd36") === undefined ? "upstream etcd is not installed" : undefined);
+const missing =
+  certificatesMissing ?? (externalProgram("etcd36") === undefined ? "upstream etcd is not installed" : undefined);
 const quorate = program("etcd");
 
 interface Status {
@@ -32,17 +41,17 @@ describe.skipIf(missing !== undefined)(
     });
 
     afterEach(async () => {
-      for (const member of running.splice(0)) await member.stop();
+      for (const member of running.splice(0)) await member.kill();
     });
 
     afterAll(() => removeFolder(folder));
 
-    const flags = (): string[] => [...memberFiles(server, authority), "--peer-cert-allowed-cn=server"];
+    const flags = (): string[] => [...mutualTlsFlags(server, authority), "--peer-cert-allowed-cn=server"];
 
     function etcdctl(tool: string, endpoints: readonly TlsMember[], ...args: readonly string[]): string {
       const at = `--endpoints=${endpoints.map(({ endpoint }) => endpoint).join(",")}`;
       const all = [at, ...identity, "--dial-timeout=10s", "--command-timeout=20s", ...args];
-      const { code, stdout, stderr } = runToEnd(tool, all);
+      const { code, stdout, stderr } = runSync(tool, all);
       expect(code, `${tool} ${all.join(" ")}\n${stderr}`).toBe(0);
       return stdout;
     }
@@ -72,7 +81,7 @@ describe.skipIf(missing !== undefined)(
     async function moveLeader(index: number): Promise<void> {
       const { id, leader } = statuses(running)[index];
       if (id !== leader) etcdctl(program("etcdctl"), running, "move-leader", id);
-      const deadline = performance.now() + patienceMs;
+      const deadline = performance.now() + defaultTimeoutMs;
       while (statuses(running).some((status) => status.leader !== id)) {
         if (performance.now() > deadline) throw new Error(`${id} does not lead`);
       }
@@ -82,7 +91,7 @@ describe.skipIf(missing !== undefined)(
       ["3.6", "etcd36", "etcdctl36"],
       ["3.5", "etcd35", "etcdctl35"],
     ])("with upstream %s", (_version, etcd, tool) => {
-      const [upstream, upstreamEtcdctl] = [peer(etcd) ?? "", peer(tool) ?? ""];
+      const [upstream, upstreamEtcdctl] = [externalProgram(etcd) ?? "", externalProgram(tool) ?? ""];
 
       test.skipIf(upstream === "")(
         "one upstream and two quorate members: writes reach every member under either leader",
@@ -122,8 +131,8 @@ describe.skipIf(missing !== undefined)(
         const peerUrl = `https://127.0.0.1:${peerPort}`;
         // A member can be added once the existing members have been connected for five seconds.
         const adding = [...identity, "member", "add", "m2", `--peer-urls=${peerUrl}`];
-        const deadline = performance.now() + patienceMs;
-        while (runToEnd(program("etcdctl"), [`--endpoints=${running[0].endpoint}`, ...adding]).code !== 0) {
+        const deadline = performance.now() + defaultTimeoutMs;
+        while (runSync(program("etcdctl"), [`--endpoints=${running[0].endpoint}`, ...adding]).code !== 0) {
           expect(performance.now()).toBeLessThan(deadline);
         }
         const urls = running.map((member, index) => `m${index}=https://127.0.0.1:${member.peerPort}`);

@@ -5,9 +5,9 @@ import { methods, type Method } from "../../src/client/methods.ts";
 import { Code, reasons } from "../../src/wire/errors.ts";
 import type { RequestOp, TxnRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, put } from "../support/client.ts";
-import { patienceMs } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 
 /** A client, or the retrying wrapper that {@link retrying} returns. */
 export type Caller = Pick<Client, "call">;
@@ -23,10 +23,10 @@ const alreadyApplied: ReadonlySet<string> = new Set([
  * Retries requests that fail because the leader was lost, as happens on a busy machine. Use it only for writes that may
  * be applied twice and whose response does not matter after a retry.
  */
-export function patient(client: Client): Caller {
+export function retrying(client: Client): Caller {
   return {
     async call<Request, Response>(method: Method<Request, Response>, fields: Fields<Request>): Promise<Response> {
-      const deadline = performance.now() + patienceMs;
+      const deadline = performance.now() + defaultTimeoutMs;
       for (let attempt = 1; ; attempt++) {
         try {
           return await client.call(method, fields, callOptions);

@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, patienceMs, runToEnd, ServerProcess } from "../support/process.ts";
+import { freePorts, defaultTimeoutMs, runSync, ServerProcess } from "../support/process.ts";
 
 export interface NewMember {
   readonly name: string;
@@ -19,7 +19,7 @@ export interface Report {
 }
 
 /** The parent of the data directories, and the servers that the test must kill when it ends. */
-export interface Scene {
+export interface Workspace {
   readonly folder: string;
   readonly servers: ServerProcess[];
 }
@@ -30,8 +30,8 @@ export interface Scene {
  * @param flagsOf - additional flags of a member.
  * @returns the acknowledged keys.
  */
-export async function wreck(
-  { folder, servers }: Scene,
+export async function killUnderLoad(
+  { folder, servers }: Workspace,
   commands: readonly string[],
   flagsOf: (name: string) => readonly string[] = () => [],
 ): Promise<readonly string[]> {
@@ -58,10 +58,10 @@ export async function wreck(
     }),
   );
   servers.push(...members);
-  await Promise.all(members.map((member) => member.becomesReady()));
+  await Promise.all(members.map((member) => member.waitUntilReady()));
   const acknowledged: string[] = [];
   const writing = withClient(members[0].endpoint, async (client) => {
-    await client.call(methods.leaseGrant, { ID: 7n, TTL: 3_600n }, { timeoutMs: patienceMs });
+    await client.call(methods.leaseGrant, { ID: 7n, TTL: 3_600n }, { timeoutMs: defaultTimeoutMs });
     const work = async (_: unknown, worker: number): Promise<void> => {
       for (let number = 0; ; number++) {
         await put(client, `key-${worker}-${number}`, "stored");
@@ -78,11 +78,11 @@ export async function wreck(
 
 /** Runs the start command that `recover` printed, with `command` as the binary and, if given, another `dataDir`. */
 export function startPrinted(
-  { servers }: Scene,
+  { servers }: Workspace,
   { start, dataDir }: Pick<NewMember, "start"> & { readonly dataDir?: string | undefined },
   command: string,
 ): ServerProcess {
-  const words = runToEnd("sh", ["-c", `printf '%s\\n' ${start}`])
+  const words = runSync("sh", ["-c", `printf '%s\\n' ${start}`])
     .stdout.trim()
     .split("\n");
   const flags = words

@@ -1,7 +1,7 @@
 /** A minimal client for the Kubernetes API server: JSON requests and watches. Only `create` retries. */
 import { Agent, request, type RequestOptions } from "node:https";
 import type { IncomingMessage } from "node:http";
-import { patienceMs } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 import { retryUntil } from "./retry-until.ts";
 
 export interface KubeObject {
@@ -68,7 +68,7 @@ export class ApiClient {
 
   /** @throws on a connection error, after which the outcome of the request is unknown. */
   async call(method: string, path: string, body?: object): Promise<ApiResponse> {
-    const response = await this.#send(method, path, { body, timeout: patienceMs });
+    const response = await this.#send(method, path, { body, timeout: defaultTimeoutMs });
     let text = "";
     for await (const chunk of response.setEncoding("utf8")) text += chunk as string;
     return { status: response.statusCode ?? 0, text };

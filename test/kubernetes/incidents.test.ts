@@ -99,7 +99,7 @@ test("a namespace of 60 MB is deleted; the command from `quorate space` ends the
   expect(text).toMatch(/Why: .* [67]\d MB are history.*\n +Until: +the automatic compaction, due by /);
   await retryUntil("the log explains it", () =>
     members
-      .logged("refused to store more: the database has no space left")
+      .logged("rejected writes: the database has no space left")
       .some((line) => /^the automatic.*etcdctl compaction/.test([line["until"], line["to-end-it-now"]].join())),
   );
   for (const command of /To end it now: +(.*)/.exec(text)![1].split(" && ")) {

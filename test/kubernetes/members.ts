@@ -3,8 +3,8 @@ import { writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { join } from "node:path";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
-import { freePorts, program, removeFolder, runBeside } from "../support/process.ts";
-import { clientFlags, fetchPage, memberFiles, TlsMember } from "../support/tls-member.ts";
+import { freePorts, program, removeFolder, runAsync } from "../support/process.ts";
+import { clientFlags, httpsRequest, mutualTlsFlags, TlsMember } from "../support/tls-member.ts";
 import { retryUntil } from "./retry-until.ts";
 
 const memberCount = 3;
@@ -37,7 +37,7 @@ export class Members {
     this.authority = new CertificateAuthority(folder, "etcd-ca");
     const names = ["DNS:localhost", "IP:127.0.0.1"];
     const server = this.authority.sign("server", { usage: ["serverAuth", "clientAuth"], names });
-    this.#flags = [...memberFiles(server, this.authority), ...flags];
+    this.#flags = [...mutualTlsFlags(server, this.authority), ...flags];
     this.client = this.authority.sign("kube-apiserver-etcd-client");
   }
 
@@ -75,7 +75,7 @@ export class Members {
 
   /** Runs a command against all members. @returns its output. @throws if it fails. */
   async run(name: "etcdctl" | "quorate", ...args: string[]): Promise<string> {
-    const { code, stdout, stderr } = await runBeside(program(name), [
+    const { code, stdout, stderr } = await runAsync(program(name), [
       ...args,
       ...this.clientFlags,
       "--command-timeout=30s",
@@ -89,7 +89,7 @@ export class Members {
   async call<T = unknown>(index: number, method: string, request: object): Promise<T & GatewayResponse> {
     const { authority, client: pair } = this;
     const { port } = this.#running[index];
-    const { status, text } = await fetchPage({
+    const { status, text } = await httpsRequest({
       port,
       path: `/v3/${method}`,
       authority,
@@ -121,12 +121,12 @@ export class Members {
         if (!String(error).includes("member not found")) throw error;
       }),
     );
-    await this.#running[index].end();
+    await this.#running[index].exit();
   }
 
   /** `kill -9`. */
   kill(index: number): Promise<void> {
-    return this.#running[index].stop();
+    return this.#running[index].kill();
   }
 
   /** Deletes a stopped member's data directory. @returns the flags that restore it. */
@@ -149,7 +149,7 @@ export class Members {
 
   async stop(): Promise<void> {
     this.#agent.destroy();
-    await Promise.all(this.#running.map((member) => member.stop()));
+    await Promise.all(this.#running.map((member) => member.kill()));
   }
 
   #launch(index: number): Promise<TlsMember> {

@@ -28,7 +28,7 @@ test("a database older than the newest snapshot is rejected with etcd's message"
   await second.stop();
   copyFileSync(join(folder, "older"), database);
   const third = await ServerProcess.launch({ dataDir, args });
-  expect(await third.ends()).toBe(1);
+  expect(await third.exitWithinTimeout()).toBe(1);
   const text = third.lines.join("\n");
   expect(text).toContain("Recovering from snapshot backend");
   expect(text).toContain("failed to find database snapshot file (snap: snapshot file doesn't exist)");

@@ -7,9 +7,9 @@ import { methods } from "../../src/client/methods.ts";
 import { FrameType } from "../../src/http2/frame.ts";
 import { RangeRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { connect, get, put, withClient } from "../support/client.ts";
-import { freePorts, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { frame, goAwayCode } from "../support/raw-http2.ts";
-import { calls, hasEnded, opening, sayAndHear, sayAndListen, sayAndTurnDeaf } from "./raw-grpc.ts";
+import { calls, hasEnded, opening, exchangeBytes, exchangeFrames, sendWithoutReading } from "./raw-grpc.ts";
 
 describe("unusable data directories: exit code 1, the reason is logged, and nothing changes", () => {
   let folder: string;
@@ -131,7 +131,7 @@ describe("clients", () => {
     await withClient(server.endpoint, async (client) => {
       await expect(put(client, "large", new Uint8Array(1_600_000))).rejects.toThrow("etcdserver: request is too large");
     });
-    const { code, stderr } = runToEnd(program("etcdctl"), [`--endpoints=${server.endpoint}`, "put", "a"], {
+    const { code, stderr } = runSync(program("etcdctl"), [`--endpoints=${server.endpoint}`, "put", "a"], {
       input: "x".repeat(2_100_000),
     });
     expect(code).toBe(1);
@@ -149,7 +149,7 @@ describe("clients", () => {
     const header = frame(FrameType.data, 0, 1, Uint8Array.of(0, 0, 0x40, 0, 0));
     const withoutEnd = start.subarray(0, start.length - (9 + 5));
     const invalidFrame = frame(FrameType.data, 0, 0, Uint8Array.of(0));
-    const received = await sayAndListen(
+    const received = await exchangeFrames(
       server.port,
       Buffer.concat([opening, withoutEnd, header, ...frames, invalidFrame]),
     );
@@ -165,12 +165,12 @@ describe("clients", () => {
     ["an invalid HPACK block", frame(FrameType.headers, 5, 1, [0xff, 0xff, 0xff, 0xff, 0xff, 0xff]), 9],
   ])("%s closes the connection with the matching error code", async (_, bytes, code) => {
     const before = await revision();
-    expect(goAwayCode(await sayAndListen(server.port, Buffer.concat([opening, bytes])))).toBe(code);
+    expect(goAwayCode(await exchangeFrames(server.port, Buffer.concat([opening, bytes])))).toBe(code);
     expect(await revision()).toBe(before);
   });
 
   test("bytes that are neither HTTP/1.1 nor HTTP/2", async () => {
-    const received = await sayAndHear(server.port, Buffer.from("\u0016\u0003\u0001 hello\r\n\r\n"));
+    const received = await exchangeBytes(server.port, Buffer.from("\u0016\u0003\u0001 hello\r\n\r\n"));
     expect(received.toString()).toMatch(/^HTTP\/1.1 400 Bad Request\r\n/);
     await revision();
   });
@@ -185,7 +185,7 @@ describe("clients", () => {
     const unreadable = { id: 1, path: `/etcdserverpb.KV/${method}`, body };
     const readable = { id: 3, path: "/etcdserverpb.KV/Range", body: Uint8Array.of(0x0a, 1, 0x61) };
     const sent = Buffer.concat([opening, calls(unreadable, readable)]);
-    const received = await sayAndListen(server.port, sent, (part) => hasEnded(part, 1) && hasEnded(part, 3));
+    const received = await exchangeFrames(server.port, sent, (part) => hasEnded(part, 1) && hasEnded(part, 3));
     // An error response has only trailers; the following Range response has a message.
     const withMessage = received.filter(({ type }) => type === FrameType.data).map(({ id }) => id);
     expect(new Set(withMessage)).toEqual(new Set([3]));
@@ -204,7 +204,7 @@ describe("clients", () => {
       body: everything,
     }));
     const stalledSockets = await Promise.all(
-      Array.from({ length: 3 }, () => sayAndTurnDeaf(server.port, Buffer.concat([opening, calls(...requests)]))),
+      Array.from({ length: 3 }, () => sendWithoutReading(server.port, Buffer.concat([opening, calls(...requests)]))),
     );
     for (let index = 0; index < 200; index++) await put(client, "small", `${index}`);
     expect(await get(client, "small")).toBe("199");

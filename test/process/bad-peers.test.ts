@@ -11,7 +11,7 @@ import { methods } from "../../src/client/methods.ts";
 import { MessageEncoder } from "../../src/peer/message-codec.ts";
 import { createMessage, createSnapshot, type Message, MessageType } from "../../src/wire/raft/types.ts";
 import { get, put, withClient } from "../support/client.ts";
-import { program, removeFolder, runBeside, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 const unknownId = 0xbadn;
 /** The size of the checksum that `etcdctl snapshot save` appends. */
@@ -130,7 +130,7 @@ test("garbage on the peer port, in a message, in a stream", async () => {
 
 test("truncated or invalid snapshots are rejected before anything is replaced", async () => {
   const file = join(folder, "saved");
-  const saved = await runBeside(program("etcdctl"), [`--endpoints=${server.endpoint}`, "snapshot", "save", file]);
+  const saved = await runAsync(program("etcdctl"), [`--endpoints=${server.endpoint}`, "snapshot", "save", file]);
   expect(saved).toMatchObject({ code: 0 });
   const intact = readFileSync(file).subarray(0, -checksumBytes);
   const messageBytes = snapshotMessage(1_000_000);

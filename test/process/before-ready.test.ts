@@ -6,12 +6,12 @@ import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
-import { freePorts, patienceMs, program, removeFolder, runBeside, temporaryFolder } from "../support/process.ts";
-import { fetchPage, TlsMember } from "../support/tls-member.ts";
+import { freePorts, defaultTimeoutMs, program, removeFolder, runAsync, temporaryFolder } from "../support/process.ts";
+import { httpsRequest, TlsMember } from "../support/tls-member.ts";
 
 const title = `one member of two${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   let folder: string;
   let authority: CertificateAuthority;
   let first: TlsMember;
@@ -33,11 +33,11 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     const flags = [...common.flags, `--listen-metrics-urls=http://127.0.0.1:${metrics}`];
     first = await TlsMember.launch({ ...common, name: "a", ports: [a, aPeer], flags });
     startSecond = () => TlsMember.launch({ ...common, name: "b", ports: [b, bPeer] });
-    expect(await first.says('"serving peer traffic"')).toBe(true);
+    expect(await first.waitForLine('"serving peer traffic"')).toBe(true);
   });
 
   afterAll(async () => {
-    await Promise.all([first.stop(), second?.stop()]);
+    await Promise.all([first.kill(), second?.kill()]);
     removeFolder(folder);
   });
 
@@ -53,14 +53,14 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
   ])("%s responds with %i on both ports, over HTTP/1.1 and HTTP/2", async (path, status, text) => {
     const fromMetrics = await fetch(`http://127.0.0.1:${metricsPort}${path}`);
     expect([fromMetrics.status, await fromMetrics.text()]).toEqual([status, text]);
-    expect(await fetchPage({ authority, port: first.port, path })).toEqual({ status, text });
+    expect(await httpsRequest({ authority, port: first.port, path })).toEqual({ status, text });
     expect(await fetchByHttp2(first.port, path, authority)).toEqual({ status, text });
   });
 
   test("gRPC calls and gateway requests sent before readiness are served once the peer has started", async () => {
     const flags = [`--endpoints=${first.endpoint}`, `--cacert=${authority.cert}`, "--command-timeout=60s"];
-    const put = runBeside(program("etcdctl"), [...flags, "--dial-timeout=60s", "put", "early", "bird"]);
-    const version = fetchPage({ authority, port: first.port, path: "/v3/maintenance/status", body: "{}" });
+    const put = runAsync(program("etcdctl"), [...flags, "--dial-timeout=60s", "put", "early", "bird"]);
+    const version = httpsRequest({ authority, port: first.port, path: "/v3/maintenance/status", body: "{}" });
     second = await startSecond();
     expect(await put).toMatchObject({ code: 0, stdout: "OK\n" });
     expect(await version).toMatchObject({ status: 200 });
@@ -68,7 +68,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       { level: "info", service: "", status: "SERVING" },
     ]);
     for (const member of [first, second]) expect(member.lines("failed to find remote peer in cluster")).toEqual([]);
-    const { text } = await fetchPage({ authority, port: first.port, path: "/readyz" });
+    const { text } = await httpsRequest({ authority, port: first.port, path: "/readyz" });
     expect(text).toBe("ok\n");
   });
 });

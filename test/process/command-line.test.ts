@@ -2,7 +2,7 @@
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 let folder: string;
 
@@ -19,20 +19,20 @@ describe("version and help", () => {
       const link = join(folder, `link-to-${name}`);
       symlinkSync(program(name), link);
       // A read-only working directory, and no environment except PATH.
-      const { code, stdout, stderr } = runToEnd(link, ["--help"], { cwd: "/proc" });
+      const { code, stdout, stderr } = runSync(link, ["--help"], { cwd: "/proc" });
       expect(code).toBe(0);
       expect(stdout + stderr).toMatch(/usage/i);
     },
   );
 
   test("etcd --version prints the four lines that scripts parse", () => {
-    const { code, stdout, stderr } = runToEnd(program("etcd"), ["--version"]);
+    const { code, stdout, stderr } = runSync(program("etcd"), ["--version"]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout).toMatch(/^etcd Version: 3\.6\.\d+\nGit SHA: \S+\nGo Version: \S+\nGo OS\/Arch: linux\/\w+\n$/);
   });
 
   test("etcd --help has the usage on stderr and every flag on stdout", () => {
-    const { code, stdout, stderr } = runToEnd(program("etcd"), ["--help"]);
+    const { code, stdout, stderr } = runSync(program("etcd"), ["--help"]);
     expect(code).toBe(0);
     expect(stderr).toContain("etcd [flags]");
     for (const flag of ["--data-dir", "--snapshot-count", "--listen-metrics-urls", "--feature-gates"]) {
@@ -55,7 +55,7 @@ describe("flag errors: printed to stderr with the usage, exit code 2", () => {
     [["--listen-client-urls=http://127.0.0.1:1/a"], "URL must not contain a path: http://127.0.0.1:1/a"],
     [["--feature-gates=Bogus=true"], "unrecognized feature gate: Bogus"],
   ])("%j", (args, text) => {
-    const { code, stderr } = runToEnd(program("etcd"), args, { cwd: "/proc" });
+    const { code, stderr } = runSync(program("etcd"), args, { cwd: "/proc" });
     expect(code).toBe(2);
     expect(stderr).toContain(text);
     expect(stderr).toContain("Usage:");
@@ -86,7 +86,7 @@ describe("invalid settings: one JSON log line with the reason, exit code 1, noth
       "--advertise-client-urls=http://127.0.0.1:1",
       "--initial-advertise-peer-urls=http://127.0.0.1:0",
     ];
-    const { code, stderr } = runToEnd(program("etcd"), [`--data-dir=${dataDir}`, ...free, ...advertised, ...args]);
+    const { code, stderr } = runSync(program("etcd"), [`--data-dir=${dataDir}`, ...free, ...advertised, ...args]);
     expect(code).toBe(1);
     const lines = stderr
       .trim()
@@ -98,14 +98,14 @@ describe("invalid settings: one JSON log line with the reason, exit code 1, noth
   });
 
   test("both a flag and its environment variable", () => {
-    const { code, stderr } = runToEnd(program("etcd"), ["--name=a"], { env: { ETCD_NAME: "b" } });
+    const { code, stderr } = runSync(program("etcd"), ["--name=a"], { env: { ETCD_NAME: "b" } });
     expect(code).toBe(1);
     expect(stderr).toContain("conflicting environment variable is shadowed by corresponding command-line flag");
     expect(stderr).toContain('"environment-variable":"ETCD_NAME"');
   });
 
   test("an invalid value in the environment", () => {
-    const { code, stderr } = runToEnd(program("etcd"), [], { env: { ETCD_PRE_VOTE: "x" } });
+    const { code, stderr } = runSync(program("etcd"), [], { env: { ETCD_PRE_VOTE: "x" } });
     expect(code).toBe(1);
     expect(stderr).toContain('invalid value \\"x\\" for ETCD_PRE_VOTE: parse error');
   });

@@ -16,7 +16,7 @@ let client: Client;
 let served: ConsoleProcess;
 
 beforeAll(async () => {
-  cluster = await TestCluster.found([undefined], ["--bcrypt-cost=4"]);
+  cluster = await TestCluster.bootstrap([undefined], ["--bcrypt-cost=4"]);
   client = connect(cluster.members[0].endpoint);
   served = await ConsoleProcess.start(client.endpoints, ["--allow-writes", longTimeout]);
 });

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ConsoleProcess } from "../support/console-process.ts";
 import { alternativeNames, makeCertificate } from "../support/made-certificates.ts";
-import { freePorts, program, removeFolder, root, runBeside, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, root, runAsync, temporaryFolder } from "../support/process.ts";
 import { refusingPort } from "../support/refusing-port.ts";
 
 // The guards need no cluster, and the console starts without one.
@@ -110,7 +110,7 @@ test("invalid flags make the command exit before it listens", async () => {
     [`--listen=${new URL(served.origin).host}`]: "cannot serve on",
   };
   for (const [flag, message] of Object.entries(cases)) {
-    const { code, stdout, stderr } = await runBeside(program("quorate"), ["console", `--endpoints=${endpoint}`, flag]);
+    const { code, stdout, stderr } = await runAsync(program("quorate"), ["console", `--endpoints=${endpoint}`, flag]);
     expect({ hasFailed: code !== 0, stdout }).toEqual({ hasFailed: true, stdout: "" });
     expect(stderr).toContain(message);
   }

@@ -8,11 +8,11 @@ import { methods } from "../../src/client/methods.ts";
 import { bytes, connect, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
 import {
-  patienceMs,
+  defaultTimeoutMs,
   program,
   removeFolder,
-  runBeside,
-  runToEnd,
+  runAsync,
+  runSync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
@@ -20,7 +20,7 @@ import {
 const copies = 4;
 const writers = 6;
 const keys = 500;
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 /** WAL segments are cut and purged, Raft snapshots are saved and revisions are compacted while the copies are made. */
 const flags = ["--snapshot-count=200", "--max-wals=2", "--max-snapshots=2", "--backend-batch-interval=20ms"];
 const compactEvery = 400;
@@ -81,7 +81,7 @@ afterEach(async () => {
 
 function copyDirectory(name: string): string {
   const copy = join(folder, name);
-  const { code, stderr } = runToEnd("cp", ["-r", "--sparse=always", join(folder, "data"), copy]);
+  const { code, stderr } = runSync("cp", ["-r", "--sparse=always", join(folder, "data"), copy]);
   expect(code, stderr).toBe(0);
   return copy;
 }
@@ -110,7 +110,7 @@ test("a point-in-time copy starts with every acknowledged write, and its databas
     const database = join(copy, "member", "snap", "db");
     const restored = join(folder, `restored${number}`);
     const args = ["snapshot", "restore", database, "--skip-hash-check", "--data-dir", restored];
-    const { code, stderr } = await runBeside(program("etcdutl"), args);
+    const { code, stderr } = await runAsync(program("etcdutl"), args);
     expect(code, stderr).toBe(0);
     for (const dataDir of [copy, restored]) {
       const served = await servedBy(dataDir);

@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { get, put, withClient } from "../support/client.ts";
-import { program, removeFolder, runBeside, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runAsync, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 const isRoot = process.getuid?.() === 0;
 const isolation = ["--net", "--pid", "--fork", "--kill-child", "--mount", "--mount-proc"];
 const withoutProc = 'mount -t tmpfs none /proc && PATH=$0 exec "$@"';
 const isolated = (path: string): string[] => ["unshare", ...isolation, "sh", "-c", withoutProc, path, process.execPath];
 /** A Node.js that is linked against libnode needs /proc to find it. */
-const canIsolate = isRoot && runToEnd("env", [...isolated(""), "--version"]).code === 0;
+const canIsolate = isRoot && runSync("env", [...isolated(""), "--version"]).code === 0;
 
 const servers: ServerProcess[] = [];
 let folder: string;
@@ -54,30 +54,30 @@ test("without flock, a member excludes tools and members across a defragmentatio
   servers.push(second);
   await withClient(first.endpoint, (client) => client.call(methods.defragment, {}));
   const attempts = await Promise.all([
-    runBeside(program("etcdutl"), ["defrag", "--data-dir", dataDir, "--timeout=100ms"]),
-    runBeside(program("etcdutl"), ["migrate", "--data-dir", dataDir, "--target-version=3.5", "--timeout=100ms"], env),
-    runBeside(program("quorate"), ["recover", "--from", dataDir], env),
+    runAsync(program("etcdutl"), ["defrag", "--data-dir", dataDir, "--timeout=100ms"]),
+    runAsync(program("etcdutl"), ["migrate", "--data-dir", dataDir, "--target-version=3.5", "--timeout=100ms"], env),
+    runAsync(program("quorate"), ["recover", "--from", dataDir], env),
   ]);
   for (const { stderr } of attempts) expect(stderr).toMatch(/is locked by another process|is in use/);
   expect(await second.waitForLine("another process is using this data directory")).toBe(true);
   expect(statSync(download).size).toBeGreaterThan(0);
-  expect(runToEnd(program("etcdutl"), ["hashkv", join(dataDir, "member", "snap", "db")], { env }).code).toBe(0);
+  expect(runSync(program("etcdutl"), ["hashkv", join(dataDir, "member", "snap", "db")], { env }).code).toBe(0);
 
   const copy = join(folder, "copy");
-  expect(runToEnd("cp", ["-a", dataDir, copy]).code).toBe(0);
-  expect(runToEnd(program("etcdutl"), ["defrag", "--data-dir", copy, "--timeout=1ms"]).code).toBe(0);
+  expect(runSync("cp", ["-a", dataDir, copy]).code).toBe(0);
+  expect(runSync(program("etcdutl"), ["defrag", "--data-dir", copy, "--timeout=1ms"]).code).toBe(0);
 
   await first.kill();
-  expect(await second.becomesReady()).toBe(true);
+  expect(await second.waitUntilReady()).toBe(true);
   expect(await withClient(second.endpoint, (client) => get(client, "key"))).toBe("value");
   await second.stop();
   expect(entries(dataDir).filter((path) => lstatSync(path).isSocket())).toEqual([]);
 });
 
 describe.runIf(canIsolate)("from other network and PID namespaces without /proc", () => {
-  const defragment = (path: string): ReturnType<typeof runBeside> => {
+  const defragment = (path: string): ReturnType<typeof runAsync> => {
     const tool = [program("etcdutl"), "defrag", "--data-dir", dataDir, "--timeout=1ms"];
-    return runBeside("env", [...isolated(path), ...tool]);
+    return runAsync("env", [...isolated(path), ...tool]);
   };
 
   test.each(["with", "without"])("a member %s flock excludes tools with and without it", async (kind) => {
@@ -112,22 +112,22 @@ test.runIf(isRoot)("root leaves only files that belong to the owner of the data 
     for (let count = 0; count < 5; count++) await put(client, "key", "value");
     await client.call(methods.defragment, {});
   });
-  expect(runToEnd(program("etcdctl"), ["--endpoints", server.endpoint, "snapshot", "save", snapshot]).code).toBe(0);
+  expect(runSync(program("etcdctl"), ["--endpoints", server.endpoint, "snapshot", "save", snapshot]).code).toBe(0);
   const backups = join(folder, "backups");
   const save = ["backup", "save", "--endpoints", server.endpoint, "--dir", backups];
-  expect(runToEnd(program("quorate"), save).code).toBe(0);
+  expect(runSync(program("quorate"), save).code).toBe(0);
   for (const path of [backups, ...entries(backups)]) chownSync(path, owner, owner);
   await withClient(server.endpoint, (client) => put(client, "key", "value"));
-  expect(runToEnd(program("quorate"), save).code).toBe(0);
+  expect(runSync(program("quorate"), save).code).toBe(0);
   expect(foreign(backups)).toEqual([]);
   await server.stop();
   expect(entries(dataDir).some((path) => path.endsWith(".snap"))).toBe(true);
-  expect(runToEnd(program("etcdutl"), ["defrag", "--data-dir", dataDir]).code).toBe(0);
+  expect(runSync(program("etcdutl"), ["defrag", "--data-dir", dataDir]).code).toBe(0);
   expect(foreign(dataDir)).toEqual([]);
   expect(statSync(database).mode & 0o777).toBe(0o640);
 
   const restore = ["snapshot", "restore", snapshot, "--data-dir", restored, "--wal-dir", join(wals, "wal")];
-  expect(runToEnd(program("etcdutl"), restore).code).toBe(0);
+  expect(runSync(program("etcdutl"), restore).code).toBe(0);
   expect(foreign(restored, wals)).toEqual([]);
   expect(statSync(folder).uid).toBe(0);
 });
@@ -143,14 +143,14 @@ test.runIf(isRoot)(
     const database = join(dataDir, "member", "snap", "db");
     chmodSync(database, 0o640);
     const copy = join(folder, "copy");
-    expect(runToEnd("cp", ["-r", dataDir, copy]).code).toBe(0);
+    expect(runSync("cp", ["-r", dataDir, copy]).code).toBe(0);
     const ssh = join(folder, "ssh");
     writeFileSync(ssh, '#!/bin/sh\nfor last; do :; done\nexec sh -c "$last"\n', { mode: 0o755 });
 
     const remote = ["--ssh", ssh, "--from", `node1:${copy}`, "--wal-dir", join(copy, "dedicated-wal")];
     const recover = ["recover", ...remote, "--from", dataDir, "--wal-dir", walDir, "-w", "json"];
-    const { clusterId } = JSON.parse(runToEnd(program("quorate"), recover).stdout) as { clusterId: string };
-    const { code, stderr } = runToEnd(program("quorate"), [...recover, "--yes", clusterId]);
+    const { clusterId } = JSON.parse(runSync(program("quorate"), recover).stdout) as { clusterId: string };
+    const { code, stderr } = runSync(program("quorate"), [...recover, "--yes", clusterId]);
     expect(code, stderr).toBe(0);
     expect(readdirSync(dataDir)).toContainEqual(expect.stringMatching(/^member\.before-/));
     expect(entries(dataDir).filter((path) => lstatSync(path).uid !== owner)).toEqual([]);

@@ -1,7 +1,7 @@
 /** Failpoints of a real process, set through the environment and over HTTP as etcd's tests do. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { join } from "node:path";
-import { freePorts, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { failpointNames } from "../../src/base/failpoints.ts";
 
 let folder = "";
@@ -26,7 +26,7 @@ async function start(env: Record<string, string> = {}): Promise<{ server: Server
 
 const put = (url: string, body: string) => fetch(url, { method: "PUT", body });
 const etcdctl = (endpoint: string, ...args: string[]) =>
-  runToEnd(program("etcdctl"), [`--endpoints=${endpoint}`, ...args]);
+  runSync(program("etcdctl"), [`--endpoints=${endpoint}`, ...args]);
 
 test("failpoints are listed, set, read, counted and cleared over HTTP", async () => {
   const { server, url } = await start({ GOFAIL_FAILPOINTS: "beforeCommit=off;walAfterSync=1*print" });
@@ -84,7 +84,7 @@ test("a sleep in the Raft loop blocks writes but not reads, HTTP endpoints or th
 
 test("an unknown failpoint in the environment is a startup error", () => {
   const args = [`--data-dir=${join(folder, "data")}`];
-  const { code, stderr } = runToEnd(program("etcd"), args, { env: { GOFAIL_FAILPOINTS: "nowhere=panic" } });
+  const { code, stderr } = runSync(program("etcd"), args, { env: { GOFAIL_FAILPOINTS: "nowhere=panic" } });
   expect(code).toBe(1);
   expect(stderr).toContain("does not exist");
 });

@@ -8,7 +8,14 @@ import { methods } from "../../src/client/methods.ts";
 import type { LeaseKeepAliveResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, patienceMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import {
+  freePorts,
+  defaultTimeoutMs,
+  program,
+  removeFolder,
+  ServerProcess,
+  temporaryFolder,
+} from "../support/process.ts";
 import { expectGatesAreSet } from "./version-scenarios.ts";
 
 let folder: string;
@@ -33,7 +40,7 @@ async function responsesWhileBlocked(gates: string): Promise<Record<"put" | "rev
   const env = { GOFAIL_HTTP: `127.0.0.1:${control}` };
   server = await ServerProcess.start({ dataDir: join(folder, "data"), args: [`--feature-gates=${gates}`], env });
   return withClient(server.endpoint, async (client) => {
-    await client.call(methods.leaseGrant, { ID: 1n, TTL: 600n }, { timeoutMs: patienceMs });
+    await client.call(methods.leaseGrant, { ID: 1n, TTL: 600n }, { timeoutMs: defaultTimeoutMs });
     const point = `http://127.0.0.1:${control}/beforeApplyOneEntryNormal`;
     await fetch(point, { method: "PUT", body: 'sleep("1h")' });
     const request = { key: Buffer.from("k") };

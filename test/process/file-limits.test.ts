@@ -8,7 +8,7 @@ import { afterAll, expect, test } from "vitest";
 import { parseConfigFile } from "../../src/embed/settings/config-file.ts";
 import { loadFile } from "../../src/platform/node/certificate-files.ts";
 import { pemBlocks, toPem } from "../../src/x509/pem.ts";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 const folder = temporaryFolder();
 afterAll(() => removeFolder(folder));
@@ -22,7 +22,7 @@ test.each([
   ["--auth-token=jwt,sign-method=HS256,priv-key=", 4],
 ])("etcd %sFILE is limited to %d MiB", async (flag, limit) => {
   const server = await ServerProcess.launch({ dataDir: join(folder, "data"), args: [flag + huge] });
-  expect(await server.ends()).toBe(1);
+  expect(await server.exitWithinTimeout()).toBe(1);
   await expect.poll(() => server.lines.join()).toContain(`${huge}: the file is larger than the limit of ${limit} MiB`);
 });
 
@@ -43,7 +43,7 @@ test.each([
     "standard input: the file is larger than the limit of 64 MiB",
   ],
 ] as const)("%s stops reading an endless pipe", (name, command, message) => {
-  const { code, stderr } = runToEnd("bash", ["--norc", "-c", command, program(name)]);
+  const { code, stderr } = runSync("bash", ["--norc", "-c", command, program(name)]);
   expect(stderr).toContain(message);
   expect(code).toBe(1);
 });

@@ -9,9 +9,16 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { connect, get, put } from "../support/client.ts";
-import { patienceMs, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import {
+  defaultTimeoutMs,
+  program,
+  removeFolder,
+  runSync,
+  ServerProcess,
+  temporaryFolder,
+} from "../support/process.ts";
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 const megabyte = 1 << 20;
 const noSpace = /no space left on device/;
 
@@ -98,7 +105,7 @@ test("writes: the member exits with the reason, and restarts with every acknowle
   fillUpTo(6 * megabyte);
   const acknowledged = await putUntilFull(first.client, 20_000);
   first.client.close();
-  expect(await first.server.ends()).toBe(1);
+  expect(await first.server.exitWithinTimeout()).toBe(1);
   expect(acknowledged.size).toBe(50);
   const log = first.server.lines.join("\n");
   expect(log).toMatch(noSpace);
@@ -118,7 +125,7 @@ test("a start on a full disk logs the reason, and succeeds once space is free", 
   await first.server.stop();
   fillUpTo(0);
   const full = await ServerProcess.launch({ dataDir: join(disk, "data") });
-  const isReady = await full.becomesReady();
+  const isReady = await full.waitUntilReady();
   if (!isReady) expect(full.lines.join("\n")).toMatch(noSpace);
   await full.kill();
   rmSync(ballast);
@@ -139,7 +146,7 @@ test("compaction: it completes, or the member exits and completes it after a res
     () => "failed",
   );
   first.client.close();
-  if (outcome === "failed") expect(await first.server.ends()).toBe(1);
+  if (outcome === "failed") expect(await first.server.exitWithinTimeout()).toBe(1);
   else await first.server.kill();
   rmSync(ballast);
   const restarted = await start();
@@ -170,7 +177,7 @@ test.each([0, 64 * 1024])(
     client.close();
     await server.stop();
     fillUpTo(free);
-    expect(runToEnd(program("etcdutl"), ["defrag", "--data-dir", join(disk, "data")]).stderr).toMatch(noSpace);
+    expect(runSync(program("etcdutl"), ["defrag", "--data-dir", join(disk, "data")]).stderr).toMatch(noSpace);
     expect(readdirSync(join(disk, "data/member/snap")).filter((name) => name.startsWith("db"))).toEqual(["db"]);
   },
 );
@@ -184,19 +191,19 @@ test("snapshot save, restore and backup: the error names the file, no partial fi
   const snapshot = join(disk, "snapshot.db");
   const savedSnapshot = join(folder, "snapshot.db");
   const endpoint = `--endpoints=${server.endpoint}`;
-  const operations: { run: () => ReturnType<typeof runToEnd>; path: string }[] = [
-    { run: () => runToEnd(program("etcdctl"), [endpoint, "snapshot", "save", snapshot]), path: snapshot },
+  const operations: { run: () => ReturnType<typeof runSync>; path: string }[] = [
+    { run: () => runSync(program("etcdctl"), [endpoint, "snapshot", "save", snapshot]), path: snapshot },
     {
       run: () =>
-        runToEnd(program("etcdutl"), ["snapshot", "restore", savedSnapshot, `--data-dir=${join(disk, "restored")}`]),
+        runSync(program("etcdutl"), ["snapshot", "restore", savedSnapshot, `--data-dir=${join(disk, "restored")}`]),
       path: join(disk, "restored"),
     },
     {
-      run: () => runToEnd(program("quorate"), ["backup", "save", endpoint, `--dir=${join(disk, "backups")}`]),
+      run: () => runSync(program("quorate"), ["backup", "save", endpoint, `--dir=${join(disk, "backups")}`]),
       path: join(disk, "backups"),
     },
   ];
-  expect(runToEnd(program("etcdctl"), [endpoint, "snapshot", "save", savedSnapshot]).code).toBe(0);
+  expect(runSync(program("etcdctl"), [endpoint, "snapshot", "save", savedSnapshot]).code).toBe(0);
   for (const { run, path } of operations) {
     fillUpTo(2 * megabyte);
     const failed = run();

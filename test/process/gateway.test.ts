@@ -5,13 +5,13 @@ import { methods } from "../../src/client/methods.ts";
 import { get, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
-import { Discovered, mayServeDns } from "../support/discovery.ts";
+import { DiscoveryFixture, mayServeDns } from "../support/discovery.ts";
 import {
   freePorts,
   program,
   removeFolder,
-  runBeside,
-  runToEnd,
+  runAsync,
+  runSync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
@@ -43,7 +43,7 @@ async function startGateway(args: readonly string[], command = program("etcd")):
 describe("in front of three members", () => {
   let cluster: TestCluster;
   beforeEach(async () => {
-    cluster = await TestCluster.found([undefined, undefined, undefined]);
+    cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
   });
   afterEach(() => cluster.close());
 
@@ -78,21 +78,21 @@ describe("in front of three members", () => {
 });
 
 test.each(gatewayErrors)("%j exits with status 1 and etcd's message", (args, stdout, stderr) => {
-  const result = runToEnd(program("etcd"), ["gateway", "start", ...args]);
+  const result = runSync(program("etcd"), ["gateway", "start", ...args]);
   expect(result).toMatchObject({ code: 1, stdout });
   expect(result.stderr).toContain(stderr);
 });
 
 test.each(gatewayHelpLines)("etcd %s prints etcd's help", (line) => {
   const args = line.split(" ");
-  const result = runToEnd(program("etcd"), args);
+  const result = runSync(program("etcd"), args);
   expect(result).toMatchObject({ code: 0, stderr: "" });
   expect(result.stdout).toMatch(/^(gateway related command|start the gateway)\n\nUsage:\n {2}etcd gateway/);
 });
 
 test("the gateway rejects itself as an endpoint, under any name (CVE-2020-15114)", async () => {
   for (const endpoint of ["127.0.0.1:23790", "http://localhost:23790"]) {
-    const { code, stdout } = runToEnd(program("etcd"), ["gateway", "start", `--endpoints=${endpoint}`]);
+    const { code, stdout } = runSync(program("etcd"), ["gateway", "start", `--endpoints=${endpoint}`]);
     const host = endpoint.replace(/^http:\/\//, "");
     expect(code).toBe(1);
     expect(stdout).toBe(
@@ -115,9 +115,9 @@ test("the gateway rejects itself as an endpoint, under any name (CVE-2020-15114)
 });
 
 describe.skipIf(!mayServeDns())("endpoints from DNS SRV records", () => {
-  let discovery: Discovered;
+  let discovery: DiscoveryFixture;
   beforeEach(() => {
-    discovery = new Discovered();
+    discovery = new DiscoveryFixture();
   });
   afterEach(() => discovery.close());
 
@@ -166,7 +166,7 @@ describe.skipIf(!mayServeDns())("endpoints from DNS SRV records", () => {
         ];
         const member = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port: client, peerUrl });
         running.push(member);
-        expect(await member.becomesReady()).toBe(true);
+        expect(await member.waitUntilReady()).toBe(true);
         return member;
       };
       const [good, bad] = await Promise.all([start("good", matching), start("bad", foreign)]);
@@ -188,7 +188,7 @@ describe.skipIf(!mayServeDns())("endpoints from DNS SRV records", () => {
       expect(log).toContain("failed to validate discovered endpoints");
       expect(log).toContain(`"ready to proxy client requests","endpoints":["${target}:${good.port}"]`);
       const ctl = [`--endpoints=https://127.0.0.1:${gateway.port}`, `--cacert=${authority.cert}`];
-      expect(await runBeside(program("etcdctl"), [...ctl, "put", "k", "v"])).toMatchObject({ code: 0, stdout: "OK\n" });
+      expect(await runAsync(program("etcdctl"), [...ctl, "put", "k", "v"])).toMatchObject({ code: 0, stdout: "OK\n" });
       // Endpoints are validated again periodically.
       writeFileSync(matching.cert, readFileSync(foreign.cert));
       writeFileSync(matching.key, readFileSync(foreign.key));

@@ -7,7 +7,7 @@ import { WatchCreateRequest, type WatchResponse } from "../../src/wire/gen/etcds
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { connect, get, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { freePorts, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 export const key = (text: string): Uint8Array => Buffer.from(text);
 
@@ -52,7 +52,7 @@ export async function startProxy(args: readonly string[] = [], endpoints = membe
 }
 
 /** Collects the responses of a watch stream until it is cancelled. */
-export class Seen {
+export class WatchRecorder {
   readonly responses: WatchResponse[] = [];
   readonly client: Client;
   cancel: () => void = () => undefined;
@@ -61,8 +61,8 @@ export class Seen {
     this.client = client;
   }
 
-  static async start(endpoint: string, request: Partial<WatchCreateRequest>, count = 1): Promise<Seen> {
-    const watchers = new Seen(connect(endpoint));
+  static async start(endpoint: string, request: Partial<WatchCreateRequest>, count = 1): Promise<WatchRecorder> {
+    const watchers = new WatchRecorder(connect(endpoint));
     const stream = await watchers.client.open(methods.watch);
     watchers.cancel = () => {
       stream.cancel();
@@ -94,14 +94,13 @@ export class Seen {
 
 /** Requires {@link useMember}. @param etcd - the binary for one of the three members of the failover test. */
 export function describeProxyScenarios(etcd: string, etcdctl: string): void {
-  const ctl = (proxy: ServerProcess, ...args: string[]) =>
-    runToEnd(etcdctl, [`--endpoints=${proxy.endpoint}`, ...args]);
+  const ctl = (proxy: ServerProcess, ...args: string[]) => runSync(etcdctl, [`--endpoints=${proxy.endpoint}`, ...args]);
 
   test("etcdctl commands work through the proxy", async () => {
     const proxy = await startProxy();
     expect(ctl(proxy, "put", "a", "1")).toMatchObject({ code: 0, stdout: "OK\n" });
     expect(ctl(proxy, "get", "a")).toMatchObject({ stdout: "a\n1\n" });
-    expect(runToEnd(etcdctl, [`--endpoints=${member.endpoint}`, "get", "a"])).toMatchObject({ stdout: "a\n1\n" });
+    expect(runSync(etcdctl, [`--endpoints=${member.endpoint}`, "get", "a"])).toMatchObject({ stdout: "a\n1\n" });
     expect(ctl(proxy, "get", "", "--from-key", "--count-only", "--write-out=fields").stdout).toContain('"Count" : 1');
     expect(ctl(proxy, "del", "a", "--prev-kv")).toMatchObject({ stdout: "1\na\n1\n" });
     const lease = /lease ([0-9a-f]+) granted/.exec(ctl(proxy, "lease", "grant", "60").stdout)?.[1] ?? "";
@@ -120,7 +119,7 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
     expect(ctl(proxy, "defrag").code).toBe(0);
     expect(ctl(proxy, "alarm", "list").code).toBe(0);
     expect(ctl(proxy, "snapshot", "save", `${folder}/copy.db`).code).toBe(0);
-    expect(runToEnd(program("etcdutl"), ["snapshot", "status", `${folder}/copy.db`]).code).toBe(0);
+    expect(runSync(program("etcdutl"), ["snapshot", "status", `${folder}/copy.db`]).code).toBe(0);
     expect(ctl(proxy, "member", "list").stdout).toContain(`127.0.0.1:${proxy.port}`);
     expect(await proxy.stop()).toBe(0);
   });
@@ -141,7 +140,7 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
     let watched = "";
     watch.stdout.on("data", (chunk: Buffer) => (watched += chunk.toString()));
     expect(
-      runToEnd(etcdctl, [`--endpoints=${proxy.endpoint}`, "txn"], {
+      runSync(etcdctl, [`--endpoints=${proxy.endpoint}`, "txn"], {
         input: 'value("k") = "1"\n\nput k 2\nget k\nget other\n\nput k no\n\n',
       }).stdout,
     ).toBe("SUCCESS\n\nOK\n\nk\n2\n\n");
@@ -158,7 +157,7 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
   });
 
   test("each client is authenticated by the members with its own credentials", async () => {
-    const direct = (...args: string[]) => runToEnd(etcdctl, [`--endpoints=${member.endpoint}`, ...args]);
+    const direct = (...args: string[]) => runSync(etcdctl, [`--endpoints=${member.endpoint}`, ...args]);
     for (const words of ["user add root:r", "user add reader:p", "role add read", "user grant-role root root"]) {
       expect(direct(...words.split(" ")).code).toBe(0);
     }
@@ -180,11 +179,11 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
   });
 
   test("watches survive the failure of their member and miss no event", async () => {
-    const cluster = await TestCluster.found([undefined, undefined, etcd]);
+    const cluster = await TestCluster.bootstrap([undefined, undefined, etcd]);
     try {
       const proxy = await startProxy([], cluster.members.map(({ endpoint }) => endpoint).join(","));
       const watchers = await Promise.all(
-        [1, 2, 3].map(() => Seen.start(proxy.endpoint, { key: key("k"), rangeEnd: key("l") })),
+        [1, 2, 3].map(() => WatchRecorder.start(proxy.endpoint, { key: key("k"), rangeEnd: key("l") })),
       );
       const expected: string[] = [];
       const write = async (client: Client): Promise<void> => {
@@ -239,13 +238,13 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
         peerUrl,
       });
       running.push(secure);
-      expect(await secure.becomesReady()).toBe(true);
+      expect(await secure.waitUntilReady()).toBe(true);
       const tlsFlags = (pair: { cert: string; key: string }) => [
         `--cert=${pair.cert}`,
         `--key=${pair.key}`,
         `--cacert=${authority.cert}`,
       ];
-      const rejected = runToEnd(program("etcd"), [
+      const rejected = runSync(program("etcd"), [
         "grpc-proxy",
         "start",
         "--listen-addr=127.0.0.1:0",
@@ -263,11 +262,9 @@ export function describeProxyScenarios(etcd: string, etcdctl: string): void {
         url,
       );
       const viaProxy = [`--endpoints=https://127.0.0.1:${proxy.port}`, ...tlsFlags(client)];
-      expect(runToEnd(etcdctl, [...viaProxy, "put", "k", "v"])).toMatchObject({ code: 0, stdout: "OK\n" });
-      expect(runToEnd(etcdctl, [...viaProxy.slice(0, 1), viaProxy[3], "--command-timeout=2s", "get", "k"]).code).toBe(
-        1,
-      );
-      const curl = runToEnd("curl", [
+      expect(runSync(etcdctl, [...viaProxy, "put", "k", "v"])).toMatchObject({ code: 0, stdout: "OK\n" });
+      expect(runSync(etcdctl, [...viaProxy.slice(0, 1), viaProxy[3], "--command-timeout=2s", "get", "k"]).code).toBe(1);
+      const curl = runSync("curl", [
         "-s",
         "--cacert",
         authority.cert,

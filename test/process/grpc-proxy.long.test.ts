@@ -4,11 +4,11 @@ import { methods } from "../../src/client/methods.ts";
 import { WatchCreateRequest, type WatchResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { get, put, withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
-import { freePorts, patienceMs, program, runToEnd, type ServerProcess } from "../support/process.ts";
-import { describeProxyScenarios, key, member, Seen, startProxy, useMember } from "./grpc-proxy-scenarios.ts";
+import { freePorts, defaultTimeoutMs, program, runSync, type ServerProcess } from "../support/process.ts";
+import { describeProxyScenarios, key, member, WatchRecorder, startProxy, useMember } from "./grpc-proxy-scenarios.ts";
 import { grpcProxyErrors, withoutLog } from "./proxy-command-lines.ts";
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 
 useMember();
 describeProxyScenarios(program("etcd"), program("etcdctl"));
@@ -66,11 +66,15 @@ test("serializable reads are cached until a write through the proxy invalidates 
 
 test("a hundred watches of one range are coalesced, and each receives every event once", async () => {
   const proxy = await startProxy();
-  const all: Seen[] = [];
+  const all: WatchRecorder[] = [];
   for (let index = 0; index < 20; index++) {
-    all.push(await Seen.start(proxy.endpoint, { key: key("k"), rangeEnd: key("l") }, 5));
+    all.push(await WatchRecorder.start(proxy.endpoint, { key: key("k"), rangeEnd: key("l") }, 5));
   }
-  const historical = await Seen.start(proxy.endpoint, { key: key("k"), rangeEnd: key("l"), startRevision: 1n });
+  const historical = await WatchRecorder.start(proxy.endpoint, {
+    key: key("k"),
+    rangeEnd: key("l"),
+    startRevision: 1n,
+  });
   await withClient(member.endpoint, async (client) => {
     for (let index = 0; index < 50; index++) await put(client, `k${index}`, String(index));
     const expected = Array.from({ length: 50 }, (_, index) => `k${index}=${index}`);
@@ -199,12 +203,12 @@ test("proxies with the same resolver prefix list each other, and deregister when
 
 test.each(grpcProxyErrors)("etcd grpc-proxy start %s exits with etcd's message", (line, stderr) => {
   const args = ["grpc-proxy", "start", ...line.split(" ")];
-  const result = runToEnd(program("etcd"), args);
+  const result = runSync(program("etcd"), args);
   expect(withoutLog(result.stderr)).toBe(stderr);
 });
 
 test("--experimental-leasing-prefix is rejected as unsupported", () => {
-  const { code, stderr } = runToEnd(program("etcd"), ["grpc-proxy", "start", "--experimental-leasing-prefix=l/"]);
+  const { code, stderr } = runSync(program("etcd"), ["grpc-proxy", "start", "--experimental-leasing-prefix=l/"]);
   expect(code).toBe(1);
   expect(stderr).toContain("--experimental-leasing-prefix cannot be used");
 });

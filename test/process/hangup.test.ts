@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { put, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { program, removeFolder, root, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, root, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 let folder: string;
 let server: ServerProcess;
@@ -57,7 +57,7 @@ test("npm's launcher, which has no shell, also survives SIGHUP under nohup", asy
 });
 
 test("under nohup a missing program is reported as upstream reports it", () => {
-  const { stderr } = runToEnd("nohup", [program("etcdctl"), `--endpoints=${server.endpoint}`, "lock", "b", "missing"]);
+  const { stderr } = runSync("nohup", [program("etcdctl"), `--endpoints=${server.endpoint}`, "lock", "b", "missing"]);
   expect(stderr).toContain('exec: "missing": executable file not found in $PATH');
 });
 
@@ -71,7 +71,7 @@ test("without nohup SIGHUP terminates the watch", async () => {
 
 test("the launcher does not leak QUORATE_HANGUP into the environment of a command", () => {
   const args = [`--endpoints=${server.endpoint}`, "lock", "a", "env"];
-  expect(runToEnd(program("etcdctl"), args).stdout).not.toContain("QUORATE_HANGUP");
+  expect(runSync(program("etcdctl"), args).stdout).not.toContain("QUORATE_HANGUP");
   // An inherited value is also removed when SIGHUP is not ignored.
   const nested = `trap - HUP; exec "$0" "$@"`;
   const { stdout } = spawnSync("sh", ["-c", nested, program("etcdctl"), ...args], {

@@ -115,6 +115,6 @@ test("a second member on the same directory waits for the lock, and SIGTERM inte
   running.push(third);
   await third.waitForLine('"msg":"starting an etcd server"');
   await first.stop();
-  expect(await third.becomesReady()).toBe(true);
+  expect(await third.waitUntilReady()).toBe(true);
   await withClient(third.endpoint, async (client) => expect(await get(client, "a")).toBe("1"));
 });

@@ -6,7 +6,7 @@ import { request } from "node:http";
 import { connect as dial } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { get, put, withClient } from "../support/client.ts";
-import { freePorts, patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { freePorts, defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 interface HttpResponse {
   readonly status: number;
@@ -66,7 +66,7 @@ describe("one port for gRPC and HTTP", () => {
     expect({ status, type }).toEqual({ status: 200, type: "application/json" });
     // A new cluster sets its version shortly after the member is ready.
     await expect
-      .poll(async () => (await send(`${otherUrl}/version`)).body, { timeout: patienceMs })
+      .poll(async () => (await send(`${otherUrl}/version`)).body, { timeout: defaultTimeoutMs })
       .toMatch(/^\{"etcdserver":"3\.6\.\d+","etcdcluster":"3\.6\.0","storage":"3\.6\.0"\}$/);
     expect(await send(`${otherUrl}/version`, "POST")).toMatchObject({
       status: 405,

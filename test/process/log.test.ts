@@ -4,7 +4,7 @@ import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, program, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
 
 function flagsFor(folder: string, [client, peer]: readonly number[]): string[] {
   const url = `http://127.0.0.1:${client}`;
@@ -32,7 +32,7 @@ test.skipIf(!existsSync("/dev/full"))(
       const get = ["get", "x", `--endpoints=127.0.0.1:${ports[0]}`];
       await eventually(
         "the member serves or has exited",
-        () => child.exitCode !== null || runToEnd(program("etcdctl"), get).code === 0,
+        () => child.exitCode !== null || runSync(program("etcdctl"), get).code === 0,
       );
       expect(child.exitCode).toBeNull();
       const exited = new Promise((resolve) => child.once("exit", resolve));
@@ -59,7 +59,7 @@ test("a rotated log file holds every line; an invalid output or rotation setting
     const lines = readFileSync(path, "utf8").trim().split("\n");
     expect(JSON.parse(lines[0])).toMatchObject({ level: "info", msg: "Running: " });
     const startupError = (...args: string[]): unknown => {
-      const { code, stderr } = runToEnd(program("etcd"), [...flags, ...args]);
+      const { code, stderr } = runSync(program("etcd"), [...flags, ...args]);
       expect(code).toBe(1);
       return (JSON.parse(stderr.trim().split("\n").at(-1) ?? "") as { error: unknown }).error;
     };

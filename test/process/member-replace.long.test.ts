@@ -26,7 +26,7 @@ function runForOneLine(args: readonly string[], known: Set<string>): Promise<boo
 }
 
 test("a running leader is replaced by a command that is repeatedly killed and restarted", async () => {
-  const cluster = await TestCluster.found([undefined, undefined, undefined]);
+  const cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
   let replacement: ServerProcess | undefined;
   try {
     const leader = await cluster.leader();
@@ -44,7 +44,7 @@ test("a running leader is replaced by a command that is repeatedly killed and re
       flags.push(`--listen-client-urls=${endpoint}`, `--advertise-client-urls=${endpoint}`);
       replacement = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port: clientPort, peerUrl });
     }
-    expect(await leader.process?.ends()).toBe(1);
+    expect(await leader.process?.exitWithinTimeout()).toBe(1);
     const remaining = cluster.members.filter((member) => member !== leader);
     await eventually("the remaining members agree on a leader", async () => {
       const statuses = await Promise.all(remaining.map((member) => member.status()));

@@ -6,7 +6,7 @@
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 const listenerScript = `
 import os, socket, struct, sys, time
@@ -44,21 +44,21 @@ async function listen(address: string): Promise<string[]> {
   listeners.push(child);
   const received: string[] = [];
   createInterface({ input: child.stdout }).on("line", (line) => received.push(line));
-  await expect.poll(() => received, { timeout: patienceMs }).toContain("listening");
+  await expect.poll(() => received, { timeout: defaultTimeoutMs }).toContain("listening");
   return received;
 }
 
 test.skipIf(!hasPython).each([
   ["a file", (path: string) => path],
   ["an abstract name", (path: string) => `@${path}`],
-])(`${title}: socket address is %s`, { timeout: 2 * patienceMs }, async (kind, addressOf) => {
+])(`${title}: socket address is %s`, { timeout: 2 * defaultTimeoutMs }, async (kind, addressOf) => {
   const address = addressOf(`${folder}/${kind.length}.sock`);
   const received = await listen(address);
   const member = await ServerProcess.start({ dataDir: `${folder}/${kind}`, env: { NOTIFY_SOCKET: address } });
   for (const line of ["EXTEND_TIMEOUT_USEC=300000000", "READY=1", "STATUS=Ready to serve client requests"]) {
-    await expect.poll(() => received, { timeout: patienceMs }).toContain(`alive ${line}`);
+    await expect.poll(() => received, { timeout: defaultTimeoutMs }).toContain(`alive ${line}`);
   }
   expect(await member.waitForLine("successfully notified init daemon")).toBe(true);
   await member.stop();
-  await expect.poll(() => received.join("\n"), { timeout: patienceMs }).toContain("STOPPING=1");
+  await expect.poll(() => received.join("\n"), { timeout: defaultTimeoutMs }).toContain("STOPPING=1");
 });

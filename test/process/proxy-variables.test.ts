@@ -2,11 +2,11 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import { ForwardProxy, proxiedHost } from "../support/forward-proxy.ts";
 import {
-  type Finished,
+  type RunResult,
   freePorts,
   program,
   removeFolder,
-  runBeside,
+  runAsync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
@@ -35,8 +35,8 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-function put(port: number, env: Record<string, string>, timeout = "30s"): Promise<Finished> {
-  return runBeside(
+function put(port: number, env: Record<string, string>, timeout = "30s"): Promise<RunResult> {
+  return runAsync(
     program("etcdctl"),
     [`--endpoints=${proxiedHost}:${port}`, `--command-timeout=${timeout}`, "put", "a", "1"],
     env,

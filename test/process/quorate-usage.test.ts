@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import { program, runToEnd } from "../support/process.ts";
+import { program, runSync } from "../support/process.ts";
 
-const quorate = (...args: string[]) => runToEnd(program("quorate"), args);
+const quorate = (...args: string[]) => runSync(program("quorate"), args);
 
 test("--help lists each command once", () => {
   const names = Array.from(quorate("--help").stdout.matchAll(/^ {2}quorate (\S+)/gm), ([, name]) => name);

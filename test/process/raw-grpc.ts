@@ -53,7 +53,7 @@ export function calls(...requests: readonly Call[]): Uint8Array {
 }
 
 /** Sends `request` and returns the bytes received until `isEnough` is true or the server closes the connection. */
-export function sayAndHear(
+export function exchangeBytes(
   port: number,
   request: Uint8Array,
   isEnough?: (received: Buffer) => boolean,
@@ -72,12 +72,12 @@ export function sayAndHear(
 }
 
 /** Like {@link exchangeBytes}, but parses the received bytes into frames. */
-export async function sayAndListen(
+export async function exchangeFrames(
   port: number,
   request: Uint8Array,
   isEnough?: (received: Frame[]) => boolean,
 ): Promise<Frame[]> {
-  return parseFrames(await sayAndHear(port, request, (received) => isEnough?.(parseFrames(received)) === true));
+  return parseFrames(await exchangeBytes(port, request, (received) => isEnough?.(parseFrames(received)) === true));
 }
 
 /** Whether the server has ended stream `id` with trailers. */
@@ -88,7 +88,7 @@ export function hasEnded(received: readonly Frame[], id: number): boolean {
 }
 
 /** Sends `request` and never reads. The caller destroys the socket. */
-export function sayAndTurnDeaf(port: number, request: Uint8Array): Promise<Socket> {
+export function sendWithoutReading(port: number, request: Uint8Array): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, "127.0.0.1", () => {
       socket.pause();

@@ -19,11 +19,11 @@ import { copyRemote } from "../../src/tools/recovery/copy-remote.ts";
 import { sendRemote } from "../../src/tools/recovery/send-remote.ts";
 import { get, put, withClient } from "../support/client.ts";
 import {
-  type Finished,
+  type RunResult,
   freePorts,
   program,
   removeFolder,
-  runToEnd,
+  runSync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
@@ -35,8 +35,8 @@ const oddDir = join(folder, `it's $(touch hacked) "a" \\ *;`);
 const ssh = join(folder, "ssh");
 let server: ServerProcess;
 
-function recover(...args: string[]): Finished {
-  return runToEnd(program("quorate"), ["recover", ...args], { cwd: folder, input: "" });
+function recover(...args: string[]): RunResult {
+  return runSync(program("quorate"), ["recover", ...args], { cwd: folder, input: "" });
 }
 
 beforeAll(async () => {
@@ -72,7 +72,7 @@ test("an unreachable source is named in the error, with the remote error message
     [[`--from=node1:${folder}/none`, "--ssh", ssh], "No such file or directory"],
     [[`--from=node1:${folder}`, "--ssh", ssh], "There is no member/ in it, but: data"],
     [["--from=node1:/data", "--ssh", "no-such-ssh"], "no-such-ssh cannot be run: it is not installed here"],
-    [["--from=node1:/data", "--ssh", "false"], "node1:/data cannot be read: false ended with status 1"],
+    [["--from=node1:/data", "--ssh", "false"], "node1:/data cannot be read: false exited with status 1"],
     [["--from=./node1:", "--ssh", ssh], "./node1:: no such file or directory"],
   ] as const;
   for (const [args, reason] of cases) {
@@ -88,14 +88,14 @@ test("--sudo runs the remote command as root; without enough free space nothing 
   chmodSync(join(bin, "sudo"), 0o755);
   const args = ["recover", "--from", `node1:${dataDir}`, "--ssh", ssh];
   const env = { PATH: `${bin}:${process.env["PATH"]}` };
-  expect(runToEnd(program("quorate"), args, { cwd: folder, input: "", env }).code).toBe(0);
+  expect(runSync(program("quorate"), args, { cwd: folder, input: "", env }).code).toBe(0);
   expect(existsSync(join(folder, "was-root"))).toBe(false);
-  expect(runToEnd(program("quorate"), [...args, "--sudo"], { cwd: folder, input: "", env }).code).toBe(0);
+  expect(runSync(program("quorate"), [...args, "--sudo"], { cwd: folder, input: "", env }).code).toBe(0);
   expect(existsSync(join(folder, "was-root"))).toBe(true);
 
   const into = join(folder, "into");
   mkdirSync(into);
-  const disk = { place: { host: "node1", path: dataDir }, walDir: "", reach: { ssh: [ssh], isSudo: false } };
+  const disk = { remotePath: { host: "node1", path: dataDir }, walDir: "", reach: { ssh: [ssh], isSudo: false } };
   const copied = copyRemote(disk, { into, freeBytes: 20 << 20, onProgress: () => undefined });
   await expect(copied).rejects.toThrow(
     /^not enough disk space for a copy of node1:.* it needs \d+ MB, .* has 21 MB free/,
@@ -119,8 +119,8 @@ test("a remote directory with any name is fetched and sent back; a local path ma
   // The directory is sent by root, but the member runs as another user.
   const { uid } = process.getuid?.() === 0 ? { uid: 65_534 } : statSync(oddDir);
   chownSync(join(oddDir, "member"), uid, uid);
-  const send = (line: string): Finished =>
-    runToEnd("sh", ["-c", line.replace("quorate", program("quorate"))], { cwd: folder });
+  const send = (line: string): RunResult =>
+    runSync("sh", ["-c", line.replace("quorate", program("quorate"))], { cwd: folder });
   const sent = send(newMembers[0].copy);
   expect(sent.code, sent.stderr).toBe(0);
   expect(statSync(join(oddDir, "member", "snap", "db")).uid).toBe(uid);

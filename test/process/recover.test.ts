@@ -9,12 +9,12 @@ import { Watches } from "../../src/client/tools/watches.ts";
 import { connect, get, put, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
 import {
-  type Finished,
+  type RunResult,
   freePorts,
-  patienceMs,
+  defaultTimeoutMs,
   program,
   removeFolder,
-  runToEnd,
+  runSync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
@@ -41,7 +41,7 @@ class Cache {
 
   async list(): Promise<void> {
     const { kvs, header } = await eventually("the list succeeds", () =>
-      this.#client.call(methods.range, everything, { timeoutMs: patienceMs }),
+      this.#client.call(methods.range, everything, { timeoutMs: defaultTimeoutMs }),
     );
     this.lists++;
     for (const { key, modRevision } of kvs) this.#record(key, modRevision);
@@ -85,13 +85,13 @@ afterEach(async () => {
 async function write(count: number): Promise<void> {
   await withClient(server.endpoint, async (client) => {
     for (let number = 0; number < count; number++) await put(client, "object", `version ${number}`);
-    const { header } = await client.call(methods.memberList, {}, { timeoutMs: patienceMs });
+    const { header } = await client.call(methods.memberList, {}, { timeoutMs: defaultTimeoutMs });
     clusterId = header!.clusterId.toString(16);
   });
 }
 
-function recover(args: readonly string[], input = ""): Finished {
-  return runToEnd(program("quorate"), ["recover", ...args], { input });
+function recover(args: readonly string[], input = ""): RunResult {
+  return runSync(program("quorate"), ["recover", ...args], { input });
 }
 
 test("clients that keep running see no revision go backwards, and relist automatically", async () => {
@@ -108,7 +108,7 @@ test("clients that keep running see no revision go backwards, and relist automat
     const start = /^ {2}etcd (.*)$/m.exec(interactive.stdout)?.[1].split(" ") ?? [];
     const { port, peerUrl } = server;
     server = ServerProcess.spawn({ command: program("etcd"), flags: start, env: {}, port, peerUrl });
-    expect(await server.becomesReady()).toBe(true);
+    expect(await server.waitUntilReady()).toBe(true);
 
     await eventually("the cache has listed again", () => cache.lists === 2);
     await write(1);
@@ -160,7 +160,7 @@ test("an encrypted backup is used when its identity is given, and no decrypted c
   const backups = join(folder, "backups");
   const save = ["backup", "save", "--dir", backups, "--endpoints", server.endpoint];
   const recipient = await identityToRecipient(identity);
-  const saved = runToEnd(program("quorate"), [...save, "--recipient", recipient]);
+  const saved = runSync(program("quorate"), [...save, "--recipient", recipient]);
   expect(saved.code, saved.stderr).toBe(0);
   await server.kill();
   const written = new Date("2020-02-02T00:00:00Z");
@@ -172,7 +172,7 @@ test("an encrypted backup is used when its identity is given, and no decrypted c
   ]);
   writeFileSync(join(folder, "other"), `${await generateIdentity()}\n`);
   const wrong = recover(["--from", backups, "--identity-file", join(folder, "other")]);
-  expect([wrong.code, wrong.stderr]).toEqual([1, expect.stringContaining(".db.age cannot be opened: ")]);
+  expect([wrong.code, wrong.stderr]).toEqual([1, expect.stringContaining(".db.age cannot be decrypted: ")]);
 
   const args = ["--from", backups, "--identity-file", identityFile, "--to", join(folder, "new"), "--yes", clusterId];
   const recovered = recover(args);

@@ -2,11 +2,11 @@
 import { expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { TypedStream } from "../support/service-member.ts";
-import { callerSpan, isCall, shown, spansOf, traceId, useStreams } from "./traced-calls.ts";
+import { callerSpan, isCall, comparableSpans, spansOf, traceId, useStreams } from "./traced-calls.ts";
 
 test("each watch and lease renewal has a child span of its stream's span, which covers its lifetime", async () => {
   const spans = await spansOf(useStreams);
-  const inner = shown(spans).filter((span) => !isCall(span));
+  const inner = comparableSpans(spans).filter((span) => !isCall(span));
   const watch = { progress_notify: "0", prev_kv: "0", fragment: "0", start_rev: "0", range_end: "" };
   const all = { progress_notify: "1", prev_kv: "1", fragment: "1", start_rev: "1", range_end: "" };
   expect(inner.map(({ name, parent, attributes }) => [parent, name, attributes])).toEqual([

@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 let folder: string;
 let server: ServerProcess;
@@ -29,7 +29,7 @@ function shell(command: string) {
   );
   // A file size limit simulates a full disk without root or a separate file system.
   const script = `${names.join("\n")}\nout=unwritable; full() { (ulimit -f 0; "$@" >$out); }\n${command}`;
-  return runToEnd("bash", ["--norc", "-c", script], { cwd: folder, env: { ETCDCTL_ENDPOINTS: server.endpoint } });
+  return runSync("bash", ["--norc", "-c", script], { cwd: folder, env: { ETCDCTL_ENDPOINTS: server.endpoint } });
 }
 
 /** The writer was terminated by SIGPIPE, which a shell reports as 141. */

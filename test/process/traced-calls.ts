@@ -43,7 +43,7 @@ export async function spansOf(
 }
 
 /** Sorts spans by name and key, drops the fields that vary, and replaces the parent ID by the parent's name. */
-export function shown(spans: readonly ReceivedSpan[]): ComparableSpan[] {
+export function comparableSpans(spans: readonly ReceivedSpan[]): ComparableSpan[] {
   const nameOf = (id: string): string => spans.find((span) => span.id === id)?.name ?? id;
   const order = ({ name, attributes }: ComparableSpan): string =>
     `${name} ${attributes["key"] ?? attributes["id"] ?? ""}`;

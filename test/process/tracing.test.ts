@@ -7,7 +7,7 @@ import { createNodePlatform, createStderrLogger } from "../../src/platform/node/
 import * as rpc from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
-import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { TraceCollector } from "../support/trace-collector.ts";
 
 const platform = createNodePlatform({ log: createStderrLogger("fatal") });
@@ -42,7 +42,7 @@ async function start(port: number, ...more: string[]): Promise<ServerProcess> {
 async function callWith(member: ServerProcess, path: string, request: Uint8Array, traceparent: string): Promise<void> {
   const connection = await platform.network.connect({ host: "127.0.0.1", port: member.port });
   const client = new GrpcClient(connection, { clock: platform.clock, authority: "member" });
-  await client.unary(path, request, { metadata: { traceparent }, timeoutMs: patienceMs });
+  await client.unary(path, request, { metadata: { traceparent }, timeoutMs: defaultTimeoutMs });
   client.close();
 }
 
@@ -89,7 +89,7 @@ test("all calls are sampled at a rate of a million per million, and none at the 
   );
   await withClient(all.endpoint, async (client) => {
     for (let index = 0; index < 600; index++) await put(client, `k${index}`, "v");
-    await expect(client.call(methods.put, {}, { timeoutMs: patienceMs })).rejects.toThrow("key is not provided");
+    await expect(client.call(methods.put, {}, { timeoutMs: defaultTimeoutMs })).rejects.toThrow("key is not provided");
   });
   // A full batch is exported immediately; the rest at shutdown.
   await eventually("the first batch arrives", async () => expect(collector.spans.length).toBeGreaterThanOrEqual(512));

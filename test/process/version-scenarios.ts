@@ -6,7 +6,14 @@ import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
 import { clusterVersions, metricLines } from "../support/metrics.ts";
-import { freePorts, patienceMs, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import {
+  freePorts,
+  defaultTimeoutMs,
+  removeFolder,
+  runSync,
+  ServerProcess,
+  temporaryFolder,
+} from "../support/process.ts";
 
 function folderForTest(): string {
   const folder = temporaryFolder();
@@ -87,7 +94,7 @@ export async function expectGatesAreSet(command: string): Promise<void> {
   const server = killedAfterTest(
     ServerProcess.spawn({ command, flags: [`--config-file=${file}`], env: {}, port, peerUrl }),
   );
-  await server.becomesReady();
+  await server.waitUntilReady();
   expect(await reportedGates(server)).toEqual(expected);
 }
 
@@ -101,7 +108,7 @@ export async function expectProxyRejectsRangeStream(etcd: string, etcdctl: strin
   const rejection = "RangeStream is not supported by the gRPC proxy";
   await withClient(proxy.endpoint, async (client) => {
     const request = { key: Buffer.from("k") };
-    expect((await client.call(methods.range, request, { timeoutMs: patienceMs })).kvs).toEqual([]);
+    expect((await client.call(methods.range, request, { timeoutMs: defaultTimeoutMs })).kvs).toEqual([]);
     const stream = await client.open(methods.rangeStream);
     await stream.send(request);
     stream.halfClose();
@@ -110,6 +117,6 @@ export async function expectProxyRejectsRangeStream(etcd: string, etcdctl: strin
       message: `rpc error: code = Unimplemented desc = ${rejection}`,
     });
   });
-  const { code, stderr } = runToEnd(etcdctl, [`--endpoints=${proxy.endpoint}`, "get", "k", "--stream"]);
+  const { code, stderr } = runSync(etcdctl, [`--endpoints=${proxy.endpoint}`, "get", "k", "--stream"]);
   expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(rejection) as string });
 }

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { ApiServer } from "../kubernetes/api-server.ts";
 import { Members } from "../kubernetes/members.ts";
 import { retryUntil } from "../kubernetes/retry-until.ts";
-import { program, removeFolder, runBeside, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runAsync, temporaryFolder } from "../support/process.ts";
 import { awsEnvironment, bucket, startS3Server } from "./servers.ts";
 
 const configMaps = "/api/v1/namespaces/default/configmaps";
@@ -27,7 +27,7 @@ test("the restored cluster serves the API server, has every write up to the rest
   writeFileSync(join(folder, "key"), identity);
   const url = `s3://${bucket}/production`;
   const quorate = async (...args: string[]): Promise<unknown> => {
-    const { code, stdout, stderr } = await runBeside(
+    const { code, stdout, stderr } = await runAsync(
       program("quorate"),
       [...args, `--s3-endpoint=${server.endpoint}`, "-w=json"],
       awsEnvironment,

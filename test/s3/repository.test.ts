@@ -15,7 +15,7 @@ import { put as putKey, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
 import { put } from "../support/member.ts";
 import { metricLines } from "../support/metrics.ts";
-import { program, runBeside, ServerProcess } from "../support/process.ts";
+import { program, runAsync, ServerProcess } from "../support/process.ts";
 import {
   accessKeyId,
   awsEnvironment,
@@ -58,7 +58,7 @@ describe.each(serverNames)("%s", (name) => {
     afterEach(() => scenario.close());
 
     const quorate = (args: readonly string[], env: Record<string, string> = {}) =>
-      runBeside(program("quorate"), args, { ...awsEnvironment, ...env });
+      runAsync(program("quorate"), args, { ...awsEnvironment, ...env });
 
     test("a multipart object is read back intact, and an interrupted upload leaves nothing", async () => {
       const { store } = scenario;

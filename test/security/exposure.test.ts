@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
-import { freePorts, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 let folder: string;
 let server: ServerProcess | undefined;
@@ -83,7 +83,7 @@ describe("files", () => {
 
   test("a world-readable JWT private key causes a warning but is used", async () => {
     const key = join(folder, "key.pem");
-    const generated = runToEnd("openssl", ["genpkey", "-algorithm", "ed25519", "-out", key]);
+    const generated = runSync("openssl", ["genpkey", "-algorithm", "ed25519", "-out", key]);
     expect(generated.code).toBe(0);
     chmodSync(key, 0o644);
     const args = [`--auth-token=jwt,priv-key=${key},sign-method=EdDSA`];
@@ -179,7 +179,7 @@ test("idle client connections cannot exhaust the file descriptors that the WAL n
     for (let n = 0; n < 100; n++) await put(client, "a", `${n}`);
     await expect.poll(() => rejected.size, { timeout: 60_000 }).toBeGreaterThan(limit - 210);
     expect(rejected.size).toBeLessThan(limit - 100);
-    expect(server?.lines.filter((line) => line.includes("too many connections of clients"))).toHaveLength(1);
+    expect(server?.lines.filter((line) => line.includes("too many client connections"))).toHaveLength(1);
   });
   for (const socket of sockets) socket.destroy();
   const endpoint = server.endpoint;

@@ -11,9 +11,9 @@ import { FrameType } from "../../src/http2/frame.ts";
 import { HpackDecoder } from "../../src/http2/hpack-decoder.ts";
 import { HpackEncoder, type HeaderPair } from "../../src/http2/hpack-encoder.ts";
 import { Code } from "../../src/wire/errors.ts";
-import { calls, hasEnded, opening, sayAndListen } from "../process/raw-grpc.ts";
+import { calls, hasEnded, opening, exchangeFrames } from "../process/raw-grpc.ts";
 import { get, put, withClient } from "../support/client.ts";
-import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { frame, goAwayCode, parseFrames, preface, requestFields, settings, uint32 } from "../support/raw-http2.ts";
 
 const END_STREAM = 1;
@@ -121,7 +121,7 @@ const reset = (id: number): Uint8Array => frame(FrameType.resetStream, 0, id, ui
 
 test(
   "rapid reset: streams that are opened and immediately reset (CVE-2023-44487)",
-  { timeout: 4 * patienceMs },
+  { timeout: 4 * defaultTimeoutMs },
   async () => {
     const peer = new Requests();
     const others = withClient(server.endpoint, async (client) => {
@@ -214,7 +214,7 @@ test("a decompression bomb is inflated only to the request size limit, then reje
     peer.headers(3),
     frame(FrameType.data, END_STREAM, 3, bomb),
   ]);
-  const received = await sayAndListen(
+  const received = await exchangeFrames(
     server.port,
     requestBytes,
     (frames) => hasEnded(frames, 1) && hasEnded(frames, 3),
@@ -243,43 +243,51 @@ test("2700 window size changes per SETTINGS frame with 10,000 open streams do no
   await flood(streams + 90, (n) => (n < streams ? peer.headers(2 * n + 1) : changes));
   await others;
   // Applying 2700 changes × 90 frames × 10,000 streams would take minutes. Applying one net change per frame is fast.
-  expect(performance.now() - startMs).toBeLessThan(patienceMs);
+  expect(performance.now() - startMs).toBeLessThan(defaultTimeoutMs);
 });
 
 test(
   "half a million streams that never send a request message use bounded memory",
-  { timeout: 4 * patienceMs },
+  { timeout: 4 * defaultTimeoutMs },
   async () => {
     const peer = new Requests();
     await flood(500_000, (n) => peer.headers(2 * n + 1));
   },
 );
 
-test("incomplete requests of two megabytes on every stream are evicted", { timeout: 4 * patienceMs }, async () => {
-  const peer = new Requests();
-  const part = new Uint8Array(16_384);
-  const start = Buffer.concat([Uint8Array.of(0), uint32(2_000_000), part.subarray(5)]);
-  const outcome = await flood(26_000, (n) =>
-    Buffer.concat([peer.headers(2 * n + 1), frame(FrameType.data, 0, 2 * n + 1, start)]),
-  );
-  expect(server.lines.filter((line) => line.includes('"reason":"memory"'))).not.toEqual([]);
-  expect(outcome).toEqual({ isDisconnected: false, code: undefined });
-});
+test(
+  "incomplete requests of two megabytes on every stream are evicted",
+  { timeout: 4 * defaultTimeoutMs },
+  async () => {
+    const peer = new Requests();
+    const part = new Uint8Array(16_384);
+    const start = Buffer.concat([Uint8Array.of(0), uint32(2_000_000), part.subarray(5)]);
+    const outcome = await flood(26_000, (n) =>
+      Buffer.concat([peer.headers(2 * n + 1), frame(FrameType.data, 0, 2 * n + 1, start)]),
+    );
+    expect(server.lines.filter((line) => line.includes('"reason":"memory"'))).not.toEqual([]);
+    expect(outcome).toEqual({ isDisconnected: false, code: undefined });
+  },
+);
 
-test("many clients that send requests and never read use bounded memory", { timeout: 4 * patienceMs }, async () => {
-  await withClient(server.endpoint, (client) => put(client, "large", Buffer.alloc(400_000, 1)));
-  const range = { path: "/etcdserverpb.KV/Range", body: Uint8Array.of(10, 5, ...Buffer.from("large")) };
-  const rangeRequests = calls(...Array.from({ length: 300 }, (_, n) => ({ id: 2 * n + 1, ...range })));
-  for (let n = 0; n < 30; n++) {
-    const socket = connect(server.port, "127.0.0.1", () => {
-      socket.pause();
-      socket.write(Buffer.concat([opening, rangeRequests]));
+test(
+  "many clients that send requests and never read use bounded memory",
+  { timeout: 4 * defaultTimeoutMs },
+  async () => {
+    await withClient(server.endpoint, (client) => put(client, "large", Buffer.alloc(400_000, 1)));
+    const range = { path: "/etcdserverpb.KV/Range", body: Uint8Array.of(10, 5, ...Buffer.from("large")) };
+    const rangeRequests = calls(...Array.from({ length: 300 }, (_, n) => ({ id: 2 * n + 1, ...range })));
+    for (let n = 0; n < 30; n++) {
+      const socket = connect(server.port, "127.0.0.1", () => {
+        socket.pause();
+        socket.write(Buffer.concat([opening, rangeRequests]));
+      });
+      socket.on("error", () => undefined);
+      sockets.push(socket);
+    }
+    // 30 × 300 × 400 kB are 3.6 GB.
+    await withClient(server.endpoint, async (client) => {
+      for (let n = 0; n < 500; n++) await put(client, "small", `${n}`);
     });
-    socket.on("error", () => undefined);
-    sockets.push(socket);
-  }
-  // 30 × 300 × 400 kB are 3.6 GB.
-  await withClient(server.endpoint, async (client) => {
-    for (let n = 0; n < 500; n++) await put(client, "small", `${n}`);
-  });
-});
+  },
+);

@@ -23,11 +23,11 @@ class HttpPeer extends RawPeer {
     const { clock, server } = this;
     server.unary("/etcdserverpb.KV/Range", (call) => call.respond(new Uint8Array(0)));
     const gateway = { grpc: server, clock };
-    const pages = new Map([["/silent", () => undefined]]);
-    const http = new HttpServer({ clock, pages, prefixes: [["/v3/", gatewayHandler(gateway)]] });
+    const handlers = new Map([["/silent", () => undefined]]);
+    const http = new HttpServer({ clock, handlers, prefixes: [["/v3/", gatewayHandler(gateway)]] });
     const [near, far] = connectionPair(clock);
     Object.assign(this, { near, far });
-    server.handleConnection(far, undefined, { pages: http2Handlers(http), takesCalls: true });
+    server.handleConnection(far, undefined, { httpStreams: http2Handlers(http), servesGrpc: true });
   }
 
   request(id: number, path: string, flags = END_HEADERS, more: readonly HeaderPair[] = []): Uint8Array {
@@ -48,7 +48,7 @@ test("HTTP requests that are reset immediately leak nothing and keep their conne
   for (let id = 1; id < 14_000; id += 2) {
     const cancel = frame(FrameType.resetStream, 0, id, uint32(ErrorCode.cancel));
     const half = frame(FrameType.data, 0, id, Buffer.from('{"key":"'));
-    expect(goAwayCode(await peer.say(peer.request(id, "/v3/kv/range"), half, cancel))).toBeUndefined();
+    expect(goAwayCode(await peer.send(peer.request(id, "/v3/kv/range"), half, cancel))).toBeUndefined();
   }
   expect(peer.server.budget.bytes).toBe(0);
 });
@@ -73,16 +73,16 @@ test("stalled requests with incomplete bodies are evicted, and new requests are 
   const opening = Buffer.from('{"key":"');
   /** Three megabytes of a JSON value that does not end. */
   const send = async (id: number): Promise<number[]> => {
-    const resets = resetCodes(await peer.say(peer.request(id, "/v3/kv/range")), id);
+    const resets = resetCodes(await peer.send(peer.request(id, "/v3/kv/range")), id);
     if (resets.length > 0) return resets;
     const part = Buffer.from(chunk);
     part.fill(0x61, 9);
     part.writeUInt32BE(id, 5);
-    return resetCodes(await peer.say(frame(FrameType.data, 0, id, opening), ...Array<Uint8Array>(192).fill(part)), id);
+    return resetCodes(await peer.send(frame(FrameType.data, 0, id, opening), ...Array<Uint8Array>(192).fill(part)), id);
   };
   for (const id of [1, 3, 5]) expect(await send(id)).toEqual([]);
   await peer.clock.advanceAsync(1200);
-  const received = peer.heard();
+  const received = peer.takeReceived();
   expect([1, 3, 5].flatMap((id) => resetCodes(received, id))).toEqual([
     ErrorCode.internalError,
     ErrorCode.internalError,
@@ -95,7 +95,7 @@ test("retained headers are charged: incomplete requests with large headers are e
   await peer.open();
   // The field is indexed once and then referenced with one byte, so a request of about 60 bytes has 113 KiB of fields.
   const more = Array.from({ length: 60 }, (): HeaderPair => ["n", "x".repeat(1900)]);
-  for (let id = 1; id < 400; id += 2) await peer.say(peer.request(id, "/silent", END_HEADERS, more));
+  for (let id = 1; id < 400; id += 2) await peer.send(peer.request(id, "/silent", END_HEADERS, more));
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(12 << 20);
   expect(peer.server.budget.evictions.memory).toBeGreaterThan(80);
 });
@@ -110,7 +110,7 @@ test("a body above the request size limit is rejected before it is complete", as
   expect(data.at(-1)?.flags).toBe(END_STREAM);
   // The rest of the body has one second to arrive, then the stream is reset.
   await peer.clock.advanceAsync(1001);
-  expect(resetCodes(peer.heard(), 1)).toEqual([ErrorCode.noError]);
+  expect(resetCodes(peer.takeReceived(), 1)).toEqual([ErrorCode.noError]);
 });
 
 test("without TLS, HTTP/2 requests for handlers are rejected as grpc-go rejects them", async () => {

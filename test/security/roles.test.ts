@@ -11,7 +11,7 @@ import { Permission_Type } from "../../src/wire/gen/authpb/auth.ts";
 import { AuthRoleGrantPermissionRequest, TxnRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, connect, get, put, withClient } from "../support/client.ts";
 import { FrameType } from "../../src/http2/frame.ts";
-import { calls, opening, sayAndListen } from "../process/raw-grpc.ts";
+import { calls, opening, exchangeFrames } from "../process/raw-grpc.ts";
 import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 const root = { user: "root", password: "root" };
@@ -291,7 +291,7 @@ describe("unauthenticated calls (CVE-2026-33413)", () => {
   ])("the non-canonical path %s reaches no handler (CVE-2026-33186)", async (path) => {
     const body = Uint8Array.of(10, 6, ...Buffer.from("secret"));
     const requestBytes = Buffer.concat([opening, calls({ id: 1, path, body })]);
-    const received = await sayAndListen(server.port, requestBytes, (frames) => frames.some(({ id }) => id === 1));
+    const received = await exchangeFrames(server.port, requestBytes, (frames) => frames.some(({ id }) => id === 1));
     expect(received.filter(({ type, id }) => type === FrameType.data && id === 1)).toEqual([]);
     expect(Buffer.concat(received.map(({ payload }) => payload)).toString("latin1")).not.toContain("for root");
   });

@@ -10,7 +10,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { Compare_CompareTarget, TxnRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, put, withClient } from "../support/client.ts";
-import { program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 const passwords = { root: "r00t-correct-horse", user: "us3r-battery-staple", changed: "ch4nged-passphrase" };
 const wrongPassword = "wr0ng-guess-of-mine";
@@ -87,7 +87,7 @@ async function useSecrets(): Promise<{ tokens: string[]; errorOutputs: string[] 
   errorOutputs.push(JSON.stringify(await post("/v3/kv/range", { key: "YQ==" }, tokens[0])));
   await post("/v3/kv/put", { key: "YQ==", value: Buffer.from(storedValue).toString("base64") }, login["token"]);
   const args = [`--endpoints=${server.endpoint}`, `--user=ann:${wrongPassword}`, "get", "a"];
-  errorOutputs.push(runToEnd(program("etcdctl"), args).stderr);
+  errorOutputs.push(runSync(program("etcdctl"), args).stderr);
   return { tokens, errorOutputs };
 }
 

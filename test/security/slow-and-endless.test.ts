@@ -7,10 +7,10 @@ import { methods } from "../../src/client/methods.ts";
 import { ManualClock } from "../support/manual-clock.ts";
 import { connectionPair } from "../support/memory-connection.ts";
 import { connect as connectClient, put, withClient } from "../support/client.ts";
-import { patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { Http1Connection } from "../../src/http1/server-connection.ts";
 
-const options = { timeoutMs: patienceMs };
+const options = { timeoutMs: defaultTimeoutMs };
 
 describe("the peer port", () => {
   let folder: string;
@@ -89,7 +89,7 @@ describe("the peer port", () => {
       });
       await Promise.all(closed);
     },
-    2 * patienceMs,
+    2 * defaultTimeoutMs,
   );
 });
 
@@ -167,7 +167,7 @@ describe("passwords", () => {
       );
     }
     await expect
-      .poll(() => texts.get("etcdserver: too many requests") ?? 0, { timeout: patienceMs })
+      .poll(() => texts.get("etcdserver: too many requests") ?? 0, { timeout: defaultTimeoutMs })
       .toBeGreaterThan(1000);
     // The queue is full, and hashing all of it takes many seconds.
     let puts = 0;

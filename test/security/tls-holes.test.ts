@@ -9,12 +9,12 @@ import { connect as connectPlain } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
-import { freePorts, patienceMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { freePorts, defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { preface, settings } from "../support/raw-http2.ts";
 
 const title = `certificate bypass attempts${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * defaultTimeoutMs }, () => {
   let folder: string;
   let authority: CertificateAuthority;
   let good: Pair;
@@ -170,7 +170,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 3 * patienc
     await Promise.all(
       [grpcPort, httpPort, metricsPort].flatMap((port) => [drip(port, new Uint8Array(0)), drip(port, hello)]),
     );
-    expect(performance.now() - startMs).toBeLessThan(patienceMs);
+    expect(performance.now() - startMs).toBeLessThan(defaultTimeoutMs);
     expect(await server.waitForLine('"error":"i/o timeout"')).toBe(true);
   });
 });

@@ -5,7 +5,7 @@ import { CertificateAuthority } from "../support/certificates.ts";
 import { eventually } from "../support/eventually.ts";
 import { metricLines } from "../support/metrics.ts";
 import { freePorts, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { memberFiles } from "../support/tls-member.ts";
+import { mutualTlsFlags } from "../support/tls-member.ts";
 import type { Credentials, Target } from "./target.ts";
 
 export class Member {
@@ -62,7 +62,7 @@ export async function withMembers(
     return new Member(process, ports[index], tls);
   });
   try {
-    for (const { process } of members) if (!(await process.becomesReady())) throw new Error(process.lines.join("\n"));
+    for (const { process } of members) if (!(await process.waitUntilReady())) throw new Error(process.lines.join("\n"));
     await eventually("a member leads", async () => {
       members.push(members.shift()!);
       return (await members[0].metric("etcd_server_is_leader")) === 1;
@@ -82,5 +82,5 @@ function mutualTls(folder: string): { tls: Credentials; tlsFlags: string[] } {
   const authority = new CertificateAuthority(folder);
   const pair = authority.sign("member", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
   const tls = { certFile: pair.cert, keyFile: pair.key, caFile: authority.cert };
-  return { tls, tlsFlags: memberFiles(pair, authority) };
+  return { tls, tlsFlags: mutualTlsFlags(pair, authority) };
 }

@@ -58,7 +58,7 @@ const windowMax = 0x7fff_ffff;
 const initialWindowSetting = 4;
 const cancelCode = 8;
 
-export interface Crowd {
+export interface ClientGroup {
   readonly kind: ClientKind;
   readonly misbehaviour: Misbehaviour;
   readonly connections: number;
@@ -67,7 +67,7 @@ export interface Crowd {
 }
 
 /** Resolves when all requests are written. The caller destroys the sockets. */
-export function misbehave(target: Target, group: Crowd): Promise<Socket[]> {
+export function misbehave(target: Target, group: ClientGroup): Promise<Socket[]> {
   const { kind, misbehaviour, connections, streams } = group;
   const open = (index: number): Promise<Socket> =>
     kind === "gateway" || kind === "WebSocket"

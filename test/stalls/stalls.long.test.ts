@@ -12,10 +12,17 @@ import { methods } from "../../src/client/methods.ts";
 import { LockRequest, LockResponse } from "../../src/wire/gen/v3lockpb/v3lock.ts";
 import { put } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { patienceMs } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 import { clientOf, HealthyClient } from "./healthy-client.ts";
 import { type Member, withMembers } from "./members.ts";
-import { type ClientKind, clientKinds, type Crowd, heldLock, misbehave, sharedLease } from "./misbehaving-clients.ts";
+import {
+  type ClientKind,
+  clientKinds,
+  type ClientGroup,
+  heldLock,
+  misbehave,
+  sharedLease,
+} from "./misbehaving-clients.ts";
 import { MisbehavingPeer } from "./misbehaving-peer.ts";
 import { type Misbehaviour, misbehaviours } from "./misbehaviour.ts";
 
@@ -66,7 +73,7 @@ if (process.env["QUORATE_STALLS"] === "each") {
 }
 
 /** @param scale - multiplies the connections. */
-function clientGroupOf(kind: ClientKind, misbehaviour: Misbehaviour, scale: number): Crowd {
+function clientGroupOf(kind: ClientKind, misbehaviour: Misbehaviour, scale: number): ClientGroup {
   const isHttp1 = kind === "gateway" || kind === "WebSocket";
   if (misbehaviour === "cancels in bulk")
     return { kind, misbehaviour, connections: scale * (isHttp1 ? 15 : 1), streams: 300 };
@@ -92,7 +99,7 @@ async function run(members: readonly Member[], chosen: readonly Cell[], scale: n
     for (const peer of peers) await peer.join(writer);
     let written = 0;
     const round = async (): Promise<void> => {
-      await healthy.round(healthyValueBytes, patienceMs / 2);
+      await healthy.round(healthyValueBytes, defaultTimeoutMs / 2);
       await overwrite(writer, written, writesPerRound);
       written += writesPerRound;
       expect((await fetch(`${leader.metricsUrl}/readyz`)).status).toBe(200);
@@ -110,7 +117,7 @@ async function run(members: readonly Member[], chosen: readonly Cell[], scale: n
       return round().then(() => false);
     });
     const newcomer = await HealthyClient.connect(leader.clients);
-    await newcomer.round(healthyValueBytes, patienceMs / 2).finally(() => newcomer.client.close());
+    await newcomer.round(healthyValueBytes, defaultTimeoutMs / 2).finally(() => newcomer.client.close());
 
     for (const member of members) {
       expect(member.peakMiB).toBeLessThan(peakMiB);
@@ -120,7 +127,7 @@ async function run(members: readonly Member[], chosen: readonly Cell[], scale: n
     closeMisbehaving();
     // The server notices that a watch's client has disconnected only when it next sends.
     await overwrite(writer, 0, writesPerRound);
-    await expect.poll(() => heldResources(leader), { timeout: patienceMs / 2 }).toEqual(before);
+    await expect.poll(() => heldResources(leader), { timeout: defaultTimeoutMs / 2 }).toEqual(before);
   } finally {
     closeMisbehaving();
     healthy.client.close();
@@ -142,7 +149,7 @@ async function overwrite(client: Client, first: number, count: number): Promise<
   const value = Buffer.alloc(valueBytes, first);
   const puts = Array.from({ length: count }, (_, index) => put(client, `/k/${(first + index) % keyCount}`, value));
   const revision = BigInt(Math.max(...(await Promise.all(puts))));
-  await client.call(methods.compact, { revision, physical: true }, { timeoutMs: patienceMs });
+  await client.call(methods.compact, { revision, physical: true }, { timeoutMs: defaultTimeoutMs });
 }
 
 /** The resources that the server must release after the misbehaving clients disconnect. */

@@ -102,12 +102,12 @@ export const allowedSkips: readonly AllowedSkip[] = [
     reason: "neither Debian nor conda-forge packages etcd-defrag, and not every Go module proxy serves it",
     applies: () => true,
     files: ["test/interop/defrag.test.ts"],
-    names: /both pick the same members|the real one defragments/,
+    names: /both pick the same members|etcd-defrag defragments every member/,
   },
   {
     reason: "upstream 3.6 lacks the flags that 3.7 added",
     applies: () => true,
     files: ["test/interop/side-by-side.test.ts"],
-    names: /Go etcd 3\.6: .* what 3\.7 has more$/,
+    names: /Go etcd 3\.6: .* the flags and commands added in 3\.7$/,
   },
 ];

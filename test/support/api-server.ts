@@ -10,7 +10,7 @@ import { Compare_CompareTarget as Target, TxnRequest } from "../../src/wire/gen/
 import type { KeyValue } from "../../src/wire/gen/mvccpb/kv.ts";
 import { bytes, connect } from "./client.ts";
 import { eventually } from "./eventually.ts";
-import { patienceMs } from "./process.ts";
+import { defaultTimeoutMs } from "./process.ts";
 
 const objectCount = 400;
 const valueBytesMin = 2_000;
@@ -34,7 +34,7 @@ interface Stored {
 
 export class ApiServerLoad {
   /** Requests rejected with NOSPACE. */
-  refused = 0;
+  rejected = 0;
   compactions = 0;
   /** The total size of the acknowledged values. */
   writtenBytes = 0;
@@ -71,7 +71,7 @@ export class ApiServerLoad {
   async missing(): Promise<string[]> {
     const wrong: string[] = [];
     for (const [name, { write }] of this.#stored) {
-      const { kvs } = await this.#client.call(methods.range, { key: bytes(name) }, { timeoutMs: patienceMs });
+      const { kvs } = await this.#client.call(methods.range, { key: bytes(name) }, { timeoutMs: defaultTimeoutMs });
       const found = kvs.length === 0 ? undefined : writeOf(kvs[0]);
       if (found !== write) wrong.push(`${name}: ${found}, not ${write}`);
     }
@@ -123,7 +123,7 @@ export class ApiServerLoad {
       this.writtenBytes += isDelete ? 0 : size;
       this.#stored.set(name, { revision: response.header!.revision, write: isDelete ? undefined : write });
     } catch (error) {
-      if (String(error).includes("database space exceeded")) this.refused++;
+      if (String(error).includes("database space exceeded")) this.rejected++;
       else if (isUnknown(error)) await this.#resolveUnknown(name, write, isDelete);
       else throw error;
     } finally {
@@ -134,7 +134,7 @@ export class ApiServerLoad {
   /** Resolves a write with an unknown outcome: the object must have its old or its new value. */
   async #resolveUnknown(name: string, write: number, isDelete: boolean): Promise<void> {
     const before = this.#stored.get(name);
-    const { kvs } = await this.#client.call(methods.range, { key: bytes(name) }, { timeoutMs: patienceMs });
+    const { kvs } = await this.#client.call(methods.range, { key: bytes(name) }, { timeoutMs: defaultTimeoutMs });
     const found = kvs.length === 0 ? undefined : writeOf(kvs[0]);
     if (found === before?.write) return;
     if (found !== (isDelete ? undefined : write))
@@ -147,7 +147,7 @@ export class ApiServerLoad {
     try {
       await this.#client.call(methods.put, pair, { timeoutMs });
     } catch (error) {
-      if (String(error).includes("database space exceeded")) this.refused++;
+      if (String(error).includes("database space exceeded")) this.rejected++;
       else if (!isUnknown(error)) throw error;
     }
   }
@@ -179,7 +179,7 @@ export class ApiServerLoad {
       this.compactions++;
     } catch (error) {
       const text = String(error);
-      if (text.includes("database space exceeded")) this.refused++;
+      if (text.includes("database space exceeded")) this.rejected++;
       else if (!isUnknown(error) && !text.includes("required revision has been compacted")) throw error;
     }
   }
@@ -213,7 +213,7 @@ export function spaceScenario(secondsDefault: number): SpaceScenario {
  * Writes twice the quota. The compactor runs, then pauses for most of the time, as during a rolling restart of the API
  * servers, and then runs again.
  */
-export async function fillAgainAndAgain(endpoints: readonly string[], scenario: SpaceScenario): Promise<ApiServerLoad> {
+export async function overfillQuota(endpoints: readonly string[], scenario: SpaceScenario): Promise<ApiServerLoad> {
   const { seconds, quotaBytes, historySeconds } = scenario;
   const bytesPerSecond = (2 * quotaBytes) / seconds;
   const load = new ApiServerLoad({ endpoints, bytesPerSecond, compactEveryMs: historySeconds * 1_000 });
@@ -225,7 +225,7 @@ export async function fillAgainAndAgain(endpoints: readonly string[], scenario: 
   // A busy machine writes more slowly.
   await eventually("as much as the quota is written", async () => {
     const written = load.writtenBytes - before;
-    if (load.refused === 0 && written < quotaBytes) throw new Error(`${written} bytes`);
+    if (load.rejected === 0 && written < quotaBytes) throw new Error(`${written} bytes`);
   });
   load.isCompactorOn = true;
   await pause(0.2);

@@ -4,12 +4,12 @@ import { methods } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { eventually, type ClusterMember, type TestCluster } from "./cluster.ts";
-import { patienceMs } from "./process.ts";
+import { defaultTimeoutMs } from "./process.ts";
 import { call, TypedStream } from "./service-member.ts";
 
 const platform = createNodePlatform({ log: createStderrLogger("fatal") });
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 
 async function connect({ ports }: ClusterMember): Promise<GrpcClient> {
   const connection = await platform.network.connect({ host: "127.0.0.1", port: ports.client });

@@ -17,7 +17,7 @@ const fileSize = 16 << 10;
 const sectorSize = 512;
 
 /** An encoder that holds the header records of a WAL, ready for entries. */
-export function beginLog(): RecordEncoder {
+export function beginWal(): RecordEncoder {
   const encoder = new RecordEncoder(new Uint8Array(1024), 0);
   encoder.addCrc();
   encoder.add(RecordType.Metadata, Uint8Array.of(8, 1, 16, 2));
@@ -26,9 +26,9 @@ export function beginLog(): RecordEncoder {
 }
 
 /** The contents of a WAL's only segment. */
-export function drawBrokenLog(seed: number): Uint8Array {
+export function generateCorruptWal(seed: number): Uint8Array {
   const random = new SeededRandom(seed);
-  const encoder = beginLog();
+  const encoder = beginWal();
   const validEntries = 1 + random.below(12);
   for (let index = 1; index <= validEntries; index++) addEntry(encoder, index, random);
   encoder.addHardState({ term: 1, vote: 1n, commit: validEntries });

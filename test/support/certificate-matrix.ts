@@ -14,7 +14,7 @@ import {
   isNoAuthority,
   keyUsage,
   makeCertificate,
-  type MadeCertificate,
+  type GeneratedCertificate,
   nameConstraints,
   nameOf,
   netscapeType,
@@ -28,8 +28,8 @@ export interface CertificateCase {
   /** The host name that a server's certificate must match. */
   readonly host: string;
   /** The chain that the remote side presents, leaf first. */
-  readonly chain: readonly MadeCertificate[];
-  readonly trusted: readonly MadeCertificate[];
+  readonly chain: readonly GeneratedCertificate[];
+  readonly trusted: readonly GeneratedCertificate[];
 }
 
 const host = "localhost";
@@ -55,22 +55,22 @@ export function certificateMatrix(): CertificateCase[] {
 /** One case as a client certificate and one as a server certificate. */
 function asClientAndServer(
   id: string,
-  chain: readonly MadeCertificate[],
-  trusted: readonly MadeCertificate[],
+  chain: readonly GeneratedCertificate[],
+  trusted: readonly GeneratedCertificate[],
 ): CertificateCase[] {
   return (["client", "server"] as const).map((role) => ({ id: `${role}: ${id}`, role, host, chain, trusted }));
 }
 
-function authority(name: string, spec: CertificateSpec = {}): MadeCertificate {
+function authority(name: string, spec: CertificateSpec = {}): GeneratedCertificate {
   return makeCertificate({ name, extensions: [isAuthority(), signs], ...spec });
 }
 
-function leaf(issuer: MadeCertificate | undefined, spec: CertificateSpec = {}): MadeCertificate {
+function leaf(issuer: GeneratedCertificate | undefined, spec: CertificateSpec = {}): GeneratedCertificate {
   const signedBy = issuer === undefined ? {} : { issuer };
   return makeCertificate({ keyNumber: 9, extensions: [names, both], ...signedBy, ...spec });
 }
 
-function usages(root: MadeCertificate): CertificateCase[] {
+function usages(root: GeneratedCertificate): CertificateCase[] {
   const keyUsages = {
     "no key usage": [],
     "an empty one": [keyUsage()],
@@ -103,13 +103,13 @@ function usages(root: MadeCertificate): CertificateCase[] {
   return [...crossed, ...old, ...bare];
 }
 
-function chains(root: MadeCertificate): CertificateCase[] {
+function chains(root: GeneratedCertificate): CertificateCase[] {
   const below = (
     name: string,
-    issuer: MadeCertificate,
+    issuer: GeneratedCertificate,
     keyNumber: number,
     spec: CertificateSpec = {},
-  ): MadeCertificate => authority(name, { issuer, keyNumber, ...spec });
+  ): GeneratedCertificate => authority(name, { issuer, keyNumber, ...spec });
   const middle = below("middle", root, 1);
   const lower = below("lower", middle, 2);
   const own = leaf(middle);
@@ -194,18 +194,18 @@ function chains(root: MadeCertificate): CertificateCase[] {
   ];
 }
 
-function selfTrusted(certificate: MadeCertificate): [MadeCertificate[], MadeCertificate[]] {
+function selfTrusted(certificate: GeneratedCertificate): [GeneratedCertificate[], GeneratedCertificate[]] {
   return [[certificate], [certificate]];
 }
 
-function crossSigned(): MadeCertificate[] {
+function crossSigned(): GeneratedCertificate[] {
   const [one, other] = [authority("one", { keyNumber: 1 }), authority("other", { keyNumber: 2 })];
   const oneByOther = authority("one", { keyNumber: 1, issuer: other });
   return [leaf(one), oneByOther, authority("other", { keyNumber: 2, issuer: one })];
 }
 
 /** Many intermediates with the same name; the last one signed the leaf. */
-function manyIssuers(root: MadeCertificate): MadeCertificate[] {
+function manyIssuers(root: GeneratedCertificate): GeneratedCertificate[] {
   const issuers = Array.from({ length: 120 }, (_, keyNumber) =>
     authority("many", { keyNumber: 100 + keyNumber, issuer: root }),
   );
@@ -234,7 +234,7 @@ function sameNameAuthorities(): CertificateCase[] {
   });
 }
 
-function hosts(root: MadeCertificate): CertificateCase[] {
+function hosts(root: GeneratedCertificate): CertificateCase[] {
   const certificates: Readonly<Record<string, readonly string[]>> = {
     "*.example.com": ["DNS:*.example.com"],
     "a.example.com and its IP": ["DNS:a.example.com", "IP:10.0.0.1"],
@@ -282,13 +282,13 @@ function hosts(root: MadeCertificate): CertificateCase[] {
 function server(
   id: string,
   hostName: string,
-  chain: readonly MadeCertificate[],
-  trusted: readonly MadeCertificate[],
+  chain: readonly GeneratedCertificate[],
+  trusted: readonly GeneratedCertificate[],
 ): CertificateCase {
   return { id: `server: ${id}`, role: "server", host: hostName, chain, trusted };
 }
 
-function keysAndSignatures(root: MadeCertificate): CertificateCase[] {
+function keysAndSignatures(root: GeneratedCertificate): CertificateCase[] {
   const kinds = ["rsa512", "rsa1024", "rsa2048", "p224", "p256", "p384", "p521", "ed25519", "ed448"] as const;
   const own = kinds
     // These keys are too short to sign a handshake, or Go does not support them.
@@ -375,7 +375,7 @@ function constraints(): CertificateCase[] {
   return [...onLocal, ...directoryCases, ...named];
 }
 
-function extensions(root: MadeCertificate): CertificateCase[] {
+function extensions(root: GeneratedCertificate): CertificateCase[] {
   const odd: Readonly<Record<string, readonly Buffer[]>> = {
     "unknown, critical": [names, extension("1.2.3.4", Buffer.of(5, 0), true)],
     "unknown, not critical": [names, extension("1.2.3.4", Buffer.of(5, 0))],
@@ -406,16 +406,16 @@ function directoryNames(isCritical: boolean): Buffer {
   return extension("2.5.29.17", sequence(context(4, "constructed", sequence(setOf()))), isCritical);
 }
 
-function policies(root: MadeCertificate): CertificateCase[] {
+function policies(root: GeneratedCertificate): CertificateCase[] {
   const policy = (...ids: readonly number[]): Buffer =>
     extension("2.5.29.32", sequence(...ids.map((id) => sequence(Buffer.of(6, 2, 0x2a, id)))));
   const requiresPolicy = extension("2.5.29.36", sequence(context(0, "primitive", Buffer.of(0))));
-  const middle = (...more: readonly Buffer[]): MadeCertificate =>
+  const middle = (...more: readonly Buffer[]): GeneratedCertificate =>
     authority("middle", { issuer: root, keyNumber: 1, extensions: [isAuthority(), signs, ...more] });
   const requiring = middle(requiresPolicy, policy(1, 2));
   const mapping = extension("2.5.29.33", sequence(sequence(Buffer.of(6, 2, 0x2a, 1), Buffer.of(6, 2, 0x2a, 7))));
   const translating = middle(requiresPolicy, policy(1), mapping);
-  const below = (issuer: MadeCertificate, ...ids: readonly number[]): MadeCertificate[] => [
+  const below = (issuer: GeneratedCertificate, ...ids: readonly number[]): GeneratedCertificate[] => [
     leaf(issuer, { extensions: [names, both, ...(ids.length === 0 ? [] : [policy(...ids)])] }),
     issuer,
   ];
@@ -430,7 +430,7 @@ function policies(root: MadeCertificate): CertificateCase[] {
 }
 
 /** Peer certificates, which must match the connection's source address, 127.0.0.1. */
-function peers(root: MadeCertificate): CertificateCase[] {
+function peers(root: GeneratedCertificate): CertificateCase[] {
   const certificates: Readonly<Record<string, readonly string[]>> = {
     "its address": ["IP:127.0.0.1"],
     "its address as IPv6": ["IP:::ffff:127.0.0.1"],

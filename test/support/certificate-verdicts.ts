@@ -1,6 +1,6 @@
 /** quorate's verdicts on the certificate matrix, in the format of Go's recorded verdicts. */
 import { join } from "node:path";
-import { runAtOnce } from "../../src/base/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import { checkClientAddress } from "../../src/platform/node/certificate-checks.ts";
 import { NodeResolver } from "../../src/platform/node/resolver.ts";
 import { Trust } from "../../src/platform/node/trust.ts";
@@ -11,12 +11,12 @@ import { root } from "./process.ts";
 export const verdictsFile = join(root, "src", "platform", "node", "testdata", "verdicts.txt");
 
 /** The error if the certificate is rejected; empty if it is accepted. */
-export async function judgeCase({ role, host, chain, trusted }: CertificateCase): Promise<string> {
+export async function verifyCase({ role, host, chain, trusted }: CertificateCase): Promise<string> {
   try {
     const roots = trusted.map(({ der }) => parseCertificate(der));
     const other = role === "server" ? ({ name: "server", host } as const) : ({ name: "client" } as const);
     const presented = chain.map(({ der }) => der);
-    const [certificate] = runAtOnce(new Trust(() => roots).judge(presented, other, Date.now()));
+    const [certificate] = runToCompletion(new Trust(() => roots).verify(presented, other, Date.now()));
     if (role === "peer") await checkClientAddress(certificate, "127.0.0.1", new NodeResolver());
     return "";
   } catch (error) {

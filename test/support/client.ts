@@ -2,7 +2,7 @@
 import { Client, type Credentials } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
-import { patienceMs } from "./process.ts";
+import { defaultTimeoutMs } from "./process.ts";
 
 /** The caller closes it. */
 export function connect(endpoint: string | readonly string[], credentials?: Credentials): Client {
@@ -36,7 +36,7 @@ export async function withClient<T>(
   }
 }
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 
 export async function put(
   client: Pick<Client, "call">,

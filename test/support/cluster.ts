@@ -6,11 +6,19 @@ import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "./client.ts";
 import { eventually } from "./eventually.ts";
-import { freePorts, patienceMs, type Ports, program, removeFolder, ServerProcess, temporaryFolder } from "./process.ts";
+import {
+  freePorts,
+  defaultTimeoutMs,
+  type Ports,
+  program,
+  removeFolder,
+  ServerProcess,
+  temporaryFolder,
+} from "./process.ts";
 
 export { eventually };
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 
 /** The number of log lines per member that a failed step reports. */
 const lastLines = 12;
@@ -93,7 +101,7 @@ export class TestCluster {
   }
 
   /** Bootstraps a cluster. @param commands - the program of each member; undefined for quorate. */
-  static async found(commands: readonly (string | undefined)[], flags: Flags = []): Promise<TestCluster> {
+  static async bootstrap(commands: readonly (string | undefined)[], flags: Flags = []): Promise<TestCluster> {
     const cluster = new TestCluster(flags);
     for (const position of commands.keys()) await cluster.#newMember(`m${position + 1}`);
     try {
@@ -129,7 +137,7 @@ export class TestCluster {
   async start(member: ClusterMember, command = program("etcd"), more: readonly string[] = []): Promise<void> {
     const args = [...this.#argsOf(member, command), ...more];
     member.process = await ServerProcess.launch({ command, dataDir: member.dataDir, ports: member.ports, args });
-    if (!(await member.process.becomesReady())) {
+    if (!(await member.process.waitUntilReady())) {
       throw new Error(`${member.name} did not become ready:\n${member.process.lines.join("\n")}`);
     }
   }
@@ -180,7 +188,7 @@ export class TestCluster {
   }
 
   /** Runs one step of a test. @throws if it fails or times out, with each member's last log lines. */
-  async step<T>(what: string, action: () => Promise<T>, limitMs: number = 2 * patienceMs): Promise<T> {
+  async step<T>(what: string, action: () => Promise<T>, limitMs: number = 2 * defaultTimeoutMs): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
     const timeout = new Promise<never>((_, reject) => {
       timer = setTimeout(() => reject(new Error(`not done after ${limitMs} ms`)), limitMs);

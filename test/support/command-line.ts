@@ -4,7 +4,7 @@ import { inputLines } from "../../src/cli/shared/input-lines.ts";
 import { runCommandLine } from "../../src/cli/shared/run-program.ts";
 import type { Terminal } from "../../src/cli/shared/terminal.ts";
 
-export interface CommandLineWorld {
+export interface CommandLineOptions {
   /** Standard input. Default: empty. */
   readonly input?: Uint8Array;
   /** Default: empty. */
@@ -13,18 +13,18 @@ export interface CommandLineWorld {
   readonly directory?: string;
 }
 
-export interface Printed {
+export interface CommandOutput {
   readonly exit: number;
   readonly stdout: Buffer;
   readonly stderr: Buffer;
 }
 
 /** Runs a command line as its entry point would. Not for commands that wait for signals or prompt for a password. */
-export async function runHere(
+export async function runInProcess(
   program: Program,
   args: readonly string[],
-  { input = new Uint8Array(0), environment = {}, directory = process.cwd() }: CommandLineWorld = {},
-): Promise<Printed> {
+  { input = new Uint8Array(0), environment = {}, directory = process.cwd() }: CommandLineOptions = {},
+): Promise<CommandOutput> {
   const stdout: Uint8Array[] = [];
   const stderr: Uint8Array[] = [];
   const sinkOf = (parts: Uint8Array[]) => ({

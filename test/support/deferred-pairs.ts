@@ -1,5 +1,5 @@
 import { Wait } from "../../src/base/waits.ts";
-import type { Answer } from "../../src/mvcc/read-view.ts";
+import type { StoreResult } from "../../src/mvcc/read-view.ts";
 import { ResponseParts } from "../../src/wire/hot/response-parts.ts";
 import type { RangeResponse } from "../../src/wire/hot/types.ts";
 
@@ -18,7 +18,7 @@ export function joinParts(parts: ResponseParts): Uint8Array {
 }
 
 /** The encoded `kvs` fields of a range, deferred or not. Releases the pin. */
-export function encodedPairs({ response, pin }: Answer<RangeResponse>): Uint8Array {
+export function encodedPairs({ response, pin }: StoreResult<RangeResponse>): Uint8Array {
   const parts = new ResponseParts();
   parts.addRange({ ...response, more: false, count: 0 }, new Uint8Array(0));
   const whole = joinParts(parts);

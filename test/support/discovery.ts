@@ -4,12 +4,20 @@ import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
 import { connect, put, withClient } from "./client.ts";
 import { DnsServer, type Zone } from "./dns-server.ts";
-import { freePorts, patienceMs, program, removeFolder, runToEnd, ServerProcess, temporaryFolder } from "./process.ts";
+import {
+  freePorts,
+  defaultTimeoutMs,
+  program,
+  removeFolder,
+  runSync,
+  ServerProcess,
+  temporaryFolder,
+} from "./process.ts";
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 
 /** The processes and the folder of one discovery test, which are cleaned up together. */
-export class Discovered {
+export class DiscoveryFixture {
   readonly folder = temporaryFolder();
   readonly members: ServerProcess[] = [];
   dns: DnsServer | undefined;
@@ -29,7 +37,7 @@ export class Discovered {
     const member = await ServerProcess.launch({
       dataDir: join(this.folder, name),
       args: [`--name=${name}`, ...more],
-      founding: [`--discovery-token=${token}`, `--discovery-endpoints=${this.registry?.endpoint}`],
+      bootstrapFlags: [`--discovery-token=${token}`, `--discovery-endpoints=${this.registry?.endpoint}`],
       // Upstream's verification panics on the missing WAL if a member exits before it has bootstrapped.
       ...(command === undefined ? {} : { command, env: { ETCD_VERIFY: "" } }),
     });
@@ -47,7 +55,7 @@ export class Discovered {
     const member = await ServerProcess.launch({
       dataDir: join(this.folder, name),
       args: [`--name=${name}`, ...more],
-      founding: [`--discovery=${url}`],
+      bootstrapFlags: [`--discovery=${url}`],
       // Upstream's verification panics on the missing WAL if a member exits before it has bootstrapped.
       ...(command === undefined ? {} : { command, env: { ETCD_VERIFY: "" } }),
     });
@@ -85,7 +93,7 @@ export class Discovered {
       dataDir: join(this.folder, name),
       ports,
       command: this.withDns(command),
-      founding: ["--discovery-srv=quorate.test"],
+      bootstrapFlags: ["--discovery-srv=quorate.test"],
       args: [
         `--name=${name}`,
         `--initial-advertise-peer-urls=http://${host}:${ports.peer}`,
@@ -118,7 +126,7 @@ export async function namesAt(endpoint: string): Promise<string[]> {
 /** Whether this user may give a process its own resolv.conf, and listen on port 53. */
 export function mayServeDns(): boolean {
   return (
-    process.getuid?.() === 0 && runToEnd("unshare", ["-m", "mount", "--bind", "/etc/hosts", "/etc/hosts"]).code === 0
+    process.getuid?.() === 0 && runSync("unshare", ["-m", "mount", "--bind", "/etc/hosts", "/etc/hosts"]).code === 0
   );
 }
 

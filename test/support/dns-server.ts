@@ -18,7 +18,7 @@ export interface Zone {
   /** Queries that get no response: `host`, or `host 28` for one record type. */
   readonly silent?: readonly string[];
   /** Delays every response. */
-  readonly lateMs?: number;
+  readonly delayMs?: number;
   /** Responds to every query with REFUSED. */
   readonly refuses?: boolean;
 }
@@ -30,7 +30,7 @@ export interface SrvTarget {
 }
 
 export class DnsServer {
-  readonly asked: string[] = [];
+  readonly queries: string[] = [];
   readonly #socket: Socket;
   readonly #delayTimers = new Set<NodeJS.Timeout>();
   zone: Zone;
@@ -42,8 +42,8 @@ export class DnsServer {
       const response = this.#respond(query);
       if (response === undefined) return;
       const send = (): void => socket.send(response, from.port, from.address, () => undefined);
-      if (this.zone.lateMs === undefined) send();
-      else this.#delayTimers.add(setTimeout(send, this.zone.lateMs));
+      if (this.zone.delayMs === undefined) send();
+      else this.#delayTimers.add(setTimeout(send, this.zone.delayMs));
     });
   }
 
@@ -77,7 +77,7 @@ export class DnsServer {
     const name = labels.join(".").toLowerCase();
     const type = query.readUInt16BE(at + 1);
     const question = query.subarray(headerBytes, at + 5);
-    this.asked.push(`${name} ${type}`);
+    this.queries.push(`${name} ${type}`);
     if (this.zone.silent?.some((each) => each === name || each === `${name} ${type}`) === true) return undefined;
     const { addresses = {}, names = {}, services = {} } = this.zone;
     const known = [addresses, names, services].flatMap((records) => Object.keys(records));

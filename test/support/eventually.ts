@@ -1,5 +1,5 @@
 /** The standard way for tests to wait for a condition: polling with a timeout. */
-import { patienceMs } from "./process.ts";
+import { defaultTimeoutMs } from "./process.ts";
 
 export interface EventuallyOptions {
   /** Default: the tests' standard timeout, which allows for a slow machine. */
@@ -17,7 +17,7 @@ export interface EventuallyOptions {
 export async function eventually<T>(
   what: string,
   attempt: () => T | Promise<T>,
-  { limitMs = patienceMs, pauseMs = 10 }: EventuallyOptions = {},
+  { limitMs = defaultTimeoutMs, pauseMs = 10 }: EventuallyOptions = {},
 ): Promise<Exclude<T, false>> {
   const deadline = performance.now() + limitMs;
   for (;;) {

@@ -1,5 +1,5 @@
 /** Reads a store's history as a watcher does. */
-import { runAtOnce } from "../../src/base/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import type { Change, Revision } from "../../src/mvcc/change.ts";
 import type { ChangeChunk } from "../../src/mvcc/history.ts";
 import type { Store } from "../../src/mvcc/store.ts";
@@ -9,7 +9,7 @@ export function* historyOf(store: Store, from: number): Generator<[change: Chang
   const history = store.holdHistory(from);
   try {
     for (let next: Revision | undefined = { main: from, sub: 0 }; next !== undefined;) {
-      const chunk: ChangeChunk = runAtOnce(history.read(next, store.currentRevision + 1));
+      const chunk: ChangeChunk = runToCompletion(history.read(next, store.currentRevision + 1));
       next = chunk.next;
       for (const change of chunk.changes) yield [change, history.previous(change)];
     }

@@ -1,4 +1,4 @@
-/** Counts the metered work that runs on a clock between two of its `nextTurn` callbacks, and inside each. */
+/** Counts the metered work that runs on a clock between two of its `nextIteration` callbacks, and inside each. */
 import type { Clock } from "../../src/platform/clock.ts";
 import { slicerOf } from "../../src/platform/slicer.ts";
 
@@ -12,9 +12,9 @@ export function countIterationWork(clock: Clock): { readonly max: number; readon
     max = Math.max(max, meter.total - last);
     last = meter.total;
   };
-  const nextTurn = clock.nextTurn.bind(clock);
-  clock.nextTurn = (callback) =>
-    nextTurn(() => {
+  const nextIteration = clock.nextIteration.bind(clock);
+  clock.nextIteration = (callback) =>
+    nextIteration(() => {
       sample();
       callback();
       sample();

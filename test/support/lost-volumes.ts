@@ -26,9 +26,9 @@ export async function startAll(fleet: VirtualFleet, names: readonly string[], fl
 
 /** m1 bootstraps alone, as with kubeadm; m2 and m3 join. */
 export async function grownCluster(flags: readonly string[] = []): Promise<VirtualFleet> {
-  const fleet = await VirtualFleet.found(1, flags);
+  const fleet = await VirtualFleet.bootstrap(1, flags);
   for (const name of ["m2", "m3"]) {
-    await fleet.pass(6_000);
+    await fleet.advance(6_000);
     await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine(name).peerUrl], false));
     await fleet.run(fleet.start(name, ["--join=http://10.0.0.1:2380"]));
   }
@@ -45,7 +45,7 @@ export async function write(fleet: VirtualFleet, name: string, value: string, co
   const member = memberOf(fleet, name);
   await fleet.run(readIndex(member).catch(() => readIndex(member)));
   for (let number = 0; number < count; number++) await fleet.run(put(member, `key-${number}`, value));
-  await fleet.pass(300);
+  await fleet.advance(300);
 }
 
 /** The result of a linearizable read of the first key; `refused` if the member does not serve it. */
@@ -60,7 +60,7 @@ export async function compact(fleet: VirtualFleet, name: string): Promise<void> 
   const member = memberOf(fleet, name);
   const request = { revision: BigInt(member.store.currentRevision), physical: false };
   await fleet.run(propose(member, "compaction", CompactionRequest.encode(request).finish()));
-  await fleet.pass(300);
+  await fleet.advance(300);
 }
 
 export function backUp(fleet: VirtualFleet, name: string, path = "/etcd/member/snap/db"): Uint8Array {

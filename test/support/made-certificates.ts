@@ -29,7 +29,7 @@ export interface CertificateSpec {
   /** Selects one of several keys of that kind. */
   readonly keyNumber?: number;
   /** Default: self-signed. */
-  readonly issuer?: MadeCertificate;
+  readonly issuer?: GeneratedCertificate;
   /** The validity period in days from now; default: from a day ago until ten years from now. */
   readonly fromDay?: number;
   readonly toDay?: number;
@@ -44,7 +44,7 @@ export interface CertificateSpec {
   readonly isForged?: boolean;
 }
 
-export interface MadeCertificate {
+export interface GeneratedCertificate {
   readonly der: Buffer;
   readonly pem: string;
   readonly subject: Buffer;
@@ -69,7 +69,7 @@ const ed25519 = "1.3.101.112";
 const ed448 = "1.3.101.113";
 const asn1Null = Buffer.of(5, 0);
 
-export function makeCertificate(spec: CertificateSpec = {}): MadeCertificate {
+export function makeCertificate(spec: CertificateSpec = {}): GeneratedCertificate {
   const { name = "leaf", key: kind = "p256", keyNumber = 0, fromDay = -1, toDay = 3650, version = 3 } = spec;
   const { publicKey, privateKey } = keyPair(kind, keyNumber);
   const subject = name === null ? sequence() : nameOf(name);

@@ -8,7 +8,7 @@ export class ManualClock extends VirtualClock {
     super(new Scheduler(), 0);
   }
 
-  /** Number of scheduled timers and `nextTurn` callbacks. */
+  /** Number of scheduled timers and `nextIteration` callbacks. */
   get pendingTimers(): number {
     return this.scheduler.pendingCount;
   }

@@ -19,7 +19,7 @@ export class MemoryConnection implements Connection {
   destroyed = false;
   ended = false;
   /** Splits deliveries into chunks of at most this size. */
-  pieceBytes = Number.POSITIVE_INFINITY;
+  chunkBytes = Number.POSITIVE_INFINITY;
   readonly #clock: Clock;
   #handlers: ConnectionHandlers | undefined;
   #waiting: Uint8Array[] = [];
@@ -78,7 +78,7 @@ export class MemoryConnection implements Connection {
 
   destroy(): void {
     this.#close();
-    this.#clock.nextTurn(() => this.other.#close());
+    this.#clock.nextIteration(() => this.other.#close());
   }
 
   detach(): ConnectionStream {
@@ -95,13 +95,13 @@ export class MemoryConnection implements Connection {
   #close(): void {
     if (this.destroyed) return;
     this.destroyed = true;
-    this.#clock.nextTurn(() => this.#handlers?.closed(undefined as NetworkError | undefined));
+    this.#clock.nextIteration(() => this.#handlers?.closed(undefined as NetworkError | undefined));
   }
 
   #schedule(): void {
     if (this.#scheduled || this.stalled) return;
     this.#scheduled = true;
-    this.#clock.nextTurn(() => {
+    this.#clock.nextIteration(() => {
       this.#scheduled = false;
       this.#deliver();
     });
@@ -127,8 +127,8 @@ export class MemoryConnection implements Connection {
       from.written.push(bytes);
       return;
     }
-    for (let offset = 0; offset < bytes.length && !this.destroyed; offset += from.pieceBytes) {
-      const chunk = bytes.slice(offset, Math.min(bytes.length, offset + from.pieceBytes));
+    for (let offset = 0; offset < bytes.length && !this.destroyed; offset += from.chunkBytes) {
+      const chunk = bytes.slice(offset, Math.min(bytes.length, offset + from.chunkBytes));
       this.#handlers.data(chunk);
       chunk.fill(0xee); // the chunk is borrowed, so overwrite it to expose a handler that keeps it
     }

@@ -12,7 +12,7 @@ interface Link {
 
 export class MemoryNetwork {
   /** Splits deliveries into chunks of at most this size. */
-  pieceBytes = Number.POSITIVE_INFINITY;
+  chunkBytes = Number.POSITIVE_INFINITY;
   readonly #clock: ManualClock;
   readonly #listeners = new Map<string, (connection: Connection) => void>();
   readonly #links: Link[] = [];
@@ -79,7 +79,7 @@ export class MemoryNetwork {
       return Promise.reject(new NetworkError("ECONNREFUSED", `connect ${to}: connection refused`));
     }
     const ends = connectionPair(this.#clock);
-    for (const end of ends) end.pieceBytes = this.pieceBytes;
+    for (const end of ends) end.chunkBytes = this.chunkBytes;
     this.#links.push({ from, to, ends });
     accept(ends[1]);
     return Promise.resolve(ends[0]);

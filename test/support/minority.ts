@@ -6,13 +6,13 @@ import { WatchCreateRequest, type WatchRequest, type WatchResponse } from "../..
 import { bytes, connect, put, withClient } from "./client.ts";
 import { type ClusterMember, eventually, TestCluster } from "./cluster.ts";
 
-export interface Answer {
+export interface HttpResult {
   readonly status: number;
   readonly body: string;
 }
 
 /** Fetches an HTTP path. The lines are sorted, because upstream lists its checks in random order. */
-export async function page(member: ClusterMember, path: string): Promise<Answer> {
+export async function fetchSorted(member: ClusterMember, path: string): Promise<HttpResult> {
   const response = await fetch(member.endpoint + path);
   const lines = (await response.text()).trim().split("\n");
   return { status: response.status, body: lines.sort().join("\n") };
@@ -29,7 +29,7 @@ const healthPaths = [
 
 /** Records the health endpoints before and after quorum loss, the status, and the outcome of calls and streams. */
 export async function observeMinority(commands: readonly (string | undefined)[]): Promise<Record<string, unknown>> {
-  const cluster = await TestCluster.found(commands);
+  const cluster = await TestCluster.bootstrap(commands);
   try {
     const [alone, ...others] = cluster.members;
     await withClient(alone.endpoint, (client) => put(client, "k", "v"));
@@ -54,7 +54,7 @@ export async function observeMinority(commands: readonly (string | undefined)[])
         localRead: await outcome(client.call(methods.range, { key, serializable: true })),
         guardedWatch: await outcome(WatchStream.open(client, true)),
         // The stream without requireLeader must still be open after another round trip to the member.
-        otherStream: await Promise.race([outcome(unguarded.next()), page(alone, "/version").then(() => "open")]),
+        otherStream: await Promise.race([outcome(unguarded.next()), fetchSorted(alone, "/version").then(() => "open")]),
       };
     } finally {
       client.close();
@@ -64,9 +64,9 @@ export async function observeMinority(commands: readonly (string | undefined)[])
   }
 }
 
-async function healthResponses(member: ClusterMember): Promise<Record<string, Answer>> {
-  const responses: Record<string, Answer> = {};
-  for (const path of healthPaths) responses[path] = await page(member, path);
+async function healthResponses(member: ClusterMember): Promise<Record<string, HttpResult>> {
+  const responses: Record<string, HttpResult> = {};
+  for (const path of healthPaths) responses[path] = await fetchSorted(member, path);
   return responses;
 }
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "./client.ts";
 import { TestCluster } from "./cluster.ts";
-import { patienceMs } from "./process.ts";
+import { defaultTimeoutMs } from "./process.ts";
 
 export interface ReadMetric {
   readonly type: "counter" | "gauge" | "histogram";
@@ -25,8 +25,8 @@ export function readMetrics(): Record<string, ReadMetric> {
  * A three-member cluster after the activity that the alerts query: requests, failures, streams, and a member that is
  * down.
  */
-export async function usedCluster(): Promise<TestCluster> {
-  const cluster = await TestCluster.found([undefined, undefined, undefined], ["--metrics=extensive"]);
+export async function exercisedCluster(): Promise<TestCluster> {
+  const cluster = await TestCluster.bootstrap([undefined, undefined, undefined], ["--metrics=extensive"]);
   try {
     for (const { endpoint } of cluster.members) await exercise(endpoint);
     await cluster.members[2].kill();
@@ -38,7 +38,7 @@ export async function usedCluster(): Promise<TestCluster> {
 }
 
 async function exercise(endpoint: string): Promise<void> {
-  const callOptions = { timeoutMs: patienceMs };
+  const callOptions = { timeoutMs: defaultTimeoutMs };
   await withClient(endpoint, async (client) => {
     for (let index = 0; index < 20; index++) await put(client, `key${index}`, "value");
     const { ID } = await client.call(methods.leaseGrant, { TTL: 60n }, callOptions);

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** The default timeout for anything that a test waits for, generous enough for a slow machine. */
-export const patienceMs = 60_000;
+export const defaultTimeoutMs = 60_000;
 
 /** The environment of every program, with runtime verification enabled. */
 const base = { PATH: process.env["PATH"] ?? "", ETCD_VERIFY: process.env["ETCD_VERIFY"] ?? "all" };
@@ -26,22 +26,22 @@ export function program(name: "etcd" | "etcdctl" | "etcdutl" | "quorate"): strin
   return join(root, "bin", name);
 }
 
-export interface Finished {
+export interface RunResult {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
 /** Runs a program synchronously. Its environment contains only `PATH`, `ETCD_VERIFY` and `env`. */
-export function runToEnd(
+export function runSync(
   command: string,
   args: readonly string[],
   { env = {}, input, cwd }: { env?: Record<string, string>; input?: string; cwd?: string } = {},
-): Finished {
+): RunResult {
   const result = spawnSync(command, args, {
     encoding: "utf8",
     env: { ...base, ...env },
-    timeout: patienceMs,
+    timeout: defaultTimeoutMs,
     maxBuffer: 256 << 20,
     ...(input === undefined ? {} : { input }),
     ...(cwd === undefined ? {} : { cwd }),
@@ -50,16 +50,16 @@ export function runToEnd(
   return { code: result.status, stdout: result.stdout, stderr: result.stderr };
 }
 
-/** Like {@link runToEnd}, but does not block the event loop, so the test can serve the program's requests. */
-export function runBeside(
+/** Like {@link runSync}, but does not block the event loop, so the test can serve the program's requests. */
+export function runAsync(
   command: string,
   args: readonly string[],
   env: Record<string, string> = {},
-): Promise<Finished> {
+): Promise<RunResult> {
   const child = spawn(command, args, {
     stdio: ["ignore", "pipe", "pipe"],
     env: { ...base, ...env },
-    timeout: patienceMs,
+    timeout: defaultTimeoutMs,
   });
   let [stdout, stderr] = ["", ""];
   child.stdout.on("data", (chunk: Buffer) => (stdout += chunk.toString()));
@@ -116,7 +116,7 @@ export interface ServerOptions {
   /** Default: free ports. */
   readonly ports?: Ports;
   /** Bootstrap flags. Default: a new single-member cluster. */
-  readonly founding?: readonly string[];
+  readonly bootstrapFlags?: readonly string[];
 }
 
 export interface SpawnOptions {
@@ -220,10 +220,10 @@ export class ServerProcess {
    * @throws if the server exits for another reason.
    */
   static async start(options: ServerOptions): Promise<ServerProcess> {
-    const deadline = performance.now() + patienceMs;
+    const deadline = performance.now() + defaultTimeoutMs;
     for (;;) {
       const server = await ServerProcess.launch(options);
-      if (await server.becomesReady()) return server;
+      if (await server.waitUntilReady()) return server;
       const log = server.lines.join("\n");
       if (performance.now() > deadline || !log.includes("address already in use"))
         throw new Error(`the server did not become ready:\n${log}`);
@@ -238,13 +238,13 @@ export class ServerProcess {
     args = [],
     env = {},
     ports,
-    founding,
+    bootstrapFlags,
   }: ServerOptions): Promise<ServerProcess> {
     const [client, peer] = ports === undefined ? await freePorts(2) : [ports.client, ports.peer];
     const peerUrl = `http://127.0.0.1:${peer}`;
     const flags = [
       ...locationFlags({ dataDir, clientUrl: `http://127.0.0.1:${client}`, peerUrl }),
-      ...(founding ?? [`--initial-cluster=default=${peerUrl}`]),
+      ...(bootstrapFlags ?? [`--initial-cluster=default=${peerUrl}`]),
       ...args,
     ];
     return ServerProcess.spawn({ command, flags, env, port: client, peerUrl });
@@ -264,13 +264,13 @@ export class ServerProcess {
   }
 
   /** Resolves with false if the process exits first. */
-  async becomesReady(): Promise<boolean> {
+  async waitUntilReady(): Promise<boolean> {
     return this.waitForLine("ready to serve client requests");
   }
 
   /** Resolves with false if the process exits without logging `text`. @throws after a timeout. */
   async waitForLine(text: string): Promise<boolean> {
-    const deadline = performance.now() + patienceMs;
+    const deadline = performance.now() + defaultTimeoutMs;
     for (;;) {
       if (this.lines.some((line) => line.includes(text))) return true;
       if (this.hasExited) return false;
@@ -290,12 +290,12 @@ export class ServerProcess {
   }
 
   /** Like {@link exit}, with a timeout. @throws after killing a process that did not exit in time. */
-  async ends(): Promise<number | null> {
+  async exitWithinTimeout(): Promise<number | null> {
     let timedOut = false;
     const timer = setTimeout(() => {
       timedOut = true;
       this.child.kill("SIGKILL");
-    }, patienceMs);
+    }, defaultTimeoutMs);
     const code = await this.#exited;
     clearTimeout(timer);
     if (timedOut) throw new Error(`the server did not exit:\n${this.lines.join("\n")}`);
@@ -315,7 +315,7 @@ export class ServerProcess {
 }
 
 /** Path of a third-party program that scripts/fetch-peers.mjs installs, or undefined if it is missing. */
-export function peer(name: string): string | undefined {
+export function externalProgram(name: string): string | undefined {
   const path = join(process.env["QUORATE_PEERS"] ?? join(root, "node_modules", ".cache", "peers"), name);
   return existsSync(path) ? path : undefined;
 }

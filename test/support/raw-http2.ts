@@ -93,17 +93,17 @@ export class RawPeer {
 
   /** Sends the preface, SETTINGS and `frames`. Returns the frames that the server sent. */
   async open(...frames: readonly Uint8Array[]): Promise<Frame[]> {
-    return this.say(preface, settings(), ...frames);
+    return this.send(preface, settings(), ...frames);
   }
 
-  async say(...frames: readonly Uint8Array[]): Promise<Frame[]> {
+  async send(...frames: readonly Uint8Array[]): Promise<Frame[]> {
     this.near.write(Buffer.concat(frames));
     await this.clock.settle();
-    return this.heard();
+    return this.takeReceived();
   }
 
   /** The frames that the server has sent since the previous call. */
-  heard(): Frame[] {
+  takeReceived(): Frame[] {
     return parseFrames(this.far.takeWritten());
   }
 

@@ -222,7 +222,7 @@ export class RecordedFile implements DiskFile {
     return Promise.resolve(true);
   }
 
-  linkAt(): Promise<"only"> {
+  linkStatus(): Promise<"only"> {
     return Promise.resolve("only");
   }
 

@@ -27,7 +27,7 @@ export class ServedMember {
         throw new Error(message);
       },
       delay: () => this.#paused,
-      chance: () => 0,
+      random: () => 0,
       print: () => undefined,
     });
     virtual.failpoints = this.#failpoints.slots;
@@ -108,7 +108,7 @@ export async function startServedCluster(
   changes: Partial<MemberConfig> = {},
   tls?: TlsIdentity,
 ): Promise<ServedCluster> {
-  const cluster = await VirtualCluster.found(3, { bcryptCost: 4, ...changes });
+  const cluster = await VirtualCluster.bootstrap(3, { bcryptCost: 4, ...changes });
   const members = cluster.members.map((virtual) => new ServedMember(cluster, virtual, tls));
   for (const member of members) await member.restart();
   // The cluster version is decided, and the peers count as connected for the reconfiguration check.

@@ -1,5 +1,5 @@
 /** One commit that moves pages from the end of a database to its front, as in `Backend.shrink`, but without a backend. */
-import { runAtOnce } from "../../src/base/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import type { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { findTail, moveTail } from "../../src/storage/bbolt/relocate-pages.ts";
 import type { Tx } from "../../src/storage/bbolt/tx.ts";
@@ -10,12 +10,12 @@ const sparePages = 8;
 export async function shrinkStep(db: BoltDb, pagesMax: number, change?: (tx: Tx) => void): Promise<number> {
   const end = db.usedPages() + sparePages;
   const reader = db.begin(false);
-  const tail = runAtOnce(findTail(reader, end));
+  const tail = runToCompletion(findTail(reader, end));
   reader.rollback();
   const tx = db.begin(true);
   change?.(tx);
-  tx.cutsTo = end;
-  const moved = runAtOnce(moveTail(tx, tail, { end, pagesMax }));
+  tx.truncateTo = end;
+  const moved = runToCompletion(moveTail(tx, tail, { end, pagesMax }));
   await tx.commit();
   return moved;
 }

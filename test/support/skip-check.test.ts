@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, sep } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { allowedSkips } from "./allowed-skips.ts";
-import { type Finished, removeFolder, root, runToEnd, temporaryFolder } from "./process.ts";
+import { type RunResult, removeFolder, root, runSync, temporaryFolder } from "./process.ts";
 import { reportersFor } from "./skip-check.ts";
 
 const config = `
@@ -36,9 +36,9 @@ beforeAll(() => {
 });
 afterAll(() => removeFolder(folder));
 
-function runInCi(...args: string[]): Finished {
+function runInCi(...args: string[]): RunResult {
   const vitest = join(root, "node_modules/vitest/vitest.mjs");
-  return runToEnd(process.execPath, [vitest, "run", ...args], { cwd: folder, env: { CI: "true", NO_COLOR: "1" } });
+  return runSync(process.execPath, [vitest, "run", ...args], { cwd: folder, env: { CI: "true", NO_COLOR: "1" } });
 }
 
 test("every kind of unlisted skip fails the run", () => {

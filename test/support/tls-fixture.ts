@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { CertificateAuthority, certificatesMissing, type Pair } from "./certificates.ts";
 import { freePorts, removeFolder, temporaryFolder } from "./process.ts";
-import { fetchPage, TlsMember, type TlsMemberOptions } from "./tls-member.ts";
+import { httpsRequest, TlsMember, type TlsMemberOptions } from "./tls-member.ts";
 
 /** The name of a suite that needs certificates, with the reason when it is skipped. */
 export function titleOf(suite: string): string {
@@ -28,12 +28,12 @@ export class TlsFixture {
   }
 
   /** Flags for TLS on the client port, with client certificates required. */
-  clientSide(pair: Pair = this.server): string[] {
+  clientTlsFlags(pair: Pair = this.server): string[] {
     return tlsFlags("", pair, this.authority.cert);
   }
 
   /** Flags for TLS on the peer port, with client certificates required. */
-  peerSide(pair: Pair = this.server): string[] {
+  peerTlsFlags(pair: Pair = this.server): string[] {
     return tlsFlags("peer-", pair, this.authority.cert);
   }
 
@@ -63,17 +63,17 @@ export class TlsFixture {
   }
 
   /** Whether the client port accepts this certificate. */
-  letsIn(member: TlsMember, pair: Pair | undefined): Promise<boolean> {
+  acceptsClient(member: TlsMember, pair: Pair | undefined): Promise<boolean> {
     return this.#serves(member.port, pair);
   }
 
   /** Whether the peer port accepts this certificate. */
-  letsPeerIn(member: TlsMember, pair: Pair): Promise<boolean> {
+  acceptsPeer(member: TlsMember, pair: Pair): Promise<boolean> {
     return this.#serves(member.peerPort, pair);
   }
 
   async stopMembers(): Promise<void> {
-    await Promise.all(this.#running.splice(0).map((member) => member.stop()));
+    await Promise.all(this.#running.splice(0).map((member) => member.kill()));
   }
 
   close(): void {
@@ -82,7 +82,7 @@ export class TlsFixture {
 
   async #serves(port: number, pair: Pair | undefined): Promise<boolean> {
     try {
-      return (await fetchPage({ port, path: "/version", authority: this.authority, pair })).status === 200;
+      return (await httpsRequest({ port, path: "/version", authority: this.authority, pair })).status === 200;
     } catch {
       return false; // the server closes the connection during or right after the handshake
     }
@@ -98,7 +98,7 @@ function tlsFlags(prefix: "" | "peer-", { cert, key }: Pair, authority: string):
   ];
 }
 
-export interface Hello extends Pick<ConnectionOptions, "minVersion" | "maxVersion" | "ciphers"> {
+export interface HandshakeOptions extends Pick<ConnectionOptions, "minVersion" | "maxVersion" | "ciphers"> {
   readonly authority: CertificateAuthority;
   readonly pair?: Pair;
 }
@@ -106,7 +106,7 @@ export interface Hello extends Pick<ConnectionOptions, "minVersion" | "maxVersio
 /** Performs a handshake with a member's client port. @returns the result of `inspect`; undefined if the handshake fails. */
 export function handshake<T>(
   { port }: TlsMember,
-  { authority, pair, ...tlsOptions }: Hello,
+  { authority, pair, ...tlsOptions }: HandshakeOptions,
   inspect: (socket: TLSSocket) => T,
 ): Promise<T | undefined> {
   const identity = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { request, type RequestOptions } from "node:https";
 import { join } from "node:path";
 import type { CertificateAuthority, Pair } from "./certificates.ts";
-import { type Finished, freePorts, memberFlags, program, runToEnd, ServerProcess } from "./process.ts";
+import { type RunResult, freePorts, memberFlags, program, runSync, ServerProcess } from "./process.ts";
 
 export interface TlsMemberOptions {
   /** Parent of the default data directory. */
@@ -65,7 +65,7 @@ export class TlsMember {
   }
 
   async ready(): Promise<void> {
-    if (!(await this.#process.becomesReady())) throw new Error(`the member did not become ready:\n${this.log()}`);
+    if (!(await this.#process.waitUntilReady())) throw new Error(`the member did not become ready:\n${this.log()}`);
   }
 
   log(): string {
@@ -81,22 +81,22 @@ export class TlsMember {
   }
 
   /** See {@link ServerProcess.waitForLine}. */
-  says(text: string): Promise<boolean> {
+  waitForLine(text: string): Promise<boolean> {
     return this.#process.waitForLine(text);
   }
 
   /** Resolves with the exit code. */
-  end(): Promise<number | null> {
+  exit(): Promise<number | null> {
     return this.#process.exit();
   }
 
-  stop(): Promise<void> {
+  kill(): Promise<void> {
     return this.#process.kill();
   }
 }
 
 /** Flags for mutual TLS with clients and peers, using one certificate for both. */
-export function memberFiles({ cert, key }: Pair, authority: CertificateAuthority): string[] {
+export function mutualTlsFlags({ cert, key }: Pair, authority: CertificateAuthority): string[] {
   return ["", "peer-"].flatMap((side) => [
     `--${side}cert-file=${cert}`,
     `--${side}key-file=${key}`,
@@ -114,8 +114,8 @@ export function clientFlags(authority: CertificateAuthority | undefined, pair: P
 }
 
 /** Runs `etcdctl` with short timeouts, so that a rejected connection fails quickly. */
-export function etcdctl(args: readonly string[], command: string = program("etcdctl")): Finished {
-  return runToEnd(command, ["--command-timeout=3s", "--dial-timeout=3s", ...args]);
+export function etcdctl(args: readonly string[], command: string = program("etcdctl")): RunResult {
+  return runSync(command, ["--command-timeout=3s", "--dial-timeout=3s", ...args]);
 }
 
 export interface HttpsOptions extends Pick<RequestOptions, "headers" | "agent"> {
@@ -130,7 +130,7 @@ export interface HttpsOptions extends Pick<RequestOptions, "headers" | "agent"> 
 }
 
 /** Sends an HTTPS request and returns the status and the body. @throws the connection's error. */
-export function fetchPage(options: HttpsOptions): Promise<{ status: number; text: string }> {
+export function httpsRequest(options: HttpsOptions): Promise<{ status: number; text: string }> {
   const { authority, pair, body, host = "127.0.0.1", ...rest } = options;
   const identity = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
   const method = body === undefined ? "GET" : "POST";

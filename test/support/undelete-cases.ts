@@ -10,10 +10,10 @@ import { program as quorateProgram } from "../../src/cli/quorate/program.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect, get, put } from "./client.ts";
-import { runHere } from "./command-line.ts";
+import { runInProcess } from "./command-line.ts";
 import { eventually } from "./eventually.ts";
 import { message, protobufObject } from "./kubernetes-values.ts";
-import { program, removeFolder, runBeside, ServerProcess, temporaryFolder } from "./process.ts";
+import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "./process.ts";
 
 export interface UndeleteJson {
   readonly revision: number;
@@ -74,7 +74,9 @@ export function undeleteCases(command: () => string): void {
     input = "",
   ): Promise<{ exit: number; stdout: string; stderr: string }> {
     const connection = [`--endpoints=${server.endpoint}`, "--command-timeout=60s"];
-    const { exit, stdout, stderr } = await runHere(quorateProgram, [...args, ...connection], { input: bytes(input) });
+    const { exit, stdout, stderr } = await runInProcess(quorateProgram, [...args, ...connection], {
+      input: bytes(input),
+    });
     closeClients();
     return { exit, stdout: stdout.toString(), stderr: stderr.toString() };
   }
@@ -111,7 +113,7 @@ export function undeleteCases(command: () => string): void {
       await put(client, key, secret("second"));
       await put(client, "/get/\x1b[2J", "a\x1b[31mb");
       const file = join(folder, "snapshot.db");
-      await runBeside(program("etcdctl"), ["snapshot", "save", file, `--endpoints=${server.endpoint}`]);
+      await runAsync(program("etcdctl"), ["snapshot", "save", file, `--endpoints=${server.endpoint}`]);
       for (const source of [[], ["--snapshot", file]]) {
         const { stdout } = await quorate(["get", key, ...source]);
         expect(stdout).toContain('data:\n  a: "***"\nkind: Secret\nmetadata:\n  name: second\n');

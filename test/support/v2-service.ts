@@ -20,7 +20,7 @@ export class V2Service {
   /** The method and target of each request, in order. */
   readonly targets: string[] = [];
   /** Intercepts requests. If it returns true, it has handled the request. */
-  interrupt: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
+  intercept: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
 
   private constructor() {
     this.#server = createServer((request, response) => void this.#handle(request, response));
@@ -52,7 +52,7 @@ export class V2Service {
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     this.targets.push(`${request.method} ${request.url}`);
-    if (this.interrupt?.(request, response) === true) return;
+    if (this.intercept?.(request, response) === true) return;
     let body = "";
     for await (const part of request) body += String(part);
     const url = new URL(request.url ?? "", "http://service");

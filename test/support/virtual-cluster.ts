@@ -39,7 +39,7 @@ export class VirtualMember {
     return this.member.raft.isLeader;
   }
 
-  said(text: string): boolean {
+  hasLogged(text: string): boolean {
     return this.lines.some((line) => line.includes(text));
   }
 }
@@ -57,7 +57,7 @@ export class VirtualCluster {
   }
 
   /** Bootstraps a cluster and waits until every member serves. */
-  static async found(size: number, changes: Partial<MemberConfig> = {}): Promise<VirtualCluster> {
+  static async bootstrap(size: number, changes: Partial<MemberConfig> = {}): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(size, changes);
     const { scheduler, members } = cluster;
     await scheduler.run(Promise.all(members.map((member) => cluster.start(member))));

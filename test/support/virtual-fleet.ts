@@ -38,7 +38,7 @@ export class Machine {
     this.drive = new VirtualDrive({ seed: number });
   }
 
-  said(text: string): boolean {
+  hasLogged(text: string): boolean {
     return this.lines.some((line) => line.includes(text));
   }
 }
@@ -56,7 +56,7 @@ export class VirtualFleet {
   }
 
   /** Bootstraps a cluster of `m1`, `m2`, ... and waits until all serve. */
-  static async found(size: number, flags: readonly string[] = []): Promise<VirtualFleet> {
+  static async bootstrap(size: number, flags: readonly string[] = []): Promise<VirtualFleet> {
     const fleet = VirtualFleet.plan(size, flags);
     await fleet.run(Promise.all([...fleet.machines.keys()].map((name) => fleet.restart(name))));
     return fleet;
@@ -117,7 +117,7 @@ export class VirtualFleet {
       clock,
       endpoints: names.map((name) => this.machine(name).clientUrl),
       connect: (endpoints) =>
-        Promise.resolve(new Client({ network, clock, random, log, endpoints, ...limits, patienceMs: 2_000 })),
+        Promise.resolve(new Client({ network, clock, random, log, endpoints, ...limits, failoverTimeoutMs: 2_000 })),
       timeoutMs: 2_000,
     };
   }
@@ -127,7 +127,7 @@ export class VirtualFleet {
     return this.scheduler.run(promise);
   }
 
-  pass(ms: number): Promise<void> {
+  advance(ms: number): Promise<void> {
     const { clock } = this.access();
     return this.run(new Promise((resolve) => void clock.setTimer(resolve, ms)));
   }

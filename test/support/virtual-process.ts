@@ -19,7 +19,7 @@ import { TestClient } from "../../src/testing/test-client.ts";
 
 const host = "10.0.0.1";
 
-export interface Page {
+export interface HttpResult {
   readonly status: number;
   readonly body: string;
   /** The response headers, with lower-case names. */
@@ -48,7 +48,7 @@ export class VirtualProcess {
         throw new Error(message);
       },
       delay: (ms) => new Promise((resolve) => void platform.clock.setTimer(resolve, ms)),
-      chance: () => platform.random.float(),
+      random: () => platform.random.float(),
       print: () => undefined,
     });
     const failpoints = this.failpoints.slots;
@@ -89,7 +89,10 @@ export class VirtualProcess {
   }
 
   /** Sends an HTTP request from the clients' host. */
-  async fetch(url: string, more: Partial<Pick<HttpRequest, "method" | "body" | "isFrequent">> = {}): Promise<Page> {
+  async fetch(
+    url: string,
+    more: Partial<Pick<HttpRequest, "method" | "body" | "isFrequent">> = {},
+  ): Promise<HttpResult> {
     const { pathname, search, origin } = new URL(url);
     const request = { method: "GET", fields: [], ...more, base: Url.parse(origin), path: pathname + search } as const;
     const { head, body } = await this.run(

@@ -21,7 +21,7 @@ export function bytesOf(value: Uint8Array | undefined): Uint8Array {
   return new Uint8Array(value ?? []);
 }
 
-export function rangeTwin(m: pb.RangeRequest): hot.RangeRequest {
+export function toHotRange(m: pb.RangeRequest): hot.RangeRequest {
   return {
     key: bytesOf(m.key),
     rangeEnd: bytesOf(m.rangeEnd),
@@ -39,25 +39,25 @@ export function rangeTwin(m: pb.RangeRequest): hot.RangeRequest {
   };
 }
 
-export function putTwin({ key, value, lease, prevKv, ignoreValue, ignoreLease }: pb.PutRequest): hot.PutRequest {
+export function toHotPut({ key, value, lease, prevKv, ignoreValue, ignoreLease }: pb.PutRequest): hot.PutRequest {
   return { key: bytesOf(key), value: bytesOf(value), lease, prevKv, ignoreValue, ignoreLease };
 }
 
-export function deleteRangeTwin({ key, rangeEnd, prevKv }: pb.DeleteRangeRequest): hot.DeleteRangeRequest {
+export function toHotDeleteRange({ key, rangeEnd, prevKv }: pb.DeleteRangeRequest): hot.DeleteRangeRequest {
   return { key: bytesOf(key), rangeEnd: bytesOf(rangeEnd), prevKv };
 }
 
-export function txnTwin(m: pb.TxnRequest): hot.TxnRequest {
+export function toHotTxn(m: pb.TxnRequest): hot.TxnRequest {
   return { compare: m.compare.map(toHotCompare), success: m.success.map(toHotOp), failure: m.failure.map(toHotOp) };
 }
 
 function toHotOp(op: pb.RequestOp): hot.RequestOp {
-  if (op.requestRange !== undefined) return { kind: "range", range: rangeTwin(op.requestRange) };
-  if (op.requestPut !== undefined) return { kind: "put", put: putTwin(op.requestPut) };
+  if (op.requestRange !== undefined) return { kind: "range", range: toHotRange(op.requestRange) };
+  if (op.requestPut !== undefined) return { kind: "put", put: toHotPut(op.requestPut) };
   if (op.requestDeleteRange !== undefined) {
-    return { kind: "deleteRange", deleteRange: deleteRangeTwin(op.requestDeleteRange) };
+    return { kind: "deleteRange", deleteRange: toHotDeleteRange(op.requestDeleteRange) };
   }
-  return op.requestTxn === undefined ? { kind: "none" } : { kind: "txn", txn: txnTwin(op.requestTxn) };
+  return op.requestTxn === undefined ? { kind: "none" } : { kind: "txn", txn: toHotTxn(op.requestTxn) };
 }
 
 function toHotCompare(m: pb.Compare): hot.Compare {
@@ -77,36 +77,36 @@ function toHotCompare(m: pb.Compare): hot.Compare {
   };
 }
 
-export function rangeResponseTwin(m: pb.RangeResponse): hot.RangeResponse {
+export function toHotRangeResponse(m: pb.RangeResponse): hot.RangeResponse {
   return { kvs: m.kvs.map((kv) => KeyValue.encode(kv).finish()), more: m.more, count: saturate(m.count) };
 }
 
-export function putResponseTwin(m: pb.PutResponse): hot.PutResponse {
+export function toHotPutResponse(m: pb.PutResponse): hot.PutResponse {
   return { prevKv: m.prevKv && KeyValue.encode(m.prevKv).finish() };
 }
 
-export function deleteRangeResponseTwin(m: pb.DeleteRangeResponse): hot.DeleteRangeResponse {
+export function toHotDeleteRangeResponse(m: pb.DeleteRangeResponse): hot.DeleteRangeResponse {
   return { deleted: saturate(m.deleted), prevKvs: m.prevKvs.map((kv) => KeyValue.encode(kv).finish()) };
 }
 
-export function txnResponseTwin(m: pb.TxnResponse): hot.TxnResponse {
+export function toHotTxnResponse(m: pb.TxnResponse): hot.TxnResponse {
   return { succeeded: m.succeeded, responses: m.responses.map(toHotResponseOp) };
 }
 
 function toHotResponseOp(op: pb.ResponseOp): hot.ResponseOp {
   const range = op.responseRange;
   if (range !== undefined) {
-    return { kind: "range", revision: saturate(range.header?.revision), range: rangeResponseTwin(range) };
+    return { kind: "range", revision: saturate(range.header?.revision), range: toHotRangeResponse(range) };
   }
   const put = op.responsePut;
-  if (put !== undefined) return { kind: "put", revision: saturate(put.header?.revision), put: putResponseTwin(put) };
+  if (put !== undefined) return { kind: "put", revision: saturate(put.header?.revision), put: toHotPutResponse(put) };
   const deleteRange = op.responseDeleteRange;
   if (deleteRange !== undefined) {
     const revision = saturate(deleteRange.header?.revision);
-    return { kind: "deleteRange", revision, deleteRange: deleteRangeResponseTwin(deleteRange) };
+    return { kind: "deleteRange", revision, deleteRange: toHotDeleteRangeResponse(deleteRange) };
   }
   if (op.responseTxn === undefined) throw new Error("a nested response of a transaction is empty");
-  return { kind: "txn", txn: txnResponseTwin(op.responseTxn) };
+  return { kind: "txn", txn: toHotTxnResponse(op.responseTxn) };
 }
 
 // Arbitrary messages. int64 stays within ±(2^53 - 1), beyond which the hot types saturate.

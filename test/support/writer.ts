@@ -37,7 +37,7 @@ export class Writer {
   }
 
   /** Waits until more writes have been acknowledged. */
-  async goesOn(): Promise<void> {
+  async waitForProgress(): Promise<void> {
     const target = this.acknowledged.length + progressCount;
     await eventually("writes are acknowledged", async () => {
       if (this.acknowledged.length < target) throw new Error(`last error: ${String(this.#lastError)}`);
@@ -51,7 +51,7 @@ export class Writer {
   }
 
   /** Checks that the member has every acknowledged write. */
-  async expectAllThere({ endpoint }: WritableMember): Promise<void> {
+  async expectNoLostWrites({ endpoint }: WritableMember): Promise<void> {
     const all = { key: bytes("written/"), rangeEnd: bytes("written0"), keysOnly: true };
     const { kvs } = await withClient(endpoint, (client) => client.call(methods.range, all));
     const found = new Set(kvs.map(({ key }) => Buffer.from(key).toString()));

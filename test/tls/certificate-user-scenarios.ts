@@ -4,8 +4,8 @@
  */
 import { afterAll, afterEach, beforeAll, expect } from "vitest";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
-import { program, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
-import { clientFlags, etcdctl, fetchPage, TlsMember } from "../support/tls-member.ts";
+import { program, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
+import { clientFlags, etcdctl, httpsRequest, TlsMember } from "../support/tls-member.ts";
 
 let folder: string;
 let authority: CertificateAuthority;
@@ -27,7 +27,7 @@ export function useCertificates(): void {
   });
 
   afterEach(async () => {
-    for (const member of running.splice(0)) await member.stop();
+    for (const member of running.splice(0)) await member.kill();
   });
 
   afterAll(() => removeFolder(folder));
@@ -47,13 +47,13 @@ export async function start(command: string, flags: readonly string[] = ["--clie
     "user grant-role k8sclient registry",
     "auth enable",
   ]) {
-    const { code, stderr } = as(root, member, ...step.split(" "));
+    const { code, stderr } = etcdctlAs(root, member, ...step.split(" "));
     expect(code, `${step}: ${stderr}`).toBe(0);
   }
   return member;
 }
 
-export function as(pair: Pair, member: TlsMember, ...args: readonly string[]): ReturnType<typeof etcdctl> {
+export function etcdctlAs(pair: Pair, member: TlsMember, ...args: readonly string[]): ReturnType<typeof etcdctl> {
   return etcdctl([`--endpoints=${member.endpoint}`, ...clientFlags(authority, pair), ...args]);
 }
 
@@ -61,7 +61,7 @@ export function as(pair: Pair, member: TlsMember, ...args: readonly string[]): R
 export function steps(member: TlsMember, tool: string): string[] {
   const run = (pair: Pair, ...args: readonly string[]): string => {
     const all = ["--command-timeout=3s", `--endpoints=${member.endpoint}`, ...clientFlags(authority, pair), ...args];
-    const { code, stdout, stderr } = runToEnd(tool, all);
+    const { code, stdout, stderr } = runSync(tool, all);
     const errors = stderr.split("\n").filter((line) => !line.startsWith("{"));
     return `${args.join(" ")}: ${code} ${stdout}${errors.join("\n")}`;
   };
@@ -88,20 +88,20 @@ export async function expectGatewayIgnoresCertificates(command: string): Promise
   const range = { port: member.port, authority, path: "/v3/kv/range", body: '{"key":"L3JlZ2lzdHJ5L2E="}' };
   for (const pair of [root, kubernetes, unknown]) {
     for (const path of ["/v3/kv/range", "/v3beta/kv/range", "/v3/auth/status"]) {
-      expect(await fetchPage({ ...range, path, pair })).toEqual({
+      expect(await httpsRequest({ ...range, path, pair })).toEqual({
         status: 400,
         text: "CommonName of client sending a request against gateway will be ignored and not used as expected\n",
       });
     }
-    expect((await fetchPage({ ...range, path: "/version", body: undefined, pair })).status).toBe(200);
+    expect((await httpsRequest({ ...range, path: "/version", body: undefined, pair })).status).toBe(200);
   }
   // Without this Accept header, upstream's gateway is authenticated as the user in its own certificate; quorate's never
   // is.
   for (const headers of [{ accept: "*/*" }, ...(command === program("etcd") ? [{}] : [])]) {
-    const { status, text } = await fetchPage({ ...range, headers, pair: withoutCommonName });
+    const { status, text } = await httpsRequest({ ...range, headers, pair: withoutCommonName });
     expect(status).toBe(400);
     expect(JSON.parse(text)).toMatchObject({ message: "etcdserver: user name is empty" });
   }
-  expect(as(root, member, "--user=root:secret", "auth", "disable").code).toBe(0);
-  expect((await fetchPage({ ...range, pair: kubernetes })).status).toBe(200);
+  expect(etcdctlAs(root, member, "--user=root:secret", "auth", "disable").code).toBe(0);
+  expect((await httpsRequest({ ...range, pair: kubernetes })).status).toBe(200);
 }

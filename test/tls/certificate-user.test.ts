@@ -1,9 +1,9 @@
 /** Authentication by client certificate, on real processes. */
 import { describe, expect, test } from "vitest";
 import { certificatesMissing } from "../support/certificates.ts";
-import { patienceMs, program } from "../support/process.ts";
+import { defaultTimeoutMs, program } from "../support/process.ts";
 import {
-  as,
+  etcdctlAs,
   expectGatewayIgnoresCertificates,
   kubernetes,
   start,
@@ -13,7 +13,7 @@ import {
 
 const title = `certificates as users${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   useCertificates();
 
   test("the common name is the user, and a user name and password take precedence", async () => {
@@ -37,8 +37,8 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
 
   test("without --client-cert-auth a certificate is requested but does not identify a user", async () => {
     const member = await start(program("etcd"), []);
-    expect(as(kubernetes, member, "put", "/registry/a", "1").stderr).toMatch(/etcdserver: user name is empty/);
-    expect(as(kubernetes, member, "--user=root:secret", "put", "/registry/a", "1").code).toBe(0);
+    expect(etcdctlAs(kubernetes, member, "put", "/registry/a", "1").stderr).toMatch(/etcdserver: user name is empty/);
+    expect(etcdctlAs(kubernetes, member, "--user=root:secret", "put", "/registry/a", "1").code).toBe(0);
   });
 
   test("the JSON gateway authenticates neither by the client's certificate nor by its own", () =>

@@ -1,12 +1,12 @@
 /** Three real members with TLS for clients and peers. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
-import { freePorts, patienceMs, removeFolder, temporaryFolder } from "../support/process.ts";
-import { clientFlags, etcdctl, fetchPage, memberFiles, TlsMember } from "../support/tls-member.ts";
+import { freePorts, defaultTimeoutMs, removeFolder, temporaryFolder } from "../support/process.ts";
+import { clientFlags, etcdctl, httpsRequest, mutualTlsFlags, TlsMember } from "../support/tls-member.ts";
 
 const title = `a cluster under TLS${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   let folder: string;
   let authority: CertificateAuthority;
   let server: Pair;
@@ -21,7 +21,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
   });
 
   afterEach(async () => {
-    for (const member of running.splice(0)) await member.stop();
+    for (const member of running.splice(0)) await member.kill();
   });
 
   afterAll(() => removeFolder(folder));
@@ -30,7 +30,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     const ports = await freePorts(6);
     const pairOf = (index: number): [number, number] => [ports[2 * index], ports[2 * index + 1]];
     const initialCluster = [0, 1, 2].map((index) => `m${index}=https://127.0.0.1:${pairOf(index)[1]}`).join(",");
-    const flags = [...memberFiles(server, authority), "--peer-cert-allowed-cn=server"];
+    const flags = [...mutualTlsFlags(server, authority), "--peer-cert-allowed-cn=server"];
     const launch = (index: number): Promise<TlsMember> =>
       TlsMember.launch({ folder, name: `m${index}`, ports: pairOf(index), peerScheme: "https", initialCluster, flags });
     for (const index of [0, 1, 2]) running.push(await launch(index));
@@ -41,9 +41,9 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     for (const { endpoint } of running) {
       expect(etcdctl([`--endpoints=${endpoint}`, ...identity, "get", "a"]).stdout).toBe("a\nb\n");
     }
-    await running[2].stop();
+    await running[2].kill();
     // The stopped member may have been the leader.
-    const deadline = performance.now() + patienceMs;
+    const deadline = performance.now() + defaultTimeoutMs;
     while (etcdctl([all, ...identity, "put", "c", "d"]).code !== 0) expect(performance.now()).toBeLessThan(deadline);
     running[2] = await launch(2);
     await running[2].ready();
@@ -52,10 +52,10 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect(cluster.code, cluster.stderr).toBe(0);
 
     const request = { port: running[0].peerPort, path: "/version", authority };
-    await expect(fetchPage(request)).rejects.toThrow();
-    await expect(fetchPage({ ...request, pair: client })).rejects.toThrow(); // not an allowed name
-    expect((await fetchPage({ ...request, pair: server })).status).toBe(200);
-    expect(await running[0].says("rejected connection on peer endpoint")).toBe(true);
+    await expect(httpsRequest(request)).rejects.toThrow();
+    await expect(httpsRequest({ ...request, pair: client })).rejects.toThrow(); // not an allowed name
+    expect((await httpsRequest({ ...request, pair: server })).status).toBe(200);
+    expect(await running[0].waitForLine("rejected connection on peer endpoint")).toBe(true);
   });
 
   test("members with certificates from different CAs reject each other", async () => {
@@ -69,19 +69,19 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
         ...common,
         name: "m0",
         ports: [ports[0], ports[1]],
-        flags: memberFiles(server, authority),
+        flags: mutualTlsFlags(server, authority),
       }),
       await TlsMember.launch({
         ...common,
         name: "m1",
         ports: [ports[2], ports[3]],
-        flags: memberFiles(otherPair, otherAuthority),
+        flags: mutualTlsFlags(otherPair, otherAuthority),
       }),
     ];
     running.push(one, other);
     for (const member of [one, other]) {
-      expect(await member.says("rejected connection on peer endpoint")).toBe(true);
-      expect(await member.says("x509: certificate signed by unknown authority")).toBe(true);
+      expect(await member.waitForLine("rejected connection on peer endpoint")).toBe(true);
+      expect(await member.waitForLine("x509: certificate signed by unknown authority")).toBe(true);
       expect(member.log()).not.toContain("ready to serve client requests");
     }
   });

@@ -4,13 +4,13 @@ import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
-import { freePorts, patienceMs, program, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
+import { freePorts, defaultTimeoutMs, program, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
 import { refusingPort } from "../support/refusing-port.ts";
 import { clientFlags, etcdctl, TlsMember } from "../support/tls-member.ts";
 
 const title = `etcdctl over TLS${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   let folder: string;
   let authority: CertificateAuthority;
   let otherAuthority: CertificateAuthority;
@@ -33,7 +33,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
   });
 
   afterAll(async () => {
-    await member.stop();
+    await member.kill();
     removeFolder(folder);
   });
 
@@ -65,9 +65,9 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       ETCDCTL_CERT: client.cert,
       ETCDCTL_KEY: client.key,
     };
-    expect(runToEnd(program("etcdctl"), ["put", "a", "b"], { env }).stdout).toBe("OK\n");
+    expect(runSync(program("etcdctl"), ["put", "a", "b"], { env }).stdout).toBe("OK\n");
     const insecure = { ...env, ETCDCTL_CACERT: otherAuthority.cert, ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "true" };
-    expect(runToEnd(program("etcdctl"), ["put", "a", "b"], { env: insecure }).stdout).toBe("OK\n");
+    expect(runSync(program("etcdctl"), ["put", "a", "b"], { env: insecure }).stdout).toBe("OK\n");
   });
 
   test("--insecure-skip-tls-verify accepts any server certificate", () => {
@@ -117,7 +117,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     ],
   ])("%s the deadline expires, and the log gives the reason", (_title, identity, reason) => {
     const args = [`--endpoints=https://${address()}`, ...identity(), "--command-timeout=1500ms", "put", "never", "b"];
-    const { code, stderr, stdout } = runToEnd(program("etcdctl"), args);
+    const { code, stderr, stdout } = runSync(program("etcdctl"), args);
     expect(stdout).toBe("");
     expect(stderr).toMatch(/^Error: context deadline exceeded$/m);
     expect(stderr).toContain(reason);
@@ -139,7 +139,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
         expect(code).toBe(1);
       }
     } finally {
-      await mismatched.stop();
+      await mismatched.kill();
     }
   });
 
@@ -244,19 +244,19 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
           out=$(${program("etcdctl")} ${get.join(" ")}) && [ -n "$out" ] && echo "$out" && exit 0
           sleep 0.05
         done`;
-      expect(runToEnd("bash", ["-c", script]).stdout).toBe("mirrored\nyes\n");
+      expect(runSync("bash", ["-c", script]).stdout).toBe("mirrored\nyes\n");
       const rejected = etcdctl([`--endpoints=${plain}`, "make-mirror", "--dest-cert=/nowhere", "--dest-key=/x", "a:1"]);
       expect(rejected).toEqual({ code: 128, stdout: "", stderr: "Error: open /nowhere: no such file or directory\n" });
     } finally {
-      await destination.stop();
+      await destination.kill();
     }
   });
 
   test("quorate backup and quorate defrag reach members over TLS", () => {
     const args = [`--endpoints=https://${address()}`, ...clientFlags(authority, client)];
-    const backup = runToEnd(program("quorate"), ["backup", "save", `--dir=${join(folder, "kept")}`, ...args]);
+    const backup = runSync(program("quorate"), ["backup", "save", `--dir=${join(folder, "kept")}`, ...args]);
     expect(backup.code, backup.stderr).toBe(0);
-    const defrag = runToEnd(program("quorate"), ["defrag", ...args]);
+    const defrag = runSync(program("quorate"), ["defrag", ...args]);
     expect(defrag.code, defrag.stderr).toBe(0);
   });
 });

@@ -8,7 +8,7 @@ import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, patienceMs, removeFolder, temporaryFolder } from "../support/process.ts";
+import { freePorts, defaultTimeoutMs, removeFolder, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 
 const title = `HTTP handlers over HTTP/2${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
@@ -29,7 +29,7 @@ const error = { ...text, "x-content-type-options": "nosniff" };
 const json = { "content-type": "application/json" };
 const range = JSON.stringify({ key: Buffer.from("foo").toString("base64") });
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   let folder: string;
   let member: TlsMember;
   let ca: Buffer;
@@ -80,11 +80,11 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     await eventually("the cluster version is set", async () =>
       expect((await send(open(clientPort), "/version")).body).toContain('"etcdcluster":"3.6.0"'),
     );
-  }, 2 * patienceMs);
+  }, 2 * defaultTimeoutMs);
 
   afterAll(async () => {
     for (const session of sessions) session.destroy();
-    await member.stop();
+    await member.kill();
     removeFolder(folder);
   });
 
@@ -154,7 +154,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect(lines[1]).toContain('"value":"MQ=="');
     watch.close();
     await expect
-      .poll(async () => (await send(session, "/metrics")).body, { timeout: patienceMs })
+      .poll(async () => (await send(session, "/metrics")).body, { timeout: defaultTimeoutMs })
       .toMatch(/^etcd_debugging_mvcc_watcher_total 0$/m);
   });
 

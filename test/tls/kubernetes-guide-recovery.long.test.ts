@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, program, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
 import { titleOf } from "../support/tls-fixture.ts";
-import { clientFlags, memberFiles, TlsMember } from "../support/tls-member.ts";
+import { clientFlags, mutualTlsFlags, TlsMember } from "../support/tls-member.ts";
 
 /** The number of keys written before the snapshot. */
 const keys = 40;
@@ -49,7 +49,7 @@ class GuideCluster {
 
   /** Does not wait for readiness, which needs a quorum. */
   async start(number: number, { flags = [], ...options }: StartOptions): Promise<void> {
-    const files = this.#scheme === "https" ? memberFiles(this.#pair, this.#authority) : [];
+    const files = this.#scheme === "https" ? mutualTlsFlags(this.#pair, this.#authority) : [];
     const member = await TlsMember.launch({
       folder: this.folder,
       name: `member${number}`,
@@ -68,7 +68,7 @@ class GuideCluster {
 
   async stop(...numbers: number[]): Promise<void> {
     for (const number of numbers) {
-      await this.#running.get(number)?.stop();
+      await this.#running.get(number)?.kill();
       this.#running.delete(number);
     }
   }
@@ -85,7 +85,7 @@ class GuideCluster {
     return stdout;
   }
 
-  tryCtl(numbers: readonly number[], ...args: string[]): ReturnType<typeof runToEnd> {
+  tryCtl(numbers: readonly number[], ...args: string[]): ReturnType<typeof runSync> {
     const endpoints = numbers.map((number) => `${this.#scheme}://127.0.0.1:${this.#portsOf(number)[0]}`).join(",");
     const identity = this.#scheme === "https" ? clientFlags(this.#authority, this.#pair) : [];
     return this.#run("etcdctl", ["--endpoints", endpoints, ...identity, ...args]);
@@ -98,8 +98,8 @@ class GuideCluster {
     return stdout;
   }
 
-  #run(tool: "etcdctl" | "etcdutl", args: readonly string[]): ReturnType<typeof runToEnd> {
-    return runToEnd(program(tool), args, { env: { ETCDCTL_API: "3" }, cwd: this.folder });
+  #run(tool: "etcdctl" | "etcdutl", args: readonly string[]): ReturnType<typeof runSync> {
+    return runSync(program(tool), args, { env: { ETCDCTL_API: "3" }, cwd: this.folder });
   }
 
   #portsOf(number: number): [number, number] {

@@ -3,7 +3,7 @@ import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
-import { type Finished, removeFolder, runToEnd, temporaryFolder } from "../support/process.ts";
+import { type RunResult, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 
 export let folder: string;
@@ -44,15 +44,15 @@ export function useSecuredMember(): void {
   });
 
   afterAll(async () => {
-    await member.stop();
+    await member.kill();
     removeFolder(folder);
   });
 }
 
 /** Requires {@link useSecuredMember}. @param tool - the etcdctl to run. */
 export function describeGuideCommands(tool: string): void {
-  function etcdctl(...args: readonly string[]): Finished {
-    return runToEnd(tool, ["--dial-timeout=3s", "--command-timeout=3s", ...args], {
+  function etcdctl(...args: readonly string[]): RunResult {
+    return runSync(tool, ["--dial-timeout=3s", "--command-timeout=3s", ...args], {
       cwd: folder,
       env: { ETCDCTL_API: "3" },
     });

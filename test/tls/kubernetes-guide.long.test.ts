@@ -2,13 +2,13 @@
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { certificatesMissing } from "../support/certificates.ts";
-import { patienceMs, program } from "../support/process.ts";
-import { fetchPage } from "../support/tls-member.ts";
+import { defaultTimeoutMs, program } from "../support/process.ts";
+import { httpsRequest } from "../support/tls-member.ts";
 import { authority, describeGuideCommands, folder, member, useSecuredMember } from "./kubernetes-guide-scenarios.ts";
 
 const title = `the guide's set-up${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   useSecuredMember();
   describeGuideCommands(program("etcdctl"));
 
@@ -20,16 +20,16 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       "tls: first record does not look like a TLS handshake",
       " revoked",
     ]) {
-      expect(await member.says(reason), reason).toBe(true);
+      expect(await member.waitForLine(reason), reason).toBe(true);
     }
   });
 
   test("the HTTP endpoints require a certificate too", async () => {
     const pair = { cert: join(folder, "k8sclient.cert"), key: join(folder, "k8sclient.key") };
     const request = { port: member.port, path: "/health", authority };
-    expect((await fetchPage({ ...request, pair })).text).toContain('"health":"true"');
-    await expect(fetchPage(request)).rejects.toThrow();
-    await expect(fetchPage({ ...request, port: member.peerPort, path: "/version" })).rejects.toThrow();
-    expect((await fetchPage({ ...request, port: member.peerPort, path: "/version", pair })).status).toBe(200);
+    expect((await httpsRequest({ ...request, pair })).text).toContain('"health":"true"');
+    await expect(httpsRequest(request)).rejects.toThrow();
+    await expect(httpsRequest({ ...request, port: member.peerPort, path: "/version" })).rejects.toThrow();
+    expect((await httpsRequest({ ...request, port: member.peerPort, path: "/version", pair })).status).toBe(200);
   });
 });

@@ -6,12 +6,12 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
-import { freePorts, patienceMs, program, removeFolder, temporaryFolder } from "../support/process.ts";
-import { clientFlags, etcdctl, memberFiles, TlsMember, type TlsMemberOptions } from "../support/tls-member.ts";
+import { freePorts, defaultTimeoutMs, program, removeFolder, temporaryFolder } from "../support/process.ts";
+import { clientFlags, etcdctl, mutualTlsFlags, TlsMember, type TlsMemberOptions } from "../support/tls-member.ts";
 
 const title = `long-running authenticated commands${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   const folder = temporaryFolder();
   let options: TlsMemberOptions;
   let member: TlsMember;
@@ -24,7 +24,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     const authority = new CertificateAuthority(folder);
     const server = authority.sign("server", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
     const [root, unprivileged] = [authority.sign("root"), authority.sign("nobody")];
-    const flags = [...memberFiles(server, authority), "--bcrypt-cost=4", "--auth-token-ttl=1"];
+    const flags = [...mutualTlsFlags(server, authority), "--bcrypt-cost=4", "--auth-token-ttl=1"];
     const ports = (await freePorts(2)) as [number, number];
     options = { folder, flags, ports, peerScheme: "https" };
     member = await TlsMember.start(options);
@@ -38,7 +38,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
 
   afterAll(async () => {
     for (const { child } of started) child.kill("SIGKILL");
-    await member.stop();
+    await member.kill();
     removeFolder(folder);
   });
 
@@ -69,7 +69,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
       leader.waitForOutput("first\n"),
       ...holders.map((each) => each.waitForOutput("/")),
     ]);
-    await member.stop();
+    await member.kill();
     member = await TlsMember.start(options);
     run("put", "k/1", "after");
     await waitForEvent("after");
@@ -93,7 +93,7 @@ class LongCommand {
 
   /** Waits until `text` is printed. @throws if the process exits first. */
   async waitForOutput(text: string): Promise<void> {
-    const deadline = performance.now() + patienceMs;
+    const deadline = performance.now() + defaultTimeoutMs;
     while (!this.#output.includes(text)) {
       if (this.child.exitCode !== null || performance.now() > deadline)
         throw new Error(`${this.child.spawnargs.join(" ")} has not printed ${JSON.stringify(text)}:\n${this.#output}`);

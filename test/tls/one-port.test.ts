@@ -3,12 +3,12 @@ import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { get, put, withClient } from "../support/client.ts";
-import { freePorts, patienceMs, removeFolder, temporaryFolder } from "../support/process.ts";
-import { clientFlags, etcdctl, fetchPage, TlsMember } from "../support/tls-member.ts";
+import { freePorts, defaultTimeoutMs, removeFolder, temporaryFolder } from "../support/process.ts";
+import { clientFlags, etcdctl, httpsRequest, TlsMember } from "../support/tls-member.ts";
 
 const title = `http and https on one port${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   let folder: string;
   let authority: CertificateAuthority;
   let member: TlsMember;
@@ -27,7 +27,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
   });
 
   afterAll(async () => {
-    await member.stop();
+    await member.kill();
     removeFolder(folder);
   });
 
@@ -44,7 +44,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     expect([read.code, read.stdout.length]).toEqual([0, large.length + 1]);
     await withClient(plaintext, async (client) => expect((await get(client, "a"))?.length).toBe(large.length));
     expect(await (await fetch(`${plaintext}/health`)).text()).toBe('{"health":"true","reason":""}');
-    expect((await fetchPage({ port: member.port, path: "/health", authority })).text).toContain('"true"');
+    expect((await httpsRequest({ port: member.port, path: "/health", authority })).text).toContain('"true"');
   });
 
   test("a silent or malformed connection does not affect other clients", async () => {

@@ -3,12 +3,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { certificatesMissing } from "../support/certificates.ts";
-import { patienceMs, program, removeFolder, root, runToEnd, temporaryFolder } from "../support/process.ts";
+import { defaultTimeoutMs, program, removeFolder, root, runSync, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 
 const title = `the guide's recipe${certificatesMissing === undefined ? "" : ` (skipped: ${certificatesMissing})`}`;
 
-describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * defaultTimeoutMs }, () => {
   let folder: string;
   let member: TlsMember;
 
@@ -16,7 +16,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     folder = temporaryFolder();
     const guide = readFileSync(join(root, "docs", "operations", "tls.md"), "utf8");
     const recipe = /\n## Create certificates\n.*?\n```bash\n(.*?)\n```/s.exec(guide)?.[1] ?? "exit 1";
-    const result = runToEnd("bash", ["-eu", "-c", recipe], { cwd: folder });
+    const result = runSync("bash", ["-eu", "-c", recipe], { cwd: folder });
     expect(result.code, result.stderr).toBe(0);
     const flags = [
       "--peer-key-file=peer.key",
@@ -32,7 +32,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
   });
 
   afterAll(async () => {
-    await member.stop();
+    await member.kill();
     removeFolder(folder);
   });
 
@@ -41,7 +41,7 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * patienc
     ["an API server", "k8sclient.cert", "k8sclient.key", "ca.cert"],
   ])("%s is accepted with %s", (_title, cert, key, ca) => {
     const args = [`--endpoints=127.0.0.1:${member.port}`, `--cert=${cert}`, `--key=${key}`, `--cacert=${ca}`];
-    const listed = runToEnd(program("etcdctl"), [...args, "member", "list"], { cwd: folder });
+    const listed = runSync(program("etcdctl"), [...args, "member", "list"], { cwd: folder });
     expect(listed.stdout, listed.stderr).toMatch(/^[0-9a-f]+, started, default, /);
   });
 });

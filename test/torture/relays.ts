@@ -15,7 +15,7 @@ const retransmissionMs = 200;
 /** The maximum bytes in flight per connection and direction, like a socket's buffers. */
 const bytesInFlightMax = 4 << 20;
 
-export interface RelayPlaces {
+export interface RelayAddresses {
   /** The relay address at which peers reach a member. */
   readonly relayOf: (member: number) => string;
   /** The source address from which the relay connects on behalf of a member. */
@@ -25,12 +25,12 @@ export interface RelayPlaces {
 }
 
 export class Relays {
-  readonly #addresses: RelayPlaces;
+  readonly #addresses: RelayAddresses;
   readonly #shapes = new Map<number, Shape>();
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
 
-  constructor(addresses: RelayPlaces) {
+  constructor(addresses: RelayAddresses) {
     this.#addresses = addresses;
   }
 

@@ -11,11 +11,11 @@ import {
   memberFlags,
   removeFolder,
   root,
-  runBeside,
+  runAsync,
   ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
-import { clientFlags, memberFiles } from "../support/tls-member.ts";
+import { clientFlags, mutualTlsFlags } from "../support/tls-member.ts";
 import { buildPreviousRelease, previousRelease } from "./previous-release.ts";
 
 const indexes = [0, 1, 2];
@@ -56,7 +56,7 @@ async function start(index: number, bin: string): Promise<void> {
       peerUrl: peerUrl(index),
       initialCluster,
     }),
-    ...memberFiles(pair, authority),
+    ...mutualTlsFlags(pair, authority),
     `--snapshot-count=${retainedEntries}`,
     `--snapshot-catchup-entries=${retainedEntries}`,
     "--corrupt-check-time=3s",
@@ -64,11 +64,11 @@ async function start(index: number, bin: string): Promise<void> {
   ];
   const command = join(bin, "etcd");
   members[index] = ServerProcess.spawn({ command, flags, env: {}, port: ports[2 * index], peerUrl: peerUrl(index) });
-  expect(await members[index].becomesReady(), members[index].lines.join("\n")).toBe(true);
+  expect(await members[index].waitUntilReady(), members[index].lines.join("\n")).toBe(true);
 }
 
 async function run(command: string, ...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await runBeside(command, args);
+  const { code, stdout, stderr } = await runAsync(command, args);
   expect(code, stderr).toBe(0);
   return stdout;
 }

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { formatVersion, newestVersion, usualVersion, type Version } from "../../src/membership/version.ts";
+import { formatVersion, newestVersion, defaultVersion, type Version } from "../../src/membership/version.ts";
 import { downloadGoModule, runGo } from "../support/go-module.ts";
 
 const testsModule = "go.etcd.io/etcd/tests/v3";
@@ -28,7 +28,7 @@ export interface Suite {
  * @param lastRelease - an upstream etcd of the previous minor version, for upgrade tests and mixed clusters.
  */
 export function buildE2e(lastRelease: string): Suite {
-  const suite = compile(join(checkOut(usualVersion), "e2e"), usualVersion);
+  const suite = compile(join(checkOut(defaultVersion), "e2e"), defaultVersion);
   const tests = suite.tests.flatMap((test) => {
     const file = splitTests.get(test);
     if (file === undefined) return test;

@@ -84,14 +84,14 @@ export class SegmentWriter {
     const marks = this.#journal.between(first, last.index);
     const timeMs = this.#journal.atOrAfter(last.index)?.timeMs ?? clock.now();
     const recipients = this.#currentRecipients();
-    const nextTurn = (): Promise<void> => new Promise((resolve) => clock.nextTurn(resolve));
+    const nextIteration = (): Promise<void> => new Promise((resolve) => clock.nextIteration(resolve));
     const compressed = await compress(
       encodeSegment({ timeline, previous, marks, hash: this.hashes.take(revision), entries }),
     );
-    const stored = recipients.length === 0 ? compressed : await encryptBytes(recipients, compressed, nextTurn);
+    const stored = recipients.length === 0 ? compressed : await encryptBytes(recipients, compressed, nextIteration);
     const digest = createHash("sha256");
     for (let position = 0; position < stored.length; position += sliceBytes) {
-      if (position > 0) await nextTurn();
+      if (position > 0) await nextIteration();
       digest.update(stored.subarray(position, position + sliceBytes));
     }
     const segment = {

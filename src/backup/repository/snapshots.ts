@@ -1,7 +1,14 @@
 /** Saved and scheduled backups at the root of a repository, with the names of catalog.ts. */
 import { join } from "node:path";
 import type { Disk } from "../../platform/disk.ts";
-import { type Backup, type BackupFacts, clusterOfBackup, expiredBackups, isFacts, type Retention } from "../catalog.ts";
+import {
+  type Backup,
+  type BackupMetadata,
+  clusterOfBackup,
+  expiredBackups,
+  isMetadata,
+  type Retention,
+} from "../catalog.ts";
 import type { ObjectStore } from "../store/object-store.ts";
 import { getJson, putFile, putJson } from "../store/transfer.ts";
 
@@ -10,19 +17,19 @@ export async function listSnapshots(store: ObjectStore, signal?: AbortSignal): P
   const backups: Backup[] = [];
   for (const name of await store.children("", signal)) {
     const clusterId = clusterOfBackup(name);
-    if (clusterId !== undefined) backups.push({ name, clusterId, facts: await getFacts(store, name, signal) });
+    if (clusterId !== undefined) backups.push({ name, clusterId, facts: await getMetadata(store, name, signal) });
   }
   return backups;
 }
 
 /** The metadata of a snapshot or base; undefined if it is missing or invalid. */
-export async function getFacts(
+export async function getMetadata(
   store: ObjectStore,
   key: string,
   signal?: AbortSignal,
-): Promise<BackupFacts | undefined> {
+): Promise<BackupMetadata | undefined> {
   const facts = await getJson(store, `${key}.json`, signal);
-  return isFacts(facts) ? facts : undefined;
+  return isMetadata(facts) ? facts : undefined;
 }
 
 export interface SnapshotUpload {
@@ -30,7 +37,7 @@ export interface SnapshotUpload {
   /** Holds the verified backup `name`. */
   readonly directory: string;
   readonly name: string;
-  readonly facts: BackupFacts;
+  readonly facts: BackupMetadata;
   readonly retention: Retention;
   readonly signal?: AbortSignal;
 }

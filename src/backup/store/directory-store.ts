@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
-import { removeRemains } from "../catalog.ts";
+import { removeStaleTempFiles } from "../catalog.ts";
 import {
   type ListOptions,
   MissingObjectError,
@@ -34,7 +34,7 @@ export class DirectoryStore implements ObjectStore {
   async put(key: string, body: ObjectBody, signal?: AbortSignal): Promise<void> {
     const path = join(this.url, key);
     await this.#makeFolder(dirname(key));
-    if (body.size > unsyncedBytesMax) await removeRemains(this.#host, this.url, this.#host.clock.now());
+    if (body.size > unsyncedBytesMax) await removeStaleTempFiles(this.#host, this.url, this.#host.clock.now());
     const part = join(this.url, `.saving-${Buffer.from(this.#host.random.bytes(8)).toString("hex")}.part`);
     try {
       await this.#write(part, body, signal);

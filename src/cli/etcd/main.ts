@@ -8,7 +8,7 @@ import { DiscoveryError } from "../../discovery/discovery-error.ts";
 import { DuplicateIdError, DuplicateNameError } from "../../discovery/v2-registry.ts";
 import type { Logger } from "../../platform/logger.ts";
 import {
-  comeFirst,
+  raiseEventLoopPriority,
   createNodePlatform,
   createStderrLogger,
   failpointsOfProcess,
@@ -24,8 +24,8 @@ import { serveFailpoints } from "../../embed/listeners/failpoint-control.ts";
 import { help, usage } from "./help.ts";
 import { createLogger, UnknownLevelError } from "../../embed/logging/logging.ts";
 import { parseLogRotation } from "../../embed/logging/log-rotation.ts";
-import { endFirstProcessOnSignals } from "../shared/first-process.ts";
-import { outliveStraySignals } from "../shared/stray-signals.ts";
+import { exitOnSignalsAsPid1 } from "../shared/first-process.ts";
+import { ignoreStraySignals } from "../shared/stray-signals.ts";
 import { writeStandard } from "../shared/standard-streams.ts";
 import { parseArguments, UsageError } from "../../embed/settings/parse.ts";
 import { startupError, runtimeError } from "./fatal-errors.ts";
@@ -39,7 +39,7 @@ import { versionText } from "../../embed/version.ts";
 async function main(args: readonly string[]): Promise<void> {
   enlargeThreadPool();
   setVerify(process.env["ETCD_VERIFY"]);
-  comeFirst();
+  raiseEventLoopPriority();
   const manager = serviceManager();
   const settings = readSettings(args);
   const log = openLog(settings);
@@ -98,7 +98,7 @@ async function main(args: readonly string[]): Promise<void> {
       onDiscovery: onStarted,
       onStarted,
       onFatal: fail,
-      onRemoved: onRemoved,
+      onRemoved,
     };
     const start = async (): Promise<void> => {
       running = await runMember({ ...options, onOutvoted: restartForRepair });
@@ -245,8 +245,8 @@ async function run(args: readonly string[]): Promise<void> {
   serviceManager();
   if (args[0] !== "gateway" && args[0] !== "grpc-proxy") {
     showAsProgram();
-    outliveStraySignals();
-    endFirstProcessOnSignals();
+    ignoreStraySignals();
+    exitOnSignalsAsPid1();
     return main(args);
   }
   const [{ runProgram }, { program }] = await Promise.all([

@@ -4,7 +4,7 @@ import { redactVariable } from "../../base/redact.ts";
 import type { ClientSecurity } from "../../client/channel.ts";
 import { ClientError } from "../../client/client-error.ts";
 import { Client, type ClientOptions, type Credentials } from "../../client/tools/client.ts";
-import { wholeEndpoints } from "../../client/endpoint.ts";
+import { rejoinEndpoints } from "../../client/endpoint.ts";
 import { methods } from "../../client/methods.ts";
 import { endpointsBySrv } from "../../discovery/dns-srv.ts";
 import { NodeClock } from "../../platform/node/clock.ts";
@@ -56,7 +56,7 @@ export function closeClients(): void {
 export interface ContextOptions {
   readonly isWatch?: boolean;
   /** Retry indefinitely while no member is available. Otherwise the client retries for `--command-timeout`. */
-  readonly isPatient?: boolean;
+  readonly retriesForever?: boolean;
   /** Disables the client's log, for a command that reports unreachable members itself. */
   readonly isQuiet?: boolean;
 }
@@ -72,14 +72,14 @@ export async function openContext(invocation: Invocation, options: ContextOption
   const credentials = token === undefined ? await credentialsOf(invocation, "") : undefined;
   const printer = createPrinter(terminal, { format: flags.text("write-out"), hex: flags.bool("hex") });
   const timeoutMs = flags.duration("command-timeout");
-  const patienceMs = options.isPatient === true || timeoutMs <= 0 ? undefined : timeoutMs;
+  const failoverTimeoutMs = options.retriesForever === true || timeoutMs <= 0 ? undefined : timeoutMs;
   const connect: Context["connect"] = (targets = endpoints, logger, other) => {
     const log = clientLog(
       options.isQuiet === true || logger === false ? nullSink : terminal.error,
       logger || undefined,
     );
     const auth = other === undefined ? { credentials, token } : { token: other.token };
-    return openClient(invocation, { endpoints: targets, security, ...auth, patienceMs, log });
+    return openClient(invocation, { endpoints: targets, security, ...auth, failoverTimeoutMs, log });
   };
   return {
     printer,
@@ -99,7 +99,7 @@ async function endpointsOf({ flags, terminal }: Invocation): Promise<readonly st
     terminal.error.write(`ignoring discovered insecure endpoint ${JSON.stringify(endpoint)}\n`);
     return false;
   });
-  return accepted.length > 0 ? accepted : wholeEndpoints(flags.list("endpoints"));
+  return accepted.length > 0 ? accepted : rejoinEndpoints(flags.list("endpoints"));
 }
 
 async function discover(domain: string, serviceName: string): Promise<readonly string[]> {
@@ -126,7 +126,7 @@ export async function connectDestination(invocation: Invocation, endpoint: strin
 
 async function openClient(
   { flags }: Invocation,
-  options: Pick<ClientOptions, "endpoints" | "security" | "credentials" | "token" | "patienceMs" | "log">,
+  options: Pick<ClientOptions, "endpoints" | "security" | "credentials" | "token" | "failoverTimeoutMs" | "log">,
 ): Promise<Client> {
   try {
     const client = new Client({
@@ -157,10 +157,13 @@ async function openClient(
  * Selects the output style of the etcdctl release that matches the cluster. Keeps the 3.6 style if the Status request
  * fails.
  */
-export async function suitCluster(client: Client, { printer, timeoutMs }: Pick<Context, "printer" | "timeoutMs">) {
+export async function matchClusterStyle(
+  client: Client,
+  { printer, timeoutMs }: Pick<Context, "printer" | "timeoutMs">,
+) {
   try {
     const { storageVersion } = await client.call(methods.status, {}, { timeoutMs });
-    printer.suit(storageVersion);
+    printer.matchVersion(storageVersion);
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
   }

@@ -36,7 +36,7 @@ function printed<Kind extends ResponseKind>(
     flush: () => undefined,
   };
   const printer = createPrinter(terminal, { format, hex });
-  printer.suit(storageVersion);
+  printer.matchVersion(storageVersion);
   printer.print(kind, result);
   return Buffer.concat(parts).toString("latin1");
 }

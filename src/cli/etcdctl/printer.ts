@@ -1,7 +1,7 @@
 /** Prints responses in the format of `--write-out`. */
 import { CommandFailure, ExitCode } from "../shared/failure.ts";
 import { renderTable } from "../shared/text-table.ts";
-import { hasNewForms } from "../shared/version.ts";
+import { usesV37Style } from "../shared/version.ts";
 import type { Terminal } from "../shared/terminal.ts";
 import type { ResponseKind, Responses } from "./responses.ts";
 import { fieldForms } from "./printers/fields.ts";
@@ -36,8 +36,8 @@ export class Printer {
   }
 
   /** Selects the style of the matching etcdctl release. @param storageVersion - the cluster's; empty if unknown. */
-  suit(storageVersion: string): void {
-    this.#usesV37Style = hasNewForms(storageVersion);
+  matchVersion(storageVersion: string): void {
+    this.#usesV37Style = usesV37Style(storageVersion);
   }
 
   /** Makes the simple format omit keys. */

@@ -43,19 +43,19 @@ export interface Plain<Response> {
   readonly response: Response;
 }
 
-export interface OfMember<Response> extends Plain<Response> {
+export interface WithMemberId<Response> extends Plain<Response> {
   readonly memberId: bigint;
 }
 
-export interface OfRole<Response> extends Plain<Response> {
+export interface WithRole<Response> extends Plain<Response> {
   readonly role: string;
 }
 
-export interface OfUser<Response> extends Plain<Response> {
+export interface WithUser<Response> extends Plain<Response> {
   readonly user: string;
 }
 
-export interface OfGrant<Response> extends OfRole<Response>, OfUser<Response> {}
+export interface WithUserAndRole<Response> extends WithRole<Response>, WithUser<Response> {}
 
 export interface EndpointHealth {
   readonly endpoint: string;
@@ -89,9 +89,9 @@ export interface Responses {
   leaseTimeToLive: Plain<LeaseTimeToLiveResponse> & { readonly withKeys: boolean };
   leaseList: Plain<LeaseLeasesResponse>;
   memberAdd: Plain<MemberAddResponse>;
-  memberRemove: OfMember<MemberRemoveResponse>;
-  memberUpdate: OfMember<MemberUpdateResponse>;
-  memberPromote: OfMember<MemberPromoteResponse>;
+  memberRemove: WithMemberId<MemberRemoveResponse>;
+  memberUpdate: WithMemberId<MemberUpdateResponse>;
+  memberPromote: WithMemberId<MemberPromoteResponse>;
   memberList: Plain<MemberListResponse>;
   endpointHealth: Plain<readonly EndpointHealth[]>;
   endpointStatus: Plain<readonly EndpointStatus[]>;
@@ -101,22 +101,22 @@ export interface Responses {
   downgradeEnable: Plain<DowngradeResponse>;
   downgradeCancel: Plain<DowngradeResponse>;
   alarm: Plain<AlarmResponse>;
-  roleAdd: OfRole<AuthRoleAddResponse>;
-  roleGet: OfRole<AuthRoleGetResponse>;
-  roleDelete: OfRole<AuthRoleDeleteResponse>;
+  roleAdd: WithRole<AuthRoleAddResponse>;
+  roleGet: WithRole<AuthRoleGetResponse>;
+  roleDelete: WithRole<AuthRoleDeleteResponse>;
   roleList: Plain<AuthRoleListResponse>;
-  roleGrantPermission: OfRole<AuthRoleGrantPermissionResponse>;
-  roleRevokePermission: OfRole<AuthRoleRevokePermissionResponse> & {
+  roleGrantPermission: WithRole<AuthRoleGrantPermissionResponse>;
+  roleRevokePermission: WithRole<AuthRoleRevokePermissionResponse> & {
     readonly key: string;
     readonly rangeEnd: Uint8Array;
   };
-  userAdd: OfUser<AuthUserAddResponse>;
-  userGet: OfUser<AuthUserGetResponse>;
+  userAdd: WithUser<AuthUserAddResponse>;
+  userGet: WithUser<AuthUserGetResponse>;
   userList: Plain<AuthUserListResponse>;
   userChangePassword: Plain<AuthUserChangePasswordResponse>;
-  userGrantRole: OfGrant<AuthUserGrantRoleResponse>;
-  userRevokeRole: OfGrant<AuthUserRevokeRoleResponse>;
-  userDelete: OfUser<AuthUserDeleteResponse>;
+  userGrantRole: WithUserAndRole<AuthUserGrantRoleResponse>;
+  userRevokeRole: WithUserAndRole<AuthUserRevokeRoleResponse>;
+  userDelete: WithUser<AuthUserDeleteResponse>;
   authStatus: Plain<AuthStatusResponse>;
 }
 

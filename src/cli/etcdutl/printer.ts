@@ -3,7 +3,7 @@ import { CommandFailure, ExitCode } from "../shared/failure.ts";
 import { humanSize } from "../../base/human-size.ts";
 import type { Terminal } from "../shared/terminal.ts";
 import { renderTable } from "../shared/text-table.ts";
-import { hasNewForms } from "../shared/version.ts";
+import { usesV37Style } from "../shared/version.ts";
 import type { FileHash } from "../../offline/inspect/hash-kv.ts";
 import type { SnapshotStatus } from "../../offline/inspect/snapshot-status.ts";
 
@@ -18,7 +18,7 @@ interface Report {
   readonly storageVersion: string;
 }
 
-export function statusPage(status: SnapshotStatus): Report {
+export function statusReport(status: SnapshotStatus): Report {
   const { hash, revision, totalKey, totalSize, version } = status;
   return {
     header: ["hash", "revision", "total keys", "total size", "version"],
@@ -35,7 +35,7 @@ export function statusPage(status: SnapshotStatus): Report {
   };
 }
 
-export function hashPage({ hash, hashRevision, compactRevision }: FileHash, version: string): Report {
+export function hashReport({ hash, hashRevision, compactRevision }: FileHash, version: string): Report {
   return {
     header: ["hash", "hash revision", "compact revision"],
     row: [String(hash), String(hashRevision), String(compactRevision)],
@@ -55,7 +55,7 @@ const printers: Readonly<Record<string, Printer>> = {
   simple: ({ row }) => `${row.join(", ")}\n`,
   fields: ({ fields }) => fields.map(([name, value]) => `"${name}" : ${value}\n`).join(""),
   json: ({ json }) => `${JSON.stringify(json)}\n`,
-  table: ({ header, row, storageVersion }) => renderTable(header, [row], { isLined: hasNewForms(storageVersion) }),
+  table: ({ header, row, storageVersion }) => renderTable(header, [row], { isLined: usesV37Style(storageVersion) }),
   protobuf: () => {
     throw new CommandFailure(ExitCode.BadFeature, "protobuf not supported as output format");
   },

@@ -1,15 +1,15 @@
 /** Removes temporary files even if a signal terminates the process. */
-import { endBySignal } from "./first-process.ts";
+import { exitBySignal } from "./first-process.ts";
 import { hangupIsIgnored } from "./hangup.ts";
 
 /** Runs `work`, then `cleanUp`. `cleanUp` also runs if a signal terminates the process first. */
-export async function cleaningUp<Value>(cleanUp: () => void, work: () => Promise<Value>): Promise<Value> {
+export async function withCleanup<Value>(cleanUp: () => void, work: () => Promise<Value>): Promise<Value> {
   const signals = ["SIGINT", "SIGTERM", ...(hangupIsIgnored() ? [] : ["SIGHUP"])];
   const interrupted = (signal: NodeJS.Signals): void => {
     stopListening();
     cleanUp();
     // With the listeners removed, the signal has its default effect.
-    endBySignal(signal);
+    exitBySignal(signal);
   };
   const stopListening = (): void => {
     for (const signal of signals) process.off(signal, interrupted);

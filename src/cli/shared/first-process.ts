@@ -9,17 +9,17 @@ const terminationSignals = ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM"] as const;
 const signalStatus = 128;
 
 /** Call at startup. As PID 1, the process then exits on termination signals that have no other listener. */
-export function endFirstProcessOnSignals(): void {
+export function exitOnSignalsAsPid1(): void {
   if (process.pid !== 1) return;
   for (const signal of terminationSignals) {
     process.on(signal, () => {
-      if (process.listenerCount(signal) === 1) endBySignal(signal);
+      if (process.listenerCount(signal) === 1) exitBySignal(signal);
     });
   }
 }
 
 /** Terminates this process as the signal's default action would. The caller must have removed its listeners. */
-export function endBySignal(signal: NodeJS.Signals): void {
+export function exitBySignal(signal: NodeJS.Signals): void {
   // Windows cannot send SIGHUP, and emulates the other signals with exit code 1.
   if (process.pid === 1 || process.platform === "win32") process.exit(signalStatus + constants.signals[signal]);
   process.kill(process.pid, signal);

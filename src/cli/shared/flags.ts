@@ -4,7 +4,7 @@
  * `--` ends the flags. Flags may appear anywhere among the arguments.
  */
 import { formatDuration, parseDuration } from "../../base/duration.ts";
-import { faultOfText } from "../../base/odd-characters.ts";
+import { oddCharacterProblem } from "../../base/odd-characters.ts";
 import { messageOf } from "../../base/errors.ts";
 import { parseBool, parseInt64, parseUint64 } from "./go-number.ts";
 
@@ -187,7 +187,7 @@ export class FlagSet {
 const isFreeText = /^(user|password)$|prefix/;
 
 function parseValue(spec: FlagSpec, text: string): FlagValue {
-  const problem = isFreeText.test(spec.name) ? undefined : faultOfText(text);
+  const problem = isFreeText.test(spec.name) ? undefined : oddCharacterProblem(text);
   if (problem !== undefined) throw new Error(problem);
   switch (spec.type) {
     case "bool":

@@ -6,7 +6,7 @@ import { lstatSync, type Stats, statSync, unlinkSync } from "node:fs";
 import { dirname } from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
-import { cleaningUp } from "./clean-up.ts";
+import { withCleanup } from "./clean-up.ts";
 import { describeFailure, describingFailure } from "../../platform/file-error.ts";
 
 /**
@@ -14,7 +14,7 @@ import { describeFailure, describingFailure } from "../../platform/file-error.ts
  *
  * @throws {Error} if the path, after following symlinks, is a device, pipe, socket or directory.
  */
-export function checkNameOfFile(path: string): void {
+export function checkOutputPath(path: string): void {
   if (path === "") throw new Error("the file name is empty");
   const status = statusOf(path, statSync);
   if (status !== undefined && !status.isFile()) {
@@ -42,7 +42,7 @@ export async function writeNewFile<Value>(
     file.close();
     if (isOwnFile()) unlinkSync(part);
   };
-  return cleaningUp(cleanUp, async () => {
+  return withCleanup(cleanUp, async () => {
     const value = await writeAndSync(file, write);
     if (!isOwnFile()) throw new Error(`${part} was replaced by another process`);
     describingFailure("rename", part, () => disk.rename(part, path));
@@ -62,7 +62,7 @@ async function writeAndSync<Value>(file: DiskFile, write: (file: DiskFile) => Pr
 }
 
 /** True even for a dangling symlink. */
-export function isNameTaken(path: string): boolean {
+export function pathExists(path: string): boolean {
   return statusOf(path) !== undefined;
 }
 

@@ -2,7 +2,7 @@
 import { readSync } from "node:fs";
 import { isatty } from "node:tty";
 import { decodeUserText, detectEncoding } from "../../base/user-text.ts";
-import { endBySignal } from "./first-process.ts";
+import { exitBySignal } from "./first-process.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Longest password line read. */
@@ -76,6 +76,6 @@ async function readWithoutEcho(prompt: string, terminal: Terminal): Promise<stri
   });
   reader.close();
   if (line !== undefined) return line;
-  endBySignal("SIGINT");
+  exitBySignal("SIGINT");
   throw new Error("interrupted");
 }

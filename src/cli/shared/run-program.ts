@@ -3,19 +3,19 @@ import { processArguments } from "./argument-bytes.ts";
 import type { Program } from "./command.ts";
 import { complete } from "./completion-command.ts";
 import { execute } from "./execute.ts";
-import { endFirstProcessOnSignals } from "./first-process.ts";
+import { exitOnSignalsAsPid1 } from "./first-process.ts";
 import { restoreHangupDisposition } from "./hangup.ts";
 import { messageOf } from "../../base/errors.ts";
 import { CommandFailure, ExitCode } from "./failure.ts";
 import { showAsProgram } from "../../platform/node/program-name.ts";
-import { outliveStraySignals } from "./stray-signals.ts";
+import { ignoreStraySignals } from "./stray-signals.ts";
 import { processTerminal, type Terminal } from "./terminal.ts";
 
 /** Exits the process when the command has finished. @param cleanUp - called after success and failure. */
 export async function runProgram(program: Program, cleanUp: () => void): Promise<void> {
   restoreHangupDisposition();
-  outliveStraySignals();
-  endFirstProcessOnSignals();
+  ignoreStraySignals();
+  exitOnSignalsAsPid1();
   const terminal = processTerminal();
   const args = processArguments();
   showAsProgram();

@@ -5,6 +5,6 @@
 const stray = ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGXCPU", "SIGIO", "SIGPWR"] as const;
 
 /** Call at startup. */
-export function outliveStraySignals(): void {
+export function ignoreStraySignals(): void {
   for (const signal of stray) process.on(signal, () => undefined);
 }

@@ -6,7 +6,7 @@ export { apiVersion, etcdVersion } from "../../membership/version.ts";
  * etcd's tools changed their output style in 3.7. quorate's tools use that style only for clusters and files of 3.7 or
  * later.
  */
-export function hasNewForms(storageVersion: string): boolean {
+export function usesV37Style(storageVersion: string): boolean {
   const version = parseVersion(storageVersion);
   return version !== undefined && !isOlderMinor(version, { major: 3, minor: 7, patch: 0 });
 }

@@ -15,7 +15,7 @@ import {
 } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { Client } from "./client.ts";
-import { parseEndpoint, usesTls, wholeEndpoints } from "../endpoint.ts";
+import { parseEndpoint, usesTls, rejoinEndpoints } from "../endpoint.ts";
 import { methods } from "../methods.ts";
 import { fetchStreamedRange } from "./encoded-range.ts";
 import { Watches } from "./watches.ts";
@@ -266,9 +266,9 @@ test("the user and password of an endpoint are excluded from its address, author
 
 test("a password with a comma is preserved in a list of endpoints", () => {
   const whole = ["http://root:a,b@a:1", "b:1", "http://root:a@b,c,d@c:1"];
-  expect(wholeEndpoints(whole.join(", ").split(","))).toEqual(whole);
+  expect(rejoinEndpoints(whole.join(", ").split(","))).toEqual(whole);
   const separate = ["http://root:a@a:1", "root:a@b:1", ""];
-  expect(wholeEndpoints(separate)).toEqual(separate);
+  expect(rejoinEndpoints(separate)).toEqual(separate);
 });
 
 test.each([

@@ -37,7 +37,7 @@ export interface ClientOptions extends ChannelOptions {
   /** An externally obtained token, which is never refreshed. Use it instead of {@link credentials}. */
   readonly token?: string | undefined;
   /** How long a call waits for a connection and retries. Default: the call's whole timeout. */
-  readonly patienceMs?: number | undefined;
+  readonly failoverTimeoutMs?: number | undefined;
 }
 
 export interface CallOptions {
@@ -188,7 +188,7 @@ export class Client {
 
   #limitsOf({ timeoutMs }: CallOptions): TimeLimits {
     const now = this.channel.clock.monotonic();
-    const failoverMs = Math.min(timeoutMs ?? Infinity, this.#options.patienceMs ?? Infinity);
+    const failoverMs = Math.min(timeoutMs ?? Infinity, this.#options.failoverTimeoutMs ?? Infinity);
     return {
       deadline: timeoutMs === undefined ? undefined : now + timeoutMs,
       failoverDeadline: failoverMs === Infinity ? undefined : now + failoverMs,

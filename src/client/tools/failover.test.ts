@@ -231,7 +231,7 @@ test("a call without a deadline waits for a member until the failover timeout, a
   const logged: string[] = [];
   const log = createStderrLogger("warn", (line) => logged.push(line));
   const start = scheduler.nowMs;
-  const limited = connect(["a"], { patienceMs: 5_000, log });
+  const limited = connect(["a"], { failoverTimeoutMs: 5_000, log });
   await expect(scheduler.run(limited.call(methods.put, { key }))).rejects.toThrow("context deadline exceeded");
   await expect(scheduler.run(limited.open(methods.snapshot))).rejects.toThrow("context deadline exceeded");
   expect(scheduler.nowMs - start).toBe(10_000);

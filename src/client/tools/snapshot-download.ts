@@ -99,8 +99,8 @@ async function* readResponses<Response>(
   let isFirst = true;
   let isTimedOut = false;
   const stallDetector = new StallDetector(clock, {
-    quiet: (seconds) => log.warn("snapshot download is stalled", { endpoint, for: `${seconds}s` }),
-    givenUp() {
+    stalled: (seconds) => log.warn("snapshot download is stalled", { endpoint, for: `${seconds}s` }),
+    timedOut() {
       isTimedOut = true;
       stream.cancel();
     },
@@ -108,7 +108,7 @@ async function* readResponses<Response>(
   try {
     for await (const response of stream) {
       isFirst = false;
-      stallDetector.moved();
+      stallDetector.recordProgress();
       yield response;
     }
   } catch (error) {

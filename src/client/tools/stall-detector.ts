@@ -8,9 +8,9 @@ export const stallSecondsMax = 600;
 
 export interface StallEvents {
   /** There has been no progress for this long. */
-  quiet(seconds: number): void;
+  stalled(seconds: number): void;
   /** Called once, after {@link stallSecondsMax}. */
-  givenUp(): void;
+  timedOut(): void;
 }
 
 export class StallDetector {
@@ -20,13 +20,13 @@ export class StallDetector {
   constructor(clock: Clock, events: StallEvents) {
     this.#ticker = clock.setTicker(() => {
       this.#seconds++;
-      if (this.#seconds === stallSecondsMax) events.givenUp();
-      else if (this.#seconds < stallSecondsMax && this.#seconds % reportSeconds === 0) events.quiet(this.#seconds);
+      if (this.#seconds === stallSecondsMax) events.timedOut();
+      else if (this.#seconds < stallSecondsMax && this.#seconds % reportSeconds === 0) events.stalled(this.#seconds);
     }, 1_000);
   }
 
   /** Call on progress. */
-  moved(): void {
+  recordProgress(): void {
     this.#seconds = 0;
   }
 

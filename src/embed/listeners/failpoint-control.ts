@@ -16,7 +16,7 @@ export async function serveFailpoints(failpoints: Failpoints, address: string, p
   await listeners.bind(`http://${address}`);
   const { clock } = platform;
   listeners.serve({
-    http: new HttpServer({ clock, pages: new Map(), prefixes: [["/", failpointsHandler(failpoints)]] }),
+    http: new HttpServer({ clock, handlers: new Map(), prefixes: [["/", failpointsHandler(failpoints)]] }),
   });
   const where = listeners.addresses.map((bound) => ("path" in bound ? bound.path : `${bound.host}:${bound.port}`));
   platform.log.warn("any client that reaches this address can enable failpoints; for tests only", {

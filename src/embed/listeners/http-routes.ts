@@ -17,14 +17,14 @@ import type { BackupCounters } from "../../server/contract/backup-counters.ts";
 import { MetricsHandler } from "../../http-api/metrics/metrics-handler.ts";
 import type { Handler } from "../../http-api/handler.ts";
 import { pprofPrefix } from "../../http-api/pprof/pprof-handlers.ts";
-import { HttpServer, type Site } from "../../http-api/server.ts";
+import { HttpServer, type Routes } from "../../http-api/server.ts";
 import { versionHandler } from "../../http-api/version.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { Services } from "../../server/services/register.ts";
-import { shownGates } from "../settings/feature-gates.ts";
+import { gatesForMetrics } from "../settings/feature-gates.ts";
 import type { Settings } from "../settings/settings.ts";
 import { etcdVersion } from "../../membership/version.ts";
 
@@ -36,7 +36,7 @@ export class HttpRoutes {
   readonly #settings: Settings;
   readonly #log: Logger;
   readonly #startedAt: number;
-  readonly #features: ReturnType<typeof shownGates>;
+  readonly #features: ReturnType<typeof gatesForMetrics>;
   readonly #health = new HealthCounters();
   readonly #metricsHandler: MetricsHandler;
   readonly #prefixes: readonly (readonly [string, Handler])[];
@@ -48,7 +48,7 @@ export class HttpRoutes {
     this.#log = log.withCaller("http-api/health.ts");
     this.#startedAt = clock.now() - process.uptime() * 1000;
     this.#prefixes = pprof === undefined ? [] : [[pprofPrefix, pprof]];
-    this.#features = shownGates(settings.gates, settings.values["feature-gates"]);
+    this.#features = gatesForMetrics(settings.gates, settings.values["feature-gates"]);
     this.#metricsHandler = new MetricsHandler({
       features: this.#features,
       health: this.#health,
@@ -56,7 +56,7 @@ export class HttpRoutes {
       disk,
     });
     const handlers = this.#statusHandlers(healthBeforeStart);
-    this.metrics = new HttpServer({ clock, pages: handlers });
+    this.metrics = new HttpServer({ clock, handlers });
     this.client = new HttpServer({
       clock,
       access: this.#accessRules(),
@@ -66,25 +66,25 @@ export class HttpRoutes {
   }
 
   /** Call when the member has started; it may still be waiting for its peers. */
-  showMember(member: Member, services: Services, grpc: GrpcServer): void {
+  attachMember(member: Member, services: Services, grpc: GrpcServer): void {
     this.#member = member;
     this.#attachMetrics({ member, services, grpc, backups: undefined });
     const handlers = this.#statusHandlers(memberHealth(member));
-    this.metrics.show({ pages: handlers });
-    this.client.show({ isOpening: true, ...this.#clientRoutes(handlers) });
+    this.metrics.setRoutes({ handlers });
+    this.client.setRoutes({ isOpening: true, ...this.#clientRoutes(handlers) });
   }
 
   /** Call when the member is ready. Adds the remaining routes. */
-  complete(served: ShownMember): void {
+  complete(served: ServedMember): void {
     const { member, grpc, backups } = served;
     if (backups !== undefined) this.#attachMetrics(served);
     const routes = this.#clientRoutes(this.#statusHandlers(memberHealth(member)));
     if (!this.#settings.values["enable-grpc-gateway"]) {
-      this.client.show(routes);
+      this.client.setRoutes(routes);
       return;
     }
     const gateway = { grpc, clock: member.platform.clock };
-    this.client.show({
+    this.client.setRoutes({
       ...routes,
       prefixes: [["/v3/", gatewayHandler(gateway)], ...this.#prefixes],
       upgrades: [["/v3/", gatewayUpgrade(gateway)]],
@@ -97,10 +97,10 @@ export class HttpRoutes {
   }
 
   #statusHandlers(source: HealthSource): Map<string, Handler> {
-    return healthHandlers(source, this.#health, this.#log).set("/metrics", this.#metricsHandler.page);
+    return healthHandlers(source, this.#health, this.#log).set("/metrics", this.#metricsHandler.handler);
   }
 
-  #clientRoutes(statusHandlers: ReadonlyMap<string, Handler>): Site {
+  #clientRoutes(statusHandlers: ReadonlyMap<string, Handler>): Routes {
     const member = this.#member;
     const handlers = new Map(statusHandlers);
     handlers.set(
@@ -108,11 +108,11 @@ export class HttpRoutes {
       versionHandler(() => versions(member)),
     );
     if (member !== undefined) handlers.set("/debug/vars", debugVarsHandler(member));
-    return { pages: handlers, prefixes: this.#prefixes };
+    return { handlers, prefixes: this.#prefixes };
   }
 
-  #attachMetrics(served: ShownMember): void {
-    this.#metricsHandler.show({
+  #attachMetrics(served: ServedMember): void {
+    this.#metricsHandler.setSources({
       ...served,
       health: this.#health,
       features: this.#features,
@@ -126,13 +126,13 @@ export class HttpRoutes {
     return {
       cors: values.cors,
       hostWhitelist: values["host-whitelist"],
-      onRefusedHost: (host) => this.#log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host }),
-      namelessPath: () => (gatewayUsesCertAuth && this.#member?.auth.isEnabled === true ? "/v3/" : undefined),
+      onRejectedHost: (host) => this.#log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host }),
+      commonNameRejectedPath: () => (gatewayUsesCertAuth && this.#member?.auth.isEnabled === true ? "/v3/" : undefined),
     };
   }
 }
 
-export interface ShownMember {
+export interface ServedMember {
   readonly member: Member;
   readonly services: Services;
   readonly grpc: GrpcServer;

@@ -36,7 +36,7 @@ export interface Service {
   readonly grpc?: GrpcServer | undefined;
   readonly http?: HttpServer | undefined;
   /** If false, this listener serves only HTTP handlers, not gRPC. Default true. */
-  readonly takesCalls?: boolean | undefined;
+  readonly servesGrpc?: boolean | undefined;
   /**
    * If true, HTTP/2 clients wait for the next {@link Listeners.serve}, which enables gRPC. With TLS, requests for an
    * existing HTTP route do not wait. Default false.
@@ -98,8 +98,8 @@ export class Listeners {
       const accept = (connection: Connection): void => this.#accept(connection);
       const listener = await this.#platform.network.listen(address, accept, {
         tls: schemes.has(true) ? tls : undefined,
-        takesClearText: schemes.has(false),
-        places: this.#limiter,
+        acceptsPlaintext: schemes.has(false),
+        limiter: this.#limiter,
         reusesPort: this.#reusesPort,
       });
       this.#listeners.set(listener, schemes);
@@ -122,7 +122,7 @@ export class Listeners {
   }
 
   /** The bound addresses and whether each uses TLS. An address that accepts both is listed twice. */
-  get doors(): { readonly address: Address; readonly isSecure: boolean }[] {
+  get endpoints(): { readonly address: Address; readonly isSecure: boolean }[] {
     return [...this.#listeners].flatMap(([{ address }, schemes]) =>
       [false, true].filter((isSecure) => schemes.has(isSecure)).map((isSecure) => ({ address, isSecure })),
     );
@@ -171,7 +171,9 @@ export class Listeners {
       return;
     }
     const isHttpRoute = ({ target, contentType }: FirstRequest): boolean =>
-      client.tls !== undefined && !contentType.includes("application/grpc") && service.http?.hasPage(target) === true;
+      client.tls !== undefined &&
+      !contentType.includes("application/grpc") &&
+      service.http?.hasHandler(target) === true;
     this.#pending.add(client, firstBytes, isHttpRoute, (connection, bytes) => serveHttp2(connection, bytes, service));
   }
 }
@@ -179,11 +181,11 @@ export class Listeners {
 function serveHttp2(
   connection: Connection,
   firstBytes: Uint8Array,
-  { grpc, http, takesCalls: servesGrpc = true }: Service,
+  { grpc, http, servesGrpc: servesGrpc = true }: Service,
 ): void {
-  const pages = http === undefined || connection.tls === undefined ? undefined : http2Handlers(http);
-  if (grpc === undefined || (pages === undefined && !servesGrpc)) connection.destroy();
-  else grpc.handleConnection(connection, firstBytes, pages && { pages, takesCalls: servesGrpc });
+  const httpStreams = http === undefined || connection.tls === undefined ? undefined : http2Handlers(http);
+  if (grpc === undefined || (httpStreams === undefined && !servesGrpc)) connection.destroy();
+  else grpc.handleConnection(connection, firstBytes, httpStreams && { httpStreams, servesGrpc });
 }
 
 /** `http://host:port`, or `unix://name:port`, which names the socket file `name:port`. */

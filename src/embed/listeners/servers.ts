@@ -95,11 +95,11 @@ export class Servers {
   }
 
   /** Starts serving HTTP before the member is ready. gRPC calls wait until {@link openClients}. */
-  openPages({ client, metrics }: HttpRoutes, grpc: GrpcServer, log: Logger): void {
+  openHttp({ client, metrics }: HttpRoutes, grpc: GrpcServer, log: Logger): void {
     this.#httpServers.push(client, metrics);
     this.#client.serve({ grpc, http: this.#hasSeparateHttp ? undefined : client, holdsGrpc: true });
-    this.#clientHttp.serve({ grpc, http: client, takesCalls: false });
-    this.#metrics.serve({ grpc, http: metrics, takesCalls: false });
+    this.#clientHttp.serve({ grpc, http: client, servesGrpc: false });
+    this.#metrics.serve({ grpc, http: metrics, servesGrpc: false });
     for (const address of this.#metrics.addresses) log.info("serving metrics", { address: addressText(address) });
   }
 
@@ -134,7 +134,7 @@ function socketOptions(values: FlagValues, log: Logger): { reusesPort: boolean }
 }
 
 function logServing(listeners: Listeners, traffic: string, log: Logger): void {
-  for (const { address, isSecure } of listeners.doors) {
+  for (const { address, isSecure } of listeners.endpoints) {
     const fields = { traffic, address: addressText(address) };
     if (isSecure) log.info("serving client traffic securely", fields);
     else log.info("serving client traffic insecurely; this is strongly discouraged!", fields);

@@ -24,9 +24,9 @@ export function effectiveConfiguration(settings: Settings, localAddress: string 
   };
 }
 
-function program({ askedVersion }: MemberConfig): Fields {
+function program({ requestedVersion }: MemberConfig): Fields {
   return {
-    "etcd-version": formatVersion(releaseFor([askedVersion])),
+    "etcd-version": formatVersion(releaseFor([requestedVersion])),
     "git-sha": "quorate",
     "go-version": `node${process.versions.node}`,
     "go-os": process.platform,

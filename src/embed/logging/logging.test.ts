@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { patienceMs } from "../../../test/support/process.ts";
+import { defaultTimeoutMs } from "../../../test/support/process.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { FileOutput } from "./file-output.ts";
@@ -217,7 +217,7 @@ test("an output can be a local file URL", async () => {
   const open = (output: string): Logger => createLogger({ level: "info", format: "console", outputs: [output] }, clock);
   open(`file://${folder}/a%20url.log`).info("here", { logger: "raft", list: ["a,b", 1], deep: { x: "\n" } });
   await expect
-    .poll(() => text("a url.log"), { timeout: patienceMs })
+    .poll(() => text("a url.log"), { timeout: defaultTimeoutMs })
     .toContain('\tinfo\traft\t\there\t{"list": ["a,b", 1], "deep": {"x": "\\n"}}\n');
   expect(() => open("file://relative.log")).toThrow("file URLs must leave host empty or use localhost");
 });
@@ -228,13 +228,13 @@ test("lines at or above the level go to every file in the configured format", as
   log.info("not this");
   log.warn("but this", { size: 3 });
   await expect
-    .poll(() => text("a.log"), { timeout: patienceMs })
+    .poll(() => text("a.log"), { timeout: defaultTimeoutMs })
     .toBe('2026-11-25T03:12:58.294000Z\twarn\tx/y.ts\tbut this\t{"size": 3}\n');
-  await expect.poll(() => text("b.log"), { timeout: patienceMs }).toBe(text("a.log"));
+  await expect.poll(() => text("b.log"), { timeout: defaultTimeoutMs }).toBe(text("a.log"));
   const rotation = { ...parseLogRotation("{}"), maxBytes: 150 };
   const json = createLogger({ level: "debug", format: "json", outputs: [join(folder, "c.log")], rotation }, clock);
   for (const word of ["one", "two"]) json.withCaller("x/y.ts").debug(word);
-  await expect.poll(() => text("c.log"), { timeout: patienceMs }).toContain("two");
+  await expect.poll(() => text("c.log"), { timeout: defaultTimeoutMs }).toContain("two");
   const lines = names()
     .filter((name) => name.startsWith("c"))
     .map((name) => JSON.parse(text(name)) as object);

@@ -13,7 +13,7 @@ import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { selfSigned } from "../../platform/node/self-signed.ts";
 import type { Platform } from "../../platform/platform.ts";
-import { missingLevels, syncNames } from "../../server/bootstrap/data-dir.ts";
+import { missingDirectories, syncDirectoryEntries } from "../../server/bootstrap/data-dir.ts";
 
 const yearMs = 365 * 24 * 3_600_000;
 const permissions = { certificate: 0o644, key: 0o600 } as const;
@@ -44,7 +44,7 @@ export async function autoTlsPair(
   }
   const [certFile, keyFile] = ["cert.pem", "key.pem"].map((name) => resolve(join(directory, name)));
   if (disk.exists(certFile) && disk.exists(keyFile)) return { certFile, keyFile };
-  const createdDirectories = missingLevels(disk, directory);
+  const createdDirectories = missingDirectories(disk, directory);
   const notBeforeMs = clock.now();
   const notAfterMs = notBeforeMs + validityYears * yearMs;
   log.warn("automatically generate certificates", {
@@ -67,7 +67,7 @@ export async function autoTlsPair(
     stopInheriting?.();
   }
   await disk.syncDirectory(directory);
-  syncNames(disk, createdDirectories);
+  syncDirectoryEntries(disk, createdDirectories);
   return { certFile, keyFile };
 }
 

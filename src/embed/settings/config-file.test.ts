@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { refused, spellings, type Plain } from "../../../test/support/config-spellings.ts";
+import { rejected, spellings, type Plain } from "../../../test/support/config-spellings.ts";
 import { parseConfigFile } from "./config-file.ts";
 import { defaultValues, type FlagName } from "./flags.ts";
 
@@ -21,7 +21,7 @@ describe.each(Object.keys(settingOf) as (keyof typeof settingOf)[])("a value for
   const name = settingOf[type];
   test.each(spellings.map((spelling) => [spelling.written, spelling[type]]))("%j", (written, expected) => {
     const text = `# a comment\n${name}:${written}\n`;
-    if (expected === refused) {
+    if (expected === rejected) {
       expect(() => read(text)).toThrow(/^\/etc\/etcd\.yml(, line [23]: [\w-]+: |: .* line [23]: )/);
       return;
     }

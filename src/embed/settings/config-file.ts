@@ -4,7 +4,7 @@
  * unambiguous values that it rejects are accepted too (config-value.ts). Source: server/embed/config.go,
  * `configFromFile`.
  */
-import { faultOfText } from "../../base/odd-characters.ts";
+import { oddCharacterProblem } from "../../base/odd-characters.ts";
 import { decodeSetting } from "./config-value.ts";
 import { flagNames, flags, type Flag, type FlagName } from "./flags.ts";
 import { YamlSyntaxError } from "./yaml-syntax-error.ts";
@@ -74,7 +74,7 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
 
   function readEntry(key: string, value: YamlNode, prefix: string): void {
     const place = `${path}, line ${value.line}`;
-    const problem = faultOfText(key);
+    const problem = oddCharacterProblem(key);
     if (problem !== undefined) throw new Error(`${place}: the key ${JSON.stringify(key)} cannot be read: ${problem}`);
     const dotted = prefix + key.toLowerCase();
     if (sections.has(dotted)) {

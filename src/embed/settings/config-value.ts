@@ -5,11 +5,11 @@
  */
 import { messageOf } from "../../base/errors.ts";
 import { parseDuration } from "../../base/duration.ts";
-import { faultOfText, oddCharacterHint } from "../../base/odd-characters.ts";
+import { oddCharacterProblem, oddCharacterHint } from "../../base/odd-characters.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
 import { flags, type FlagName } from "./flags.ts";
 import { parseUrls } from "./values.ts";
-import { parseGoInteger, resolveWord } from "./yaml-scalar.ts";
+import { parseGoInteger, resolveScalar } from "./yaml-scalar.ts";
 import type { YamlNode, YamlScalar, YamlSection } from "./yaml-tree.ts";
 
 /** An invalid URL list in a file. etcd prints only the message to stderr and exits with 1. */
@@ -23,7 +23,7 @@ export interface Decoded {
   readonly warning?: string;
 }
 
-export interface ValuePlace {
+export interface ValueLocation {
   /** File and line. */
   readonly place: string;
   readonly key: string;
@@ -65,7 +65,7 @@ const verbatimSettings = new Set<FlagName>(["initial-cluster-token", "data-dir",
  * @throws {FileUrlError} for a URL list.
  * @throws {Error} with the location, the key and the problem.
  */
-export function decodeSetting(name: FlagName, node: YamlNode, { place, key }: ValuePlace): Decoded {
+export function decodeSetting(name: FlagName, node: YamlNode, { place, key }: ValueLocation): Decoded {
   if (node.kind === "scalar" && node.value === null) return { setting: undefined };
   const { fileType } = flags[name].kind;
   try {
@@ -106,7 +106,7 @@ function textOf(name: FlagName, node: YamlNode): string {
 function scalarText(name: FlagName, { value, written }: YamlScalar): string {
   if (typeof value === "string") {
     const text = verbatimSettings.has(name) ? value : value.replace(/\n+$/, "");
-    const problem = faultOfText(text);
+    const problem = oddCharacterProblem(text);
     if (problem !== undefined) throw new Error(problem);
     return text;
   }
@@ -124,7 +124,7 @@ function itemText(item: YamlNode): string {
   if (item.kind !== "scalar") throw new Error(`expected a list of strings; one of its items is ${describe(item)}`);
   const text =
     typeof item.value === "string" ? item.value.replace(/\n+$/, "") : item.value === null ? "" : item.written;
-  const problem = faultOfText(text);
+  const problem = oddCharacterProblem(text);
   if (problem !== undefined) throw new Error(problem);
   return text;
 }
@@ -165,7 +165,7 @@ function listOf(name: FlagName, node: YamlNode): readonly string[] {
 function booleanOf({ value, written }: YamlScalar): boolean {
   if (typeof value === "boolean") return value;
   // Also accept a quoted boolean, and the forms that flags accept.
-  const word = resolveWord(written.trim().toLowerCase());
+  const word = resolveScalar(written.trim().toLowerCase());
   if (typeof word === "boolean") return word;
   if (/^[01tf]$/i.test(written)) return /^[1t]$/i.test(written);
   throw new Error(`${JSON.stringify(written)} is neither true nor false${oddCharacterHint(written)}`);

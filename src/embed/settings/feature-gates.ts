@@ -76,7 +76,7 @@ function namedValues(text: string): [string, boolean][] {
  * All gates for the metrics, including `AllAlpha` and `AllBeta`, sorted by name. @param featureGates - already
  * validated.
  */
-export function shownGates(
+export function gatesForMetrics(
   values: GateValues,
   featureGates: string,
 ): { readonly name: string; readonly stage: string; readonly enabled: boolean }[] {
@@ -94,7 +94,7 @@ export function shownGates(
  *
  * @param values - the result of {@link resolveGates} for the same arguments.
  */
-export function textOfGates(values: GateValues, featureGates: string, given: ReadonlyMap<string, unknown>): string {
+export function formatGates(values: GateValues, featureGates: string, given: ReadonlyMap<string, unknown>): string {
   const text = new Map(namedValues(featureGates));
   for (const name of gateNames) {
     const { stage, formerFlag = "" }: Gate = gates[name];

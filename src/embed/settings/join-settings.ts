@@ -8,7 +8,13 @@ import type { ClusterMember } from "../../membership/member.ts";
 import { type ClusterMembers, PeerClient } from "../../peer/client.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
-import { clientUrlsLike, initialClusterOf, listenUrlFor, type Newcomer, placeOf } from "../../repair/joining.ts";
+import {
+  deriveClientUrls,
+  initialClusterOf,
+  listenUrlFor,
+  type JoiningMember,
+  findOwnMember,
+} from "../../repair/joining.ts";
 import { peerDial } from "../../server/cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../../server/cluster/peers.ts";
 import { StartError } from "../../server/contract/start-error.ts";
@@ -40,30 +46,30 @@ export async function joinSettings(settings: Settings, platform: Platform, log: 
   const self = storedIdentity(platform.disk, values["data-dir"], settings.member.walDir);
   if (self?.member !== undefined) {
     const urls = [...self.member.peerUrls, ...self.member.clientUrls];
-    const isHere = await localUrls(urls, platform);
-    const derived = deriveFlags(settings, { own: self.member, members: [self.member], isHere });
+    const isLocal = await localUrls(urls, platform);
+    const derived = deriveFlags(settings, { own: self.member, members: [self.member], isLocal });
     log.info("the member has already joined its cluster; not contacting the --join URLs", { ...derived });
     return withValues(settings, derived);
   }
   const { members } = await fetchMembers(settings, platform, log);
-  const isHere = await localUrls(
+  const isLocal = await localUrls(
     members.flatMap(({ peerUrls }) => peerUrls),
     platform,
   );
   const hasRun = hasWal(platform.disk, values["data-dir"], settings.member.walDir);
-  const own = findOwnMember(values, { id: self?.id, hasRun, isHere }, members);
-  const derived = deriveFlags(settings, { own, members, isHere });
+  const own = requireOwnMember(values, { id: self?.id, hasRun, isLocal }, members);
+  const derived = deriveFlags(settings, { own, members, isLocal });
   log.info("derived the join settings from the cluster", { ...derived });
   return withValues(settings, derived);
 }
 
-function findOwnMember(
+function requireOwnMember(
   values: FlagValues,
-  facts: Pick<Newcomer, "id" | "hasRun" | "isHere">,
+  facts: Pick<JoiningMember, "id" | "hasRun" | "isLocal">,
   members: readonly ClusterMember[],
 ): ClusterMember {
   try {
-    return placeOf({ name: values.name, peerUrls: values["initial-advertise-peer-urls"], ...facts }, members);
+    return findOwnMember({ name: values.name, peerUrls: values["initial-advertise-peer-urls"], ...facts }, members);
   } catch (cause) {
     throw new StartError(`--join: ${messageOf(cause)}`, { cause });
   }
@@ -72,16 +78,16 @@ function findOwnMember(
 interface ClusterView {
   readonly own: ClusterMember;
   readonly members: readonly ClusterMember[];
-  readonly isHere: (url: string) => boolean;
+  readonly isLocal: (url: string) => boolean;
 }
 
-function deriveFlags({ values }: Settings, { own, members, isHere }: ClusterView): DerivedFlags {
+function deriveFlags({ values }: Settings, { own, members, isLocal }: ClusterView): DerivedFlags {
   const orElse = (
     name: keyof Omit<DerivedFlags, "initial-cluster">,
     fallback: () => readonly string[],
   ): readonly string[] => (values[name].length > 0 ? values[name] : fallback());
   const advertised = orElse("advertise-client-urls", () =>
-    own.clientUrls.length > 0 ? own.clientUrls : clientUrlsLike(own, members),
+    own.clientUrls.length > 0 ? own.clientUrls : deriveClientUrls(own, members),
   );
   if (advertised.length === 0) {
     throw new StartError(
@@ -89,7 +95,7 @@ function deriveFlags({ values }: Settings, { own, members, isHere }: ClusterView
     );
   }
   const listen = orElse("listen-client-urls", () => {
-    const urls = advertised.map((url) => listenUrlFor(url, isHere));
+    const urls = advertised.map((url) => listenUrlFor(url, isLocal));
     return [...new Set([...urls, ...urls.flatMap(loopbackFor)])];
   });
   const isSecure = listen.some((url) => url.startsWith("https:"));
@@ -102,7 +108,7 @@ function deriveFlags({ values }: Settings, { own, members, isHere }: ClusterView
   return {
     "initial-cluster": initialClusterOf(own, values.name, members),
     "initial-advertise-peer-urls": own.peerUrls,
-    "listen-peer-urls": orElse("listen-peer-urls", () => own.peerUrls.map((url) => listenUrlFor(url, isHere))),
+    "listen-peer-urls": orElse("listen-peer-urls", () => own.peerUrls.map((url) => listenUrlFor(url, isLocal))),
     "advertise-client-urls": advertised,
     "listen-client-urls": listen,
   };

@@ -11,7 +11,7 @@ const jwtKey = /(?:^|,)priv-key=([^,]+)/;
 const readableByOthers = 0o004;
 
 /** Checks the JWT signing key. TLS keys are checked where they are read (`platform/node/tls-files.ts`). */
-export function warnOfReadableTokenKey(values: FlagValues, disk: Disk, log: Logger): void {
+export function warnAboutReadableTokenKey(values: FlagValues, disk: Disk, log: Logger): void {
   const path = jwtKey.exec(values["auth-token"])?.[1];
   if (path === undefined || !disk.exists(path)) return; // the code that reads the file reports that
   const { permissions } = disk.stat(path);

@@ -4,7 +4,7 @@
  * gates accumulate.
  */
 import { messageOf } from "../../base/errors.ts";
-import { faultOfText, oddCharacterHint } from "../../base/odd-characters.ts";
+import { oddCharacterProblem, oddCharacterHint } from "../../base/odd-characters.ts";
 import { flags, ignoredFlags, isFlagName, type FlagName } from "./flags.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
 
@@ -81,7 +81,7 @@ function parseFlag(name: FlagName, value: string, form: "switch" | "flag"): unkn
  * @throws {Error} whose message is the bare reason.
  */
 export function parseValue(name: FlagName, value: string): unknown {
-  const problem = faultOfText(value);
+  const problem = oddCharacterProblem(value);
   if (problem !== undefined) throw new Error(problem);
   if (name === "feature-gates") parseFeatureGates(value);
   try {

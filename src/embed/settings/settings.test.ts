@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { LogFields, Logger } from "../../platform/logger.ts";
-import { shownGates } from "./feature-gates.ts";
+import { gatesForMetrics } from "./feature-gates.ts";
 import { parseArguments } from "./parse.ts";
 import { parseAutoCompaction, resolveSettings, type Settings } from "./settings.ts";
 
@@ -206,7 +206,7 @@ test("a deprecated flag name sets the new flag and warns", () => {
 
 test("metrics list the gates by name, including AllAlpha and AllBeta", () => {
   const text = "AllAlpha=true,SetMemberLocalAddr=false";
-  const shown = shownGates(resolve([`--feature-gates=${text}`]).gates, text);
+  const shown = gatesForMetrics(resolve([`--feature-gates=${text}`]).gates, text);
   expect(shown.map(({ name, stage, enabled }) => `${name} ${stage} ${enabled}`)).toEqual([
     "AllAlpha ALPHA true",
     "AllBeta BETA false",

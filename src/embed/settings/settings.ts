@@ -5,7 +5,7 @@
  */
 import { messageOf } from "../../base/errors.ts";
 import { type NamedUrls, parseUrlsMap } from "../../membership/peer-urls.ts";
-import { newestVersion, toMinor, usualVersion } from "../../membership/version.ts";
+import { newestVersion, toMinor, defaultVersion } from "../../membership/version.ts";
 import type { AutoCompaction, MemberConfig } from "../../server/contract/config.ts";
 import { memberConfig } from "../../server/contract/config.ts";
 import { memoryBudget } from "../../server/contract/memory-budget.ts";
@@ -22,12 +22,12 @@ import {
 } from "../../backup/backup-settings.ts";
 import { parseConfigFile } from "./config-file.ts";
 import { addEnvironment, variableOf } from "./environment.ts";
-import { resolveGates, textOfGates, type GateValues } from "./feature-gates.ts";
+import { resolveGates, formatGates, type GateValues } from "./feature-gates.ts";
 import { defaultValues, flags, formerNames, type Flag, type FlagName, type FlagValues } from "./flags.ts";
 import { chooseMemoryLimit, type MemoryLimit } from "./memory-limit.ts";
-import { refusal } from "./unsupported-flags.ts";
+import { unsupportedFlagError } from "./unsupported-flags.ts";
 import type { ParsedArguments } from "./parse.ts";
-import { refuseBothNames, validate } from "./validate.ts";
+import { rejectBothNames, validate } from "./validate.ts";
 
 export interface Settings {
   readonly values: FlagValues;
@@ -72,16 +72,16 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   if (file === undefined) {
     addEnvironment(sources.environment, given, sources.log, (path) => sources.exists?.(path) ?? false);
   }
-  refuseBothNames(given);
+  rejectBothNames(given);
   const values = withGiven(given);
   validate({ values, given, fromFile: file !== undefined });
   const gates = resolveGates(values["feature-gates"], given);
-  const unsupportedReason = refusal(values, process.versions.node);
+  const unsupportedReason = unsupportedFlagError(values, process.versions.node);
   if (unsupportedReason !== undefined) throw new Error(unsupportedReason);
   const backup = backupSettings(values);
   const continuousBackup = continuousSettings(values);
   const warnings = [...(fromFile?.warnings ?? []), ...warningsFor(values, gates, given)];
-  const gatesText = textOfGates(gates, values["feature-gates"], given);
+  const gatesText = formatGates(gates, values["feature-gates"], given);
   const memoryLimit = chooseMemoryLimit(
     values["quorate-memory-limit"],
     sources.environment["GOMEMLIMIT"],
@@ -197,7 +197,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
     strictReconfigCheck: values["strict-reconfig-check"],
     maxLearners: values["max-learners"],
     forceNewCluster: values["force-new-cluster"],
-    skipsOldKeysCheck: values["v2-deprecation"] === "write-only-skip-check",
+    skipsV2KeysCheck: values["v2-deprecation"] === "write-only-skip-check",
     clientCertAuth: values["client-cert-auth"],
     authToken: values["auth-token"],
     authTokenTtlSeconds: values["auth-token-ttl"],
@@ -217,7 +217,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
     compactHashCheckTimeMs: gates.CompactHashCheck ? values["compact-hash-check-time"] : 0,
     downgradeCheckTimeMs: values["downgrade-check-time"],
     promotesOnRequest: values["quorate-auto-promote"] || values["quorate-repair"],
-    askedVersion: toMinor(values["quorate-etcd-version"] === "3.7" ? newestVersion : usualVersion),
+    requestedVersion: toMinor(values["quorate-etcd-version"] === "3.7" ? newestVersion : defaultVersion),
   });
 }
 

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { extendedUsage, isAuthority, makeCertificate } from "../../../test/support/made-certificates.ts";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { Trust } from "../../platform/node/trust.ts";
-import type { RefusedCertificate } from "../../platform/tls.ts";
+import type { RejectedCertificateError } from "../../platform/tls.ts";
 import { parseCertificate } from "../../x509/certificate.ts";
-import { refusalLog, rejectionLog } from "./tls-log.ts";
+import { dialRejectionLog, rejectionLog } from "./tls-log.ts";
 
 const lines: { message: string; fields: Record<string, unknown> }[] = [];
 const log = {
@@ -16,11 +16,11 @@ const log = {
 const root = makeCertificate({ name: "root", extensions: [isAuthority()] });
 const expired = makeCertificate({ name: "old", issuer: root, fromDay: -20, toDay: -10 });
 
-function rejectionOf(der: Uint8Array, nowMs: number): RefusedCertificate {
+function rejectionOf(der: Uint8Array, nowMs: number): RejectedCertificateError {
   try {
-    runAtOnce(new Trust(() => [parseCertificate(root.der)]).judge([der], { name: "client" }, nowMs));
+    runToCompletion(new Trust(() => [parseCertificate(root.der)]).verify([der], { name: "client" }, nowMs));
   } catch (error) {
-    return error as RefusedCertificate;
+    return error as RejectedCertificateError;
   }
   throw new Error("the certificate was accepted");
 }
@@ -72,12 +72,12 @@ test("the log line for a server whose issuer has expired also describes the issu
   const trust = new Trust(() => [parseCertificate(intermediate.der)]);
   let rejection: unknown;
   try {
-    runAtOnce(trust.judge([leaf.der], { name: "client" }, Date.now()));
+    runToCompletion(trust.verify([leaf.der], { name: "client" }, Date.now()));
   } catch (error) {
     rejection = error;
   }
-  const logRejection = refusalLog(log, new ManualClock());
-  for (let count = 0; count < 3; count++) logRejection("node-1", rejection as RefusedCertificate);
+  const logRejection = dialRejectionLog(log, new ManualClock());
+  for (let count = 0; count < 3; count++) logRejection("node-1", rejection as RejectedCertificateError);
   expect(lines).toHaveLength(1);
   expect(lines[0].fields).toMatchObject({
     "server-name": "node-1",

@@ -11,7 +11,7 @@ import type { Platform } from "../../platform/platform.ts";
 import type { ClientTls, ServerTls, TlsMaterial, TlsVersion } from "../../platform/tls.ts";
 import type { FlagValues } from "./flags.ts";
 import { autoTlsPair } from "./auto-tls.ts";
-import { refusalLog, rejectionLog } from "./tls-log.ts";
+import { dialRejectionLog, rejectionLog } from "./tls-log.ts";
 
 /** Go's cipher suite names → OpenSSL's. TLS 1.3 suites map to "" because they are always enabled, as in Go. */
 const cipherNames: Readonly<Record<string, string>> = {
@@ -233,7 +233,7 @@ function peerDialTls(
     allowedHostnames: values["peer-cert-allowed-hostname"],
     verifiesServer,
     alpn: [],
-    refused: refusalLog(log, clock),
+    rejected: dialRejectionLog(log, clock),
   };
 }
 

@@ -1,7 +1,7 @@
 /** Settings that this version does not support. */
 import { expect, test } from "vitest";
 import { defaultValues } from "./flags.ts";
-import { refusal } from "./unsupported-flags.ts";
+import { unsupportedFlagError } from "./unsupported-flags.ts";
 
 test.each([
   ["20.19.0", true],
@@ -12,7 +12,7 @@ test.each([
   ["24.0.0", false],
 ])("--socket-reuse-port on Node.js %s is rejected: %s", (runtime, isRejected) => {
   const values = { ...defaultValues(), "socket-reuse-port": true };
-  const text = refusal(values, runtime);
+  const text = unsupportedFlagError(values, runtime);
   expect(text).toEqual(
     isRejected ? expect.stringMatching(`needs Node.js 22.12 or newer.*; this is ${runtime}`) : undefined,
   );
@@ -25,5 +25,5 @@ test("--socket-reuse-address, --memory-mlock and an unused --discovery-proxy are
     "memory-mlock": true,
     "discovery-proxy": "http://proxy.example.com",
   };
-  expect(refusal(values, "20.19.0")).toBeUndefined();
+  expect(unsupportedFlagError(values, "20.19.0")).toBeUndefined();
 });

@@ -9,7 +9,7 @@ import type { FlagValues } from "./flags.ts";
  *
  * @param runtime - version of Node.js, as `process.versions.node`.
  */
-export function refusal(values: FlagValues, runtime: string): string | undefined {
+export function unsupportedFlagError(values: FlagValues, runtime: string): string | undefined {
   if (values["discovery-proxy"] !== "" && values.discovery.startsWith("https:")) {
     return "--discovery-proxy cannot be used yet with an https URL in --discovery; use an http URL or no proxy";
   }

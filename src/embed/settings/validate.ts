@@ -58,7 +58,7 @@ export function validate(input: ValidationInput): void {
 }
 
 /** A renamed flag given under both names. @throws {Error} with etcd's text. */
-export function refuseBothNames(given: ReadonlyMap<FlagName, unknown>): void {
+export function rejectBothNames(given: ReadonlyMap<FlagName, unknown>): void {
   for (const [former, successor] of formerNames) {
     if (!given.has(former) || !given.has(successor)) continue;
     if (successor === "warning-unary-request-duration") {

@@ -30,7 +30,7 @@ const int64Min = -(2n ** 63n);
 const uint64Max = 2n ** 64n - 1n;
 
 /** @returns a `bigint` for an integer, a `number` for any other number. */
-export function resolveWord(word: string): ScalarValue {
+export function resolveScalar(word: string): ScalarValue {
   const known = words.get(word);
   if (known !== undefined) return known;
   if (!/^[-+.0-9]/.test(word)) return word;

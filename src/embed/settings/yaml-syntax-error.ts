@@ -16,7 +16,7 @@ export class YamlSyntaxError extends Error {
 const control = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u0084\u0086-\u009f]/;
 
 /** @throws {YamlSyntaxError} */
-export function refuseControlCharacters(text: string): void {
+export function rejectControlCharacters(text: string): void {
   const at = text.search(control);
   if (at < 0) return;
   const code = text.charCodeAt(at).toString(16).toUpperCase().padStart(4, "0");

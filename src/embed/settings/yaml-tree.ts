@@ -17,11 +17,11 @@ import {
   type YAMLParseError,
 } from "yaml";
 import { parseWithinLimits } from "./yaml-limits.ts";
-import { resolveWord, type ScalarValue } from "./yaml-scalar.ts";
+import { resolveScalar, type ScalarValue } from "./yaml-scalar.ts";
 import {
   continuedLineAt,
   isHarmless,
-  refuseControlCharacters,
+  rejectControlCharacters,
   syntaxErrorOf,
   YamlSyntaxError,
 } from "./yaml-syntax-error.ts";
@@ -56,7 +56,7 @@ export interface YamlFile {
 /** @throws {YamlSyntaxError} */
 export function parseYaml(file: string): YamlFile {
   const text = file.replace(/[\u0085\u2028\u2029]/g, "\n"); // line breaks in YAML 1.1
-  refuseControlCharacters(text);
+  rejectControlCharacters(text);
   const { lines, first, second } = composeWithContinuations(text);
   const builder = new TreeBuilder(first, lines);
   const root = builder.build(first.contents);
@@ -210,11 +210,11 @@ const standardTag = "tag:yaml.org,2002:";
 
 function valueOf(node: Scalar, line: number): ScalarValue {
   const source = sourceOf(node);
-  if (node.tag === undefined) return node.type === "PLAIN" ? resolveWord(source) : source;
+  if (node.tag === undefined) return node.type === "PLAIN" ? resolveScalar(source) : source;
   const type = node.tag.startsWith(standardTag) ? node.tag.slice(standardTag.length) : "str";
   if (type === "binary") return Buffer.from(source, "base64").toString("utf8");
   if (!["int", "float", "bool", "null"].includes(type)) return source;
-  const value = resolveWord(source);
+  const value = resolveScalar(source);
   const found =
     value === null
       ? "null"

@@ -5,7 +5,7 @@
  * @see etcd server/embed/config_tracing.go. Names and attributes follow OpenTelemetry's otelgrpc and etcd 3.7.
  */
 import type { HandledCall, StreamCall } from "../../grpc/calls.ts";
-import { isNew, parseVersion } from "../../membership/version.ts";
+import { isV37OrLater, parseVersion } from "../../membership/version.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { EndSpan, StreamTracer } from "../../server/contract/stream-tracer.ts";
@@ -57,7 +57,7 @@ export class Tracer implements StreamTracer {
   }
 
   /** Call once the member exists. Spans follow the conventions of the etcd version that it reports. */
-  follow(member: Pick<Member, "serverVersion">): void {
+  setMember(member: Pick<Member, "serverVersion">): void {
     this.#member = member;
   }
 
@@ -75,7 +75,7 @@ export class Tracer implements StreamTracer {
       name: call.method.path.slice(1),
       startedAt,
       endedAt,
-      attributes: isNew(parseVersion(this.#member?.serverVersion ?? ""))
+      attributes: isV37OrLater(parseVersion(this.#member?.serverVersion ?? ""))
         ? newCallAttributes(call, code)
         : callAttributes(call, code),
       ...(isError ? { error: message } : {}),

@@ -16,7 +16,7 @@ class RecordingOutput implements GatewayOutput {
 
   headers: Readonly<Record<string, string>> = {};
 
-  whole(status: number, headers: Readonly<Record<string, string>>, text: string): void {
+  respond(status: number, headers: Readonly<Record<string, string>>, text: string): void {
     this.status = status;
     this.headers = headers;
     this.text = text;
@@ -72,7 +72,7 @@ test("a client that disconnects cancels its call", () => {
   send("{}");
   let isCancelled = false;
   seen.unary?.onCancel(() => (isCancelled = true));
-  exchange.gone();
+  exchange.onDisconnect();
   expect(isCancelled).toBe(true);
   expect(handled(grpc, "/etcdserverpb.KV/Put")[Code.Canceled]).toBe(1);
   seen.unary?.respond(PutResponse.encode(PutResponse.create()).finish());

@@ -5,7 +5,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
-import type { PieceReader } from "../../grpc/calls.ts";
+import type { ChunkReader } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
@@ -63,7 +63,7 @@ export interface GatewayRequest {
  * after the client disconnects.
  */
 export interface GatewayOutput {
-  whole(status: number, headers: Readonly<Record<string, string>>, text: string): void;
+  respond(status: number, headers: Readonly<Record<string, string>>, text: string): void;
   open(status: number, headers: Readonly<Record<string, string>>): void;
   /** @returns false under backpressure; `GatewayExchange.drained` is called when it ends. */
   write(text: string): boolean;
@@ -82,7 +82,7 @@ type Call =
 
 /** The rest of a large unary response. */
 interface ResponseSource {
-  readonly next: PieceReader;
+  readonly next: ChunkReader;
   readonly done: () => void;
   left: number;
   isWaiting?: boolean;
@@ -160,7 +160,7 @@ export class GatewayExchange {
           kind: "unary",
           start: (message) => {
             const call = new LocalUnaryCall(context, {
-              answered: (response) => this.#respond(response),
+              responded: (response) => this.#respond(response),
               chunked: (size, next, done) => this.#respondInChunks({ next, done, left: size }),
               failed: (status) => this.#fail(status),
             });
@@ -217,7 +217,7 @@ export class GatewayExchange {
   }
 
   /** The client disconnected. */
-  gone(): void {
+  onDisconnect(): void {
     this.#holder.close();
     this.#isDone = true;
     this.#stopReading();
@@ -303,7 +303,7 @@ export class GatewayExchange {
     const call = new LocalStreamCall(context, {
       needsLength: output.beginChunk !== undefined,
       begin: (size, isMeasuring) => this.#beginMessage(size, streamEnvelope, isMeasuring),
-      piece: (chunk) => this.#push(chunk),
+      writeChunk: (chunk) => this.#push(chunk),
       ended: (status) => this.#streamEnded(status),
       get bufferedBytes() {
         return output.bufferedBytes + writer.queuedBytes;
@@ -354,7 +354,7 @@ export class GatewayExchange {
     if (this.#isDone) return;
     this.#isDone = true;
     if (message.length <= jsonSliceBytes) {
-      this.#output.whole(200, successHeaders, this.#textOf(message));
+      this.#output.respond(200, successHeaders, this.#textOf(message));
       return this.#holder.update();
     }
     this.#beginMessage(message.length, unaryEnvelope);
@@ -394,7 +394,7 @@ export class GatewayExchange {
   }
 
   #abort(): void {
-    this.gone();
+    this.onDisconnect();
     this.#output.abort();
   }
 
@@ -402,7 +402,7 @@ export class GatewayExchange {
     if (this.#isDone) return;
     this.#isDone = true;
     this.#stopReading();
-    this.#output.whole(httpStatus(status.code), errorHeaders(status), statusText(status));
+    this.#output.respond(httpStatus(status.code), errorHeaders(status), statusText(status));
   }
 
   #textOf(message: Uint8Array): string {

@@ -20,7 +20,7 @@ async function openWatch() {
   const grpc = new GrpcServer({ clock });
   const calls: StreamCall[] = [];
   grpc.bidi("/etcdserverpb.Watch/Watch", (call) => void calls.push(call));
-  const http = new HttpServer({ clock, pages: new Map(), prefixes: [["/v3/", gatewayHandler({ grpc, clock })]] });
+  const http = new HttpServer({ clock, handlers: new Map(), prefixes: [["/v3/", gatewayHandler({ grpc, clock })]] });
   const slot = new ConnectionSlot(
     clock,
     () => undefined,

@@ -26,7 +26,7 @@ export function gatewayHandler(context: GatewayContext): Handler {
     request.on("data", (chunk: Buffer) => exchange.push(chunk));
     request.on("end", () => exchange.finish());
     response.on("drain", () => exchange.drained());
-    response.on("close", () => exchange.gone());
+    response.on("close", () => exchange.onDisconnect());
   };
 }
 
@@ -52,7 +52,7 @@ class HttpOutput implements GatewayOutput {
     };
   }
 
-  whole(status: number, headers: Readonly<Record<string, string>>, text: string): void {
+  respond(status: number, headers: Readonly<Record<string, string>>, text: string): void {
     this.#response.writeHead(status, { ...headers, "Content-Length": Buffer.byteLength(text) });
     this.#response.end(text);
   }

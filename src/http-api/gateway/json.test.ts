@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { runAtOnce, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { RangeResponse, TxnRequest, WatchRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { jsonToMessage } from "./json-decode.ts";
 import { JsonEncoder, messageToJsonText } from "./json-encode.ts";
@@ -23,7 +23,7 @@ function split(chunks: readonly Uint8Array[], valueBytesMax = 1 << 20): { values
 
 function decode(name: string, json: string): Uint8Array {
   const [value] = split([Buffer.from(json)]).values;
-  return runAtOnce(jsonToMessage(messageType(name), Buffer.from(value), new WorkMeter(1)));
+  return runToCompletion(jsonToMessage(messageType(name), Buffer.from(value), new WorkMeter(1)));
 }
 
 const range = (json: string): string =>

@@ -4,7 +4,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
-import type { PieceReader, HandledCall, MethodStats, StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import type { ChunkReader, HandledCall, MethodStats, StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { SharedMessage } from "../../grpc/shared-message.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
@@ -130,7 +130,7 @@ abstract class LocalCall implements HandledCall {
 /** Receives the result of a unary call. Exactly one callback is called, once. */
 export interface UnaryOutcome {
   /** @param message - owned by the receiver. */
-  answered(message: Uint8Array): void;
+  responded(message: Uint8Array): void;
   /** A large response: see `UnaryCall.respondChunked`. */
   chunked: UnaryCall["respondChunked"];
   /** Also called on cancellation and at the deadline. */
@@ -165,7 +165,7 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
     if (this.isSettled) return;
     this.countSent(message.length);
     this.settle({ code: Code.OK, message: "" });
-    this.#outcome.answered(message);
+    this.#outcome.responded(message);
   }
 
   respondWith(size: number, write: (target: Uint8Array, offset: number) => number): void {
@@ -175,7 +175,7 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
     this.respond(message);
   }
 
-  respondChunked(size: number, next: PieceReader, done: () => void): void {
+  respondChunked(size: number, next: ChunkReader, done: () => void): void {
     if (this.isSettled) return done();
     this.countSent(size);
     this.settle({ code: Code.OK, message: "" });
@@ -195,7 +195,7 @@ export interface StreamOutput {
   /** Starts a message of `size` bytes. @param isMeasuring - the same message follows again. */
   begin(size: number, isMeasuring: boolean): void;
   /** @param chunk - owned by the output until written. @returns false if the producer must wait for `drained`. */
-  piece(chunk: Uint8Array): boolean;
+  writeChunk(chunk: Uint8Array): boolean;
   /** Called after the last message, on cancellation, or at the deadline. */
   ended(status: Status): void;
   /** Bytes buffered for the client. */
@@ -240,7 +240,7 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
   // ---- Called by the handler -------------------------------------------------------------------------------------
 
   /** A gateway stream does not share its connection with other streams. */
-  readonly isCrowded = false;
+  readonly isBacklogged = false;
 
   get bufferedBytes(): number {
     return this.#output.bufferedBytes;
@@ -267,17 +267,17 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
   send(message: Uint8Array): boolean {
     if (this.#output.needsLength && message.length > jsonSliceBytes) {
       this.#begin(message.length, true);
-      this.sendPiece(message);
+      this.sendChunk(message);
     }
     this.#begin(message.length, false);
-    return this.sendPiece(message);
+    return this.sendChunk(message);
   }
 
-  get piecePasses(): number {
+  get chunkPasses(): number {
     return this.#output.needsLength ? 2 : 1;
   }
 
-  beginPieces(size: number): void {
+  beginChunks(size: number): void {
     this.#begin(size, this.#output.needsLength && !this.#isMeasuring);
   }
 
@@ -288,8 +288,8 @@ export class LocalStreamCall extends LocalCall implements StreamCall {
     this.#output.begin(size, isMeasuring);
   }
 
-  sendPiece(chunk: Uint8Array): boolean {
-    return this.isSettled || this.#output.piece(chunk);
+  sendChunk(chunk: Uint8Array): boolean {
+    return this.isSettled || this.#output.writeChunk(chunk);
   }
 
   sendParts(parts: readonly Uint8Array[], size: number): boolean {

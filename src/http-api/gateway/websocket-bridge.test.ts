@@ -22,7 +22,7 @@ async function start(): Promise<string> {
   grpc.unary("/etcdserverpb.KV/Range", (call) =>
     call.respond(RangeResponse.encode(RangeResponse.create({ kvs })).finish()),
   );
-  const http = new HttpServer({ clock, pages: new Map(), upgrades: [["/v3/", gatewayUpgrade({ grpc, clock })]] });
+  const http = new HttpServer({ clock, handlers: new Map(), upgrades: [["/v3/", gatewayUpgrade({ grpc, clock })]] });
   const listener = createServer((socket) => http.handleSocket(socket));
   await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));
   closers.push(() => {

@@ -77,7 +77,7 @@ function serve(context: GatewayContext, { request, socket, head, path }: Upgrade
   socket.on("error", () => socket.destroy()); // the client disconnected; `close` follows
   // A client that has closed its side may never read the buffered data.
   socket.on("end", () => (socket.writableLength > 0 ? socket.destroy() : socket.end()));
-  socket.on("close", () => exchange.gone());
+  socket.on("close", () => exchange.onDisconnect());
   if (head.length > 0) read(head);
 }
 
@@ -130,7 +130,7 @@ class FrameOutput implements GatewayOutput {
     this.#socket = socket;
   }
 
-  whole(_status: number, _headers: Readonly<Record<string, string>>, text: string): void {
+  respond(_status: number, _headers: Readonly<Record<string, string>>, text: string): void {
     this.write(`${text}\n`);
     this.close();
   }

@@ -4,7 +4,7 @@
  */
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { formatId } from "../../membership/member.ts";
-import { formatMinor, formatVersion, usualVersion } from "../../membership/version.ts";
+import { formatMinor, formatVersion, defaultVersion } from "../../membership/version.ts";
 import type { Member, RaftState } from "../../server/contract/member.ts";
 import type { Services } from "../../server/services/register.ts";
 import type { HealthCounters } from "../health.ts";
@@ -39,7 +39,7 @@ export function registerEarlyMetrics(
   registry: MetricsRegistry,
   { features, health }: Pick<MemberMetricsSources, "features" | "health">,
 ): void {
-  registerVersionMetrics(registry, features, () => formatVersion(usualVersion));
+  registerVersionMetrics(registry, features, () => formatVersion(defaultVersion));
   registerHealthMetrics(registry, health);
   registerRoleMetrics(registry, { leaderId: 0n, isLeader: false, isLearner: false });
 }
@@ -192,8 +192,8 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
     "Total number of WAL stalls longer than an election timeout (noticed), and of the actions that this " +
       "member took as the leader.",
     () => {
-      const { stalls, handovers, resignations } = member.diskStalls;
-      const values = { noticed: stalls, "handed-over": handovers, resigned: resignations };
+      const { stalls, transfers, resignations } = member.diskStalls;
+      const values = { noticed: stalls, "handed-over": transfers, resigned: resignations };
       return Object.entries(values)
         .filter(([, value]) => value > 0)
         .map(([event, value]) => ({ labels: { event }, value }));

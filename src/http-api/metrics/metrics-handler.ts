@@ -51,7 +51,7 @@ export class MetricsHandler {
   }
 
   /** Exports the metrics of a running member from now on. */
-  show(sources: MetricsSources): void {
+  setSources(sources: MetricsSources): void {
     this.#registry = undefined;
     this.#register = (registry) => {
       registerMemberMetrics(registry, sources);
@@ -65,7 +65,7 @@ export class MetricsHandler {
     };
   }
 
-  readonly page: Handler = (request, response) => {
+  readonly handler: Handler = (request, response) => {
     this.#inFlight++;
     const text = this.registry().text();
     this.#inFlight--;

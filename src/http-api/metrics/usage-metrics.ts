@@ -1,20 +1,20 @@
 /**
- * `quorate_usage_*`: database usage as of the last sample (see `SpaceUse`).
+ * `quorate_usage_*`: database usage as of the last sample (see `SpaceUsage`).
  *
  * The labels are up to 20 key prefixes, made printable and truncated. `/metrics` is unauthenticated, so they are
  * omitted while authentication is enabled.
  */
 import { printableKey } from "../../base/printable-key.ts";
-import type { Member, SpaceUse } from "../../server/contract/member.ts";
+import type { Member, SpaceUsage } from "../../server/contract/member.ts";
 import type { MetricsRegistry, Sample } from "./registry.ts";
 
 const prefixesMax = 20;
 
-type PrefixUsage = NonNullable<SpaceUse["latest"]>["prefixes"][number];
+type PrefixUsage = NonNullable<SpaceUsage["latest"]>["prefixes"][number];
 
 export function registerUsageMetrics(
   registry: MetricsRegistry,
-  member: Pick<Member, "spaceUse" | "store" | "auth">,
+  member: Pick<Member, "spaceUsage" | "store" | "auth">,
 ): void {
   registry.gauge(
     "quorate_usage_live_bytes",
@@ -28,7 +28,7 @@ export function registerUsageMetrics(
   );
   const prefixGauge = (name: string, help: string, value: (usage: PrefixUsage) => number): void =>
     registry.gauge(`quorate_usage_prefix_${name}`, help, () => {
-      const prefixes = member.auth.isEnabled ? [] : (member.spaceUse.latest?.prefixes ?? []);
+      const prefixes = member.auth.isEnabled ? [] : (member.spaceUsage.latest?.prefixes ?? []);
       return samplesOf(prefixes, value);
     });
   prefixGauge("live_bytes", "quorate_usage_live_bytes for each of the largest prefixes.", ({ liveBytes }) => liveBytes);

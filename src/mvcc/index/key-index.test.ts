@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
-import { runAtOnce, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { KeyIndex } from "./key-index.ts";
 import { KeyRanges } from "./key-ranges.ts";
 import { RevisionList } from "./revision-list.ts";
@@ -157,7 +157,7 @@ function reload(model: Model): KeyIndex {
   for (const { key, entry, create, version } of rows) {
     index.load(bytes(key), entry.main, entry.sub, entry.tombstone, create, version, false, 1);
   }
-  runAtOnce(index.endLoad());
+  runToCompletion(index.endLoad());
   return index;
 }
 
@@ -245,7 +245,7 @@ test("a bulk load sorts keys that share long prefixes, are prefixes of each othe
   const index = new KeyIndex();
   index.beginLoad();
   keys.forEach((key, at) => index.load(bytes(key), at + 2, 0, false, at + 2, 1, false, 1));
-  runAtOnce(index.endLoad());
+  runToCompletion(index.endLoad());
   const list = new RevisionList();
   collectKeys(index, bytes("\0"), bytes("\0"), keys.length + 2, 0, list);
   const sorted = Array.from({ length: list.length }, (_, at) =>
@@ -305,7 +305,7 @@ test("histories of any length keep their order through growth and compaction", (
 });
 
 function countKeys(index: KeyIndex, key: Uint8Array, rangeEnd: Uint8Array, main: number): number {
-  return runAtOnce(new KeyRanges(index, new WorkMeter(1)).scan({ key, rangeEnd }, main));
+  return runToCompletion(new KeyRanges(index, new WorkMeter(1)).scan({ key, rangeEnd }, main));
 }
 
 function collectKeys(
@@ -316,7 +316,7 @@ function collectKeys(
   limit: number,
   list: RevisionList,
 ): number {
-  return runAtOnce(
+  return runToCompletion(
     new KeyRanges(index, new WorkMeter(1)).scan({ key, rangeEnd }, at, (slot, main, sub) => {
       if (limit === 0 || list.length < limit) list.push(main, sub, slot);
       return true;

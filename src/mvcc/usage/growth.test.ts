@@ -18,45 +18,45 @@ const minuteMs = 60_000;
 
 test("a growth rate is available after 30 seconds, and old samples expire", () => {
   const growth = new Growth();
-  const rateOf = (name: string) => growth.of({ prefix: bytes(name), isKey: false });
-  growth.note(0, reportOf({ "/a/": 1000, "/b/": 500 }));
-  growth.note(20_000, reportOf({ "/a/": 1000, "/b/": 500 }));
-  expect(growth.ofAll()).toBeUndefined();
-  growth.note(minuteMs, reportOf({ "/a/": 1600, "/b/": 500 }));
+  const rateOf = (name: string) => growth.prefixRate({ prefix: bytes(name), isKey: false });
+  growth.record(0, reportOf({ "/a/": 1000, "/b/": 500 }));
+  growth.record(20_000, reportOf({ "/a/": 1000, "/b/": 500 }));
+  expect(growth.totalRate()).toBeUndefined();
+  growth.record(minuteMs, reportOf({ "/a/": 1600, "/b/": 500 }));
   expect(rateOf("/a/")).toBeGreaterThan(500);
   expect(rateOf("/b/")).toBe(0);
   expect(rateOf("/c/")).toBeUndefined();
   for (let sample = 0; sample < 90; sample++) {
-    growth.note(2 * minuteMs + sample * 10_000, reportOf({ "/a/": 5000 - sample * 10 }));
+    growth.record(2 * minuteMs + sample * 10_000, reportOf({ "/a/": 5000 - sample * 10 }));
   }
   expect(rateOf("/a/")).toBeCloseTo(-60);
-  expect(growth.ofAll()).toBeCloseTo(-60);
+  expect(growth.totalRate()).toBeCloseTo(-60);
   expect(rateOf("/b/")).toBeUndefined();
 });
 
 test("compactions every five minutes do not look like growth", () => {
   const growth = new Growth();
   for (let sample = 0; sample < 200; sample++) {
-    growth.note(sample * 10_000, reportOf({ "/a/": 100e6 }, (sample % 30) * 1e6));
+    growth.record(sample * 10_000, reportOf({ "/a/": 100e6 }, (sample % 30) * 1e6));
     if (sample < 100) continue;
-    expect(Math.abs(growth.ofAll() ?? NaN)).toBeLessThan(6e6 / 5); // the workload writes 6 MB a minute
+    expect(Math.abs(growth.totalRate() ?? NaN)).toBeLessThan(6e6 / 5); // the workload writes 6 MB a minute
   }
 });
 
 test("new growth is reported at its full rate after five minutes", () => {
   const growth = new Growth();
   for (let sample = 0; sample < 100; sample++) {
-    growth.note(sample * 10_000, reportOf({ "/a/": 100e6 + Math.max(0, sample - 69) * 1e6 }));
+    growth.record(sample * 10_000, reportOf({ "/a/": 100e6 + Math.max(0, sample - 69) * 1e6 }));
   }
-  expect(growth.ofAll()).toBeCloseTo(6e6, -6);
+  expect(growth.totalRate()).toBeCloseTo(6e6, -6);
 });
 
 test("the number of tracked prefixes stays bounded under churn", () => {
   const growth = new Growth();
   for (let sample = 0; sample < 60; sample++) {
     const sizes = Object.fromEntries(Array.from({ length: 150 }, (_, at) => [`/${sample}/${at}/`, 1]));
-    growth.note(sample * 10_000, reportOf({ ...sizes, "/stays/": 600 * sample }));
+    growth.record(sample * 10_000, reportOf({ ...sizes, "/stays/": 600 * sample }));
   }
-  expect(growth.followed).toBeLessThanOrEqual(256);
-  expect(growth.of({ prefix: bytes("/stays/"), isKey: false })).toBeCloseTo(3600);
+  expect(growth.trackedCount).toBeLessThanOrEqual(256);
+  expect(growth.prefixRate({ prefix: bytes("/stays/"), isKey: false })).toBeCloseTo(3600);
 });

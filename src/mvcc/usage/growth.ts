@@ -37,7 +37,7 @@ export class Growth {
   #nowMs = 0;
 
   /** Records a sample taken at the monotonic time `nowMs`. */
-  note(nowMs: number, { total, prefixes, main }: UsageReport): void {
+  record(nowMs: number, { total, prefixes, main }: UsageReport): void {
     const sample = this.#samples++;
     const at = sample % samplesMax;
     this.#nowMs = nowMs;
@@ -61,17 +61,17 @@ export class Growth {
   }
 
   /** Number of tracked prefixes. */
-  get followed(): number {
+  get trackedCount(): number {
     return this.#prefixes.size;
   }
 
   /** Total growth in bytes per minute; undefined for the first 30 seconds. */
-  ofAll(): number | undefined {
+  totalRate(): number | undefined {
     return this.#slopeOf(this.#total);
   }
 
   /** Growth of one prefix in bytes per minute; undefined until it has been tracked for 30 seconds. */
-  of(usage: Pick<PrefixUsage, "prefix" | "isKey">): number | undefined {
+  prefixRate(usage: Pick<PrefixUsage, "prefix" | "isKey">): number | undefined {
     const series = this.#prefixes.get(nameOf(usage));
     return series === undefined ? undefined : this.#slopeOf(series);
   }

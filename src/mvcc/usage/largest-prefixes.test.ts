@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { KeyIndex } from "../index/key-index.ts";
-import { describeUsage, whatFills } from "./summary.ts";
+import { describeUsage, summarizeReport } from "./summary.ts";
 import { Growth } from "./growth.ts";
 import { largestPrefixes } from "./largest-prefixes.ts";
 
@@ -16,7 +16,7 @@ function indexOf(entries: Iterable<readonly [key: string, size: number]>): KeyIn
 }
 
 function listed(index: KeyIndex): string[] {
-  return runAtOnce(largestPrefixes(index)).prefixes.map(
+  return runToCompletion(largestPrefixes(index)).prefixes.map(
     ({ prefix, keys, liveBytes, historyBytes }) =>
       `${Buffer.from(prefix).toString("latin1")} keys=${keys} live=${liveBytes} history=${historyBytes}`,
   );
@@ -65,10 +65,10 @@ test("the summary in a NOSPACE error gives the prefix, its growth rate and the t
   for (let minute = 0; minute < 3; minute++) {
     for (let node = 0; node < 80; node++) entries.push([`/registry/minions/${minute}-${node}`, 100_000]);
     for (let other = 0; other < 20; other++) entries.push([`/registry/pods/${minute}-${other}`, 100_000]);
-    growth.note(minute * 60_000, runAtOnce(largestPrefixes(indexOf(entries))));
+    growth.record(minute * 60_000, runToCompletion(largestPrefixes(indexOf(entries))));
   }
-  const report = runAtOnce(largestPrefixes(indexOf(entries)));
-  const summary = whatFills(report, growth, { usedBytes: 30e6, limitBytes: 430e6 });
+  const report = runToCompletion(largestPrefixes(indexOf(entries)));
+  const summary = summarizeReport(report, growth, { usedBytes: 30e6, limitBytes: 430e6 });
   expect(describeUsage(summary)).toBe("80 % is /registry/minions/, growing 8.0 MB a minute, full in 40 minutes");
 });
 
@@ -142,8 +142,8 @@ test("the walk matches the reference model for folders of every size", () => {
       const index = new KeyIndex();
       index.beginLoad();
       [...entries].forEach(([key, size], at) => index.load(bytes(key), at + 2, 0, false, at + 2, 1, false, size));
-      runAtOnce(index.endLoad());
-      const found = runAtOnce(largestPrefixes(index, minShare)).prefixes.map(
+      runToCompletion(index.endLoad());
+      const found = runToCompletion(largestPrefixes(index, minShare)).prefixes.map(
         ({ prefix, isKey, keys, liveBytes }) =>
           `${liveBytes} ${Buffer.from(prefix).toString("latin1")}${isKey ? "" : ` ${keys}`}`,
       );

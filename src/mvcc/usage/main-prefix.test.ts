@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { KeyIndex } from "../index/key-index.ts";
 import { Growth } from "./growth.ts";
 import { largestPrefixes } from "./largest-prefixes.ts";
-import { describeUsage, whatFills } from "./summary.ts";
+import { describeUsage, summarizeReport } from "./summary.ts";
 
 function summaryOf(sizes: Record<string, number>): string {
   const index = new KeyIndex();
@@ -14,8 +14,8 @@ function summaryOf(sizes: Record<string, number>): string {
       index.put(index.find(key), key, revision++, 0, false, 100);
     }
   }
-  const report = runAtOnce(largestPrefixes(index));
-  return describeUsage(whatFills(report, new Growth(), { usedBytes: 0, limitBytes: Infinity }));
+  const report = runToCompletion(largestPrefixes(index));
+  return describeUsage(summarizeReport(report, new Growth(), { usedBytes: 0, limitBytes: Infinity }));
 }
 
 function even(count: number, folder: (index: number) => string, keys: number): Record<string, number> {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { KeyIndex } from "../index/key-index.ts";
 import { Growth } from "./growth.ts";
 import { largestPrefixes } from "./largest-prefixes.ts";
@@ -18,7 +18,7 @@ test("a scan of a million prefixes uses bounded memory and finds the few large o
     const key = new Uint8Array(Buffer.from(`/users/${number}/profile`));
     index.load(key, number + 2, 0, false, number + 2, 1, false, size);
   }
-  runAtOnce(index.endLoad());
+  runToCompletion(index.endLoad());
   const growth = new Growth();
   let peakBytes = 0;
   const before = process.memoryUsage().heapUsed;
@@ -31,7 +31,7 @@ test("a scan of a million prefixes uses bounded memory and finds the few large o
       expect(total).toEqual({ keys: count, liveBytes: bytes, historyRows: 0, historyBytes: 0 });
       expect(prefixes.filter(({ isKey, liveBytes }) => isKey && liveBytes === 10_000_000)).toHaveLength(10);
       expect(prefixes.length).toBeLessThan(20);
-      growth.note(round * 10_000, step.value);
+      growth.record(round * 10_000, step.value);
       break;
     }
   }

@@ -47,16 +47,16 @@ export function summarizeUsage({ bytes, bytesPerMinute, leftBytes, largest }: Us
 }
 
 /** @param size - database bytes in use, excluding free pages, and the quota. */
-export function whatFills(
+export function summarizeReport(
   { total, main: largest }: UsageReport,
   growth: Growth,
   size: { readonly usedBytes: number; readonly limitBytes: number },
 ): UsageSummary {
   return summarizeUsage({
     bytes: bytesOf(total),
-    bytesPerMinute: growth.ofAll(),
+    bytesPerMinute: growth.totalRate(),
     leftBytes: size.limitBytes - size.usedBytes,
-    largest: largest && { prefix: largest.prefix, bytes: bytesOf(largest), bytesPerMinute: growth.of(largest) },
+    largest: largest && { prefix: largest.prefix, bytes: bytesOf(largest), bytesPerMinute: growth.prefixRate(largest) },
   });
 }
 

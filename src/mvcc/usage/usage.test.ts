@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { noLeases } from "../lease-book.ts";
 import { Store } from "../store.ts";
 import { PairReader, sizeOfRow } from "../stored-pair.ts";
@@ -43,14 +43,14 @@ function sumOf(parts: Iterable<Usage>): Usage {
 function compare(store: Store, rows: MemoryBackend): void {
   const expected = usageOfRows(rows);
   expect(store.usage).toEqual(sumOf(expected.values()));
-  const { total, prefixes } = runAtOnce(store.largestPrefixes());
+  const { total, prefixes } = runToCompletion(store.largestPrefixes());
   expect(total).toEqual(store.usage);
   for (const { prefix, isKey, ...figures } of prefixes) {
     const name = text(prefix);
     const within = [...expected].filter(([key]) => (isKey ? key === name : key.startsWith(name)));
     expect(figures, name).toEqual(sumOf(within.map(([, usage]) => usage)));
   }
-  const { largest, mostRevised } = runAtOnce(store.topKeys(3));
+  const { largest, mostRevised } = runToCompletion(store.topKeys(3));
   const [first] = [...expected.values()].map(({ liveBytes }) => liveBytes).sort((a, b) => b - a);
   expect(largest[0]?.liveBytes ?? 0).toBe(first ?? 0);
   for (const { key, ...figures } of [...largest, ...mostRevised]) expect(figures).toEqual(expected.get(text(key)));
@@ -84,7 +84,7 @@ test("usage matches the rows after every change, compaction, restart and receive
         if (step.do === "put") {
           store.applyPut({ ...put, key: bytes(step.key), value: new Uint8Array(step.size) });
         } else if (step.do === "delete") {
-          runAtOnce(store.applyDeleteRange({ key: bytes(step.key), rangeEnd: bytes(step.end), prevKv: false }));
+          runToCompletion(store.applyDeleteRange({ key: bytes(step.key), rangeEnd: bytes(step.end), prevKv: false }));
         } else if (step.do === "compact") {
           const revision = store.currentRevision - step.back;
           if (revision <= store.compactRevision || revision < 1) continue;
@@ -93,7 +93,7 @@ test("usage matches the rows after every change, compaction, restart and receive
         } else if (step.do === "restart") {
           store = Store.open(rows);
         } else {
-          store.adopt(runAtOnce(store.prepare(rows, noLeases)));
+          store.adopt(runToCompletion(store.prepare(rows, noLeases)));
         }
         compare(store, rows);
       }

@@ -1,7 +1,7 @@
 /** The events of a few revisions, by watch group. Each event is encoded once per form and shared by all its watchers. */
 import { encodeEvent } from "../../wire/hot/watch.ts";
 import type { Change, ChangeKind } from "../change.ts";
-import { eventTypeOf, hasPrevious, isWanted, variantsWithPrevious } from "./event-variant.ts";
+import { eventTypeOf, hasPrevious, passesFilter, variantsWithPrevious } from "./event-variant.ts";
 import type { WatchGroup } from "./watch-group.ts";
 import type { Watcher } from "./watcher.ts";
 
@@ -70,7 +70,7 @@ export class EventBatch {
   select(group: WatchGroup, { variant, nextRevision }: Watcher): readonly Uint8Array[] {
     const selected: Uint8Array[] = [];
     for (const { kind, main, plain, withPrevious } of this.#byGroup.get(group)!) {
-      if (main < nextRevision || main >= this.end || !isWanted(kind, variant)) continue;
+      if (main < nextRevision || main >= this.end || !passesFilter(kind, variant)) continue;
       selected.push(hasPrevious(variant) ? withPrevious! : plain!);
     }
     return selected;

@@ -20,7 +20,7 @@ export function hasPrevious(variant: number): boolean {
   return (variant & withPrevious) !== 0;
 }
 
-export function isWanted(kind: ChangeKind, variant: number): boolean {
+export function passesFilter(kind: ChangeKind, variant: number): boolean {
   return (variant & (kind === "put" ? withoutPuts : withoutDeletes)) === 0;
 }
 

@@ -3,7 +3,7 @@
  * at or after the end of the revisions being delivered. If a disk read is slow, the watchers that need it are evicted
  * from the index, so that they do not delay the rest.
  */
-import { runAtOnce, type Steps } from "../../base/steps.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { attempt, reading, Wait, type Waits, withReadAhead } from "../../base/waits.ts";
 import type { Change, Revision } from "../change.ts";
 import type { HistoryHold } from "../history-hold.ts";
@@ -72,7 +72,7 @@ export class FanOut {
         if (units > batchStepsMax * meter.unitsPerStep || batch.encodedBytes > revisionBytesMax) return false;
       }
     }
-    if (batch !== undefined) runAtOnce(this.#deliver(batch, false));
+    if (batch !== undefined) runToCompletion(this.#deliver(batch, false));
     return true;
   }
 
@@ -165,7 +165,7 @@ export class FanOut {
         if (step.done === true) return step.value;
         if (this.#hasTimedOut) return undefined;
         yield (limited = this.#context.limit(step.value));
-        this.#hasTimedOut = limited.isOver && !step.value.isOver;
+        this.#hasTimedOut = limited.isDone && !step.value.isDone;
         if (this.#hasTimedOut) return undefined;
       }
     } finally {
@@ -235,7 +235,7 @@ export class FanOut {
     const { stream } = watcher;
     if (stream.isClosed) return 0;
     const bytes = events instanceof StoredEvents ? events.encodedBytes : sizeOfEvents(events);
-    if (!(stream.sink.accepts?.(bytes) ?? stream.sink.hasRoom)) {
+    if (!(stream.sink.accepts?.(bytes) ?? stream.sink.hasCapacity)) {
       this.index.remove(watcher);
       this.#options.blocked(watcher);
       return 1;

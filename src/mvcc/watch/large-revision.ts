@@ -2,7 +2,7 @@
 import { sizeOfEvent } from "../../wire/hot/watch.ts";
 import type { Change } from "../change.ts";
 import type { RetainedRevision } from "../history-hold.ts";
-import { eventTypeOf, hasPrevious, isWanted, variantCount } from "./event-variant.ts";
+import { eventTypeOf, hasPrevious, passesFilter, variantCount } from "./event-variant.ts";
 import { StoredEvents } from "./stored-events.ts";
 import type { WatchGroup } from "./watch-group.ts";
 import type { Watcher } from "./watcher.ts";
@@ -33,7 +33,7 @@ export class LargeRevision {
     let byVariant = this.#events.get(group);
     if (byVariant === undefined) this.#events.set(group, (byVariant = []));
     for (let variant = 0; variant < variantCount; variant++) {
-      if ((group.variants & (1 << variant)) === 0 || !isWanted(change.kind, variant)) continue;
+      if ((group.variants & (1 << variant)) === 0 || !passesFilter(change.kind, variant)) continue;
       const previousBytes = hasPrevious(variant) ? this.#sizeOfPrevious(change) : undefined;
       const events = (byVariant[variant] ??= new StoredEvents(this.#revision, hasPrevious(variant)));
       events.add(change.sub, sizeOfEvent(eventTypeOf(change), change.kv.length, previousBytes), this.#fragmentBytesMax);

@@ -72,7 +72,7 @@ export class UnsyncedWatchers {
   /** The stream may have capacity again. */
   resume(stream: WatchStream): void {
     const waiting = this.#blocked.get(stream);
-    if (waiting === undefined || !stream.sink.hasRoom) return;
+    if (waiting === undefined || !stream.sink.hasCapacity) return;
     this.#blocked.delete(stream);
     this.#ready.set(stream, waiting);
     this.#schedule();
@@ -136,7 +136,7 @@ export class UnsyncedWatchers {
       this.#ready.delete(stream);
       if (stream.isClosed) {
         visited++;
-      } else if (stream.sink.hasRoom) {
+      } else if (stream.sink.hasCapacity) {
         visited += this.#take(waiting, roundWatchersMax - visited, chosen);
         if (waiting.size > 0) this.#ready.set(stream, waiting);
       } else {

@@ -4,7 +4,7 @@ import { bytesOf } from "../../../test/support/deferred-pairs.ts";
 import { historyOf } from "../../../test/support/history.ts";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { compareBytes, emptyBytes } from "../../base/bytes.ts";
-import { runAtOnce, type Steps, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, type Steps, WorkMeter } from "../../base/steps.ts";
 import { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import type { RequestOp } from "../../wire/hot/types.ts";
@@ -12,7 +12,7 @@ import type { Change } from "../change.ts";
 import { Store } from "../store.ts";
 import { StoredEvents } from "./stored-events.ts";
 import { WatchHub } from "./watch-hub.ts";
-import { type WatchEvents, WatchRefused, type WatchSink } from "./watch-stream.ts";
+import { type WatchEvents, WatchRejectedError, type WatchSink } from "./watch-stream.ts";
 import type { Watcher, WatchOptions } from "./watcher.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
@@ -63,7 +63,7 @@ class RecordingStore {
         ? { kind: "deleteRange", deleteRange: { key: bytes(key.slice(1)), rangeEnd: emptyBytes, prevKv: false } }
         : { kind: "put", put: { key: bytes(key), value: bytes(`${key}@${main}.${sub}`), ...flags } },
     );
-    runAtOnce(this.real.applyTxn({ compare: [], success, failure: [] }, false));
+    runToCompletion(this.real.applyTxn({ compare: [], success, failure: [] }, false));
     this.changes.push(...historyOf(this.real, main));
   }
 
@@ -77,7 +77,7 @@ class RecordingStore {
 }
 
 class RecordingSink implements WatchSink {
-  hasRoom = true;
+  hasCapacity = true;
   readonly seen = new Map<bigint, string[]>();
   /** The last revision for which each watcher has received events or progress. */
   readonly reached = new Map<bigint, number>();
@@ -205,13 +205,13 @@ test("a stream under backpressure catches up from history and misses nothing", (
   const { store, hub, sink, drain } = setUp();
   const stream = hub.openStream(sink);
   stream.watch(0n, options("a"));
-  sink.hasRoom = false;
+  sink.hasCapacity = false;
   store.write("a");
   store.write("a");
   drain();
   expect(sink.seen.size).toBe(0);
   expect(hub.slowWatcherCount).toBe(1);
-  sink.hasRoom = true;
+  sink.hasCapacity = true;
   stream.resume();
   drain();
   store.write("a");
@@ -252,7 +252,7 @@ test("an empty range and a negative start revision are rejected", () => {
   const { hub, sink } = setUp();
   const stream = hub.openStream(sink);
   expect(() => stream.watch(0n, options("b", { rangeEnd: bytes("a") }))).toThrow("mvcc: watcher range is empty");
-  expect(() => stream.watch(0n, options("b", { startRevision: -1 }))).toThrow(WatchRefused);
+  expect(() => stream.watch(0n, options("b", { startRevision: -1 }))).toThrow(WatchRejectedError);
   expect(() => stream.watch(0n, options("b", { rangeEnd: bytes("a"), startRevision: -1 }))).toThrow("compacted");
   expect(hub.watcherCount).toBe(0);
 });
@@ -299,7 +299,7 @@ test("every watcher receives exactly its events, in order, for any interleaving 
       for (const action of steps) {
         if (action.do === "write") store.write(...action.keys);
         else if (action.do === "capacity") {
-          sink.hasRoom = action.has;
+          sink.hasCapacity = action.has;
           stream.resume();
         } else if (action.do === "step") {
           for (let count = 0; count <= action.count; count++) store.step(action.job);
@@ -329,7 +329,7 @@ test("every watcher receives exactly its events, in order, for any interleaving 
           });
         }
       }
-      sink.hasRoom = true;
+      sink.hasCapacity = true;
       stream.resume();
       drain();
       expect(hub.slowWatcherCount).toBe(0);

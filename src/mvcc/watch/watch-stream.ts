@@ -43,7 +43,7 @@ export interface WatchSink {
    */
   compacted(watcher: Watcher, compactRevision: number): void;
   /** False under backpressure; the watchers then become unsynced and later catch up from history. */
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
   /**
    * Like {@link hasCapacity}, for a response of this size. After a rejection, `hasCapacity` is false until that size is
    * accepted.
@@ -52,7 +52,7 @@ export interface WatchSink {
 }
 
 /** A rejected watch creation. The client receives the message as `cancel_reason`. */
-export class WatchRefused extends Error {
+export class WatchRejectedError extends Error {
   override readonly name = "WatchRejectedError";
 }
 
@@ -81,17 +81,17 @@ export class WatchStream {
 
   /**
    * @param id - 0n lets the stream pick the next free one; any other is used as given.
-   * @throws {WatchRefused} nothing was created.
+   * @throws {WatchRejectedError} nothing was created.
    */
   watch(id: bigint, options: WatchOptions): Watcher {
     const { key, rangeEnd, startRevision } = options;
-    if (startRevision < 0) throw new WatchRefused(new EtcdError("compacted").message);
+    if (startRevision < 0) throw new WatchRejectedError(new EtcdError("compacted").message);
     const isOpenEnded = rangeEnd.length === 1 && rangeEnd[0] === 0;
     if (rangeEnd.length > 0 && !isOpenEnded && compareBytes(key, rangeEnd) >= 0) {
-      throw new WatchRefused("mvcc: watcher range is empty");
+      throw new WatchRejectedError("mvcc: watcher range is empty");
     }
     if (id !== 0n && this.watchers.has(id)) {
-      throw new WatchRefused("mvcc: duplicate watch ID provided on the WatchStream");
+      throw new WatchRejectedError("mvcc: duplicate watch ID provided on the WatchStream");
     }
     const { currentRevision } = this.#hub;
     const watcher = new Watcher(id === 0n ? this.#freeId() : id, this, options, startRevision || currentRevision + 1);

@@ -4,7 +4,7 @@ import type { Disk } from "../../platform/disk.ts";
 import { describingFailure } from "../../platform/file-error.ts";
 import { tryRemove } from "../../platform/try-remove.ts";
 import { DataDirLock, DataDirLockedError } from "../../server/bootstrap/data-dir-lock.ts";
-import { nameRestoredLog } from "../../server/bootstrap/interrupted-restore.ts";
+import { renameRestoredWal } from "../../server/bootstrap/interrupted-restore.ts";
 import { verifyPersistedState } from "../../server/bootstrap/persisted-state.ts";
 import type { NewCluster } from "./new-cluster.ts";
 import { type RestoreHost, writeWal } from "./new-member.ts";
@@ -79,7 +79,7 @@ async function installMember<Result extends Filled>(
   }
   // The member exists after this fsync.
   await disk.syncDirectory(dataDir);
-  if (isWalSeparate) await nameRestoredLog(disk, walDir);
+  if (isWalSeparate) await renameRestoredWal(disk, walDir);
   return result;
 }
 

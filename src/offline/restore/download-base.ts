@@ -1,23 +1,23 @@
 /** Downloads a base or a saved snapshot, and checks it against its metadata. */
 import { createHash } from "node:crypto";
-import type { BackupFacts } from "../../backup/catalog.ts";
+import type { BackupMetadata } from "../../backup/catalog.ts";
 import { decryptChunks } from "../../backup/encrypt.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import type { Repository } from "../../backup/repository/repository.ts";
-import { getFacts } from "../../backup/repository/snapshots.ts";
+import { getMetadata } from "../../backup/repository/snapshots.ts";
 import { writeChunks } from "../../backup/store/transfer.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { digestSize, hasDigest } from "./copy-snapshot.ts";
 
 /** @param timeline - undefined for a saved snapshot. @throws {Error} that names the object. */
-export async function readBaseFacts(
+export async function readBaseMetadata(
   { store }: Repository,
   timeline: string | undefined,
   base: Base,
-): Promise<BackupFacts> {
+): Promise<BackupMetadata> {
   const url = `${store.url}/${base.key}`;
-  const facts: (BackupFacts & { timeline?: unknown }) | undefined = await getFacts(store, base.key);
+  const facts: (BackupMetadata & { timeline?: unknown }) | undefined = await getMetadata(store, base.key);
   if (facts === undefined) throw new Error(`${url}.json is missing or corrupt`);
   if (timeline !== undefined && facts.timeline !== timeline)
     throw new Error(`${url} is foreign: it belongs to another timeline`);
@@ -30,7 +30,7 @@ export async function readBaseFacts(
 export async function* checkedChunks(
   { store }: Repository,
   base: Base,
-  facts: BackupFacts,
+  facts: BackupMetadata,
   onBytes?: (count: number) => void,
 ): AsyncGenerator<Uint8Array> {
   const hash = createHash("sha256");
@@ -51,7 +51,7 @@ export async function* checkedChunks(
 /** Writes the database to the new file `path`, decrypted and without the snapshot's trailing digest. */
 export async function downloadBase(
   repository: Repository,
-  { base, facts }: { readonly base: Base; readonly facts: BackupFacts },
+  { base, facts }: { readonly base: Base; readonly facts: BackupMetadata },
   { disk, path, onBytes }: { readonly disk: Disk; readonly path: string; readonly onBytes?: (count: number) => void },
 ): Promise<void> {
   const { store, identities } = repository;

@@ -7,7 +7,7 @@ import type { SegmentContents } from "../../backup/repository/segment.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
-import { downloadBase, readBaseFacts } from "./download-base.ts";
+import { downloadBase, readBaseMetadata } from "./download-base.ts";
 import { Replay } from "./replay.ts";
 import type { RestorePlan } from "./restore-plan.ts";
 import { describeTarget } from "./restore-target.ts";
@@ -71,7 +71,7 @@ async function openBase(
   base: Base,
   { path, keepHistory, onProgress }: MaterializeOptions,
 ): Promise<Replay> {
-  const facts = await readBaseFacts(repository, timeline?.id, base);
+  const facts = await readBaseMetadata(repository, timeline?.id, base);
   const onBytes = (done: number): void => onProgress?.({ phase: "base", done, total: base.size });
   await downloadBase(repository, { base, facts }, { disk: platform.disk, path, onBytes });
   const replay = await Replay.open(platform, path, base.timeMs, { keepHistory });

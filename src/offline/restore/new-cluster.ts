@@ -6,7 +6,7 @@
 import { type ClusterMember, memberToJson } from "../../membership/member.ts";
 import { type NamedUrls, parseUrlsMap } from "../../membership/peer-urls.ts";
 import { deriveClusterId, deriveMemberId } from "../../server/consensus/ids.ts";
-import { refuseDuplicates } from "../../server/bootstrap/initial-cluster.ts";
+import { rejectDuplicateUrls } from "../../server/bootstrap/initial-cluster.ts";
 import { encodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import {
   type ConfState,
@@ -46,7 +46,7 @@ export function newCluster(flags: ClusterFlags): NewCluster {
   if (own === undefined) {
     throw new Error(`couldn't find local name ${quote(flags.name)} in the initial cluster configuration`);
   }
-  refuseDuplicates(named, "initial");
+  rejectDuplicateUrls(named, "initial");
   const members = named.map((member) => toMember(member, flags.initialClusterToken));
   members.sort((a, b) => (a.id < b.id ? -1 : 1));
   const ids = members.map(({ id }) => id);

@@ -1,5 +1,5 @@
 /** Proves that a timeline restores: replays every window from its oldest base, and compares each recorded HashKV. */
-import type { BackupFacts } from "../../backup/catalog.ts";
+import type { BackupMetadata } from "../../backup/catalog.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
 import { listBases, listMissingBases, type Timeline } from "../../backup/repository/timeline.ts";
@@ -8,7 +8,7 @@ import { messageOf } from "../../base/errors.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
-import { checkedChunks, downloadBase, readBaseFacts } from "./download-base.ts";
+import { checkedChunks, downloadBase, readBaseMetadata } from "./download-base.ts";
 import { Replay } from "./replay.ts";
 import { BrokenChainError, missingEntries } from "./restore-plan.ts";
 import { readChain } from "./segment-chain.ts";
@@ -85,7 +85,7 @@ export async function verifySnapshot(
   base: Base,
   path: string,
 ): Promise<KeyValueHash> {
-  const facts = await readBaseFacts(repository, undefined, base);
+  const facts = await readBaseMetadata(repository, undefined, base);
   try {
     await downloadBase(repository, { base, facts }, { disk: platform.disk, path });
     const replay = await Replay.open(platform, path, base.timeMs, {});
@@ -106,7 +106,7 @@ async function verifyWindow(
   path: string,
 ): Promise<VerifiedWindow> {
   const bases = 1 + later.length;
-  const firstFacts = await readBaseFacts(repository, timeline, first);
+  const firstFacts = await readBaseMetadata(repository, timeline, first);
   await downloadBase(repository, { base: first, facts: firstFacts }, { disk: platform.disk, path });
   const replay = await Replay.open(platform, path, first.timeMs, { checksHashes: true });
   try {
@@ -116,7 +116,7 @@ async function verifyWindow(
       );
     const hashes = [compareWithBase(repository, replay, first, firstFacts)];
     const checkBase = async (base: Base): Promise<void> => {
-      const facts = await readBaseFacts(repository, timeline, base);
+      const facts = await readBaseMetadata(repository, timeline, base);
       for await (const chunk of checkedChunks(repository, base, facts)) void chunk;
       hashes.push(compareWithBase(repository, replay, base, facts));
     };
@@ -138,7 +138,7 @@ async function verifyWindow(
   }
 }
 
-function compareWithBase({ store }: Repository, replay: Replay, base: Base, facts: BackupFacts): KeyValueHash {
+function compareWithBase({ store }: Repository, replay: Replay, base: Base, facts: BackupMetadata): KeyValueHash {
   const actual = replay.hash();
   if (actual.hash === facts.hash && actual.revision === facts.revision) return actual;
   throw new Error(

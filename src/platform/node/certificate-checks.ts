@@ -6,7 +6,7 @@ import { quote } from "../../base/quote.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Certificate } from "../../x509/certificate.ts";
 import { checkHost, isValidFor } from "../../x509/hostname.ts";
-import { RefusedCertificate, type TlsMaterial } from "../tls.ts";
+import { RejectedCertificateError, type TlsMaterial } from "../tls.ts";
 import type { NodeResolver } from "./resolver.ts";
 import type { RevocationList } from "./tls-files.ts";
 
@@ -21,7 +21,7 @@ export function checkAllowed(
     (allowedNames.length > 0
       ? allowedNames.includes(certificate.subject.commonName)
       : allowedHostnames.some((host) => isValidFor(certificate, host)));
-  if (!isAllowed) throw new RefusedCertificate("client certificate authentication failed", certificate);
+  if (!isAllowed) throw new RejectedCertificateError("client certificate authentication failed", certificate);
 }
 
 /**
@@ -31,7 +31,10 @@ export function checkAllowed(
 export function checkRevoked(certificates: readonly Certificate[], list: RevocationList): void {
   for (const certificate of certificates) {
     if (!list.has(certificate.serialNumber)) continue;
-    throw new RefusedCertificate(`transport: certificate serial ${certificate.serialNumber} revoked`, certificate);
+    throw new RejectedCertificateError(
+      `transport: certificate serial ${certificate.serialNumber} revoked`,
+      certificate,
+    );
   }
 }
 
@@ -56,7 +59,7 @@ export async function checkClientAddress(
   if (problem === undefined) return;
   const names = hosts.map((host) => quote(host)).join(" ");
   const text = `tls: ${quote(address)} does not match any of DNSNames [${names}]${problem}`;
-  throw new RefusedCertificate(text, certificate);
+  throw new RejectedCertificateError(text, certificate);
 }
 
 /**
@@ -94,6 +97,6 @@ function rejectOnError(certificate: Certificate, check: () => void): void {
   try {
     check();
   } catch (error) {
-    throw new RefusedCertificate((error as Error).message, certificate, error);
+    throw new RejectedCertificateError((error as Error).message, certificate, error);
   }
 }

@@ -51,7 +51,7 @@ export function parseKeyPair(certFile: Buffer, keyFile: Buffer): KeyPair {
   // Go requires the leaf certificate first, followed by its issuers. In hand-assembled files it may be anywhere.
   const leaf = certificates.find((bytes) => matchesKey(bytes, key));
   const certificate = attempt(() => parseCertificate(leaf ?? certificates[0]));
-  if (leaf === undefined) throw unusable("tls: private key does not match public key");
+  if (leaf === undefined) throw tlsFileError("tls: private key does not match public key");
   const chain = [leaf, ...certificates.filter((bytes) => bytes !== leaf)];
   return {
     certificate,
@@ -78,7 +78,7 @@ export function checkCertificateFile(file: Buffer): void {
 /** The CA certificates in a file. @throws {NetworkError} `ETLS` if there is none, or one cannot be parsed. */
 export function parseAuthorities(file: Buffer, path: string): Certificate[] {
   const blocks = pemBlocks(file).filter(({ type }) => type.endsWith("CERTIFICATE"));
-  if (blocks.length === 0) throw unusable(`${path}: no certificate in this file`);
+  if (blocks.length === 0) throw tlsFileError(`${path}: no certificate in this file`);
   return blocks.map(({ bytes }) => attempt(() => parseCertificate(bytes)));
 }
 
@@ -117,7 +117,7 @@ async function tryRead(path: string): Promise<Buffer | undefined> {
     return await certificateLane.run(() => loadUserBytes(path, fileBytesMax.pem));
   } catch (error) {
     const isNamed = path === process.env["SSL_CERT_FILE"];
-    if (isNamed && error instanceof FileTooLargeError) throw unusable(error.message, error);
+    if (isNamed && error instanceof FileTooLargeError) throw tlsFileError(error.message, error);
     return undefined; // a directory, or unreadable
   }
 }
@@ -141,7 +141,7 @@ export async function loadFile(path: string, bytesMax: number = fileBytesMax.pem
   try {
     return await certificateLane.run(() => loadUserBytes(path, bytesMax));
   } catch (cause) {
-    throw unusable(messageOf(cause), cause);
+    throw tlsFileError(messageOf(cause), cause);
   }
 }
 
@@ -150,11 +150,11 @@ function readFile(path: string): Buffer {
   try {
     return readUserBytes(path, fileBytesMax.pem);
   } catch (cause) {
-    throw unusable(messageOf(cause), cause);
+    throw tlsFileError(messageOf(cause), cause);
   }
 }
 
-export function unusable(message: string, cause?: unknown): NetworkError {
+export function tlsFileError(message: string, cause?: unknown): NetworkError {
   return new NetworkError("ETLS", message, cause === undefined ? undefined : { cause });
 }
 
@@ -164,7 +164,7 @@ function certificatesOf(file: Buffer): Uint8Array[] {
   if (found.length > 0) return found;
   if (blocks.length === 1 && blocks[0].type.endsWith("PRIVATE KEY")) {
     const text = "failed to find certificate PEM data in certificate input, but did find a private key";
-    throw unusable(`tls: ${text}; PEM inputs may have been switched`);
+    throw tlsFileError(`tls: ${text}; PEM inputs may have been switched`);
   }
   throw notFound(blocks, "certificate", '"CERTIFICATE" PEM block');
 }
@@ -174,15 +174,15 @@ function keyBlock(file: Buffer): PemBlock {
   const found = blocks.find(({ type }) => /(?:^| )PRIVATE KEY$/.test(type));
   if (found !== undefined) return found;
   if (blocks.length === 1 && blocks[0].type === "CERTIFICATE") {
-    throw unusable("tls: found a certificate rather than a key in the PEM for the private key");
+    throw tlsFileError("tls: found a certificate rather than a key in the PEM for the private key");
   }
   throw notFound(blocks, "key", 'PEM block with type ending in "PRIVATE KEY"');
 }
 
 function notFound(skipped: readonly PemBlock[], input: string, wanted: string): NetworkError {
-  if (skipped.length === 0) return unusable(`tls: failed to find any PEM data in ${input} input`);
+  if (skipped.length === 0) return tlsFileError(`tls: failed to find any PEM data in ${input} input`);
   const types = skipped.map(({ type }) => type).join(" ");
-  return unusable(
+  return tlsFileError(
     `tls: failed to find ${wanted} in ${input} input after skipping PEM blocks of the following types: [${types}]`,
   );
 }
@@ -190,7 +190,7 @@ function notFound(skipped: readonly PemBlock[], input: string, wanted: string): 
 /** @throws {NetworkError} */
 function privateKey({ type, headers, bytes }: PemBlock): KeyObject {
   if (type.startsWith("ENCRYPTED") || headers.includes("ENCRYPTED")) {
-    throw unusable("tls: failed to parse private key: it is encrypted, and encrypted keys are not supported");
+    throw tlsFileError("tls: failed to parse private key: it is encrypted, and encrypted keys are not supported");
   }
   for (const form of ["pkcs1", "pkcs8", "sec1"] as const) {
     try {
@@ -199,15 +199,15 @@ function privateKey({ type, headers, bytes }: PemBlock): KeyObject {
     } catch {
       continue; // another format, or invalid: reported below
     }
-    throw unusable("tls: found unknown private key type in PKCS#8 wrapping");
+    throw tlsFileError("tls: found unknown private key type in PKCS#8 wrapping");
   }
-  throw unusable("tls: failed to parse private key");
+  throw tlsFileError("tls: failed to parse private key");
 }
 
 function attempt<Value>(parse: () => Value): Value {
   try {
     return parse();
   } catch (cause) {
-    throw unusable((cause as Error).message, cause);
+    throw tlsFileError((cause as Error).message, cause);
   }
 }

@@ -33,7 +33,7 @@ export class NodeClock implements Clock {
   /**
    * Keeps the process alive for this iteration even in the background; otherwise the event loop would sleep through it.
    */
-  nextTurn(callback: () => void): void {
+  nextIteration(callback: () => void): void {
     setImmediate(callback);
   }
 }

@@ -143,7 +143,7 @@ export class NodeFile implements DiskFile {
     return !(await isListedAsLocked(path, ["FLOCK"]));
   }
 
-  linkAt(path: string): Promise<LinkStatus> {
+  linkStatus(path: string): Promise<LinkStatus> {
     return inPool(path, async () => {
       const own = await fstat(this.#descriptor, { bigint: true });
       const named = await fs.promises.stat(path, { bigint: true }).catch(ignoring("ENOENT"));
@@ -155,7 +155,7 @@ export class NodeFile implements DiskFile {
 
   async copyOwnerAndMode(model: DiskFile, path: string): Promise<void> {
     // Root must not chown a file that the directory's owner has hard-linked or symlinked into it.
-    if (!(model instanceof NodeFile) || (await this.linkAt(path)) !== "only") return;
+    if (!(model instanceof NodeFile) || (await this.linkStatus(path)) !== "only") return;
     await inPool(path, async () => {
       const { uid, gid, mode } = await fstat(model.#descriptor);
       const own = await fstat(this.#descriptor);

@@ -17,7 +17,7 @@ export function failpointsOfProcess(environment: Readonly<Record<string, string 
       for (;;) Atomics.wait(neverWoken, 0, 0);
     },
     delay: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
-    chance: Math.random,
+    random: Math.random,
     print: (line) => void writeSync(1, `${line}\n`),
   });
   failpoints.setAll(terms);

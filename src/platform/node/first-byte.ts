@@ -11,11 +11,11 @@ const firstByteTimeoutMs = 20_000;
 export interface FirstByteHandlers {
   /** In both handlers, the socket still holds all received bytes. */
   tls(): void;
-  clear(): void;
+  plaintext(): void;
 }
 
 /** Waits for the first byte of a socket that was just accepted. */
-export function tellByFirstByte(socket: Socket, handlers: FirstByteHandlers): void {
+export function detectTls(socket: Socket, handlers: FirstByteHandlers): void {
   const timer = setTimeout(() => socket.destroy(), firstByteTimeoutMs).unref();
   const onError = (): void => undefined; // `close` follows
   const onClose = (): void => clearTimeout(timer);
@@ -26,7 +26,7 @@ export function tellByFirstByte(socket: Socket, handlers: FirstByteHandlers): vo
     socket.off("readable", onReadable).off("close", onClose).off("error", onError);
     socket.unshift(first);
     if (first[0] === handshakeRecord) handlers.tls();
-    else handlers.clear();
+    else handlers.plaintext();
   };
   socket.on("readable", onReadable).on("close", onClose).on("error", onError);
 }

@@ -9,7 +9,7 @@ import { NodeRandom } from "./random.ts";
 import { NodeResolver } from "./resolver.ts";
 
 export { failpointsOfProcess } from "./failpoints.ts";
-export { comeFirst } from "./priority.ts";
+export { raiseEventLoopPriority } from "./priority.ts";
 export { showAsProgram } from "./program-name.ts";
 export { ProcessHold } from "./process-hold.ts";
 export { createStderrLogger } from "./stderr-logger.ts";

@@ -35,19 +35,19 @@ test("a silent server delays a lookup briefly, not for its whole timeout", async
 });
 
 test("a response that arrives after the query was resent is accepted", async () => {
-  const names = await resolver({ ...zone, lateMs: 1200 });
+  const names = await resolver({ ...zone, delayMs: 1200 });
   expect(await names.lookupAddresses("m4.example.com")).toEqual(["10.0.0.4"]);
 });
 
 test("a response that arrives after a dial timed out serves the next dial", async () => {
-  const names = await resolver({ ...zone, lateMs: 200 });
+  const names = await resolver({ ...zone, delayMs: 200 });
   await expect(names.addressesToDial("m4.example.com", 100)).rejects.toThrow("lookup m4.example.com: i/o timeout");
   expect(await names.addressesToDial("m4.example.com", 5000)).toEqual(["10.0.0.4"]);
-  expect(servers[0].asked).toEqual(["m4.example.com 1", "m4.example.com 28"]);
+  expect(servers[0].queries).toEqual(["m4.example.com 1", "m4.example.com 28"]);
 });
 
 test('"no such host" from the second server does not override a late response from the first', async () => {
-  const names = await resolver({ ...zone, lateMs: 500 }, {});
+  const names = await resolver({ ...zone, delayMs: 500 }, {});
   expect(await names.lookupAddresses("m4.example.com")).toEqual(["10.0.0.4"]);
 });
 

@@ -6,7 +6,7 @@
 import { promises as dns } from "node:dns";
 
 /** Authoritative negative results; querying another server would not help. */
-export const unknownName: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA"]);
+export const notFoundCodes: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA"]);
 
 /** After this delay, the next server is queried too. */
 const headStartMs = 300;
@@ -43,7 +43,7 @@ export class NameServers {
   }
 
   /** Rejects with the error of the server that takes precedence. The error has a c-ares code. */
-  ask<T>(query: Query<T>): Promise<T> {
+  query<T>(query: Query<T>): Promise<T> {
     const servers = this.#servers;
     const errors = new Map<Server, NodeJS.ErrnoException>();
     const timers: NodeJS.Timeout[] = [];
@@ -53,7 +53,7 @@ export class NameServers {
         for (const server of servers) {
           const error = errors.get(server);
           if (error === undefined && !server.isSilent) return;
-          if (unknownName.has(error?.code ?? "")) return reject(error);
+          if (notFoundCodes.has(error?.code ?? "")) return reject(error);
         }
         const first = errors.get(servers[0]);
         if (errors.size === servers.length && first !== undefined) reject(first);

@@ -12,7 +12,7 @@ import type { Connection, ConnectOptions, ListenOptions, Listener, Network } fro
 import { proxyFor, type TcpAddress } from "../proxy-environment.ts";
 import type { ServerTls, TlsMaterial } from "../tls.ts";
 import { NodeConnection, readInto, WAITING_BYTES_HIGH } from "./connection.ts";
-import { tellByFirstByte } from "./first-byte.ts";
+import { detectTls } from "./first-byte.ts";
 import { NodeListener, startListening } from "./listener.ts";
 import { networkError } from "./network-errors.ts";
 import { dialThroughProxy, firstRoute, type ProxiedSocket } from "./proxy-dial.ts";
@@ -44,7 +44,7 @@ export class NodeNetwork implements Network {
     onConnection: (connection: Connection) => void,
     options?: ListenOptions,
   ): Promise<Listener> {
-    const limiter = options?.places;
+    const limiter = options?.limiter;
     const acceptor = await acceptorFor(options?.tls, this.#resolver);
     const server = net.createServer(
       {
@@ -52,7 +52,7 @@ export class NodeNetwork implements Network {
         // out.
         allowHalfOpen: acceptor === undefined,
         // The handshake starts after the certificate files have been checked.
-        pauseOnConnect: acceptor !== undefined && options?.takesClearText !== true,
+        pauseOnConnect: acceptor !== undefined && options?.acceptsPlaintext !== true,
         noDelay: true,
         keepAlive: true,
         keepAliveInitialDelay: KEEP_ALIVE_MS,
@@ -69,11 +69,11 @@ export class NodeNetwork implements Network {
             onConnection(new NodeConnection(secured, true, identity, slot)),
           );
         if (acceptor === undefined) acceptPlaintext();
-        else if (options?.takesClearText !== true) secure(acceptor);
+        else if (options?.acceptsPlaintext !== true) secure(acceptor);
         else {
-          tellByFirstByte(socket, {
+          detectTls(socket, {
             tls: () => secure(acceptor),
-            clear: () => {
+            plaintext: () => {
               socket.allowHalfOpen = true;
               acceptPlaintext();
             },
@@ -193,7 +193,7 @@ export class NodeNetwork implements Network {
       open: (to) => open({ host: to, port, ...(localAddress === undefined ? {} : { localAddress }) }, to),
       timeoutMs: timeoutMs === 0 ? 0 : Math.max(1, timeoutMs - (performance.now() - startMs)),
     });
-    if (addresses.length > 1) this.#resolver.worked(host, dialed.address);
+    if (addresses.length > 1) this.#resolver.recordConnected(host, dialed.address);
     return dialed;
   }
 

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { transformSync } from "esbuild";
 import { expect, test } from "vitest";
-import { patienceMs } from "../../../test/support/process.ts";
+import { defaultTimeoutMs } from "../../../test/support/process.ts";
 
 // Node.js gives a child process sockets, which /proc cannot reopen, so this depends on the private `_handle` of process.stderr.
 test.skipIf(process.platform === "win32")("a write to an unread socket fails with EAGAIN", async () => {
@@ -18,6 +18,9 @@ test.skipIf(process.platform === "win32")("a write to an unread socket fails wit
       process.exit(error.code === "EAGAIN" ? 0 : 2);
     }
     process.exit(3);`;
-  const child = spawn(process.execPath, ["-e", script], { stdio: ["ignore", "ignore", "pipe"], timeout: patienceMs });
+  const child = spawn(process.execPath, ["-e", script], {
+    stdio: ["ignore", "ignore", "pipe"],
+    timeout: defaultTimeoutMs,
+  });
   expect(await once(child, "exit")).toEqual([0, null]);
 });

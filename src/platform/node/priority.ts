@@ -10,7 +10,7 @@ const EVENT_LOOP_PRIORITY = -10;
 const OTHER_THREADS_PRIORITY = 0;
 
 /** Call early: threads that start later inherit the event loop's priority. */
-export function comeFirst(): void {
+export function raiseEventLoopPriority(): void {
   // Only Linux has per-thread priorities.
   if (process.platform !== "linux") return;
   const current = getPriority();

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { namesToAsk, parseResolvConf } from "./resolv-conf.ts";
+import { candidateNames, parseResolvConf } from "./resolv-conf.ts";
 import { hasOtherSources } from "./system-lookup.ts";
 
 test("parses a file written by the kubelet", () => {
@@ -31,9 +31,9 @@ test("missing options get Go's defaults; server host names and servers after the
 
 test("a name with ndots dots is queried before the search domains, a shorter name after them, and an absolute name alone", () => {
   const conf = { search: ["a.test", "test"], ndots: 2 };
-  expect(namesToAsk("x.y.z", conf)).toEqual(["x.y.z", "x.y.z.a.test", "x.y.z.test"]);
-  expect(namesToAsk("x.y", conf)).toEqual(["x.y.a.test", "x.y.test", "x.y"]);
-  expect(namesToAsk("x.", conf)).toEqual(["x"]);
+  expect(candidateNames("x.y.z", conf)).toEqual(["x.y.z", "x.y.z.a.test", "x.y.z.test"]);
+  expect(candidateNames("x.y", conf)).toEqual(["x.y.a.test", "x.y.test", "x.y"]);
+  expect(candidateNames("x.", conf)).toEqual(["x"]);
 });
 
 test.each([

@@ -59,7 +59,7 @@ export function parseResolvConf(text: string, domain = domainOf(hostname())): Re
 }
 
 /** The fully qualified candidates for a name, in query order. */
-export function namesToAsk(name: string, { search, ndots }: Pick<ResolvConf, "search" | "ndots">): string[] {
+export function candidateNames(name: string, { search, ndots }: Pick<ResolvConf, "search" | "ndots">): string[] {
   if (name.endsWith(".")) return [withoutDot(name)];
   const longer = search.map((domain) => `${name}.${domain}`).filter((each) => each.length <= nameLengthMax);
   return name.split(".").length > ndots ? [name, ...longer] : [...longer, name];

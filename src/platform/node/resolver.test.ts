@@ -70,7 +70,7 @@ test("the hosts file takes precedence, and localhost has both families even if t
   const names = await resolver();
   expect(await names.lookupAddresses("M7")).toEqual(["127.0.0.7"]);
   expect(await names.lookupAddresses("localhost")).toEqual(["::1", "127.0.0.1"]);
-  expect(server?.asked).toEqual([]);
+  expect(server?.queries).toEqual([]);
 });
 
 test("an unknown name is rejected with Go's message", async () => {
@@ -88,7 +88,7 @@ test.each(["127.1", "010.0.0.1", "user:secret@m1.example.com", "a b", "-x.exampl
   async (host) => {
     const names = await resolver();
     await expect(names.lookupAddresses(host)).rejects.toThrow(`lookup ${host}: no such host`);
-    expect(server?.asked).toEqual([]);
+    expect(server?.queries).toEqual([]);
   },
 );
 
@@ -122,6 +122,6 @@ test("a dial uses the cached result while the server is silent, and fails if the
 
 test("the address that last connected comes first", async () => {
   const names = await resolver();
-  names.worked("m1.example.com", "::1");
+  names.recordConnected("m1.example.com", "::1");
   expect((await names.addressesToDial("m1.example.com", 5000))[0]).toBe("::1");
 });

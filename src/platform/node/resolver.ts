@@ -14,10 +14,10 @@ import { ipVersion, parseIp } from "../../base/ip.ts";
 import { NetworkError } from "../network.ts";
 import type { Resolver, ServiceRecord } from "../resolver.ts";
 import { HostsFile } from "./hosts-file.ts";
-import { NameServers, unknownName } from "./name-servers.ts";
+import { NameServers, notFoundCodes } from "./name-servers.ts";
 import { parsedFile } from "./parsed-file.ts";
 import type { ReloadedFiles } from "./reloaded-files.ts";
-import { namesToAsk, parseResolvConf, type ResolvConf } from "./resolv-conf.ts";
+import { candidateNames, parseResolvConf, type ResolvConf } from "./resolv-conf.ts";
 import { SystemLookup } from "./system-lookup.ts";
 
 /** c-ares error code → Go's message. */
@@ -115,7 +115,7 @@ export class NodeResolver implements Resolver {
   }
 
   /** Records that a connection to this address succeeded. */
-  worked(host: string, address: string): void {
+  recordConnected(host: string, address: string): void {
     cacheSet(this.#lastConnected, asciiName(host) ?? host, address);
   }
 
@@ -165,9 +165,9 @@ export class NodeResolver implements Resolver {
     const nameServers = new NameServers({ servers, timeoutMs: conf.timeoutMs * conf.attempts });
     let code: string | undefined;
     try {
-      for (const each of namesToAsk(name, conf)) {
+      for (const each of candidateNames(name, conf)) {
         try {
-          return await nameServers.ask((resolver) => query(resolver, each));
+          return await nameServers.query((resolver) => query(resolver, each));
         } catch (error) {
           // Prefer the error for the name as given over errors for its search domains.
           if (code === undefined || each === name) code = (error as NodeJS.ErrnoException).code ?? "EIO";
@@ -207,7 +207,7 @@ async function bothFamilies(resolver: dns.Resolver, name: string): Promise<reado
   if (found.length > 0) return found;
   const reasons = results.map((result) => (result as PromiseRejectedResult).reason as NodeJS.ErrnoException);
   // "No such host" for one address family is inconclusive if the other query failed.
-  throw reasons.find(({ code }) => !unknownName.has(code ?? "")) ?? reasons[0];
+  throw reasons.find(({ code }) => !notFoundCodes.has(code ?? "")) ?? reasons[0];
 }
 
 /** @param timeoutMs - 0 = no limit. */
@@ -271,6 +271,6 @@ function reverseName(address: string): string {
 
 function failure(code: string, name: string, server?: string): NetworkError {
   const on = server === undefined ? "" : ` on ${server}`;
-  const isUnknown = unknownName.has(code);
+  const isUnknown = notFoundCodes.has(code);
   return new NetworkError(isUnknown ? "ENOTFOUND" : code, `lookup ${name}${on}: ${goMessages[code] ?? code}`);
 }

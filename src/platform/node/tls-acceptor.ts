@@ -12,12 +12,12 @@ import { timeText } from "../../x509/verify.ts";
 import type { Address } from "../address.ts";
 import { ConnectionLimiter } from "../connection-limiter.ts";
 import type { TlsIdentity } from "../network.ts";
-import { RefusedCertificate, type ServerTls } from "../tls.ts";
+import { RejectedCertificateError, type ServerTls } from "../tls.ts";
 import { slicerOf } from "../slicer.ts";
 import { checkAllowed, checkClientAddress, checkRevoked } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import type { NodeResolver } from "./resolver.ts";
-import { type Prepared, RevocationList, TlsContextSource } from "./tls-files.ts";
+import { type LoadedTls, RevocationList, TlsContextSource } from "./tls-files.ts";
 import { handshakeText } from "./tls-errors.ts";
 import { presentedCertificates, type Trust } from "./trust.ts";
 
@@ -85,7 +85,7 @@ export class TlsAcceptor {
     if (!tcpSocket.destroyed) this.#handshake(tcpSocket, prepared, { remote, release, accepted });
   }
 
-  #handshake(tcpSocket: Socket, { context, trust, pair }: Prepared, client: Client): void {
+  #handshake(tcpSocket: Socket, { context, trust, pair }: LoadedTls, client: Client): void {
     const options: TLSSocketOptions & Pick<TlsOptions, "ALPNCallback"> = {
       isServer: true,
       secureContext: context,
@@ -148,7 +148,7 @@ export class TlsAcceptor {
     if (!this.#tls.requiresClientCertificate) return [];
     const presented = presentedCertificates(socket);
     if (presented.length === 0) throw new Error("tls: client didn't provide a certificate");
-    return slicerOf(clock).run("certificate verification", trust.judge(presented, { name: "client" }, clock.now()));
+    return slicerOf(clock).run("certificate verification", trust.verify(presented, { name: "client" }, clock.now()));
   }
 
   #fail(handshake: Handshake, error: Error): void {
@@ -169,7 +169,7 @@ export class TlsAcceptor {
 /** If the local certificate is not currently valid, some clients close silently and others send `bad certificate`. */
 function serverCertificateHint(error: Error, own: Certificate | undefined): string {
   const nowMs = clock.now();
-  if (own === undefined || error instanceof RefusedCertificate) return "";
+  if (own === undefined || error instanceof RejectedCertificateError) return "";
   if (own.notBeforeMs <= nowMs && nowMs <= own.notAfterMs) return "";
   const dates = `from ${timeText(own.notBeforeMs)} to ${timeText(own.notAfterMs)}`;
   return `: this server's certificate (${own.subject.text}) is valid only ${dates}`;

@@ -1,18 +1,18 @@
 /** The client side of TLS: the handshake and the verification of the server's certificate. */
 import { isIP, type Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import type { Certificate } from "../../x509/certificate.ts";
 import { CertificateError } from "../../x509/certificate-error.ts";
 import { NetworkError, type TlsIdentity } from "../network.ts";
-import { type ClientTls, RefusedCertificate } from "../tls.ts";
+import { type ClientTls, RejectedCertificateError } from "../tls.ts";
 import { slicerOf } from "../slicer.ts";
 import { checkAllowed } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import { networkError, timedOut } from "./network-errors.ts";
-import { type Prepared, TlsContextSource } from "./tls-files.ts";
+import { type LoadedTls, TlsContextSource } from "./tls-files.ts";
 import { alertText } from "./tls-errors.ts";
-import { presentedCertificates, readWithoutTrust, type Trust } from "./trust.ts";
+import { presentedCertificates, parseUnverified, type Trust } from "./trust.ts";
 
 const clock = new NodeClock();
 
@@ -38,7 +38,7 @@ export async function dialTls(target: Target, tls: ClientTls, timeoutMs: number)
 }
 
 /** Only the first dial with these files waits for a stalled volume. The socket is closed on failure. */
-function filesFor(socket: Socket, tls: ClientTls, timeoutMs: number): Promise<Prepared> {
+function filesFor(socket: Socket, tls: ClientTls, timeoutMs: number): Promise<LoadedTls> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => {
       clearTimeout(timer);
@@ -60,7 +60,7 @@ function filesFor(socket: Socket, tls: ClientTls, timeoutMs: number): Promise<Pr
 function handshake(
   target: Target,
   tls: ClientTls,
-  { context, trust, pair }: Prepared,
+  { context, trust, pair }: LoadedTls,
   remainingMs: number,
   timeoutMs: number,
 ): Promise<SecureSocket> {
@@ -91,7 +91,7 @@ function handshake(
       try {
         certificate = await verifyServer(socket, tls, trust);
       } catch (error) {
-        if (error instanceof RefusedCertificate) tls.refused?.(tls.serverName, error);
+        if (error instanceof RejectedCertificateError) tls.rejected?.(tls.serverName, error);
         fail(handshakeError((error as Error).message, error));
         return;
       }
@@ -114,7 +114,7 @@ async function verifyServer(socket: TLSSocket, tls: ClientTls, trust: Trust): Pr
   const presented = presentedCertificates(socket);
   if (presented.length === 0) throw new Error("tls: server presented no certificate");
   const role = { name: "server", host: tls.serverName } as const;
-  const steps = tls.verifiesServer ? trust.judge(presented, role, clock.now()) : readWithoutTrust(presented, role);
+  const steps = tls.verifiesServer ? trust.verify(presented, role, clock.now()) : parseUnverified(presented, role);
   const [certificate] = await slicerOf(clock).run("certificate verification", steps);
   // As in Go, a name in an unverified certificate never counts as allowed.
   checkAllowed(tls.verifiesServer ? certificate : undefined, tls);
@@ -128,14 +128,14 @@ async function verifyServer(socket: TLSSocket, tls: ClientTls, trust: Trust): Pr
 function diagnoseEarlyClose(trust: Trust, chain: readonly Uint8Array[]): NetworkError {
   if (chain.length === 0) return new NetworkError("EOF", "EOF: the server closed the connection without sending data");
   try {
-    const [{ subject }] = runAtOnce(trust.judge(chain, { name: "client" }, clock.now()));
+    const [{ subject }] = runToCompletion(trust.verify(chain, { name: "client" }, clock.now()));
     return new NetworkError(
       "EOF",
       `EOF: the server closed the connection; its log shows whether it rejected the client certificate (${subject.text})`,
     );
   } catch (cause) {
-    if (!(cause instanceof RefusedCertificate)) throw cause;
-    const refusal = cause.cause instanceof CertificateError ? cause.cause.refusal : "other";
+    if (!(cause instanceof RejectedCertificateError)) throw cause;
+    const refusal = cause.cause instanceof CertificateError ? cause.cause.reason : "other";
     const { subject = "" } = cause.fields;
     const reason = cause.message.replace(/^tls: failed to verify certificate: /, "");
     return new NetworkError(

@@ -17,7 +17,7 @@ import {
   parseAuthorities,
   parseKeyPair,
   readSystemRoots,
-  unusable,
+  tlsFileError,
 } from "./certificate-files.ts";
 import { certificateLane } from "./file-lane.ts";
 import { type FileStats, ReloadedFiles } from "./reloaded-files.ts";
@@ -45,7 +45,7 @@ const dialSources = new WeakMap<Logger, Map<string, TlsContextSource>>();
 const dialSourcesMax = 64;
 
 /** The result of loading the TLS files. */
-export interface Prepared {
+export interface LoadedTls {
   readonly context: SecureContext;
   readonly trust: Trust;
   /** The local certificate and key, if any. */
@@ -55,7 +55,7 @@ export interface Prepared {
 /** Loads and reloads the local certificate, key and trusted roots. */
 export class TlsContextSource {
   readonly #material: TlsMaterial;
-  readonly #files: ReloadedFiles<Prepared>;
+  readonly #files: ReloadedFiles<LoadedTls>;
   #systemRoots: readonly Certificate[] = [];
   #loadingRoots: Promise<void> | undefined;
   #lastWarning = "";
@@ -79,7 +79,7 @@ export class TlsContextSource {
   }
 
   /** @throws {NetworkError} `ETLS` if the files have never been usable, by rejection. */
-  static async forDial(tls: ClientTls): Promise<Prepared> {
+  static async forDial(tls: ClientTls): Promise<LoadedTls> {
     const [sources, key] = [sourcesOf(tls.log), settingsKey(tls)];
     const source = sources.get(key) ?? new TlsContextSource(tls);
     sources.set(key, source);
@@ -94,7 +94,7 @@ export class TlsContextSource {
   }
 
   /** Returns the same object until the files change. Rejects only if the files have never been usable. */
-  async current(): Promise<Prepared> {
+  async current(): Promise<LoadedTls> {
     const prepared = await this.#files.current();
     const { error } = this.#files;
     if (error !== undefined && this.#lastWarning !== error.message) {
@@ -162,11 +162,11 @@ async function readRevoked(path: string): Promise<ReadonlySet<string>> {
   try {
     return revokedSerials(bytes);
   } catch (cause) {
-    throw unusable(`${path}: ${(cause as Error).message}`, cause);
+    throw tlsFileError(`${path}: ${(cause as Error).message}`, cause);
   }
 }
 
-async function prepare(material: TlsMaterial, systemRoots: () => readonly Certificate[]): Promise<Prepared> {
+async function prepare(material: TlsMaterial, systemRoots: () => readonly Certificate[]): Promise<LoadedTls> {
   const { certFile, keyFile, caFile, minVersion, maxVersion, ciphers } = material;
   let pair: KeyPair | undefined;
   if (certFile !== undefined) {
@@ -206,5 +206,5 @@ function secureContext(options: SecureContextOptions & { readonly ciphers: strin
       if (!/key too small|md too weak/.test(failure.message)) break;
     }
   }
-  throw unusable(failure.message, failure);
+  throw tlsFileError(failure.message, failure);
 }

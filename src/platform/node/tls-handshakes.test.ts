@@ -13,7 +13,7 @@ import {
   isAuthority,
   keyUsage,
   makeCertificate,
-  type MadeCertificate,
+  type GeneratedCertificate,
 } from "../../../test/support/made-certificates.ts";
 import type { Logger } from "../logger.ts";
 import type { Connection, Listener } from "../network.ts";
@@ -46,11 +46,11 @@ function write(text: string): string {
   return path;
 }
 
-function leaf(spec: CertificateSpec = {}): MadeCertificate {
+function leaf(spec: CertificateSpec = {}): GeneratedCertificate {
   return makeCertificate({ issuer: root, keyNumber: 9, extensions: [names], ...spec });
 }
 
-function pairOf({ pem, key }: MadeCertificate): { certFile: string; keyFile: string } {
+function pairOf({ pem, key }: GeneratedCertificate): { certFile: string; keyFile: string } {
   return { certFile: write(pem), keyFile: write(key.export({ type: "pkcs8", format: "pem" }) as string) };
 }
 
@@ -79,7 +79,7 @@ async function listen(changes: Partial<ServerTls> = {}): Promise<number> {
 /** Sends "ping". Returns the response, or the error message. */
 async function ping(
   port: number,
-  local: MadeCertificate | undefined,
+  local: GeneratedCertificate | undefined,
   changes: Partial<ClientTls> = {},
 ): Promise<string> {
   const tls: ClientTls = {

@@ -2,15 +2,15 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { certificateMatrix } from "../../../test/support/certificate-matrix.ts";
-import { judgeCase, verdictLines, verdictsFile } from "../../../test/support/certificate-verdicts.ts";
+import { verifyCase, verdictLines, verdictsFile } from "../../../test/support/certificate-verdicts.ts";
 import { alternativeNames, isAuthority, makeCertificate } from "../../../test/support/made-certificates.ts";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { parseCertificate } from "../../x509/certificate.ts";
 import { Trust } from "./trust.ts";
 
 test("the certificate matrix is accepted and rejected as in Go, with the same reasons", async () => {
   const cases = certificateMatrix();
-  const verdicts = await Promise.all(cases.map(judgeCase));
+  const verdicts = await Promise.all(cases.map(verifyCase));
   expect(verdictLines(cases, verdicts)).toBe(readFileSync(verdictsFile, "utf8"));
 });
 
@@ -19,7 +19,8 @@ test("a cached result expires with the earliest certificate of the chain, and ap
   const root = makeCertificate({ name: "root", toDay: 1, extensions: [isAuthority()] });
   const { der } = makeCertificate({ issuer: root, toDay: 30, extensions: [alternativeNames("DNS:a.example")] });
   const trust = new Trust(() => [parseCertificate(root.der)]);
-  const verifyAt = (host: string, nowMs: number) => runAtOnce(trust.judge([der], { name: "server", host }, nowMs));
+  const verifyAt = (host: string, nowMs: number) =>
+    runToCompletion(trust.verify([der], { name: "server", host }, nowMs));
   const nowMs = Date.now();
   const first = verifyAt("a.example", nowMs);
   expect(verifyAt("a.example", nowMs + hourMs)).toBe(first);
@@ -36,7 +37,7 @@ test("an expensive chain is verified in many short steps", () => {
   );
   const untrustedIssuer = makeCertificate({ name: "many", extensions: [isAuthority()] });
   const presented = [makeCertificate({ issuer: untrustedIssuer }), ...issuers].map(({ der }) => der);
-  const steps = new Trust(() => [parseCertificate(root.der)]).judge(presented, { name: "client" }, Date.now());
+  const steps = new Trust(() => [parseCertificate(root.der)]).verify(presented, { name: "client" }, Date.now());
   let count = 0;
   expect(() => {
     while (steps.next().done !== true) count++;

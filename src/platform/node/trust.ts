@@ -14,7 +14,7 @@ import { CertificateError } from "../../x509/certificate-error.ts";
 import { CertificatePool } from "../../x509/pool.ts";
 import { keyWeakness, type SignedBytes } from "../../x509/signature.ts";
 import { usage, verify } from "../../x509/verify.ts";
-import { RefusedCertificate } from "../tls.ts";
+import { RejectedCertificateError } from "../tls.ts";
 
 /** The maximum number of cached successful verifications. Each holds its certificates, a few KiB. */
 const cacheSizeMax = 256;
@@ -55,7 +55,7 @@ export class Trust {
    * @returns the parsed chain.
    * @throws {RejectedCertificateError} with Go's message.
    */
-  *judge(presented: readonly Uint8Array[], role: Role, nowMs: number): Steps<readonly Certificate[]> {
+  *verify(presented: readonly Uint8Array[], role: Role, nowMs: number): Steps<readonly Certificate[]> {
     const key = keyOf(presented, role);
     const cached = this.#cache.get(key);
     if (cached !== undefined && cached.notBeforeMs <= nowMs && nowMs <= cached.notAfterMs) return cached.certificates;
@@ -110,7 +110,7 @@ export function presentedCertificates(socket: TLSSocket): Uint8Array[] {
 }
 
 /** Parses an unverified server's chain and checks only its key, as Go does. @throws {RejectedCertificateError} */
-export function* readWithoutTrust(presented: readonly Uint8Array[], role: Role): Steps<readonly Certificate[]> {
+export function* parseUnverified(presented: readonly Uint8Array[], role: Role): Steps<readonly Certificate[]> {
   const certificates = yield* parseAll(presented, role);
   checkKey(certificates[0], role);
   return certificates;
@@ -122,7 +122,7 @@ function* parseAll(presented: readonly Uint8Array[], role: Role): Steps<Certific
   for (const certificate of certificates) {
     if (certificate.publicKey?.kind !== "RSA" || certificate.publicKey.bits <= rsaBitsMax) continue;
     const reason = `sent certificate containing RSA key larger than ${rsaBitsMax} bits`;
-    throw new RefusedCertificate(`tls: ${role.name} ${reason}`, certificate);
+    throw new RejectedCertificateError(`tls: ${role.name} ${reason}`, certificate);
   }
   return certificates;
 }
@@ -140,11 +140,14 @@ function* parseInSteps(presented: readonly Uint8Array[]): Steps<Certificate[]> {
 function checkKey(certificate: Certificate, { name }: Role): void {
   const { publicKey } = certificate;
   if (publicKey === undefined || publicKey.kind === "DSA" || publicKey.kind === "X25519") {
-    throw new RefusedCertificate(`tls: ${name}'s certificate contains an unsupported type of public key`, certificate);
+    throw new RejectedCertificateError(
+      `tls: ${name}'s certificate contains an unsupported type of public key`,
+      certificate,
+    );
   }
   const weakness = keyWeakness(publicKey);
   if (weakness !== undefined) {
-    throw new RefusedCertificate(`tls: invalid signature by the ${name} certificate: ${weakness}`, certificate);
+    throw new RejectedCertificateError(`tls: invalid signature by the ${name} certificate: ${weakness}`, certificate);
   }
 }
 
@@ -153,7 +156,7 @@ function* rejectOnError<T>(prefix: string, certificate: Certificate | undefined,
     return yield* steps;
   } catch (error) {
     if (!(error instanceof CertificateError)) throw error;
-    throw new RefusedCertificate(`${prefix}${error.message}`, certificate, error);
+    throw new RejectedCertificateError(`${prefix}${error.message}`, certificate, error);
   }
 }
 

@@ -14,11 +14,11 @@ export class VirtualClock implements ProcessClock {
   /** Added to the wall clock. Change it to make the clock jump. */
   wallOffsetMs = 0;
   /** Simulated duration of each event loop iteration. 0 means an infinitely fast process. */
-  turnCostMs = 0;
+  iterationCostMs = 0;
   /**
    * Simulated cost of reading the monotonic clock, so that sliced work, which polls the clock, reaches its deadline.
    */
-  lookCostMs = 0;
+  clockReadCostMs = 0;
   /** Receives uncaught errors, which would crash a real process. If unset, the scheduler throws them. */
   onError: ((error: unknown) => void) | undefined;
   readonly #epochMs: number;
@@ -70,10 +70,10 @@ export class VirtualClock implements ProcessClock {
 
   monotonic(): number {
     const { nowMs } = this.scheduler;
-    if (this.lookCostMs === 0 && this.#lastReadMs !== nowMs) return this.#monotonicWithoutReadCost();
+    if (this.clockReadCostMs === 0 && this.#lastReadMs !== nowMs) return this.#monotonicWithoutReadCost();
     if (this.#lastReadMs !== nowMs) this.#readCostMs = 0;
     this.#lastReadMs = nowMs;
-    this.#readCostMs += this.lookCostMs;
+    this.#readCostMs += this.clockReadCostMs;
     // The process is busy until then, so that its clock never goes backward.
     this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs + this.#readCostMs / this.#rate);
     return this.#monotonicWithoutReadCost() + this.#readCostMs;
@@ -105,15 +105,15 @@ export class VirtualClock implements ProcessClock {
     };
   }
 
-  nextTurn(callback: () => void): void {
+  nextIteration(callback: () => void): void {
     this.scheduler.after(0, () => this.run(callback));
   }
 
-  worldMs(): number {
+  globalMs(): number {
     return this.scheduler.nowMs;
   }
 
-  afterInWorld(delayMs: number, callback: () => void): void {
+  setGlobalTimer(delayMs: number, callback: () => void): void {
     this.scheduler.after(delayMs, callback);
   }
 
@@ -145,7 +145,7 @@ export class VirtualClock implements ProcessClock {
   }
 
   #runIteration(callback: () => void): void {
-    this.#busyUntilMs = Math.max(this.#busyUntilMs, this.scheduler.nowMs + this.turnCostMs);
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, this.scheduler.nowMs + this.iterationCostMs);
     try {
       callback();
     } catch (error) {

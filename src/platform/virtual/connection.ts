@@ -50,7 +50,7 @@ export class VirtualConnection implements Connection {
   setHandlers(handlers: ConnectionHandlers): void {
     const isFirst = this.#handlers === undefined;
     this.#handlers = handlers;
-    if (isFirst) this.#clock.nextTurn(() => this.#drainInbox());
+    if (isFirst) this.#clock.nextIteration(() => this.#drainInbox());
   }
 
   write(bytes: Uint8Array): boolean {
@@ -80,7 +80,7 @@ export class VirtualConnection implements Connection {
   resume(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    this.#clock.nextTurn(() => this.#drainInbox());
+    this.#clock.nextIteration(() => this.#drainInbox());
   }
 
   end(): void {
@@ -92,14 +92,14 @@ export class VirtualConnection implements Connection {
       peer.#handlers?.end();
       peer.#closeWhenBothEnded();
     });
-    this.#clock.nextTurn(() => this.#closeWhenBothEnded());
+    this.#clock.nextIteration(() => this.#closeWhenBothEnded());
   }
 
   destroy(): void {
     if (this.#isClosed) return;
     this.#sendReset();
     this.#isEnded = true;
-    this.#clock.nextTurn(() => this.#close(undefined));
+    this.#clock.nextIteration(() => this.#close(undefined));
   }
 
   detach(): ConnectionStream {
@@ -107,7 +107,7 @@ export class VirtualConnection implements Connection {
   }
 
   /** Closes this end with ECONNRESET. */
-  lose(): void {
+  reset(): void {
     this.#clock.run(() => this.#close(new NetworkError("ECONNRESET", "connection reset by peer")));
   }
 
@@ -123,10 +123,10 @@ export class VirtualConnection implements Connection {
 
   /** Simulates TCP keep-alive detecting that the remote host lost power. */
   #startKeepAlive(remoteHost: string): void {
-    this.#clock.afterInWorld(KEEP_ALIVE_MS, () => {
+    this.#clock.setGlobalTimer(KEEP_ALIVE_MS, () => {
       if (this.#isClosed) return;
-      if (!this.#internet.isDown(remoteHost)) return this.lose();
-      this.#clock.afterInWorld(KEEP_ALIVE_PROBES_MS, () => {
+      if (!this.#internet.isDown(remoteHost)) return this.reset();
+      this.#clock.setGlobalTimer(KEEP_ALIVE_PROBES_MS, () => {
         this.#clock.run(() => this.#close(new NetworkError("ETIMEDOUT", "connection timed out")));
       });
     });
@@ -144,7 +144,7 @@ export class VirtualConnection implements Connection {
     this.waitingBytes -= count;
     if (this.waitingBytes > 0 || !this.#isFull) return;
     this.#isFull = false;
-    this.#clock.nextTurn(() => {
+    this.#clock.nextIteration(() => {
       if (!this.#isClosed) this.#handlers?.drained();
     });
   }
@@ -153,7 +153,9 @@ export class VirtualConnection implements Connection {
   #transmit(action: (peer: VirtualConnection) => void): void {
     const { peer } = this;
     if (peer === undefined) return;
-    this.#afterLinkDelay(peer, () => this.#internet.pass(this.host, peer.host, () => peer.#arrive(() => action(peer))));
+    this.#afterLinkDelay(peer, () =>
+      this.#internet.deliver(this.host, peer.host, () => peer.#arrive(() => action(peer))),
+    );
   }
 
   #arrive(action: () => void): void {
@@ -179,10 +181,10 @@ export class VirtualConnection implements Connection {
   }
 
   #afterLinkDelay(peer: VirtualConnection, arrive: () => void): void {
-    const nowMs = this.#clock.worldMs();
-    const arrivalMs = Math.max(this.#lastArrivalMs, nowMs + this.#internet.travelMs(this.host, peer.host));
+    const nowMs = this.#clock.globalMs();
+    const arrivalMs = Math.max(this.#lastArrivalMs, nowMs + this.#internet.sampleDelayMs(this.host, peer.host));
     this.#lastArrivalMs = arrivalMs;
-    this.#clock.afterInWorld(arrivalMs - nowMs, arrive);
+    this.#clock.setGlobalTimer(arrivalMs - nowMs, arrive);
   }
 
   #drainInbox(): void {

@@ -47,7 +47,7 @@ export class Contents {
   }
 
   /** Views of the allocated pages, with their positions. The gaps between them are zeros. */
-  written(): [position: number, page: Uint8Array][] {
+  allocatedPages(): [position: number, page: Uint8Array][] {
     return [...this.#pages].map(([index, page]) => [index * PAGE_SIZE, page]);
   }
 

@@ -38,11 +38,11 @@ export class VirtualDisk implements Disk {
   constructor(drive: VirtualDrive, clock: Clock) {
     this.drive = drive;
     this.clock = clock;
-    this.#generation = drive.life;
+    this.#generation = drive.generation;
   }
 
   get isDead(): boolean {
-    return this.drive.life !== this.#generation;
+    return this.drive.generation !== this.#generation;
   }
 
   open(path: string, mode: OpenMode, permissions = 0o600): DiskFile {
@@ -140,7 +140,7 @@ export class VirtualDisk implements Disk {
     if (source.kind !== "file") throw failure("EISDIR", from);
     const target = this.open(to, "createNew");
     target.truncate(source.current.size);
-    for (const [position, page] of source.current.written()) {
+    for (const [position, page] of source.current.allocatedPages()) {
       await target.write(page.subarray(0, source.current.size - position), position);
     }
     target.close();
@@ -223,7 +223,7 @@ export class VirtualDisk implements Disk {
         }
       };
       // On a real clock, a timer with no delay waits for a millisecond.
-      if (delayMs === 0) this.clock.nextTurn(act);
+      if (delayMs === 0) this.clock.nextIteration(act);
       else this.clock.setTimer(act, delayMs);
     });
   }
@@ -356,7 +356,7 @@ class VirtualFile implements DiskFile {
     });
   }
 
-  linkAt(path: string): Promise<LinkStatus> {
+  linkStatus(path: string): Promise<LinkStatus> {
     return attempt(() => {
       const file = this.#file();
       const named = file.links === 1 ? "only" : "shared";

@@ -165,7 +165,7 @@ export class VirtualDrive {
   /** The number of operations started so far. */
   operationCount = 0;
   /** Incremented by each crash or kill. A `VirtualDisk` from an earlier generation is dead. */
-  life = 0;
+  generation = 0;
   /** Called before each operation. Throw a {@link DiskError} to make the operation fail. */
   fault: ((operation: Operation, path: string) => void) | undefined;
   readonly root = new DirectoryInode(0o755);
@@ -186,7 +186,7 @@ export class VirtualDrive {
 
   /** Simulates a power failure now. Existing `VirtualDisk`s become unusable; create a new one to see what survived. */
   crash(): void {
-    this.life += 1;
+    this.generation += 1;
     this.#crashAt = Infinity;
     this.root.crash(this.#random);
     const onCrash = this.#onCrash;
@@ -199,7 +199,7 @@ export class VirtualDrive {
    * survive.
    */
   killProcess(): void {
-    this.life += 1;
+    this.generation += 1;
     this.#crashAt = Infinity;
     this.#onCrash = undefined;
     unlock(this.root);

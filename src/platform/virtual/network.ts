@@ -31,9 +31,9 @@ export interface ProcessClock extends Clock {
   /** Runs a callback in the process's event loop, unless the process is dead. */
   run(callback: () => void): void;
   /** Global time, which advances even while the process is paused or dead. */
-  worldMs(): number;
+  globalMs(): number;
   /** Calls back after a delay in global time, even if the process is paused or dead. */
-  afterInWorld(delayMs: number, callback: () => void): void;
+  setGlobalTimer(delayMs: number, callback: () => void): void;
 }
 
 /** One direction between two hosts; may be changed at any time. */
@@ -112,7 +112,7 @@ export class VirtualInternet {
   /** Resets all connections of a host at both ends. */
   reset(host: string): void {
     for (const connection of this.#connections) {
-      if (connection.host === host || connection.peer?.host === host) connection.lose();
+      if (connection.host === host || connection.peer?.host === host) connection.reset();
     }
   }
 
@@ -133,7 +133,7 @@ export class VirtualInternet {
   }
 
   /** Delivers immediately, or once the link is healed and the host is up. */
-  pass(from: string, to: string, deliver: () => void): void {
+  deliver(from: string, to: string, deliver: () => void): void {
     if (this.#links.get(`${from} ${to}`)?.isCut === true || this.#down.has(to)) this.#held.push({ from, to, deliver });
     else deliver();
   }
@@ -144,7 +144,7 @@ export class VirtualInternet {
   }
 
   /** Samples the delay of the next chunk, including retransmissions. */
-  travelMs(from: string, to: string): number {
+  sampleDelayMs(from: string, to: string): number {
     const link = this.#links.get(`${from} ${to}`);
     if (link === undefined) return this.delayMs;
     let delayMs = (link.delayMs ?? this.delayMs) + (link.jitterMs > 0 ? this.#random.float() * link.jitterMs : 0);
@@ -164,7 +164,7 @@ export class VirtualInternet {
   #release(): void {
     const held = this.#held;
     this.#held = [];
-    for (const { from, to, deliver } of held) this.pass(from, to, deliver);
+    for (const { from, to, deliver } of held) this.deliver(from, to, deliver);
   }
 }
 
@@ -216,8 +216,8 @@ class HostNetwork implements Network {
         timeoutMs === undefined || timeoutMs === 0 ? CONNECT_TIMEOUT_MS : timeoutMs,
       );
       const respond = (act: () => void): void => {
-        const arrive = (): void => internet.pass(host, from, () => settle(act));
-        this.#clock.afterInWorld(internet.travelMs(host, from), arrive);
+        const arrive = (): void => internet.deliver(host, from, () => settle(act));
+        this.#clock.setGlobalTimer(internet.sampleDelayMs(host, from), arrive);
       };
       const arrive = (): void => {
         if (isSettled) return;
@@ -238,8 +238,8 @@ class HostNetwork implements Network {
         listener.clock.run(() => listener.onConnection(server));
         respond(() => resolve(client));
       };
-      const travelMs = internet.travelMs(from, host);
-      this.#clock.afterInWorld(travelMs, () => internet.pass(from, host, arrive));
+      const travelMs = internet.sampleDelayMs(from, host);
+      this.#clock.setGlobalTimer(travelMs, () => internet.deliver(from, host, arrive));
     });
   }
 

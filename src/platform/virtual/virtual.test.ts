@@ -322,18 +322,19 @@ test("a paused process runs its callbacks in order after resuming, and a slow pr
   await scheduler.runFor(50);
   expect(seen).toEqual(["tick", "timer"]);
   ticker.cancel();
-  clock.turnCostMs = 10;
+  clock.iterationCostMs = 10;
   const times: number[] = [];
   const startMs = clock.monotonic();
-  for (let iteration = 0; iteration < 3; iteration++) clock.nextTurn(() => times.push(clock.monotonic() - startMs));
+  for (let iteration = 0; iteration < 3; iteration++)
+    clock.nextIteration(() => times.push(clock.monotonic() - startMs));
   await scheduler.runFor(100);
   expect(times).toEqual([0, 10, 20]);
-  clock.turnCostMs = 0;
-  clock.lookCostMs = 1;
+  clock.iterationCostMs = 0;
+  clock.clockReadCostMs = 1;
   const before = clock.monotonic();
   expect(clock.monotonic() - before).toBe(1);
   let laterMs = 0;
-  clock.nextTurn(() => (laterMs = clock.monotonic()));
+  clock.nextIteration(() => (laterMs = clock.monotonic()));
   await scheduler.runFor(10);
   expect(laterMs - before).toBe(2);
 });

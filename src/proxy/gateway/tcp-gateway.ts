@@ -57,8 +57,8 @@ export class TcpGateway {
 
   /** Resolves when the gateway is listening. @throws {NetworkError} by rejection, if the port cannot be bound. */
   async start(): Promise<void> {
-    const { platform, listen, places } = this.#options;
-    this.#listener = await platform.network.listen(listen, (connection) => void this.#serve(connection), { places });
+    const { platform, listen, places: limiter } = this.#options;
+    this.#listener = await platform.network.listen(listen, (connection) => void this.#serve(connection), { limiter });
     const endpoints = this.#remotes.all.map(({ text }) => text);
     platform.log.info("ready to proxy client requests", { endpoints });
     this.#ticker = platform.clock.setTicker(() => {

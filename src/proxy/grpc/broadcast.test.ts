@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { emptyBytes } from "../../base/bytes.ts";
 import { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { Broadcast, type Receiver } from "./broadcast.ts";
-import { nobody } from "./upstream.ts";
+import { anonymousCaller } from "./upstream.ts";
 import type { WatchUpstream } from "./watch-upstream.ts";
 
 const range = { key: Buffer.from("k"), rangeEnd: emptyBytes };
@@ -11,7 +11,16 @@ function receiverAt(nextRevision: bigint): Receiver & { heads: WatchResponse[] }
   const heads: WatchResponse[] = [];
   const options = { wantsProgress: false, wantsPrevious: false, dropsPuts: false, dropsDeletes: false };
   const deliver = (head: WatchResponse): void => void heads.push(head);
-  return { ...options, range, caller: nobody, isGone: false, nextRevision, heads, deliver, failed: () => undefined };
+  return {
+    ...options,
+    range,
+    caller: anonymousCaller,
+    isClosed: false,
+    nextRevision,
+    heads,
+    deliver,
+    failed: () => undefined,
+  };
 }
 
 /** A broadcast whose upstream watch was created at revision 100. */
@@ -24,7 +33,7 @@ function broadcastFrom(startRevision: bigint): { broadcast: Broadcast; first: Re
       advanced: () => undefined,
       ended: (_, left) => void orphans.push(...left),
       coalesced: () => undefined,
-      inward: (event) => event,
+      toClientEvent: (event) => event,
     },
     { range, group: "", first },
   );
@@ -39,10 +48,10 @@ function respond(broadcast: Broadcast, fields: object): void {
 test("a broadcast that replays history accepts no receiver at a later revision until it has caught up", () => {
   const { broadcast: live } = broadcastFrom(0n);
   const { broadcast: replay } = broadcastFrom(2n);
-  const accepts = (): boolean[] => [replay.mayTakeOver(live), replay.fits(receiverAt(101n))];
+  const accepts = (): boolean[] => [replay.mayTakeOver(live), replay.canAccept(receiverAt(101n))];
   respond(replay, { events: [{ kv: { modRevision: 50n } }] });
   expect(accepts()).toEqual([false, false]);
-  expect(replay.fits(receiverAt(51n))).toBe(true);
+  expect(replay.canAccept(receiverAt(51n))).toBe(true);
   expect(live.mayTakeOver(replay)).toBe(false);
   respond(replay, { events: [{ kv: { modRevision: 100n } }] });
   expect(accepts()).toEqual([true, true]);

@@ -18,7 +18,7 @@ export interface Receiver {
   readonly range: KeyRange;
   readonly caller: Caller;
   /** The client has cancelled the watch or disconnected. */
-  readonly isGone: boolean;
+  readonly isClosed: boolean;
   /** Lowest revision of the next event to deliver; 0 until the current revision is known. */
   nextRevision: bigint;
   readonly wantsProgress: boolean;
@@ -45,7 +45,7 @@ export interface BroadcastListener {
   /** One upstream response served `count` additional receivers. */
   coalesced(count: number): void;
   /** Converts a member's event to the client's view, without the namespace prefix. */
-  inward(event: Event): Event;
+  toClientEvent(event: Event): Event;
 }
 
 export class Broadcast implements MemberWatch {
@@ -91,7 +91,7 @@ export class Broadcast implements MemberWatch {
    * Whether a receiver can join without missing events. A receiver without a start revision can join only before the
    * current revision is known.
    */
-  fits({ nextRevision }: Receiver): boolean {
+  canAccept({ nextRevision }: Receiver): boolean {
     if (nextRevision === 0n || this.nextRevision === 0n) return nextRevision === this.nextRevision;
     return this.#isCurrent ? this.nextRevision <= nextRevision : this.nextRevision === nextRevision;
   }
@@ -162,7 +162,7 @@ export class Broadcast implements MemberWatch {
   }
 
   #broadcast(response: WatchResponse, current: bigint): void {
-    const clientEvents = response.events.map((event) => this.#listener.inward(event));
+    const clientEvents = response.events.map((event) => this.#listener.toClientEvent(event));
     const last = response.events.at(-1)?.kv?.modRevision;
     const head: WatchResponse = { ...response, events: [] };
     const isProgress = !response.created && !response.canceled && clientEvents.length === 0;

@@ -18,14 +18,14 @@ export interface Rewrite {
 }
 
 export function forwardUnary(upstream: Upstream, path: string, rewrite?: Rewrite): UnaryHandler {
-  return answering(async (request, caller) => {
+  return asyncUnaryHandler(async (request, caller) => {
     const response = await upstream.unary(path, rewrite === undefined ? request : rewrite.request(request), caller);
     return rewrite === undefined ? response : rewrite.response(response);
   });
 }
 
 /** Adapts an async function to a unary handler. @param handle - receives owned bytes. */
-export function answering(handle: (request: Uint8Array, caller: Caller) => Promise<Uint8Array>): UnaryHandler {
+export function asyncUnaryHandler(handle: (request: Uint8Array, caller: Caller) => Promise<Uint8Array>): UnaryHandler {
   return (call, request) => {
     const cancellation = new AbortController();
     call.onCancel(() => cancellation.abort());

@@ -16,7 +16,7 @@ import { Code, reasons } from "../../wire/errors.ts";
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { failCall, grpcErrorOf } from "./forward.ts";
 import { messageBytes, readMessage } from "./messages.ts";
-import { callerKey, callerOf, nobody, type Caller, type Upstream } from "./upstream.ts";
+import { callerKey, callerOf, anonymousCaller, type Caller, type Upstream } from "./upstream.ts";
 
 const { path } = methods.leaseKeepAlive;
 /** Delay before a lost stream is reopened. */
@@ -69,7 +69,7 @@ class KeepAliveStream {
 
   constructor(upstream: Upstream, clock: Clock, { credentials, requiresLeader }: Caller) {
     this.#clock = clock;
-    const caller: Caller = { ...nobody, credentials, requiresLeader };
+    const caller: Caller = { ...anonymousCaller, credentials, requiresLeader };
     this.#stream = new ReopenedStream({
       clock,
       open: async () => messageStream(methods.leaseKeepAlive, await upstream.stream(path, caller)),

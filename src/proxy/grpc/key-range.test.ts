@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
-import { isOpen, isPossible, overlap, type KeyRange } from "./key-range.ts";
+import { isOpenEnded, isNonEmptyRange, overlap, type KeyRange } from "./key-range.ts";
 
 /** All keys of up to three letters. */
 const letters = ["a", "b", "c"];
@@ -15,12 +15,12 @@ const range = fc.record({ key, rangeEnd: fc.oneof(key, fc.constant(Buffer.of(0))
 
 function contains({ key: start, rangeEnd }: KeyRange, candidate: Uint8Array): boolean {
   if (rangeEnd.length === 0) return compareBytes(candidate, start) === 0;
-  return compareBytes(candidate, start) >= 0 && (isOpen(rangeEnd) || compareBytes(candidate, rangeEnd) < 0);
+  return compareBytes(candidate, start) >= 0 && (isOpenEnded(rangeEnd) || compareBytes(candidate, rangeEnd) < 0);
 }
 
 test("two ranges overlap when a key is in both", () => {
   fc.assert(
-    fc.property(range.filter(isPossible), range.filter(isPossible), (one, other) => {
+    fc.property(range.filter(isNonEmptyRange), range.filter(isNonEmptyRange), (one, other) => {
       expect(overlap(one, other)).toBe(
         keys.some((candidate) => contains(one, candidate) && contains(other, candidate)),
       );
@@ -31,7 +31,7 @@ test("two ranges overlap when a key is in both", () => {
 test("a range is non-empty exactly if it contains a key", () => {
   fc.assert(
     fc.property(range, (one) => {
-      expect(isPossible(one)).toBe(keys.some((candidate) => contains(one, candidate)));
+      expect(isNonEmptyRange(one)).toBe(keys.some((candidate) => contains(one, candidate)));
     }),
   );
 });

@@ -11,13 +11,13 @@ export interface KeyRange {
 }
 
 /** Whether a range end means "no upper bound". */
-export function isOpen(end: Uint8Array): boolean {
+export function isOpenEnded(end: Uint8Array): boolean {
   return end.length === 1 && end[0] === 0;
 }
 
 /** False if the range cannot contain any key. */
-export function isPossible({ key, rangeEnd }: KeyRange): boolean {
-  return rangeEnd.length === 0 || isOpen(rangeEnd) || compareBytes(key, rangeEnd) < 0;
+export function isNonEmptyRange({ key, rangeEnd }: KeyRange): boolean {
+  return rangeEnd.length === 0 || isOpenEnded(rangeEnd) || compareBytes(key, rangeEnd) < 0;
 }
 
 /** Whether the ranges have a key in common. */
@@ -29,9 +29,9 @@ export function overlap(one: KeyRange, other: KeyRange): boolean {
 
 function isWithin(key: Uint8Array, { key: start, rangeEnd }: KeyRange): boolean {
   if (rangeEnd.length === 0) return equalBytes(key, start);
-  return compareBytes(key, start) >= 0 && (isOpen(rangeEnd) || compareBytes(key, rangeEnd) < 0);
+  return compareBytes(key, start) >= 0 && (isOpenEnded(rangeEnd) || compareBytes(key, rangeEnd) < 0);
 }
 
 function endsBefore(one: KeyRange, other: KeyRange): boolean {
-  return !isOpen(one.rangeEnd) && compareBytes(one.rangeEnd, other.key) <= 0;
+  return !isOpenEnded(one.rangeEnd) && compareBytes(one.rangeEnd, other.key) <= 0;
 }

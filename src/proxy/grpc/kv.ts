@@ -11,13 +11,13 @@ import { Code, EtcdError } from "../../wire/errors.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import { WireReader } from "../../wire/hot/wire-reader.ts";
 import { isWideTxn } from "../../wire/wide-request.ts";
-import { answering } from "./forward.ts";
+import { asyncUnaryHandler } from "./forward.ts";
 import type { KeyRange } from "./key-range.ts";
 import { prefixKeys, stripKeys } from "./kv-namespace.ts";
 import { messageBytes, readMessage } from "./messages.ts";
 import type { Namespace } from "./namespace.ts";
 import type { RangeCache } from "./range-cache.ts";
-import { callerKey, nobody, type Caller, type Upstream } from "./upstream.ts";
+import { callerKey, anonymousCaller, type Caller, type Upstream } from "./upstream.ts";
 
 /** Number of stale responses per member before the request fails. */
 const staleResponsesMax = 5;
@@ -54,18 +54,18 @@ export class KvProxy {
     const write = (path: string, touched: (request: Uint8Array) => readonly KeyRange[]): void =>
       server.unary(
         path,
-        answering(async (bytes, caller) => this.#write(path, bytes, caller, touched(bytes))),
+        asyncUnaryHandler(async (bytes, caller) => this.#write(path, bytes, caller, touched(bytes))),
       );
     server.unary(
       rangePath,
-      answering((bytes, caller) => this.#range(bytes, caller)),
+      asyncUnaryHandler((bytes, caller) => this.#range(bytes, caller)),
     );
     write("/etcdserverpb.KV/Put", (bytes) => [{ key: readMessage(rpc.PutRequest, bytes).key, rangeEnd: emptyEnd }]);
     write("/etcdserverpb.KV/DeleteRange", (bytes) => [readMessage(rpc.DeleteRangeRequest, bytes)]);
     write("/etcdserverpb.KV/Txn", invalidatedByTxn);
     server.unary(
       compactPath,
-      answering(async (bytes, caller) => {
+      asyncUnaryHandler(async (bytes, caller) => {
         const { revision } = readMessage(rpc.CompactionRequest, bytes);
         const response = await this.#upstream.unary(compactPath, bytes, caller);
         this.#options.cache.compacted(revision);
@@ -77,7 +77,10 @@ export class KvProxy {
   /** Checks that the members respond, with a linearizable read. Rejects with the read's error. */
   async probe(timeoutMs: number, now: number): Promise<void> {
     const request = rpc.RangeRequest.fromPartial({ key: Buffer.from("a"), keysOnly: true });
-    await this.#send(rangePath, messageBytes(rpc.RangeRequest, request), { ...nobody, deadline: now + timeoutMs });
+    await this.#send(rangePath, messageBytes(rpc.RangeRequest, request), {
+      ...anonymousCaller,
+      deadline: now + timeoutMs,
+    });
   }
 
   async #range(bytes: Uint8Array, caller: Caller): Promise<Uint8Array> {
@@ -93,10 +96,10 @@ export class KvProxy {
     const read = cache.begin(id, request, request.revision);
     try {
       const response = await this.#send(rangePath, bytes, caller);
-      cache.keep(read, response, revisionOf(response));
+      cache.store(read, response, revisionOf(response));
       return response;
     } catch (error) {
-      cache.forget(read);
+      cache.discard(read);
       throw error;
     }
   }

@@ -12,7 +12,7 @@ import type { Event, KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import * as election from "../../wire/gen/v3electionpb/v3election.ts";
 import * as lock from "../../wire/gen/v3lockpb/v3lock.ts";
 import type { Rewrite } from "./forward.ts";
-import { isOpen, type KeyRange } from "./key-range.ts";
+import { isOpenEnded, type KeyRange } from "./key-range.ts";
 
 export class Namespace {
   readonly #prefix: Uint8Array;
@@ -74,7 +74,7 @@ export class Namespace {
 
   #rangeEnd(end: Uint8Array): Uint8Array {
     if (end.length === 0) return end;
-    return isOpen(end) ? this.#end : this.key(end);
+    return isOpenEnded(end) ? this.#end : this.key(end);
   }
 
   #createRewrites(): Map<string, Rewrite> {

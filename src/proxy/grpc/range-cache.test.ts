@@ -17,7 +17,7 @@ class CacheFixture {
   }
 
   keep(id: string, range = point(id), { headerRevision = 1n, revision = 0n, size = 1 } = {}): void {
-    this.cache.keep(this.read(id, range, revision), new Uint8Array(size).fill(id.charCodeAt(0)), headerRevision);
+    this.cache.store(this.read(id, range, revision), new Uint8Array(size).fill(id.charCodeAt(0)), headerRevision);
   }
 
   has(id: string): boolean {
@@ -42,8 +42,8 @@ test("a read is not cached if its range was written while it was in flight", () 
   const fixture = new CacheFixture();
   const [touched, other] = [fixture.read("a"), fixture.read("b")];
   fixture.cache.invalidate(point("a"));
-  fixture.cache.keep(touched, key("stale"), 1n);
-  fixture.cache.keep(other, key("good"), 1n);
+  fixture.cache.store(touched, key("stale"), 1n);
+  fixture.cache.store(other, key("good"), 1n);
   expect([fixture.has("a"), fixture.has("b")]).toEqual([false, true]);
 });
 

@@ -90,13 +90,13 @@ export class RangeCache {
     return read;
   }
 
-  forget(read: PendingRead): void {
+  discard(read: PendingRead): void {
     this.#pending.delete(read);
   }
 
   /** @param response - the cache takes ownership; it must not be modified. */
-  keep(read: PendingRead, response: Uint8Array, headerRevision: bigint): void {
-    this.forget(read);
+  store(read: PendingRead, response: Uint8Array, headerRevision: bigint): void {
+    this.discard(read);
     if (read.isOutdated || response.length > entryBytesMax || this.isCompacted(read.revision)) return;
     const { id, key, rangeEnd, revision } = read;
     const previous = this.#entries.get(id);

@@ -37,7 +37,7 @@ export interface Caller {
 }
 
 /** The caller for the proxy's own requests. */
-export const nobody: Caller = { credentials: {}, requiresLeader: false };
+export const anonymousCaller: Caller = { credentials: {}, requiresLeader: false };
 
 /** Extracts the caller from a call's metadata and deadline. */
 export function callerOf(

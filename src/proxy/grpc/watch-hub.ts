@@ -40,7 +40,7 @@ export class WatchHub {
       coalesced: (count) => {
         this.coalescedEvents += count;
       },
-      inward: (event: Event) => (namespace === undefined ? event : namespace.event(event)),
+      toClientEvent: (event: Event) => (namespace === undefined ? event : namespace.event(event)),
     };
   }
 
@@ -78,7 +78,7 @@ export class WatchHub {
 
   #findBroadcast(watch: Receiver): Broadcast | undefined {
     for (const broadcast of this.#groups.get(groupOf(watch.range)) ?? []) {
-      if (broadcast.fits(watch)) return broadcast;
+      if (broadcast.canAccept(watch)) return broadcast;
     }
     return undefined;
   }
@@ -98,7 +98,7 @@ export class WatchHub {
       // The watch gets its own upstream watch, which the member rejects with the proper error.
       isPermitted = false;
     }
-    if (watch.isGone) return;
+    if (watch.isClosed) return;
     const broadcastToJoin = isPermitted ? this.#findBroadcast(watch) : undefined;
     if (broadcastToJoin === undefined) this.#start(watch);
     else this.#join(watch, broadcastToJoin);

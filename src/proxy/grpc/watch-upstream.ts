@@ -8,7 +8,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { ResponseHeader, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { grpcErrorOf } from "./forward.ts";
 import type { KeyRange } from "./key-range.ts";
-import { nobody, type Caller, type Upstream } from "./upstream.ts";
+import { anonymousCaller, type Caller, type Upstream } from "./upstream.ts";
 
 /** An upstream watch. */
 export interface MemberWatch {
@@ -29,7 +29,7 @@ export class WatchUpstream {
 
   constructor(upstream: Upstream, clock: Clock, { credentials, requiresLeader }: Caller) {
     // The stream outlives the call that opened it, so it has no deadline or signal.
-    const caller: Caller = { ...nobody, credentials, requiresLeader };
+    const caller: Caller = { ...anonymousCaller, credentials, requiresLeader };
     this.#stream = new WatchStream({
       clock,
       open: async () => messageStream(methods.watch, await upstream.stream(methods.watch.path, caller)),

@@ -18,7 +18,7 @@ import {
 } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { emptyResponse, type Receiver } from "./broadcast.ts";
 import { failCall } from "./forward.ts";
-import { isPossible, type KeyRange } from "./key-range.ts";
+import { isNonEmptyRange, type KeyRange } from "./key-range.ts";
 import { readMessage } from "./messages.ts";
 import { callerOf, type Caller } from "./upstream.ts";
 import type { WatchHub } from "./watch-hub.ts";
@@ -71,7 +71,7 @@ class WatchStream {
 
   close(): void {
     for (const watch of this.#watches.values()) {
-      watch.isGone = true;
+      watch.isClosed = true;
       this.#hub.remove(watch);
     }
     this.#watches.clear();
@@ -82,7 +82,7 @@ class WatchStream {
     const problem =
       request.startRevision < 0n
         ? cancelReasons.compacted
-        : !isPossible(range)
+        : !isNonEmptyRange(range)
           ? cancelReasons.emptyRange
           : this.#watches.has(request.watchId) && request.watchId !== 0n
             ? cancelReasons.duplicateWatchId
@@ -110,7 +110,7 @@ class WatchStream {
     const watch = this.#watches.get(id);
     if (watch === undefined) return;
     this.#watches.delete(id);
-    watch.isGone = true;
+    watch.isClosed = true;
     this.#hub.remove(watch);
     this.#send({ ...emptyResponse, header: watch.lastHeader, watchId: id, canceled: true });
   }
@@ -160,7 +160,7 @@ class ClientWatch implements Receiver {
   readonly dropsPuts: boolean;
   readonly dropsDeletes: boolean;
   nextRevision: bigint;
-  isGone = false;
+  isClosed = false;
   isCreated = false;
   lastHeader: ResponseHeader | undefined;
   readonly #output: WatchOutput;
@@ -178,7 +178,7 @@ class ClientWatch implements Receiver {
   }
 
   deliver(head: WatchResponse, events: Uint8Array): void {
-    if (this.isGone) return;
+    if (this.isClosed) return;
     // A move to another broadcast creates the watch again, but the client has already received `created`.
     if (head.created && this.isCreated && !head.canceled) return;
     const created = head.created && !this.isCreated;
@@ -186,13 +186,13 @@ class ClientWatch implements Receiver {
     if (head.header !== undefined) this.lastHeader = head.header;
     const isRejected = created && head.canceled;
     if (head.canceled) {
-      this.isGone = true;
+      this.isClosed = true;
       this.#output.ended(this);
     }
     this.#output.send({ ...head, created, watchId: isRejected ? invalidWatchId : this.id }, events);
   }
 
   failed(error: GrpcError): void {
-    if (!this.isGone) this.#output.failed(error);
+    if (!this.isClosed) this.#output.failed(error);
   }
 }

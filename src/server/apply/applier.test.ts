@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "vitest";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
@@ -67,7 +67,7 @@ beforeEach(() => {
 /** Returns the result, or the reason if the request is rejected. */
 function apply(request: RaftRequest): ReasonName | ApplyResult | undefined {
   try {
-    return runAtOnce(applier.apply(request, true));
+    return runToCompletion(applier.apply(request, true));
   } catch (error) {
     if (error instanceof EtcdError) return error.reason;
     throw error;
@@ -115,12 +115,12 @@ describe("alarms", () => {
 
 test("a read-only request in the log produces no result", () => {
   const range = decodeRangeRequest(Uint8Array.of(0x0a, 1, 0x6b));
-  expect(runAtOnce(applier.apply({ ...header, kind: "range", range }, false))).toBeUndefined();
+  expect(runToCompletion(applier.apply({ ...header, kind: "range", range }, false))).toBeUndefined();
   expect(
-    runAtOnce(applier.apply({ ...header, kind: "authUserList", payload: new Uint8Array(0) }, false)),
+    runToCompletion(applier.apply({ ...header, kind: "authUserList", payload: new Uint8Array(0) }, false)),
   ).toBeUndefined();
 });
 
 test("an entry of an unknown request type stops the member", () => {
-  expect(() => runAtOnce(applier.apply({ ...header, kind: "none" }, false))).toThrow("does not know");
+  expect(() => runToCompletion(applier.apply({ ...header, kind: "none" }, false))).toThrow("does not know");
 });

@@ -34,7 +34,7 @@ export function* applyRequest(
     case "downgradeVersionTest":
       return { kind: request.kind };
     case "v2Request":
-      membershipApplier.applyOld(request.v2Request);
+      membershipApplier.applyV2(request.v2Request);
       return undefined;
     default:
       return yield* applier.apply(request, isProposer);

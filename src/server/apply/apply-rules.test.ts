@@ -5,7 +5,7 @@ import { AlarmStore } from "../../alarm/alarm-store.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import { noTokens } from "../../auth/tokens.ts";
 import { emptyBytes } from "../../base/bytes.ts";
-import { runAtOnce, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import { parseVersion } from "../../membership/version.ts";
 import { Store } from "../../mvcc/store.ts";
@@ -62,7 +62,7 @@ class StateMachine {
     for (const [at, [key, end]] of ["gi", "gh", "ej"].entries()) {
       const name = `role${at}`;
       auth.addRole(name);
-      runAtOnce(auth.grantPermission({ name, perm: { permType: 2, key: bytes(key), rangeEnd: bytes(end) } }));
+      runToCompletion(auth.grantPermission({ name, perm: { permType: 2, key: bytes(key), rangeEnd: bytes(end) } }));
       auth.grantRole({ user: "user", role: name });
     }
     auth.enable();
@@ -76,7 +76,7 @@ class StateMachine {
   apply(kind: RequestKind, request: Uint8Array, username: string): string {
     const entry = encodeRaftRequest(kind, request, { id: 1n, username, authRevision: BigInt(this.#auth.revision) });
     try {
-      runAtOnce(this.#applier.apply(decodeRaftRequest(entry), this.#isProposer));
+      runToCompletion(this.#applier.apply(decodeRaftRequest(entry), this.#isProposer));
       return "ok";
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
@@ -162,7 +162,7 @@ test("a deeply nested transaction that only upstream accepts is applied up to a 
   expect(state.store.currentRevision).toBe(5);
   const decode = (depth: number): string => {
     const entry = encodeRaftRequest("txn", nestedTo(depth), { id: 1n, username: "", authRevision: 0n });
-    return runAtOnce(decodeLongEntryRequest(entry, new WorkMeter())).kind;
+    return runToCompletion(decodeLongEntryRequest(entry, new WorkMeter())).kind;
   };
   expect(decode(entryTxnDepthMax)).toBe("txn");
   expect(() => decode(entryTxnDepthMax + 1)).toThrow("levels of nesting");

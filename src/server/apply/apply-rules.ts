@@ -2,7 +2,7 @@
  * The cases in which etcd versions apply the same entry differently. The cluster version selects the rules, because it
  * is replicated state; docs/reference/compatibility.md lists the consequences for mixed-version clusters.
  */
-import { isNew, type Version } from "../../membership/version.ts";
+import { isV37OrLater, type Version } from "../../membership/version.ts";
 import type { TxnRules } from "../../mvcc/txn-plan.ts";
 
 export interface ApplyRules extends TxnRules {
@@ -32,6 +32,6 @@ const etcd37: ApplyRules = {
 
 /** A cluster that has not decided on its version follows 3.6. */
 export function applyRulesOf(clusterVersion: Version | undefined): ApplyRules {
-  if (isNew(clusterVersion)) return etcd37;
+  if (isV37OrLater(clusterVersion)) return etcd37;
   return clusterVersion?.minor === 5 ? etcd35 : etcd36;
 }

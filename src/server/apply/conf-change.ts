@@ -11,7 +11,7 @@
  */
 import { emptyBytes } from "../../base/bytes.ts";
 import { formatId, type ClusterMember, memberToText, parseConfChangeContext } from "../../membership/member.ts";
-import type { ConfChangeRefusal } from "../../membership/member-table.ts";
+import type { ConfChangeRejection } from "../../membership/member-table.ts";
 import type { LogFields, Logger } from "../../platform/logger.ts";
 import { type ConfChange, ConfChangeType, type ConfState } from "../../wire/raft/types.ts";
 import type { Bootstrapped } from "../contract/bootstrapped.ts";
@@ -30,7 +30,7 @@ export class ConfChangeApplier {
   }
 
   /** @param isNew - false for a change that the database already contains. */
-  validate(change: ConfChange, isNew: boolean): ConfChangeRefusal | undefined {
+  validate(change: ConfChange, isNew: boolean): ConfChangeRejection | undefined {
     const { membership, replayTable } = this.#cluster;
     if (isNew) return membership.validate(change);
     this.#replayedIds.add(change.nodeId);

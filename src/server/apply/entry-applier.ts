@@ -170,7 +170,7 @@ export class EntryApplier {
     }
     if (!isNew) return this.#replayConfChange(change, rejection === undefined);
     if (rejection !== undefined) return;
-    applied.regroup(consensus.applyConfChange(change));
+    applied.setConfState(consensus.applyConfChange(change));
     consistentIndex.setConfState(applied.confState);
     const member = this.#confChanges.apply(change);
     this.#responses.push(() => proposals.settle(sequence, undefined, { kind: "confChange" }));
@@ -182,10 +182,11 @@ export class EntryApplier {
     const { consensus, applied } = this.#parts.base;
     const changes = this.#confChanges;
     if (isValid) changes.replay(change);
-    if (isValid && changes.keepsVoter(change, applied.confState)) applied.regroup(consensus.applyConfChange(change));
+    if (isValid && changes.keepsVoter(change, applied.confState))
+      applied.setConfState(consensus.applyConfChange(change));
     if (this.#hasLaterReplayedChange()) return;
     for (const correction of changes.corrections(applied.confState))
-      applied.regroup(consensus.applyConfChange(correction));
+      applied.setConfState(consensus.applyConfChange(correction));
   }
 
   /** Whether the database contains a ConfChange after the entry that is being applied. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { InvariantError } from "../../base/assert.ts";
-import { runAtOnce, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { ServiceMember } from "../../../test/support/service-member.ts";
 import { Request as OldRequest } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import { decodePutRequest } from "../../wire/hot/kv-requests.ts";
@@ -55,7 +55,7 @@ describe.each(Object.entries(unknownFields))("%s", (_, extra) => {
     const expected = requests("").map(([kind, hex]) => decodeEntryRequest(entryOf(kind, hex)));
     const entries = requests(extra).map(([kind, hex]) => entryOf(kind, hex));
     expect(entries.map((entry) => decodeEntryRequest(entry))).toEqual(expected);
-    expect(entries.map((entry) => runAtOnce(decodeLongEntryRequest(entry, new WorkMeter())))).toEqual(expected);
+    expect(entries.map((entry) => runToCompletion(decodeLongEntryRequest(entry, new WorkMeter())))).toEqual(expected);
   });
 
   test("is rejected in a client's request, whose bytes could enter the log", () => {

@@ -45,7 +45,7 @@ export class MembershipApplier {
   setClusterVersion(text: string): void {
     const version = parseVersion(text);
     if (version === undefined) throw new InvariantError("an entry in the log sets an invalid cluster version");
-    refuseNewerCluster(version);
+    rejectNewerCluster(version);
     const before = this.#membership.clusterVersion;
     this.#membership.setClusterVersion(version);
     if (before === undefined) {
@@ -78,7 +78,7 @@ export class MembershipApplier {
    *
    * @throws {StartError} for any other v2 request, which must come from a v2 client.
    */
-  applyOld(request: OldRequest): void {
+  applyV2(request: OldRequest): void {
     const attributes = ATTRIBUTES_PATH.exec(request.Path);
     if (request.Method !== "PUT" || (attributes === null && request.Path !== VERSION_PATH)) {
       throw new StartError(
@@ -95,7 +95,7 @@ export class MembershipApplier {
 }
 
 /** @throws {StartError} if this server is older than the cluster version. */
-export function refuseNewerCluster(clusterVersion: Version): void {
+export function rejectNewerCluster(clusterVersion: Version): void {
   if (!isOlderMinor(newestVersion, clusterVersion)) return;
   throw new StartError(
     "invalid downgrade; server version is lower than determined cluster version: the server is " +

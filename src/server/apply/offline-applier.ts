@@ -2,7 +2,7 @@
  * Applies committed entries to a database without a running member, with the same effect as on every member. No time
  * passes, so leases neither expire nor are renewed. No local limit applies.
  */
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { Membership } from "../../membership/membership.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -26,7 +26,7 @@ export class OfflineApplier {
   constructor(platform: Platform, backend: Backend) {
     const config = memberConfig({ authToken: "" });
     const membership = Membership.open(backend, Infinity);
-    const state = runAtOnce(openState(config, platform, { backend, membership }));
+    const state = runToCompletion(openState(config, platform, { backend, membership }));
     const { log, clock } = platform;
     membership.onVersionChange = () => (state.lessor.persistCheckpoints = persistsCheckpoints(config, membership));
     this.#state = state;
@@ -59,7 +59,7 @@ export class OfflineApplier {
       if (request.kind === "clusterMemberAttrSet") return;
       if (request.kind === "compaction") this.beforeCompaction();
       try {
-        runAtOnce(applyRequest(this.#appliers, request, false));
+        runToCompletion(applyRequest(this.#appliers, request, false));
       } catch (error) {
         // The client received this error when the cluster applied the entry.
         if (!(error instanceof EtcdError)) throw error;

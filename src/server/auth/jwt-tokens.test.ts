@@ -27,7 +27,7 @@ function tokensFor(name: string, changes: Partial<JwtTokensOptions> = {}): JwtTo
     verifyingKey,
     ttlMs: 60_000,
     now: () => 1_000_000,
-    refused() {},
+    onRejected() {},
     ...changes,
   });
 }
@@ -89,7 +89,7 @@ test.each([
 
 test("the reason for rejecting a token is reported", () => {
   const reasons: string[] = [];
-  const tokens = tokensFor("HS256", { refused: (reason) => void reasons.push(reason) });
+  const tokens = tokensFor("HS256", { onRejected: (reason) => void reasons.push(reason) });
   tokens.identify(signed(header, claims));
   expect(reasons).toEqual([]);
   for (const token of [

@@ -42,7 +42,7 @@ export interface JwtTokensOptions {
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /** Receives etcd's message for a rejected token, which helps to find members with different keys or clocks. */
-  readonly refused: (reason: string) => void;
+  readonly onRejected: (reason: string) => void;
 }
 
 interface Verified extends Caller {
@@ -82,7 +82,7 @@ export class JwtTokens implements Tokens {
     const result = this.#verified.get(token) ?? this.#verify(token);
     const isVerified = typeof result !== "string";
     if (isVerified && result.expiresMs > this.#options.now()) return result;
-    this.#options.refused(isVerified ? "token has invalid claims: token is expired" : result);
+    this.#options.onRejected(isVerified ? "token has invalid claims: token is expired" : result);
     return undefined;
   }
 

@@ -86,7 +86,7 @@ function createJwt(options: ReadonlyMap<string, string>, platform: Platform, log
     method,
     ttlMs,
     now: () => clock.now(),
-    refused: (reason) => log.warn("failed to parse a JWT token", { error: reason }),
+    onRejected: (reason) => log.warn("failed to parse a JWT token", { error: reason }),
     ...keys,
   });
   if (keys.signingKey !== undefined) trySigning(tokens, method);

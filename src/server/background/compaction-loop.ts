@@ -104,7 +104,7 @@ export class CompactionLoop {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
     this.#scheduledAtMs = this.#clock.monotonic();
-    this.#clock.nextTurn(this.#resume);
+    this.#clock.nextIteration(this.#resume);
   }
 
   readonly #resume = (): void => {

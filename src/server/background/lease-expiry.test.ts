@@ -1,4 +1,4 @@
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { beforeEach, expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
@@ -86,7 +86,7 @@ const revoked = (): bigint[] => proposed.map(({ request }) => LeaseRevokeRequest
 
 /** Simulates applying the entry. */
 function applyRevoke(entry: Proposed): void {
-  runAtOnce(lessor.revoke(LeaseRevokeRequest.decode(entry.request).ID));
+  runToCompletion(lessor.revoke(LeaseRevokeRequest.decode(entry.request).ID));
   entry.callback(undefined, undefined);
 }
 

@@ -202,7 +202,7 @@ export class LeaseExpiry {
     if (waiting === undefined) return;
     this.#waitingForRevoke.delete(id);
     // Defer the retries, because this runs while an entry is being applied or during shutdown.
-    this.#parts.clock.nextTurn(() => {
+    this.#parts.clock.nextIteration(() => {
       for (const retry of waiting) retry();
     });
   }
@@ -225,7 +225,7 @@ export class LeaseExpiry {
     this.#isCheckpointing = true;
     const ended = (error: EtcdError | undefined): void => {
       this.#isCheckpointing = false;
-      if (error === undefined) clock.nextTurn(() => this.#checkpoint());
+      if (error === undefined) clock.nextIteration(() => this.#checkpoint());
       else log.debug("failed to checkpoint leases", { error });
     };
     readIndex((error) => {

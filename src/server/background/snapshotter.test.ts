@@ -49,7 +49,7 @@ function snapshotterOver(dataBytes: number, { holdsLog = false, memory = memoryB
       releaseTo: () => undefined,
       purge: () => [],
     },
-    membership: { toOldStore: () => emptyBytes },
+    membership: { toV2Store: () => emptyBytes },
     consistentIndex: { index: 0 },
     holdsLog: () => holdsLog,
     failpoints: {},

@@ -130,7 +130,7 @@ export class Snapshotter {
     const hasSnapshot = appliedIndex === this.#memoryIndex;
     const snapshot = hasSnapshot
       ? storage.snapshot()
-      : storage.createSnapshot(appliedIndex, applied.confState, membership.toOldStore());
+      : storage.createSnapshot(appliedIndex, applied.confState, membership.toV2Store());
     this.#memoryIndex = appliedIndex;
     this.#compactLog(appliedIndex, raftLogBytes);
     if (!toDisk) return;

@@ -1,12 +1,12 @@
 /** Samples database usage periodically, so that growth rates are available on request. */
-import { type UsageSummary, whatFills } from "../../mvcc/usage/summary.ts";
+import { type UsageSummary, summarizeReport } from "../../mvcc/usage/summary.ts";
 import { Growth } from "../../mvcc/usage/growth.ts";
 import type { UsageReport } from "../../mvcc/usage/usage.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import type { SpaceUse } from "../contract/member.ts";
+import type { SpaceUsage } from "../contract/member.ts";
 
 const sampleIntervalMs = 10_000;
 /** Minimum interval between samples, so that frequent requests do not evict older samples. */
@@ -19,7 +19,7 @@ export interface UsageMonitorParts {
   readonly limitBytes: number;
 }
 
-export class UsageMonitor implements SpaceUse {
+export class UsageMonitor implements SpaceUsage {
   readonly growth = new Growth();
   latest: UsageReport | undefined = undefined;
   readonly #parts: UsageMonitorParts;
@@ -29,23 +29,23 @@ export class UsageMonitor implements SpaceUse {
 
   constructor(parts: UsageMonitorParts) {
     this.#parts = parts;
-    this.#ticker = parts.clock.setTicker(() => void this.look(), sampleIntervalMs);
-    parts.clock.nextTurn(() => void this.look());
+    this.#ticker = parts.clock.setTicker(() => void this.measure(), sampleIntervalMs);
+    parts.clock.nextIteration(() => void this.measure());
   }
 
   stop(): void {
     this.#ticker.cancel();
   }
 
-  look(): Promise<UsageReport> {
+  measure(): Promise<UsageReport> {
     this.#measuring ??= this.#measure();
     return this.#measuring;
   }
 
-  whatFills(): UsageSummary | undefined {
+  summary(): UsageSummary | undefined {
     const { backend, limitBytes } = this.#parts;
     if (this.latest === undefined) return undefined;
-    return whatFills(this.latest, this.growth, { usedBytes: backend.sizeInUse, limitBytes });
+    return summarizeReport(this.latest, this.growth, { usedBytes: backend.sizeInUse, limitBytes });
   }
 
   async #measure(): Promise<UsageReport> {
@@ -56,7 +56,7 @@ export class UsageMonitor implements SpaceUse {
       const nowMs = clock.monotonic();
       if (nowMs - this.#sampledMs >= sampleIntervalMinMs) {
         this.#sampledMs = nowMs;
-        this.growth.note(nowMs, report);
+        this.growth.record(nowMs, report);
       }
       return report;
     } finally {

@@ -25,7 +25,7 @@ import { MismatchedDataError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
 import { memoryStorage, newestSnapshot } from "./bootstrap.ts";
 import { isWalInDataDirRoot } from "./data-dir.ts";
-import { behindDatabase, saveForced } from "./force-new-cluster.ts";
+import { historyFromDatabase, saveForced } from "./force-new-cluster.ts";
 
 export interface Adoption {
   readonly config: MemberConfig;
@@ -34,7 +34,7 @@ export interface Adoption {
   /** The new database file, in the same directory as the current database. */
   readonly received: string;
   /** The path to which the old database is moved. */
-  readonly aside: string;
+  readonly quarantinePath: string;
   /** Rejects if the source of the database does not share this log. Nothing is changed then. */
   readonly checkLog?: (log: LogHistory) => Promise<void>;
 }
@@ -44,7 +44,7 @@ export interface Adoption {
  * @throws {MismatchedDataError} by rejection: the database cannot be used for this member. Nothing is changed then.
  */
 export async function adoptDatabase(adoption: Adoption): Promise<{ index: number }> {
-  const { config, platform, log, received, aside, checkLog } = adoption;
+  const { config, platform, log, received, quarantinePath, checkLog } = adoption;
   const { disk, clock, failpoints = failpointsOff } = platform;
   const snapDir = join(config.dataDir, "member", "snap");
   const walDir = config.walDir ?? join(config.dataDir, "member", "wal");
@@ -68,7 +68,7 @@ export async function adoptDatabase(adoption: Adoption): Promise<{ index: number
       const membership = Membership.open(backend, config.maxLearners);
       requireMember(membership, Metadata.decode(metadata).NodeID);
       const at = { index: readConsistentIndex(backend), term: readTerm(backend) };
-      history = behindDatabase({ ...stored, entries: sharedEntries(entries, from, at) }, { backend, membership });
+      history = historyFromDatabase({ ...stored, entries: sharedEntries(entries, from, at) }, { backend, membership });
     } finally {
       await backend.close();
     }
@@ -76,7 +76,7 @@ export async function adoptDatabase(adoption: Adoption): Promise<{ index: number
     disk.rename(received, join(snapDir, snapshotDatabaseName(index)));
     await saveForced({ disk, snapDir, wal }, stored, { ...history, added: history.entries });
     const path = join(snapDir, "db");
-    if (disk.exists(path)) disk.rename(path, aside);
+    if (disk.exists(path)) disk.rename(path, quarantinePath);
     await disk.syncDirectory(snapDir);
     return { index };
   } finally {

@@ -15,7 +15,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type Entry, EntryType, type HardState, type Snapshot } from "../../wire/raft/types.ts";
-import { refuseNewerCluster } from "../apply/membership-applier.ts";
+import { rejectNewerCluster } from "../apply/membership-applier.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import { MismatchedDataError, StartError } from "../contract/start-error.ts";
 import { storageVersion } from "../cluster/version-monitor.ts";
@@ -81,7 +81,7 @@ export function checkBackend(
       `${path}: version ${JSON.stringify(formatVersion(version))} is not supported; start a newer etcd`,
     );
   }
-  if (membership.clusterVersion !== undefined) refuseNewerCluster(membership.clusterVersion);
+  if (membership.clusterVersion !== undefined) rejectNewerCluster(membership.clusterVersion);
   checkDowngradeTarget(membership, requestedVersion);
 }
 

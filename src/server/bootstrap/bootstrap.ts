@@ -39,7 +39,7 @@ import {
   type InitialCluster,
   initialCluster,
   ownMember,
-  refuseDuplicates,
+  rejectDuplicateUrls,
 } from "./initial-cluster.ts";
 import { joinCluster, rejectIfBootstrapped } from "./join-cluster.ts";
 import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
@@ -156,7 +156,7 @@ async function register(config: MemberConfig, log: Logger): Promise<MemberConfig
   else log.info("Bootstrapping cluster using v3 discovery.");
   const { memberId } = initialCluster(config);
   const initialMembers = await discovery.join(memberId, ownMember(config));
-  refuseDuplicates(initialMembers, "discovery");
+  rejectDuplicateUrls(initialMembers, "discovery");
   const found = { ...config, initialCluster: initialMembers };
   // Members with the same name would be merged into one with the URLs of both.
   if (initialCluster(found).memberId === memberId) return found;
@@ -174,12 +174,12 @@ async function restart(context: Context): Promise<Bootstrapped> {
   const { snapshot: newest, read, recorded } = newestSnapshot(context);
   if (newest === undefined) log.info("No snapshot found. Recovering WAL from scratch!");
   const promoted = membersAt(newest, dirs.snapDir);
-  if (newest !== undefined) checkV2Keys(newest, { snapDir: dirs.snapDir, log, skips: config.skipsOldKeysCheck });
+  if (newest !== undefined) checkV2Keys(newest, { snapDir: dirs.snapDir, log, skips: config.skipsV2KeysCheck });
   const backend = await openBackendFor(context, newest);
   let wal: Wal | undefined;
   try {
     const membership = Membership.open(backend, config.maxLearners);
-    checkBackend(backend, { membership, requestedVersion: config.askedVersion, path: dirs.backendPath });
+    checkBackend(backend, { membership, requestedVersion: config.requestedVersion, path: dirs.backendPath });
     // A forced new cluster does not need the snapshot file if the database already covers that snapshot.
     const databaseCoversSnapshot =
       config.forceNewCluster && recorded !== undefined && recorded.index <= readConsistentIndex(backend);
@@ -197,11 +197,11 @@ async function restart(context: Context): Promise<Bootstrapped> {
     const { snapshot, hardState, entries } = forced?.history ?? found;
     checkLog({ snapshot, hardState, entries, memberId, backend, dirs, maxLearners: config.maxLearners });
     // Only etcd 3.5 and older serve the v2 API, and they store no storage version.
-    if (readStorageVersion(backend) === undefined) checkV2Entries(entries, { log, skips: config.skipsOldKeysCheck });
-    for (const member of membership.promoteAsIn(promoted)) {
+    if (readStorageVersion(backend) === undefined) checkV2Entries(entries, { log, skips: config.skipsV2KeysCheck });
+    for (const member of membership.syncPromotionsFrom(promoted)) {
       log.warn("Syncing member in v3store", { member: memberToText(member) });
     }
-    logRecoveredMembership(log, { membership, requestedVersion: config.askedVersion, ...ids });
+    logRecoveredMembership(log, { membership, requestedVersion: config.requestedVersion, ...ids });
     if (forced === undefined) {
       log.info("restarting local member", { ...idFields(ids), "commit-index": hardState.commit });
     }

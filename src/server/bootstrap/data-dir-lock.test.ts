@@ -5,7 +5,7 @@ import { eventually } from "../../../test/support/eventually.ts";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { testPlatform } from "../../../test/support/member.ts";
-import { runToEnd } from "../../../test/support/process.ts";
+import { runSync } from "../../../test/support/process.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import { memberConfig } from "../contract/config.ts";
@@ -112,7 +112,7 @@ test.runIf(process.platform === "linux")("a quarantined database is closed once 
   lock = await DataDirLock.acquire({ disk, clock, log }, { dataDir });
   renameSync(path, `${path}.broken`);
   await lock.lockDatabase();
-  const isOpen = (): boolean => runToEnd("ls", ["-l", `/proc/${process.pid}/fd`]).stdout.includes(`${path}.broken`);
+  const isOpen = (): boolean => runSync("ls", ["-l", `/proc/${process.pid}/fd`]).stdout.includes(`${path}.broken`);
   expect(isOpen()).toBe(true);
   unlinkSync(`${path}.broken`);
   await eventually("the file is closed", () => {

@@ -138,7 +138,7 @@ export class DataDirLock implements DatabaseLock {
     try {
       if (!(await next.tryLock())) throw new DataDirLockedError(from);
       if (previous !== undefined) await next.copyOwnerAndMode(previous, from);
-      const losesLastName = (await previous?.linkAt(this.#path)) === "only";
+      const losesLastName = (await previous?.linkStatus(this.#path)) === "only";
       await this.#disk.renameAsync(from, this.#path);
       if (previous !== undefined && losesLastName) this.#unlinked.push(previous);
       else if (previous !== undefined) this.#retain(previous);
@@ -190,14 +190,14 @@ export class DataDirLock implements DatabaseLock {
 
   async #sweep(): Promise<void> {
     for (const file of this.#retained) {
-      const status = await file.linkAt(this.#path).catch(() => undefined);
+      const status = await file.linkStatus(this.#path).catch(() => undefined);
       if (status === "deleted") await this.#discard(file);
     }
     this.#sweeper = this.#retained.size > 0 ? this.#clock?.setTimer(() => void this.#sweep(), SWEEP_MS) : undefined;
   }
 
   async #isDatabase(file: DiskFile): Promise<boolean> {
-    return ["only", "shared"].includes(await file.linkAt(this.#path));
+    return ["only", "shared"].includes(await file.linkStatus(this.#path));
   }
 
   async #tryLockDatabase(mode: "read" | "write" | "create"): Promise<boolean> {

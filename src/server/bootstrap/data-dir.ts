@@ -28,9 +28,9 @@ export function lockDataDir(
 ): Promise<DataDirLock> {
   const { disk, clock } = platform;
   const log = platform.log.withCaller("server/bootstrap/data-dir.ts");
-  const parents = missingLevels(disk, dataDir).slice(1);
+  const parents = missingDirectories(disk, dataDir).slice(1);
   prepare(disk, log, dataDir, "data directory");
-  if (!unsafeNoFsync) syncNames(disk, parents);
+  if (!unsafeNoFsync) syncDirectoryEntries(disk, parents);
   return DataDirLock.acquire({ disk, clock, log }, { dataDir, walDir });
 }
 
@@ -55,7 +55,7 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
   if (hasWal) prepare(disk, log, walDir, "WAL directory");
   else if (disk.list(snapDir).some((name) => name.endsWith(".snap"))) throwMissingWal(snapDir, walDir);
   // A fully fsynced WAL is still lost if the entry of a parent directory is not durable.
-  else if (!config.unsafeNoFsync) syncNames(disk, [config.dataDir, memberDir, snapDir]);
+  else if (!config.unsafeNoFsync) syncDirectoryEntries(disk, [config.dataDir, memberDir, snapDir]);
   return { memberDir, snapDir, walDir, backendPath, hasWal, hasBackend };
 }
 
@@ -78,14 +78,14 @@ export function isWalInDataDirRoot({ dataDir, walDir }: MemberConfig): boolean {
 }
 
 /** The directories that must be created for `path`, including `path` itself. */
-export function missingLevels(disk: Disk, path: string): string[] {
+export function missingDirectories(disk: Disk, path: string): string[] {
   const missing: string[] = [];
   for (let at = path; !disk.exists(at); at = dirname(at)) missing.push(at);
   return missing;
 }
 
 /** Makes directory entries durable. An interrupted start may have created the directories without syncing them. */
-export function syncNames(disk: Disk, directories: Iterable<string>): void {
+export function syncDirectoryEntries(disk: Disk, directories: Iterable<string>): void {
   for (const directory of directories) {
     try {
       disk.syncDirectorySync(dirname(directory));

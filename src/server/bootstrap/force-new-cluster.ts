@@ -122,11 +122,11 @@ export function completeHistory(
         "belongs to another cluster; replace it with the correct database",
     );
   }
-  return behindDatabase(found, { backend, membership });
+  return historyFromDatabase(found, { backend, membership });
 }
 
 /** A snapshot of the database, and the entries after it. */
-export function behindDatabase(
+export function historyFromDatabase(
   found: History,
   { backend, membership }: { readonly backend: BackendReader; readonly membership: Membership },
 ): History & { readonly snapshot: Snapshot } {
@@ -137,7 +137,7 @@ export function behindDatabase(
   // After a restore, the stored ConfState still describes the former cluster.
   const confState = { ...createConfState(), ...confStateOf(membership) };
   return {
-    snapshot: { data: membership.toOldStore(), metadata: { index, term, confState } },
+    snapshot: { data: membership.toV2Store(), metadata: { index, term, confState } },
     entries: found.entries.filter((entry) => entry.index > index),
     hardState: {
       term: Math.max(term, hardState.term),

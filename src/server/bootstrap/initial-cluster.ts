@@ -57,12 +57,12 @@ export function ownMember({ name, initialCluster: cluster }: MemberConfig): Name
   if (own === undefined) {
     throw new StartError(`couldn't find local name ${JSON.stringify(name)} in the initial cluster configuration`);
   }
-  refuseDuplicates(cluster, "initial");
+  rejectDuplicateUrls(cluster, "initial");
   return own;
 }
 
 /** @throws {StartError} when two members, or one member twice, have the same URL. */
-export function refuseDuplicates(cluster: readonly NamedUrls[], kind: "initial" | "discovery"): void {
+export function rejectDuplicateUrls(cluster: readonly NamedUrls[], kind: "initial" | "discovery"): void {
   const urls = cluster.flatMap((member) => member.peerUrls);
   if (new Set(urls).size === urls.length) return;
   const text = formatUrlsMap(cluster);

@@ -22,7 +22,7 @@ export function unfinishedWalDir(walDir: string): string {
 }
 
 /** Renames the restored WAL directory to its final name; durable when the promise resolves. */
-export async function nameRestoredLog(disk: Disk, walDir: string): Promise<void> {
+export async function renameRestoredWal(disk: Disk, walDir: string): Promise<void> {
   disk.rename(unfinishedWalDir(walDir), walDir);
   await disk.syncDirectory(dirname(walDir));
 }
@@ -47,5 +47,5 @@ export async function finishRestore(
   log.warn("a restore was interrupted before its WAL directory was renamed; completing the rename", {
     "wal-dir": walDir,
   });
-  await nameRestoredLog(disk, walDir);
+  await renameRestoredWal(disk, walDir);
 }

@@ -16,7 +16,7 @@ import {
   newestVersion,
   parseVersion,
   toMinor,
-  usualVersion,
+  defaultVersion,
   type Version,
 } from "../../membership/version.ts";
 import { type ClusterMembers, PeerClient } from "../../peer/client.ts";
@@ -202,7 +202,7 @@ async function allowedRange(
   peers: readonly ClusterMember[],
 ): Promise<{ lowest: Version; highest: Version }> {
   const isDowngraded = await isDowngrading(context, peers);
-  return { lowest: isDowngraded ? toMinor(usualVersion) : minClusterVersion, highest: toMinor(newestVersion) };
+  return { lowest: isDowngraded ? toMinor(defaultVersion) : minClusterVersion, highest: toMinor(newestVersion) };
 }
 
 async function isDowngrading({ config, client, log }: JoinContext, peers: readonly ClusterMember[]): Promise<boolean> {

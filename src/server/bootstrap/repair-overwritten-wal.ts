@@ -27,7 +27,7 @@ import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { applyChanges, membersAt } from "./bootstrap-checks.ts";
-import { behindDatabase, type History } from "./force-new-cluster.ts";
+import { historyFromDatabase, type History } from "./force-new-cluster.ts";
 import { recoverIdentity } from "./lost-identity.ts";
 
 interface Repair {
@@ -101,7 +101,7 @@ async function rewriteWal({ config, platform, log, dirs }: Repair, backend: Back
     throw new CannotRepairError(`the database ends at index ${index}, and some of the entries after it are lost`);
   }
   const membership = Membership.open(backend, config.maxLearners);
-  const history = behindDatabase({ ...found, snapshot: undefined }, { backend, membership });
+  const history = historyFromDatabase({ ...found, snapshot: undefined }, { backend, membership });
   const { snapshot, entries, hardState } = history;
   const metadata = found.metadata ?? (await metadataOf(config, platform, history));
   await saveSnapshot(disk, dirs.snapDir, snapshot);

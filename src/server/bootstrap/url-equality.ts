@@ -8,7 +8,7 @@
  */
 import { messageOf } from "../../base/errors.ts";
 import { joinHostPort } from "../../base/host-port.ts";
-import { plainAddress } from "../../base/ip.ts";
+import { normalizeAddress } from "../../base/ip.ts";
 import { Url } from "../../base/url.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -70,7 +70,9 @@ export class UrlEquality {
     const { scheme, host, hostname, port } = parsed;
     if (scheme.startsWith("unix") || hostname === "localhost") return [url];
     const addresses = await this.#lookup(url, host, hostname);
-    return addresses.map((address) => parsed.withHost(joinHostPort(plainAddress(address), Number(port))).toString());
+    return addresses.map((address) =>
+      parsed.withHost(joinHostPort(normalizeAddress(address), Number(port))).toString(),
+    );
   }
 
   async #lookup(url: string, hostPort: string, host: string): Promise<readonly string[]> {

@@ -97,10 +97,10 @@ export class ClusterComponents {
     });
     this.peers = peers;
     this.ownVersion = new OwnVersion({
-      requested: config.askedVersion,
+      requested: config.requestedVersion,
       storage: storageVersion(backend),
       membership,
-      foreignVersion: (id) => peers.foreignVersion(id),
+      upstreamVersion: (id) => peers.upstreamVersion(id),
     });
     const leaderRequests = new LeaderRequests({
       membership,

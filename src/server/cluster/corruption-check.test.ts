@@ -3,7 +3,7 @@
  * must be.
  */
 import { expect, test } from "vitest";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
@@ -28,7 +28,7 @@ class Replica {
   }
 
   delete(key: string): this {
-    runAtOnce(this.store.applyDeleteRange({ key: bytes(key), rangeEnd: new Uint8Array(0), prevKv: false }));
+    runToCompletion(this.store.applyDeleteRange({ key: bytes(key), rangeEnd: new Uint8Array(0), prevKv: false }));
     return this;
   }
 

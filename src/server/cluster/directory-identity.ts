@@ -9,7 +9,7 @@
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";
-import { runAtOnce, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { readLeaseRows } from "../../lease/lease-rows.ts";
 import { formatId, parseId } from "../../membership/member.ts";
 import type { IdentityReport } from "../../peer/history-handler.ts";
@@ -124,11 +124,11 @@ function digestOf(backend: BackendReader): string {
   const hash = createHash("sha256");
   const meter = new WorkMeter(Infinity);
   // Whether the remaining TTL is stored depends on the flags of the member that made the snapshot.
-  runAtOnce(readLeaseRows(backend, meter, ({ id, ttlSeconds }) => void hash.update(`${id} ${ttlSeconds},`)));
+  runToCompletion(readLeaseRows(backend, meter, ({ id, ttlSeconds }) => void hash.update(`${id} ${ttlSeconds},`)));
   for (const bucket of [buckets.auth, buckets.authUsers, buckets.authRoles, buckets.alarm]) {
     const add = (key: Uint8Array, value: Uint8Array): void =>
       void hash.update(`${bucket.name} ${key.length} ${value.length},`).update(key).update(value);
-    runAtOnce(scanBucket(backend, bucket, meter, add));
+    runToCompletion(scanBucket(backend, bucket, meter, add));
   }
   return hash.digest("hex").slice(0, 16);
 }

@@ -78,7 +78,7 @@ export class FirstPublication {
       return false;
     }
     const own = this.#own;
-    if (history.startedNew && isPublished(own)) history.refuseUsedId();
+    if (history.startedNew && isPublished(own)) history.failWithUsedId();
     if (own === undefined || own.name === "" || isPublished(own)) return true;
     const voters = membership.voters();
     const isQuorum = (): boolean => this.#agreeing.size + 1 >= quorumSize(voters.length);

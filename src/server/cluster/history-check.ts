@@ -186,7 +186,7 @@ export class HistoryCheck {
   }
 
   /** Stops this member, whose ID another data directory has used. */
-  refuseUsedId(): void {
+  failWithUsedId(): void {
     const { config, platform, bootstrapped, lifecycle } = this.#parts.base;
     if (lifecycle.isStopping) return;
     try {
@@ -228,7 +228,7 @@ export class HistoryCheck {
     const listsThisMember = this.#listsThisMember(report);
     if (this.#isNew && (listsThisMember || history?.publishing.includes(this.#memberId) === true)) {
       // Members may be restored one after another while the rest of the old cluster still runs.
-      if (!this.#isRestored) this.refuseUsedId();
+      if (!this.#isRestored) this.failWithUsedId();
       return "the peer belongs to a cluster in which this member's ID was already used";
     }
     const compared = this.#compareHistory(peerId, history);
@@ -333,7 +333,7 @@ export class HistoryCheck {
     if (isPublished(peer)) return;
     // Upstream and earlier releases leave no marker of --force-new-cluster.
     if (peer === undefined && report.members.some(({ id }) => membership.isRemoved(id))) return;
-    if (peer === undefined && this.startedNew) this.refuseUsedId();
+    if (peer === undefined && this.startedNew) this.failWithUsedId();
     else this.#raiseAlarm(peerId);
   }
 

@@ -68,7 +68,7 @@ export class Leadership {
     // Promotion extends expired leases. Their revocation must not be in flight, from this leader or an earlier one.
     if (!consensus.node.isLeader || term !== consensus.node.term || lessor.isPrimary) return;
     lessor.promote(config.electionTimeoutMs, nowMs);
-    lifecycle.nextTurn(() => versions.check());
+    lifecycle.nextIteration(() => versions.check());
   }
 
   /** A proposal made shortly before the current leader was elected was probably lost with the previous leader. */

@@ -27,7 +27,7 @@ function ownVersion(situation: Situation): OwnVersion {
     requested: parseVersion(requested)!,
     storage: parseVersion(storage),
     membership,
-    foreignVersion: (id) => parseVersion(peers[Number(id) - 2] ?? ""),
+    upstreamVersion: (id) => parseVersion(peers[Number(id) - 2] ?? ""),
   });
 }
 

@@ -11,7 +11,7 @@
  * quorate members do not follow each other's versions. Otherwise two members would keep each other at a version
  * forever, and an upgrade would complete with the first upgraded member instead of the last.
  */
-import { isOlderMinor, releaseFor, usualVersion, type Version } from "../../membership/version.ts";
+import { isOlderMinor, releaseFor, defaultVersion, type Version } from "../../membership/version.ts";
 import type { Membership } from "../../membership/membership.ts";
 
 export interface OwnVersionParts {
@@ -23,7 +23,7 @@ export interface OwnVersionParts {
   /**
    * The version that an upstream member reported in its last connection; undefined for a quorate member or if unknown.
    */
-  readonly foreignVersion: (memberId: bigint) => Version | undefined;
+  readonly upstreamVersion: (memberId: bigint) => Version | undefined;
 }
 
 export class OwnVersion {
@@ -45,11 +45,11 @@ export class OwnVersion {
   }
 
   get current(): Version {
-    const { requested, membership, foreignVersion } = this.#parts;
+    const { requested, membership, upstreamVersion } = this.#parts;
     const candidates = [requested, membership.clusterVersion];
     if (!membership.downgrade.enabled) {
       candidates.push(this.#storage);
-      for (const { id, isLearner } of membership.members()) if (!isLearner) candidates.push(foreignVersion(id));
+      for (const { id, isLearner } of membership.members()) if (!isLearner) candidates.push(upstreamVersion(id));
     }
     return releaseFor(candidates);
   }
@@ -58,6 +58,6 @@ export class OwnVersion {
   get blocksDowngrade(): boolean {
     const { requested, membership } = this.#parts;
     const { clusterVersion = requested, downgrade } = membership;
-    return downgrade.enabled && isOlderMinor(usualVersion, requested) && isOlderMinor(clusterVersion, requested);
+    return downgrade.enabled && isOlderMinor(defaultVersion, requested) && isOlderMinor(clusterVersion, requested);
   }
 }

@@ -1,7 +1,7 @@
 /** The implementation of this member's peer endpoints. */
 import { CorruptionError } from "../../base/corruption.ts";
 import { promised } from "../../base/promised.ts";
-import { nobody } from "../../auth/caller.ts";
+import { anonymous } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { PeerServices, RevisionHash } from "../../peer/handlers.ts";
@@ -54,7 +54,7 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
       // up.
       const isAllowed = token === undefined && promotesOnRequest;
       if (auth.isEnabled && !isAllowed)
-        auth.authorizer.requireAdmin(token === undefined ? nobody : auth.callerOf(bareToken(token)));
+        auth.authorizer.requireAdmin(token === undefined ? anonymous : auth.callerOf(bareToken(token)));
       return await changes.promoteAsLeader(id);
     },
     renewLease: (id) => promised<number>((done) => leases.renewForPeer(id, done)),

@@ -143,9 +143,9 @@ export class Peers {
     await this.#transport.stop();
   }
 
-  /** See {@link PeerTransport.foreignVersion}. */
-  foreignVersion(id: bigint): Version | undefined {
-    return this.#transport.foreignVersion(id);
+  /** See {@link PeerTransport.upstreamVersion}. */
+  upstreamVersion(id: bigint): Version | undefined {
+    return this.#transport.upstreamVersion(id);
   }
 
   link(id: bigint): PeerLink | undefined {

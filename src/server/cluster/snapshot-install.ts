@@ -106,7 +106,7 @@ export class SnapshotInstall {
         state.auth.reload(roles);
         state.membership.reload();
         for (const part of restoredParts) log.info(part);
-        applied.restart(metadata);
+        applied.resetToSnapshot(metadata);
         this.#notify(metadata.index, revisionBefore);
       },
     );
@@ -146,7 +146,7 @@ export class SnapshotInstall {
     const store = await slicerOf(clock).run("snapshot installation", state.store.prepare(reader, leases));
     log.info("restored mvcc store", { "consistent-index": databaseIndex });
     // The switch itself is synchronous, so its failpoint is evaluated in advance.
-    await failpoints?.applyAfterOpenSnapshot?.ahead();
+    await failpoints?.applyAfterOpenSnapshot?.prepare();
     return { leases, roles, store };
   }
 }

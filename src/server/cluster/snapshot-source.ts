@@ -11,7 +11,7 @@
  */
 import { formatDuration } from "../../base/duration.ts";
 import { formatId } from "../../membership/member.ts";
-import { oldStoreOf, readMemberTable } from "../../membership/membership.ts";
+import { v2StoreOf, readMemberTable } from "../../membership/membership.ts";
 import type { PeerTransport } from "../../peer/transport.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -65,7 +65,7 @@ export class SnapshotSource {
   #sendImage(message: Message, image: SnapshotImage, transport: PeerTransport): void {
     const { clock, log, memberId } = this.#parts;
     const snapshot = {
-      data: oldStoreOf(image),
+      data: v2StoreOf(image),
       metadata: {
         index: readConsistentIndex(image),
         term: readTerm(image),

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
-import { parseVersion, usualVersion } from "../../membership/version.ts";
+import { parseVersion, defaultVersion } from "../../membership/version.ts";
 import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
 import { VersionMonitor, type VersionMonitorParts } from "./version-monitor.ts";
 
@@ -18,7 +18,7 @@ async function proposedWith(target: string, peerVersions: readonly string[]): Pr
     backend: { get: () => undefined, put: () => undefined },
     clock,
     log: createStderrLogger("fatal"),
-    own: { current: usualVersion, blocksDowngrade: false },
+    own: { current: defaultVersion, blocksDowngrade: false },
     downgradeCheckTimeMs: 1_000,
     isLeader: () => true,
     serverVersions: () => Promise.resolve(peerVersions.map(parseVersion)),
@@ -58,7 +58,7 @@ test("the storage version is lowered only once the older etcd can read the WAL",
     },
     clock: new ManualClock(),
     log: createStderrLogger("fatal"),
-    own: { current: usualVersion, blocksDowngrade: false },
+    own: { current: defaultVersion, blocksDowngrade: false },
     downgradeCheckTimeMs: 0,
     isLeader: () => false,
   } as unknown as VersionMonitorParts);

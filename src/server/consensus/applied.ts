@@ -54,12 +54,12 @@ export class Applied {
     this.#term = term;
   }
 
-  regroup(confState: ConfState): void {
+  setConfState(confState: ConfState): void {
     this.#confState = confState;
   }
 
   /** Resets the position after a snapshot has replaced the state machine. */
-  restart({ index, term, confState }: AppliedPosition): void {
+  resetToSnapshot({ index, term, confState }: AppliedPosition): void {
     assert(index > this.#index, "a snapshot advances the applied index");
     this.#index = index;
     this.#term = term;

@@ -65,7 +65,7 @@ export class ApplyQueue {
   }
 
   get waitsForDisk(): boolean {
-    return this.#waitsForCapacity || this.#wait?.isOver === false;
+    return this.#waitsForCapacity || this.#wait?.isDone === false;
   }
 
   push(message: Message): void {
@@ -176,7 +176,7 @@ export class ApplyQueue {
       this.#parts.failpoints;
     const before = type === EntryType.Normal ? beforeApplyOneEntryNormal : beforeApplyOneConfChange;
     // The last two belong inside the entry's writes, which cannot wait, so they are evaluated in advance.
-    const all = [before?.hold(), beforeWritebackBuf?.ahead(), afterWritebackBuf?.ahead()];
+    const all = [before?.hold(), beforeWritebackBuf?.prepare(), afterWritebackBuf?.prepare()];
     return all.filter((held) => held !== undefined);
   }
 }

@@ -53,7 +53,7 @@ export interface ConsensusParts {
   readonly log: Logger;
   readonly memberId: bigint;
   readonly storage: MemoryStorage;
-  readonly backend: Pick<Backend, "room" | "drained">;
+  readonly backend: Pick<Backend, "bufferCapacity" | "drained">;
   readonly applied: Applied;
   readonly lifecycle: MemberLifecycle;
   readonly scheduler: ReadyScheduler;
@@ -94,7 +94,7 @@ export class Consensus {
       timeoutMs,
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
-      capacity: () => (this.backlog.isFull ? 0 : backend.room),
+      capacity: () => (this.backlog.isFull ? 0 : backend.bufferCapacity),
       waitForCapacity: () => this.#scheduleFlushRetry(),
     });
     const { node } = this;
@@ -270,7 +270,7 @@ export class Consensus {
 
   /** Whether the leader lease proves, without {@link confirmLeader}, that no other member is the leader. */
   hasLeaderLease(): boolean {
-    return this.#leaderLease.isSure();
+    return this.#leaderLease.isValid();
   }
 
   /** Waits until all pending proposals have settled, for at most {@link DRAIN_MS_MAX}. */
@@ -291,7 +291,9 @@ export class Consensus {
   }
 
   get #acceptsProposals(): boolean {
-    return this.node.lead !== NONE && !this.node.isHandingOver && !(this.node.isLeader && this.backlog.isFull);
+    return (
+      this.node.lead !== NONE && !this.node.isTransferringLeadership && !(this.node.isLeader && this.backlog.isFull)
+    );
   }
 
   #releaseHeldProposals(): void {
@@ -321,7 +323,7 @@ export class Consensus {
       this.proposals.resumeFlush();
       this.#scheduler.schedule();
     };
-    if (backend.room > 0) platform.clock.setTimer(retry, FLUSH_RETRY_MS);
+    if (backend.bufferCapacity > 0) platform.clock.setTimer(retry, FLUSH_RETRY_MS);
     // A backend failure stops the member, so the error needs no handling here.
     else backend.drained().then(retry, retry);
   }

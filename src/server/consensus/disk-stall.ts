@@ -42,7 +42,7 @@ export interface DiskStallParts {
 
 export class DiskStall {
   readonly #parts: DiskStallParts;
-  readonly #counters = { stalls: 0, handovers: 0, resignations: 0 };
+  readonly #counters = { stalls: 0, transfers: 0, resignations: 0 };
   #lastSavesFinished = 0;
   /** Ticks with pending writes since the last write completed. */
   #ticks = 0;
@@ -124,7 +124,7 @@ export class DiskStall {
       return node.resign();
     }
     this.#tried.add(target);
-    this.#counters.handovers++;
+    this.#counters.transfers++;
     log.warn("disk is stalled; transferring leadership", {
       ...fields,
       "transferee-member-id": formatId(target),

@@ -34,24 +34,24 @@ function confirmAfter(ms: number): void {
 }
 
 test("the lease lasts three heartbeats from the start of a confirmed round, however late the confirmation", () => {
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   confirmAfter(200);
-  expect(lease.isSure()).toBe(true);
+  expect(lease.isValid()).toBe(true);
   clock.advance(99);
-  expect(lease.isSure()).toBe(true);
+  expect(lease.isValid()).toBe(true);
   clock.advance(1);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   confirmAfter(300);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
 });
 
 test("the lease lasts at most half an election timeout", () => {
   lease = leaseWith({ heartbeatIntervalMs: 100, electionTimeoutMs: 500 });
   confirmAfter(0);
   clock.advance(249);
-  expect(lease.isSure()).toBe(true);
+  expect(lease.isValid()).toBe(true);
   clock.advance(1);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
 });
 
 test("a late confirmation of an older round does not shorten the lease", () => {
@@ -60,50 +60,50 @@ test("a late confirmation of an older round does not shorten the lease", () => {
   confirmAfter(0);
   lease.confirmed(older);
   clock.advance(299);
-  expect(lease.isSure()).toBe(true);
+  expect(lease.isValid()).toBe(true);
 });
 
 test("checking the lease starts one refresh at a time, before it expires", () => {
   confirmAfter(0);
   clock.advance(99);
-  lease.isSure();
+  lease.isValid();
   expect(reads).toHaveLength(0);
   clock.advance(1);
-  expect([lease.isSure(), lease.isSure()]).toEqual([true, true]);
+  expect([lease.isValid(), lease.isValid()]).toEqual([true, true]);
   expect(reads).toHaveLength(1);
   reads[0]();
-  lease.isSure();
+  lease.isValid();
   expect(reads).toHaveLength(2);
 });
 
 test("a round is ignored in another term, or if this member was not the leader when it began", () => {
   confirmAfter(0);
   node.term = 8;
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   node.term = 7;
   node.isLeader = false;
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   const asFollower = lease.beginRound();
   clock.advance(400);
   node.isLeader = true;
   lease.confirmed(asFollower);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   const before = lease.beginRound();
   node.term = 9;
   lease.confirmed(before);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
 });
 
 test("a configuration change invalidates the lease until a later round is confirmed", () => {
   confirmAfter(0);
   const before = lease.beginRound();
   lease.configurationChanged();
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   lease.confirmed(before);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   clock.advance(1);
   confirmAfter(1);
-  expect(lease.isSure()).toBe(true);
+  expect(lease.isValid()).toBe(true);
 });
 
 test("after MsgTimeoutNow the lease is invalid for the rest of the term", () => {
@@ -113,23 +113,23 @@ test("after MsgTimeoutNow the lease is invalid for the rest of the term", () => 
   const append = createMessage(MessageType.App, 3n);
   append.term = 7;
   lease.sending([append]);
-  expect(lease.isSure()).toBe(true);
+  expect(lease.isValid()).toBe(true);
   lease.sending([append, timeoutNow]);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   confirmAfter(1);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   node.term = 9;
   confirmAfter(1);
-  expect(lease.isSure()).toBe(true);
+  expect(lease.isValid()).toBe(true);
 });
 
 test("the lease expires by the wall clock if a suspend has stopped the monotonic clock", () => {
   confirmAfter(0);
   wallAheadMs = 300;
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
   confirmAfter(0);
   wallAheadMs = -10_000;
-  expect(lease.isSure()).toBe(true);
+  expect(lease.isValid()).toBe(true);
   clock.advance(300);
-  expect(lease.isSure()).toBe(false);
+  expect(lease.isValid()).toBe(false);
 });

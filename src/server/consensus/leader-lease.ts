@@ -95,7 +95,7 @@ export class LeaderLease {
   }
 
   /** Whether the leader lease is valid, so that no other member can be the leader. */
-  isSure(): boolean {
+  isValid(): boolean {
     const { node, clock } = this.#parts;
     const { term, monotonicMs, wallMs } = this.#confirmed;
     if (!node.isLeader || term !== node.term || term === this.#transferTerm) return false;

@@ -16,7 +16,7 @@
  * A follower forwards proposals to the leader. The exception is a proposal that only the leader may decide, such as the
  * revocation of an expired lease: it is appended to this member's log in the term of the decision, or it fails.
  */
-import { type Caller, nobody } from "../../auth/caller.ts";
+import { type Caller, anonymous } from "../../auth/caller.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import { RaftError } from "../../raft/errors.ts";
@@ -185,7 +185,7 @@ export class Proposals {
     return () => (node.isLeader && node.term === term ? veto?.() : "notLeader");
   }
 
-  #encode(sequence: number, kind: RequestKind, request: Uint8Array, caller: Caller = nobody): Uint8Array {
+  #encode(sequence: number, kind: RequestKind, request: Uint8Array, caller: Caller = anonymous): Uint8Array {
     const entry = encodeRaftRequest(kind, request, {
       id: this.#options.ids.toBigInt(sequence),
       username: caller.username,

@@ -135,8 +135,8 @@ export class RaftLoop {
       scheduler,
       done: (message) => this.#onApplied(message),
     });
-    const [freed, failed] = [() => scheduler.schedule(), (error: unknown) => this.#fail(error)];
-    if (failpoints !== failpointsOff) this.#path = new FailpointPath({ points: failpoints, freed, failed });
+    const [onUnblocked, onError] = [() => scheduler.schedule(), (error: unknown) => this.#fail(error)];
+    if (failpoints !== failpointsOff) this.#path = new FailpointPath({ points: failpoints, onUnblocked, onError });
     this.heartbeats = new HeartbeatMonitor(config.heartbeatIntervalMs, log);
     const voters = (): readonly ClusterMember[] => membership.voters();
     this.diskStall = new DiskStall({
@@ -159,7 +159,7 @@ export class RaftLoop {
     consensus.proposals.expire(nowMs, (startedMs) => leadership.timeoutReason(startedMs));
     consensus.reads.tick(nowMs);
     this.diskStall.tick();
-    if (this.#path?.isHeld === true) return;
+    if (this.#path?.isBlocked === true) return;
     this.#node.tick();
     this.#scheduler.schedule();
   }
@@ -188,7 +188,7 @@ export class RaftLoop {
 
   #run(): void {
     const consensus = this.#consensus;
-    if (this.#path?.isHeld === true) {
+    if (this.#path?.isBlocked === true) {
       // No Ready is handled meanwhile. Reads must still time out, and a deposed leader must forward lease renewals.
       consensus.reads.start(this.#clock.monotonic());
       if (this.#leaderId === this.#node.id && !this.#node.isLeader) this.#setLeader(NONE);
@@ -204,7 +204,7 @@ export class RaftLoop {
   }
 
   #hasReady(): boolean {
-    return this.#path?.isHeld !== true && this.#node.hasReady();
+    return this.#path?.isBlocked !== true && this.#node.hasReady();
   }
 
   #handleReady(ready: Ready): void {
@@ -252,7 +252,7 @@ export class RaftLoop {
   }
 
   #sendOutbox(): void {
-    if (this.#outbox.length === 0 || this.#path?.isHeld === true) return;
+    if (this.#outbox.length === 0 || this.#path?.isBlocked === true) return;
     const messages = this.#outbox;
     this.#outbox = [];
     this.heartbeats.sending(messages, this.#clock.monotonic());

@@ -20,7 +20,7 @@ export class ReadyScheduler {
   schedule(): void {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
-    this.#clock.nextTurn(this.#run);
+    this.#clock.nextIteration(this.#run);
   }
 
   /** Prevents all further turns. */

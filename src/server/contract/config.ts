@@ -6,7 +6,7 @@
  * etcd 3.6's and are defined only in {@link memberConfigDefaults}.
  */
 import type { NamedUrls } from "../../membership/peer-urls.ts";
-import { toMinor, usualVersion, type Version } from "../../membership/version.ts";
+import { toMinor, defaultVersion, type Version } from "../../membership/version.ts";
 import type { ClientTls } from "../../platform/tls.ts";
 import { type SpaceConfig, spaceConfigDefaults } from "./space.ts";
 import { type MemoryBudget, memoryBudget } from "./memory-budget.ts";
@@ -100,7 +100,7 @@ export interface MemberConfig {
   /** `--force-new-cluster`. */
   readonly forceNewCluster: boolean;
   /** `--v2-deprecation=write-only-skip-check`: start even if v2 store keys would be lost. */
-  readonly skipsOldKeysCheck: boolean;
+  readonly skipsV2KeysCheck: boolean;
 
   /** `--auth-token`: the token type and its options; see auth/token-options.ts. */
   readonly authToken: string;
@@ -162,7 +162,7 @@ export interface MemberConfig {
    */
   readonly promotesOnRequest: boolean;
   /** `--quorate-etcd-version`: the lowest etcd minor version that the member reports. */
-  readonly askedVersion: Version;
+  readonly requestedVersion: Version;
 }
 
 /** etcd 3.6's defaults. */
@@ -195,7 +195,7 @@ export const memberConfigDefaults = {
   strictReconfigCheck: true,
   maxLearners: 1,
   forceNewCluster: false,
-  skipsOldKeysCheck: false,
+  skipsV2KeysCheck: false,
   authToken: "simple",
   authTokenTtlSeconds: 300,
   bcryptCost: 10,
@@ -215,7 +215,7 @@ export const memberConfigDefaults = {
   compactHashCheckTimeMs: 0,
   downgradeCheckTimeMs: 5_000,
   promotesOnRequest: false,
-  askedVersion: toMinor(usualVersion),
+  requestedVersion: toMinor(defaultVersion),
 } as const satisfies MemberConfig;
 
 /** Returns the defaults, overridden by `changes`. */

@@ -94,8 +94,8 @@ export class MemberLifecycle {
   }
 
   /** Runs `action` in the next event loop iteration, unless the member stops first. */
-  nextTurn(action: () => void): void {
-    this.#clock.nextTurn(() => this.unlessStopping(action));
+  nextIteration(action: () => void): void {
+    this.#clock.nextIteration(() => this.unlessStopping(action));
   }
 
   /** Runs `action` periodically until the member has stopped. */

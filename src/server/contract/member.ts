@@ -97,7 +97,7 @@ export interface DiskStallCounters {
   /** Stalls detected, in any role. */
   readonly stalls: number;
   /** Leadership transfers started because of a stall. */
-  readonly handovers: number;
+  readonly transfers: number;
   readonly resignations: number;
 }
 
@@ -121,17 +121,17 @@ export interface SpaceQuota {
 }
 
 /** Database usage by key prefix, sampled every ten seconds. */
-export interface SpaceUse {
+export interface SpaceUsage {
   readonly growth: Growth;
   /** Undefined until the first sample. */
   readonly latest: UsageReport | undefined;
   /** Measures current usage, over several event loop iterations. */
-  look(): Promise<UsageReport>;
+  measure(): Promise<UsageReport>;
   /**
    * The largest prefix, its growth, and the time until the quota is reached, for messages (`describeUsage`). Undefined
    * until the first sample.
    */
-  whatFills(): UsageSummary | undefined;
+  summary(): UsageSummary | undefined;
 }
 
 /** Awaited after the local checks of a change and before its proposal. It rejects the change by throwing. */
@@ -162,7 +162,7 @@ export interface Member {
   readonly passwords: PasswordHasher;
   readonly membership: Membership;
   readonly quota: SpaceQuota;
-  readonly spaceUse: SpaceUse;
+  readonly spaceUsage: SpaceUsage;
   /** Consulted before {@link propose} for every request that stores data. */
   readonly spaceGate: SpaceGate;
   readonly spaceCounters: SpaceCounters;
@@ -282,7 +282,7 @@ export interface Member {
    * Transfers leadership to another voter if this member is the leader. Call it at shutdown before draining clients, so
    * that they find a leader when they reconnect. {@link stop} also calls it. Never rejects.
    */
-  handOver(): Promise<void>;
+  transferLeadership(): Promise<void>;
 
   /** Shuts down in etcd's order: reject new requests, drain pending proposals, fsync, close files. Idempotent. */
   stop(): Promise<void>;

@@ -88,7 +88,7 @@ export interface SpaceGate {
   checkTxn(request: TxnRequest): SpaceRejection | undefined;
   checkLeaseGrant(): SpaceRejection | undefined;
   /** Defers the write or fails it, after raising the alarm if that is due. */
-  refuse(refusal: SpaceRejection, write: RejectedWrite): void;
+  deferOrReject(refusal: SpaceRejection, write: RejectedWrite): void;
   /** Undefined while ordinary writes are accepted. */
   shortage(): SpaceShortage | undefined;
 }

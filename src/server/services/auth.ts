@@ -7,7 +7,7 @@ import { checkNameLength } from "../../auth/auth-rows.ts";
 import { promised } from "../../base/promised.ts";
 import { assert } from "../../base/assert.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
-import { isNew } from "../../membership/version.ts";
+import { isV37OrLater } from "../../membership/version.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import {
   decodeName,
@@ -173,7 +173,7 @@ export class AuthService {
     ) => Promise<void>,
   ): (call: UnaryCall, bytes: Uint8Array) => void {
     const decodeString = (bytes: Uint8Array): string => {
-      if (isUtf8(bytes) || !isNew(this.#context.member.membership.clusterVersion)) return decodeName(bytes);
+      if (isUtf8(bytes) || !isV37OrLater(this.#context.member.membership.clusterVersion)) return decodeName(bytes);
       throw new EtcdError("unmarshalling", { detail: "string field contains invalid UTF-8" });
     };
     const exact = <T>(codec: GeneratedCodec<T>): MessageCodec<T> => ({
@@ -217,7 +217,7 @@ export class AuthService {
     let stored: string | undefined;
     let rejection = new EtcdError("authFailed");
     try {
-      stored = auth.passwordOf(name);
+      stored = auth.passwordHashOf(name);
     } catch (error) {
       if (!(error instanceof EtcdError) || error.reason === "authNotEnabled") throw error;
       rejection = error;

@@ -5,7 +5,7 @@
  * @see etcd server/auth/store.go, `AuthInfoFromCtx`, `AuthInfoFromTLS`.
  */
 import { createHash } from "node:crypto";
-import { type Caller, nobody } from "../../auth/caller.ts";
+import { type Caller, anonymous } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -32,9 +32,9 @@ export class Callers {
   /** @throws {EtcdError} `invalidAuthToken`. Without credentials the caller is `anonymous`. */
   of(call: IdentifiedCall): Caller {
     const { auth } = this.#member;
-    if (!auth.isEnabled) return nobody;
+    if (!auth.isEnabled) return anonymous;
     const token = tokenOf(call);
-    if (token === undefined) return this.#ofCertificate(call) ?? nobody;
+    if (token === undefined) return this.#ofCertificate(call) ?? anonymous;
     try {
       return auth.callerOf(token);
     } catch (error) {
@@ -46,7 +46,7 @@ export class Callers {
 
   /** As {@link of}. Authentication may be enabled before the entry is applied, so a certificate always counts, as in etcd. */
   ofProposal(call: IdentifiedCall): Caller {
-    return this.#member.auth.isEnabled ? this.of(call) : (this.#ofCertificate(call) ?? nobody);
+    return this.#member.auth.isEnabled ? this.of(call) : (this.#ofCertificate(call) ?? anonymous);
   }
 
   /** Whether the call has a token, valid or not, or a certificate that names a user. */
@@ -59,12 +59,12 @@ export class Callers {
     const { auth } = this.#member;
     const token = tokenOf(call);
     const caller = token === undefined ? this.#ofCertificate(call) : auth.tokens.identify(token, auth.revision);
-    return auth.authorizer.isAdmin(caller ?? nobody);
+    return auth.authorizer.isAdmin(caller ?? anonymous);
   }
 
   /** Requires any authenticated caller. @throws {EtcdError} `userEmpty`, `invalidAuthToken`. */
   require(call: IdentifiedCall): void {
-    if (this.#member.auth.isEnabled && this.of(call) === nobody) throw new EtcdError("userEmpty");
+    if (this.#member.auth.isEnabled && this.of(call) === anonymous) throw new EtcdError("userEmpty");
   }
 
   /** @throws {EtcdError} as {@link require}, and `userNotFound`, `permissionDenied`. */

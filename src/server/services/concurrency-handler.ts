@@ -10,7 +10,7 @@ import { CallCancelledError, recipeMessage } from "./local-client.ts";
 import type { MessageCodec, ServiceContext } from "./service-context.ts";
 
 /** @param run - owns the request. */
-export function recipe<Request, Response>(
+export function recipeHandler<Request, Response>(
   context: ServiceContext,
   request: MessageCodec<Request>,
   response: MessageCodec<Response>,

@@ -18,10 +18,10 @@ import type { KeyValue } from "../../wire/hot/types.ts";
 import { saturate } from "../../wire/hot/words.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import { createRevisionIs, deleteIfCreatedAt, LocalClient, put, recipeCall } from "./local-client.ts";
-import { failRecipe, recipe } from "./concurrency-handler.ts";
+import { failRecipe, recipeHandler } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { enter, firstOf, queuePrefix, waitForTurn } from "./wait-queue.ts";
+import { joinQueue, firstOf, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
 const sessionTtlSeconds = 60;
 
@@ -39,19 +39,19 @@ export class ElectionService {
     const path = (method: string): string => `/v3electionpb.Election/${method}`;
     server.unary(
       path("Campaign"),
-      recipe(context, CampaignRequest, CampaignResponse, (request, call) => this.#campaign(request, call)),
+      recipeHandler(context, CampaignRequest, CampaignResponse, (request, call) => this.#campaign(request, call)),
     );
     server.unary(
       path("Proclaim"),
-      recipe(context, ProclaimRequest, ProclaimResponse, (request, call) => this.#proclaim(request, call)),
+      recipeHandler(context, ProclaimRequest, ProclaimResponse, (request, call) => this.#proclaim(request, call)),
     );
     server.unary(
       path("Leader"),
-      recipe(context, LeaderRequest, LeaderResponse, (request, call) => this.#leader(request, call)),
+      recipeHandler(context, LeaderRequest, LeaderResponse, (request, call) => this.#leader(request, call)),
     );
     server.unary(
       path("Resign"),
-      recipe(context, ResignRequest, ResignResponse, (request, call) => this.#resign(request, call)),
+      recipeHandler(context, ResignRequest, ResignResponse, (request, call) => this.#resign(request, call)),
     );
     server.serverStream(path("Observe"), (call, bytes) => {
       if (!context.admit(call, "stream")) return;
@@ -71,7 +71,7 @@ export class ElectionService {
     const prefix = queuePrefix(request.name);
     const { value } = request;
     const lease = request.lease === 0n ? await client.grant(sessionTtlSeconds) : request.lease;
-    const waiter = await enter(client, prefix, { lease, value });
+    const waiter = await joinQueue(client, prefix, { lease, value });
     const leader: LeaderKey = {
       name: request.name,
       key: waiter.key,

@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { methods } from "../../client/methods.ts";
 import { RetainedRevision } from "../../mvcc/history-hold.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -34,9 +34,9 @@ function largestChange({ platform: { clock } }: ServiceMember, read: () => numbe
     last = read();
     return largest;
   };
-  const nextTurn = clock.nextTurn.bind(clock);
-  clock.nextTurn = (callback) =>
-    nextTurn(() => {
+  const nextIteration = clock.nextIteration.bind(clock);
+  clock.nextIteration = (callback) =>
+    nextIteration(() => {
       sample();
       callback();
     });
@@ -151,5 +151,5 @@ test("leases and the keys of a lease are listed in slices", async () => {
   const { keys } = await running.run(call(client, methods.leaseTimeToLive, { ID: 1n, keys: true }));
   expect(work.max).toBeLessThan(iterationUnitsMax);
   expect([leases.length, leases[0].ID, keys.length]).toEqual([count, BigInt(count), count]);
-  expect(leases.map(({ ID }) => ID)).toEqual(runAtOnce(lessor.leaseIds()));
+  expect(leases.map(({ ID }) => ID)).toEqual(runToCompletion(lessor.leaseIds()));
 });

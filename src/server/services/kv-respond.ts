@@ -5,8 +5,8 @@
  */
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import { Wait } from "../../base/waits.ts";
-import type { PieceReader, UnaryCall } from "../../grpc/calls.ts";
-import type { Answer, RowPin } from "../../mvcc/read-view.ts";
+import type { ChunkReader, UnaryCall } from "../../grpc/calls.ts";
+import type { StoreResult, RowPin } from "../../mvcc/read-view.ts";
 import { type Slicer, slicerOf } from "../../platform/slicer.ts";
 import { Code } from "../../wire/errors.ts";
 import {
@@ -26,7 +26,7 @@ import type { ServiceContext } from "./service-context.ts";
 /** Upstream's limit for a message that the server sends. */
 const responseBytesMax = 2 ** 31 - 1;
 
-export function respondRange(context: ServiceContext, call: UnaryCall, result: Answer<RangeResponse>): void {
+export function respondRange(context: ServiceContext, call: UnaryCall, result: StoreResult<RangeResponse>): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
   call.response = response.count;
@@ -40,7 +40,7 @@ export function respondRange(context: ServiceContext, call: UnaryCall, result: A
   send(context, call, parts, pin);
 }
 
-export function respondPut(context: ServiceContext, call: UnaryCall, result: Answer<PutResponse>): void {
+export function respondPut(context: ServiceContext, call: UnaryCall, result: StoreResult<PutResponse>): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
   if (pin === undefined) {
@@ -56,7 +56,7 @@ export function respondPut(context: ServiceContext, call: UnaryCall, result: Ans
 export function respondDeleteRange(
   context: ServiceContext,
   call: UnaryCall,
-  result: Answer<DeleteRangeResponse>,
+  result: StoreResult<DeleteRangeResponse>,
 ): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
@@ -71,7 +71,7 @@ export function respondDeleteRange(
   send(context, call, parts, pin);
 }
 
-export function respondTxn(context: ServiceContext, call: UnaryCall, result: Answer<TxnResponse>): void {
+export function respondTxn(context: ServiceContext, call: UnaryCall, result: StoreResult<TxnResponse>): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
   call.response = response.succeeded;
@@ -108,7 +108,7 @@ function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pi
 }
 
 /** Splits chunks to the sizes that flow control allows. */
-function chunkReader(call: UnaryCall, chunks: Iterator<Uint8Array | Wait, undefined>, slicer: Slicer): PieceReader {
+function chunkReader(call: UnaryCall, chunks: Iterator<Uint8Array | Wait, undefined>, slicer: Slicer): ChunkReader {
   let rest: Uint8Array = emptyBytes;
   let chunkBytes = 0;
   return (maxBytes, resume) => {

@@ -3,7 +3,7 @@
  * returns is copied.
  */
 import type { RowPin } from "../../mvcc/read-view.ts";
-import { copyBriefly, copyBytes } from "../../base/bytes.ts";
+import { copyShortLived, copyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import type { Steps } from "../../base/steps.ts";
 import { Wait } from "../../base/waits.ts";
@@ -217,7 +217,7 @@ export class KvService {
   #txn(call: UnaryCall, bytes: Uint8Array): void {
     const { member } = this.#context;
     if (isWideTxn(bytes)) return this.#wideTxns.add(call, bytes);
-    const ownedBytes = bytes.length <= retainedTxnBytesMax ? copyBriefly(bytes) : undefined;
+    const ownedBytes = bytes.length <= retainedTxnBytesMax ? copyShortLived(bytes) : undefined;
     const request = decodeRequest(decodeTxnRequest, ownedBytes ?? bytes);
     this.#statistics.noteTxn(call, request);
     this.#context.pinnedViews.beforeWrite();

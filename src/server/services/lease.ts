@@ -2,7 +2,7 @@
 import { requireLeaseRead, requireLeaseWrite } from "../../auth/request-permissions.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import { promised } from "../../base/promised.ts";
-import { runAtOnce, type Steps } from "../../base/steps.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import { type Job, slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -228,7 +228,7 @@ class Renewals {
     const caller = callers.of(this.#call);
     const check = requireLeaseWrite(member.auth.authorizer, leases, caller, id);
     if (member.auth.authorizer.isAdmin(caller) || (member.lessor.lookup(id)?.keyCount ?? 0) <= checkedImmediatelyMax) {
-      runAtOnce(check);
+      runToCompletion(check);
       return this.#renewPermitted(id);
     }
     this.#isBusy = true;

@@ -136,7 +136,7 @@ export class LocalClient {
       if (call.cancelled) return reject(new CallCancelledError());
       this.#member.auth.authorizer.requireRead(this.#context.callers.of(this.#call), range.key, range.rangeEnd);
       const sink: WatchSink = {
-        hasRoom: true,
+        hasCapacity: true,
         deliver: () => settle(resolve),
         // The start revision is compacted, so the awaited event may already have happened.
         compacted: () => settle(resolve),

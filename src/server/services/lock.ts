@@ -5,10 +5,10 @@ import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../../wire/gen/v3lockpb/v3lock.ts";
 import { LocalClient } from "./local-client.ts";
-import { recipe } from "./concurrency-handler.ts";
+import { recipeHandler } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { enter, queuePrefix, waitForTurn } from "./wait-queue.ts";
+import { joinQueue, queuePrefix, waitForTurn } from "./wait-queue.ts";
 
 /** TTL of the lease that is granted for a lock request without one. It is never renewed. */
 const sessionTtlSeconds = 60;
@@ -25,11 +25,11 @@ export class LockService {
   register(server: MethodRegistry): void {
     server.unary(
       "/v3lockpb.Lock/Lock",
-      recipe(this.#context, LockRequest, LockResponse, (request, call) => this.#lock(request, call)),
+      recipeHandler(this.#context, LockRequest, LockResponse, (request, call) => this.#lock(request, call)),
     );
     server.unary(
       "/v3lockpb.Lock/Unlock",
-      recipe(this.#context, UnlockRequest, UnlockResponse, (request, call) => this.#unlock(request, call)),
+      recipeHandler(this.#context, UnlockRequest, UnlockResponse, (request, call) => this.#unlock(request, call)),
     );
   }
 
@@ -37,7 +37,7 @@ export class LockService {
     const client = new LocalClient(this.#context, this.#hub, call);
     const prefix = queuePrefix(name);
     const session = lease === 0n ? await client.grant(sessionTtlSeconds) : lease;
-    const waiter = await enter(client, prefix, { lease: session, value: emptyBytes });
+    const waiter = await joinQueue(client, prefix, { lease: session, value: emptyBytes });
     const revision = await waitForTurn(client, prefix, waiter, call);
     if (revision === undefined) throw new EtcdError("mutexSessionExpired");
     return { header: this.#context.coldHeader(revision), key: waiter.key };

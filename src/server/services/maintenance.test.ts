@@ -70,7 +70,7 @@ test.each([
   [6, "memberID:1 alarm:NOSPACE "],
   [7, "memberID:1 alarm:NOSPACE"],
 ])("the status of a 3.%i member prints an alarm as %j", async (minor, text) => {
-  const running = await ServiceMember.start({ askedVersion: { major: 3, minor, patch: 0 } });
+  const running = await ServiceMember.start({ requestedVersion: { major: 3, minor, patch: 0 } });
   const { client } = running.connect();
   await running.run(call(client, methods.alarm, { action: 1, memberID: 1n, alarm: 1 }));
   expect((await running.run(call(client, methods.status, {}))).errors).toEqual([text]);

@@ -4,7 +4,7 @@ import { formatDuration } from "../../base/duration.ts";
 import { humanSize } from "../../base/human-size.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { Steps } from "../../base/steps.ts";
-import { isNew, parseVersion } from "../../membership/version.ts";
+import { isV37OrLater, parseVersion } from "../../membership/version.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { hashIgnores } from "../../storage/backend/schema.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -146,7 +146,7 @@ export class MaintenanceService {
     if (raft.leaderId === 0n) errors.push(new EtcdError("noLeader").message);
     for (const { memberId, alarm } of member.alarms.list()) {
       const text = alarmText(memberId, alarm);
-      errors.push(isNew(parseVersion(member.serverVersion)) ? text.trimEnd() : text);
+      errors.push(isV37OrLater(parseVersion(member.serverVersion)) ? text.trimEnd() : text);
     }
     return {
       header: this.#context.coldHeader(),

@@ -1,6 +1,6 @@
 /** Tests permissions over gRPC. Most are regression tests for authorization bypasses that some etcd version has had. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { call, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { type Method, methods } from "../../client/methods.ts";
 import type { GrpcClient } from "../../grpc/client.ts";
@@ -135,7 +135,9 @@ describe("past authorization bypasses in etcd", () => {
     const stream = new TypedStream(client, methods.leaseKeepAlive, as.al);
     stream.send({ ID: 7n });
     await expect(running.run(stream.next())).rejects.toThrow(denied);
-    expect(runAtOnce(running.member.lessor.keysOf(7n)).map((key) => Buffer.from(key).toString())).toEqual(["leased"]);
+    expect(runToCompletion(running.member.lessor.keysOf(7n)).map((key) => Buffer.from(key).toString())).toEqual([
+      "leased",
+    ]);
   });
 
   test("listing the keys of a lease requires read permission on all of them", async () => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { type Method, methods } from "../../client/methods.ts";
-import { formatMinor, newestVersion, usualVersion } from "../../membership/version.ts";
+import { formatMinor, newestVersion, defaultVersion } from "../../membership/version.ts";
 import { ClusterVersionSetRequest } from "../../wire/gen/membershippb/membership.ts";
 
 const bytes = (text: string): Buffer => Buffer.from(text);
@@ -46,11 +46,11 @@ async function enableAuth({ cluster, leader }: ServedCluster): Promise<{ root: s
   return { root: login("root"), user: login("user") };
 }
 
-describe.each([usualVersion, newestVersion].map((version) => [formatMinor(version), version] as const))(
+describe.each([defaultVersion, newestVersion].map((version) => [formatMinor(version), version] as const))(
   "at cluster version %s",
   (_, minimumVersion) => {
     test("a lagging follower accepts a transaction that needs what the leader has acknowledged", async () => {
-      const served = await startServedCluster({ askedVersion: minimumVersion, maxTxnOps: 5_000 });
+      const served = await startServedCluster({ requestedVersion: minimumVersion, maxTxnOps: 5_000 });
       const { leader, follower } = served;
       const manyPuts = Array.from({ length: 1_500 }, (__, at) => put(`wide${at}`));
       const cases: [() => Promise<unknown>, object[]][] = [
@@ -65,7 +65,7 @@ describe.each([usualVersion, newestVersion].map((version) => [formatMinor(versio
     });
 
     test("no member writes a transaction whose range is compacted after the proposer received it", async () => {
-      const served = await startServedCluster({ askedVersion: minimumVersion });
+      const served = await startServedCluster({ requestedVersion: minimumVersion });
       const { leader, follower } = served;
       for (let count = 0; count < 3; count++) await leader.call(methods.put, { key: bytes("a") });
       await revisionsOf(served);
@@ -79,7 +79,7 @@ describe.each([usualVersion, newestVersion].map((version) => [formatMinor(versio
     });
 
     test("the response has the client's ranges at their positions", async () => {
-      const { leader, follower } = await startServedCluster({ askedVersion: minimumVersion });
+      const { leader, follower } = await startServedCluster({ requestedVersion: minimumVersion });
       for (const value of ["1", "2"]) await leader.call(methods.put, { key: bytes("a"), value: bytes(value) });
       const ops = [range("a"), { requestTxn: { success: [range("a", 2n)] } }, put("b"), range("a", 2n)];
       const fails = { key: bytes("a"), target: 0, version: 9n };
@@ -96,7 +96,7 @@ describe.each([usualVersion, newestVersion].map((version) => [formatMinor(versio
     });
 
     test("a lagging follower decides permissions on the leader's state", async () => {
-      const served = await startServedCluster({ askedVersion: minimumVersion });
+      const served = await startServedCluster({ requestedVersion: minimumVersion });
       const { leader, follower } = served;
       const { root, user } = await enableAuth(served);
       const txn = (): Promise<unknown> => follower.send(methods.txn, { success: [range("r"), put("w")] }, user);

@@ -9,7 +9,7 @@
  * - any rejected request while an alarm is raised in a cluster with 3.5, whose members then skip the permission checks.
  */
 import { AlarmType } from "../../alarm/alarm-store.ts";
-import { type Caller, nobody } from "../../auth/caller.ts";
+import { type Caller, anonymous } from "../../auth/caller.ts";
 import { type LeasedKeys, requireTopRanges } from "../../auth/request-permissions.ts";
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -119,11 +119,11 @@ export class Proposer {
   *#callerOfTxn(call: IdentifiedCall, { success, failure }: TxnRequest): Steps<Caller> {
     const { auth } = this.#member;
     const caller = this.#callers.ofProposal(call);
-    if (auth.isEnabled || caller === nobody) return caller;
+    if (auth.isEnabled || caller === anonymous) return caller;
     for (const ops of [success, failure]) {
       for (const op of ops) {
         if (op.kind === "range" && !auth.authorizer.wouldPermitRead(caller.username, op.range.key, op.range.rangeEnd))
-          return nobody;
+          return anonymous;
         if (auth.meter.spend()) yield;
       }
     }
@@ -184,7 +184,7 @@ export class Proposer {
     // 3.5 would ignore an old auth revision, so the entry gets one that never becomes old. Applying still checks the permissions,
     // except for top-level ranges, which depend on the revision.
     const needsRevision = request.kind === "txn" && hasRange(request.txn) && !auth.authorizer.isAdmin(caller);
-    if (!this.#peersMaySkipChecks || needsRevision || caller === nobody) return caller;
+    if (!this.#peersMaySkipChecks || needsRevision || caller === anonymous) return caller;
     return { ...caller, revision: Number.MAX_SAFE_INTEGER };
   }
 }

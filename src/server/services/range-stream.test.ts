@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { runAtOnce } from "../../base/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { methods } from "../../client/methods.ts";
 import type { GrpcClient } from "../../grpc/client.ts";
@@ -52,7 +52,9 @@ test("a long run of deleted keys does not end the stream", async () => {
   const { store } = running.member;
   const change = { value: new Uint8Array(0), lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   for (let index = 2; index < 10_000; index++) store.applyPut({ ...change, key: Buffer.from(keyOf(index)) });
-  runAtOnce(store.applyDeleteRange({ key: Buffer.from(keyOf(2)), rangeEnd: Buffer.from(keyOf(9_999)), prevKv: false }));
+  runToCompletion(
+    store.applyDeleteRange({ key: Buffer.from(keyOf(2)), rangeEnd: Buffer.from(keyOf(9_999)), prevKv: false }),
+  );
   const responses = await running.run(stream(client, everything));
   expect(responses.flatMap(({ kvs }) => kvs).map(({ key }) => Buffer.from(key).toString())).toEqual(
     [0, 9_999].map(keyOf),

@@ -117,13 +117,13 @@ class Sender {
     this.#message.begin();
     yield* range.next(this.#pairsMax, messageBytes, this.#add);
     if (range.left === left && left > 0) {
-      this.#context.member.platform.clock.nextTurn(() => this.send());
+      this.#context.member.platform.clock.nextIteration(() => this.send());
       return undefined;
     }
     this.#pairsMax *= 2;
     if (range.left > 0) return this.#message.finish(emptyBytes, false, 0);
     this.#isComplete = true;
-    return this.#message.finish(this.#context.header(range.revision), range.isCut, range.count);
+    return this.#message.finish(this.#context.header(range.revision), range.isTruncated, range.count);
   }
 
   /** Fails the stream if the auth revision has changed since the permission check. */

@@ -180,7 +180,7 @@ export class ServiceContext {
     if (rejection.kind !== "deferred" && this.pinnedViews.evictFor(rejection.demand.costBytes)) {
       return this.attempt(call, () => retry(copyBytes(request)));
     }
-    this.member.spaceGate.refuse(rejection, {
+    this.member.spaceGate.deferOrReject(rejection, {
       request,
       retry: (copy) => this.attempt(call, () => retry(copy)),
       fail: (error) => this.fail(call, error),
@@ -280,7 +280,7 @@ export class ServiceContext {
 
   /** Rethrows a bug from a promise as an uncaught exception instead of an unhandled rejection. */
   raise(error: unknown): void {
-    this.member.platform.clock.nextTurn(() => {
+    this.member.platform.clock.nextIteration(() => {
       throw error;
     });
   }

@@ -21,8 +21,8 @@ test("the usage report has the growing prefix, its growth rate and the time unti
     await running.run(put(client, `/registry/minions/${round}`, "n".repeat(100_000)));
     await running.run(pause());
   }
-  for (let sample = 0; sample < 200; sample++) await running.run(member.spaceUse.look());
-  const summary = member.spaceUse.whatFills();
+  for (let sample = 0; sample < 200; sample++) await running.run(member.spaceUsage.measure());
+  const summary = member.spaceUsage.summary();
   expect(summary?.bytesPerMinute).toBeCloseTo(600_000, -4);
   expect(describeUsage(summary!)).toMatch(
     /^100 % is \/registry\/minions\/, growing 60\d kB a minute, full in 2 hours$/,

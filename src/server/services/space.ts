@@ -21,21 +21,21 @@ export function registerSpaceService(server: MethodRegistry, context: ServiceCon
 }
 
 async function usageOf(context: ServiceContext, count: number): Promise<UsageResponse> {
-  const { spaceUse, store, platform } = context.member;
-  const { total, prefixes, main } = await spaceUse.look();
+  const { spaceUsage, store, platform } = context.member;
+  const { total, prefixes, main } = await spaceUsage.measure();
   const { largest, mostRevised } = await slicerOf(platform.clock).run("usage report", store.topKeys(count));
   const volume = await volumeOf(context.member);
-  const { growth } = spaceUse;
+  const { growth } = spaceUsage;
   const prefixMessage = (usage: PrefixUsage): UsageResponse["prefixes"][number] => ({
     prefix: usage.prefix,
     isKey: usage.isKey,
     rows: rowsOf(usage),
-    bytesPerMinute: wholeBytes(growth.of(usage)),
+    bytesPerMinute: wholeBytes(growth.prefixRate(usage)),
   });
   return {
     header: context.coldHeader(),
     total: rowsOf(total),
-    bytesPerMinute: wholeBytes(growth.ofAll()),
+    bytesPerMinute: wholeBytes(growth.totalRate()),
     prefixes: prefixes.slice(0, count).map(prefixMessage),
     mainPrefix: main && prefixMessage(main),
     largestKeys: largest.map((usage) => ({ key: usage.key, rows: rowsOf(usage) })),

@@ -78,7 +78,7 @@ async function health(context: ServiceContext, { historySeconds }: HealthRequest
   const { member, statistics } = context;
   const certificates = (await statistics.process?.certificates()) ?? [];
   const { clock } = member.platform;
-  const space = member.spaceUse.whatFills();
+  const space = member.spaceUsage.summary();
   const peers = member.membership.members().filter(({ id }) => id !== member.memberId);
   return {
     header: context.coldHeader(),

@@ -3,7 +3,7 @@
  *
  * @see etcd server/etcdserver/api/v3rpc/key.go. A key that is put twice, or deleted and put, in one list is rejected.
  */
-import { runAtOnce, type Steps, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, type Steps, WorkMeter } from "../../base/steps.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import {
   SortOrder,
@@ -44,8 +44,8 @@ export function checkDeleteRange(request: DeleteRangeRequest): void {
  */
 export function checkTxn(request: TxnRequest, opsMax: number): void {
   checkShape(request, opsMax);
-  if (canOverlap(request.success)) runAtOnce(checkOverlaps(request.success, new WorkMeter()));
-  if (canOverlap(request.failure)) runAtOnce(checkOverlaps(request.failure, new WorkMeter()));
+  if (canOverlap(request.success)) runToCompletion(checkOverlaps(request.success, new WorkMeter()));
+  if (canOverlap(request.failure)) runToCompletion(checkOverlaps(request.failure, new WorkMeter()));
 }
 
 /**

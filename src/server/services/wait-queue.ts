@@ -47,7 +47,7 @@ export function firstOf(prefix: Uint8Array): Parameters<typeof get>[0] {
 }
 
 /** Joins the end of the queue, or finds this lease's existing key. */
-export async function enter(
+export async function joinQueue(
   client: LocalClient,
   prefix: Uint8Array,
   { lease, value }: { lease: bigint; value: Uint8Array },

@@ -134,16 +134,16 @@ export class WatchOutbox implements PacedReader {
   }
 
   *#sendChunks({ events, sizes, head }: LargeResponse): Sender {
-    const passes = Array.from({ length: this.#call.piecePasses ?? 1 }, () => events.encode());
+    const passes = Array.from({ length: this.#call.chunkPasses ?? 1 }, () => events.encode());
     for (const [index, size] of sizes.entries()) {
       const first = head(index === sizes.length - 1);
       for (const encoded of passes) {
-        this.#call.beginPieces(first.length + size);
-        yield this.#call.sendPiece(first);
+        this.#call.beginChunks(first.length + size);
+        yield this.#call.sendChunk(first);
         for (let left = size; left > 0;) {
           const chunk = yield* this.#nextChunk(encoded, Math.min(left, chunkBytes));
           left -= chunk.length;
-          yield this.#call.sendPiece(chunk);
+          yield this.#call.sendChunk(chunk);
         }
       }
     }

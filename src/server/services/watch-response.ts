@@ -7,7 +7,7 @@
  */
 import type { StreamCall } from "../../grpc/calls.ts";
 import { SharedMessage, sharedMessageMax } from "../../grpc/shared-message.ts";
-import { sharedPieceBytesMin } from "../../http2/client-budget.ts";
+import { sharedChunkBytesMin } from "../../http2/client-budget.ts";
 import { sizeOfEvents } from "../../mvcc/watch/watch-stream.ts";
 import { encodeWatchResponseHead } from "../../wire/hot/watch.ts";
 import type { ServiceContext } from "./service-context.ts";
@@ -38,7 +38,7 @@ export class WatchResponses {
       call.sendShared(this.#shared);
       return;
     }
-    const hasSmallEvents = this.#size > sharedMessageMax && this.#size < events.length * sharedPieceBytesMin;
+    const hasSmallEvents = this.#size > sharedMessageMax && this.#size < events.length * sharedChunkBytesMin;
     const joined = hasSmallEvents ? this.#join(events) : undefined;
     call.sendParts(joined === undefined ? this.#parts : [this.#parts[0], joined], this.#size);
   }

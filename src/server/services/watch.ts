@@ -15,7 +15,7 @@ import { StoredEvents } from "../../mvcc/watch/stored-events.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import {
   sizeOfEvents,
-  WatchRefused,
+  WatchRejectedError,
   type WatchEvents,
   type WatchSink,
   type WatchStream,
@@ -123,12 +123,12 @@ class WatchSession implements WatchSink {
     this.#jobs = jobs;
     const { failpoints: points } = context.member.platform;
     if (points !== undefined) {
-      const freed = (): void => this.#stream.resume();
-      this.#path = new FailpointPath({ points, freed, failed: (error) => context.raise(error) });
+      const onUnblocked = (): void => this.#stream.resume();
+      this.#path = new FailpointPath({ points, onUnblocked, onError: (error) => context.raise(error) });
     }
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.accepts(this.#rejectedBytes);
   }
 
@@ -137,14 +137,14 @@ class WatchSession implements WatchSink {
     const backlogBytes = call.bufferedBytes + (this.#outbox?.waitingBytes ?? 0);
     const isAccepted = isReserved(backlogBytes + bytes) || this.#admits(bytes, backlogBytes);
     this.#rejectedBytes = isAccepted ? 0 : bytes;
-    return isAccepted && this.#path?.isHeld !== true;
+    return isAccepted && this.#path?.isBlocked !== true;
   }
 
   #admits(bytes: number, backlogBytes: number): boolean {
     const { budget, member } = this.#context;
     const isBulk = member.platform.clock.monotonic() - this.#drainedMs < bulkMs;
     // Reads can keep the connection under backpressure indefinitely, so a stream may always have one response.
-    return (backlogBytes === 0 || !this.#call.isCrowded) && budget.admits(bytes, backlogBytes, isBulk);
+    return (backlogBytes === 0 || !this.#call.isBacklogged) && budget.admits(bytes, backlogBytes, isBulk);
   }
 
   request(bytes: Uint8Array): void {
@@ -236,7 +236,7 @@ class WatchSession implements WatchSink {
         noDelete: filters.includes(WatchCreateRequest_FilterType.NODELETE),
       });
     } catch (error) {
-      if (!(error instanceof WatchRefused)) throw error;
+      if (!(error instanceof WatchRejectedError)) throw error;
       const { currentRevision } = this.#context.member.store;
       this.#send({ watchId: -1n, created: true, canceled: true, cancelReason: error.message }, currentRevision);
       return;
@@ -263,7 +263,7 @@ class WatchSession implements WatchSink {
       member.auth.authorizer.requireRead(callers.of(this.#call), key, rangeEnd);
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
-      throw new WatchRefused(statusText(error.code, error.message));
+      throw new WatchRejectedError(statusText(error.code, error.message));
     }
   }
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { messageOf } from "../../base/errors.ts";
-import { runAtOnce, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { methods } from "../../client/methods.ts";
 import { type DeepPartial, type RequestOp, TxnRequest, WatchRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { decodeTxnRequest } from "../../wire/hot/txn-request.ts";
@@ -84,7 +84,7 @@ test("a wide stream request keeps its meaning and its place in the stream", asyn
     WatchRequest.encode(wide).finish(),
     new WorkMeter(),
   );
-  expect(WatchRequest.decode(runAtOnce(steps)).createRequest?.filters).toEqual([0, 1]);
+  expect(WatchRequest.decode(runToCompletion(steps)).createRequest?.filters).toEqual([0, 1]);
 });
 
 function transactions(names: readonly string[]): fc.Arbitrary<DeepPartial<TxnRequest>> {
@@ -120,10 +120,10 @@ test("decoding in steps gives the same request or the same error as decoding fir
       // Concatenation interleaves the lists.
       const bytes = new Uint8Array(Buffer.concat([encode(first), repeated("7801", 1), encode(second)]));
       const meter = new WorkMeter(1);
-      const normalized = runAtOnce(normalizeRequest(messageType("etcdserverpb.TxnRequest"), bytes, meter));
+      const normalized = runToCompletion(normalizeRequest(messageType("etcdserverpb.TxnRequest"), bytes, meter));
       expect(normalized).toEqual(TxnRequest.encode(TxnRequest.decode(bytes)).finish());
       const expected = outcomeOf(() => checkTxn(decodeTxnRequest(bytes), opsMax)) ?? decodeTxnRequest(bytes);
-      expect(outcomeOf(() => runAtOnce(decodeCheckedTxn(normalized, opsMax, meter)))).toEqual(expected);
+      expect(outcomeOf(() => runToCompletion(decodeCheckedTxn(normalized, opsMax, meter)))).toEqual(expected);
     }),
   );
 });

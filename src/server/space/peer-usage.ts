@@ -5,7 +5,7 @@
 import type { HttpDialer } from "../../http1/client.ts";
 import { formatId, type ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
-import { askForSpace, type SpaceReport } from "../../peer/space-handler.ts";
+import { fetchSpaceReport, type SpaceReport } from "../../peer/space-handler.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -97,7 +97,7 @@ export class PeerUsage {
     const { dialer, clusterId, clock, log } = this.#parts;
     for (const url of member.peerUrls) {
       try {
-        const report = await askForSpace(dialer, { url, clusterId, method, timeoutMs: TIMEOUT_MS });
+        const report = await fetchSpaceReport(dialer, { url, clusterId, method, timeoutMs: TIMEOUT_MS });
         state.kind = report === undefined ? "upstream" : "quorate";
         if (report !== undefined) state.reportedMs = clock.monotonic();
         return report;

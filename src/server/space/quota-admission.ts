@@ -71,7 +71,7 @@ export class QuotaAdmission implements SpaceGate {
     return this.#check({ costBytes: LEASE_GRANT_COST_BYTES, writeClass: "acquisition" });
   }
 
-  refuse({ kind, demand }: SpaceRejection, write: RejectedWrite): void {
+  deferOrReject({ kind, demand }: SpaceRejection, write: RejectedWrite): void {
     if (kind === "deferred") return this.#deferred.add(demand, write);
     this.#parts.monitor.noteRejection(demand.costBytes);
     const fail = (): void => write.fail(new EtcdError("noSpace"));

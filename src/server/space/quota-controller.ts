@@ -24,7 +24,7 @@ import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberConfig } from "../contract/config.ts";
-import type { SpaceUse } from "../contract/member.ts";
+import type { SpaceUsage } from "../contract/member.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { revisionToCompact } from "./compaction-rule.ts";
 import { DisarmRule } from "./disarm-rule.ts";
@@ -56,7 +56,7 @@ export interface QuotaControllerParts {
   readonly report: () => SpaceReport;
   /** Whether this member rejects writes that would fit after a compaction. */
   readonly isFullOfHistory: () => boolean;
-  readonly spaceUsage: Pick<SpaceUse, "whatFills">;
+  readonly spaceUsage: Pick<SpaceUsage, "summary">;
   readonly describe: () => Record<string, unknown>;
 }
 
@@ -115,7 +115,7 @@ export class QuotaController {
     const revision = revisionToCompact({
       isAlarmRaised: this.#isAlarmRaised || this.#parts.isFullOfHistory(),
       usedShare: Math.max(...spaces.map(usedShare)),
-      minutesLeft: spaceUsage.whatFills()?.minutesLeft,
+      minutesLeft: spaceUsage.summary()?.minutesLeft,
       isOverdue: history.isCompactionOverdue(clock.monotonic()),
       compactRevision: store.compactRevision,
       currentRevision: store.currentRevision,

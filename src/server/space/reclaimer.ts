@@ -105,7 +105,7 @@ export class Reclaimer {
     let state = "more";
     while (state === "more" && !this.#isStopped) ({ state } = await backend.shrink({ spareBytes: this.#spareBytes }));
     if (state === "over" && this.#parts.isBlocking()) return false;
-    return state !== "over" || backend.planShrink(this.#spareBytes).bytesBack < backend.size * WORTHWHILE_SHARE;
+    return state !== "over" || backend.planShrink(this.#spareBytes).bytesReclaimed < backend.size * WORTHWHILE_SHARE;
   }
 
   get #spareBytes(): number {

@@ -10,7 +10,7 @@ import { peerDial } from "../cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../cluster/peers.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
-import type { SpaceUse } from "../contract/member.ts";
+import type { SpaceUsage } from "../contract/member.ts";
 import type { SpaceCounters, SpaceGate } from "../contract/space.ts";
 import { historyToKeepMs } from "./compaction-rule.ts";
 import { PeerUsage } from "./peer-usage.ts";
@@ -33,7 +33,7 @@ export interface SpaceComponentsParts {
   readonly base: MemberContext;
   readonly state: MemberState;
   readonly spaceAlarm: { raise(callback: () => void): void };
-  readonly spaceUsage: Pick<SpaceUse, "whatFills">;
+  readonly spaceUsage: Pick<SpaceUsage, "summary">;
 }
 
 export class SpaceComponents {
@@ -195,7 +195,7 @@ export class SpaceComponents {
     const { backend, quota, store } = this.#parts.state;
     const { size, sizeNeeded } = backend;
     const { freeBytes } = this.#volume;
-    const usageText = describeUsage(this.#parts.spaceUsage.whatFills() ?? emptySummary);
+    const usageText = describeUsage(this.#parts.spaceUsage.summary() ?? emptySummary);
     const shortage = this.#monitor.current();
     return {
       "quota-size": quota.limitBytes === Infinity ? "none" : humanSize(quota.limitBytes),

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
-import { runAtOnce, WorkMeter } from "../../base/steps.ts";
+import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { labelOf } from "./label.ts";
 import { Load } from "./load-table.ts";
 import { intervalMs, LoadWindow } from "./load-window.ts";
@@ -19,7 +19,7 @@ test("a heavy client and a heavy prefix that start late are found among 10,000 c
     window.add(client, put, labelOf("/heavy/"), request);
   }
   window.closeInterval();
-  const { total, clients, prefixes, methods } = runAtOnce(window.since(60_000));
+  const { total, clients, prefixes, methods } = runToCompletion(window.since(60_000));
   expect(total.requests).toBe(102_000);
   expect(methods).toMatchObject([{ load: { requests: 102_000, timeMs: 204_000, maxMs: 2 } }]);
   for (const row of [
@@ -40,7 +40,7 @@ test("a window sums enough buckets to cover its duration, and only one hour is r
     window.closeInterval();
   }
   const since = (ms: number): number[] => {
-    const { durationMs, total, clients, prefixes } = runAtOnce(window.since(ms));
+    const { durationMs, total, clients, prefixes } = runToCompletion(window.since(ms));
     return [durationMs / intervalMs, total.requests, clients.length, prefixes[0].load.requests];
   };
   expect(since(10_000)).toEqual([2, 2, 2, 2]);

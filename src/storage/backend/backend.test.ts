@@ -110,7 +110,7 @@ test("reaching the batch limit commits in a later event loop iteration, not insi
   backend.setPreCommitHook(() => hooks++);
   for (let main = 2; main < 40; main++) backend.putRow(main, 0, false, bytes("x"));
   expect(hooks).toBe(0);
-  while (backend.bufferedBytes > 0) await new Promise<void>((resolve) => clock.nextTurn(resolve));
+  while (backend.bufferedBytes > 0) await new Promise<void>((resolve) => clock.nextIteration(resolve));
   expect(hooks).toBe(1);
   expect(backend.commits).toBe(1);
   expect(rowsOf(backend)).toHaveLength(38);

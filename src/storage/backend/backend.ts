@@ -43,7 +43,7 @@ import { LayeredReader } from "./layered-reader.ts";
 import { boltOptions, loadFile, openTree } from "./open-database.ts";
 import { BackendView } from "./pinned-view.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
-import { type ShrinkOptions, Shrinking, type ShrinkPlan, type ShrinkStep } from "./shrink.ts";
+import { type ShrinkOptions, Shrinker, type ShrinkPlan, type ShrinkStep } from "./shrink.ts";
 import { WriteBuffers } from "./write-buffers.ts";
 import type { TreeReader } from "./tree-reader.ts";
 
@@ -66,7 +66,7 @@ export class Backend implements BackendReader {
   readonly metrics = new BackendMetrics();
   readonly #buffers: WriteBuffers;
   readonly #commits: Commits;
-  readonly #shrinker: Shrinking;
+  readonly #shrinker: Shrinker;
   /** The last requested defragmentation or replacement of the file; never rejects. */
   #fileChange: Promise<void> = Promise.resolve();
   #closing: Promise<void> | undefined;
@@ -92,7 +92,7 @@ export class Backend implements BackendReader {
     const { metrics } = this;
     const buffers = this.#buffers;
     this.#commits = new Commits({ file: this.#file, buffers, clock, log, path, options, metrics });
-    this.#shrinker = new Shrinking(this.#file, this.#commits, clock);
+    this.#shrinker = new Shrinker(this.#file, this.#commits, clock);
   }
 
   /**
@@ -201,7 +201,7 @@ export class Backend implements BackendReader {
     const layers = this.#buffers.pin();
     const tx = this.#file.db.begin(false);
     this.#pins++;
-    return new BackendView(layers, this.#buffers.tree.of(tx), () => {
+    return new BackendView(layers, this.#buffers.tree.forTx(tx), () => {
       this.#pins--;
       tx.rollback();
     });
@@ -250,13 +250,13 @@ export class Backend implements BackendReader {
   }
 
   /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
-  get room(): number {
-    return this.#commits.room;
+  get bufferCapacity(): number {
+    return this.#commits.bufferCapacity;
   }
 
   /** The disk cannot keep up: stop accepting proposals until `drained` resolves. */
   get overloaded(): boolean {
-    return this.#commits.room <= 0;
+    return this.#commits.bufferCapacity <= 0;
   }
 
   /** Resolves when no longer overloaded. */

@@ -105,7 +105,7 @@ export class Commits {
   }
 
   /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
-  get room(): number {
+  get bufferCapacity(): number {
     const missedBytes = this.missedByCopy?.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
     return this.#bufferBytesMax - this.#parts.buffers.bytes - missedBytes;
   }
@@ -133,7 +133,7 @@ export class Commits {
    * Adds work to the next commit, which runs even if there are no writes. Resolves when it is durable. A no-op after
    * {@link stop}.
    */
-  ride(work: CommitTask["work"]): Promise<void> {
+  addToNextCommit(work: CommitTask["work"]): Promise<void> {
     assert(this.#task === undefined, "backend: one commit task at a time");
     if (this.#activity.kind === "failure") return Promise.reject(this.#activity.error);
     if (this.#isStopped) return Promise.resolve();
@@ -144,7 +144,7 @@ export class Commits {
 
   /** Commits regardless of the interval, and resolves once {@link bufferCapacity} is positive. */
   drained(): Promise<void> {
-    if (this.room > 0) return Promise.resolve();
+    if (this.bufferCapacity > 0) return Promise.resolve();
     if (this.#activity.kind === "failure") return Promise.reject(this.#activity.error);
     this.schedule();
     return new Promise((resolve, reject) => {
@@ -194,7 +194,7 @@ export class Commits {
   schedule(): void {
     if (this.#isDue) return;
     this.#isDue = true;
-    this.#parts.clock.nextTurn(() => {
+    this.#parts.clock.nextIteration(() => {
       this.#isDue = false;
       this.#startWithHook();
     });
@@ -211,7 +211,7 @@ export class Commits {
     if (this.missedByCopy !== undefined && this.#parts.buffers.bytes < this.#bufferBytesMax / 2) return false;
     if (this.#failpoints === failpointsOff) return true;
     const { commitBeforePreCommitHook: before, commitAfterPreCommitHook: after } = this.#failpoints;
-    const held = [before?.ahead(), after?.ahead()].filter((delay) => delay !== undefined);
+    const held = [before?.prepare(), after?.prepare()].filter((delay) => delay !== undefined);
     if (held.length === 0) return true;
     this.#activity = { kind: "held", ended: Promise.all(held).then(() => this.end("held")) };
     return false;
@@ -269,7 +269,7 @@ export class Commits {
     const started = this.#parts.clock.monotonic();
     const pace = slicerOf(this.#parts.clock).pace("backend commit");
     // Let the event loop iteration that closed the batch end first.
-    await pace.turn();
+    await pace.nextSlice();
     const { beforeStartDBTxn, afterStartDBTxn } = this.#failpoints;
     if (beforeStartDBTxn !== undefined) await beforeStartDBTxn.pass();
     const tx = this.#parts.file.db.begin(true);
@@ -298,7 +298,7 @@ export class Commits {
   }
 
   #continue(): void {
-    if (this.room > 0) {
+    if (this.bufferCapacity > 0) {
       for (const { resolve } of this.#drainWaiters) resolve();
       this.#drainWaiters = [];
     }

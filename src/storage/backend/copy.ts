@@ -34,7 +34,7 @@ export function snapshotImage(db: BoltDb, tree: TreeReader): SnapshotImage {
   metaPages.set(encodeMetaPage(meta, 0));
   metaPages.set(encodeMetaPage({ ...meta, txid: meta.txid - 1 }, 1), meta.pageSize);
   const size = meta.highWater * meta.pageSize;
-  const reader = new LayeredReader([], tree.of(tx));
+  const reader = new LayeredReader([], tree.forTx(tx));
   let open = true;
   return {
     size,

@@ -7,7 +7,7 @@
  * the data written between two puts of a key, caching their leaves would evict pages that are still needed. The same goes
  * for leaves that a full cache does not admit.
  */
-import { copyBriefly } from "../../base/bytes.ts";
+import { copyShortLived } from "../../base/bytes.ts";
 import { withReadAhead } from "../../base/waits.ts";
 import { bucketElement, elementSize, PageFlag, pageHeaderSize } from "../bbolt/format.ts";
 import type { Tx } from "../bbolt/tx.ts";
@@ -42,7 +42,7 @@ export class LeafOnDisk {
    *
    * @returns the page, for a caller that then loads the whole leaf; undefined if the leaf is cached.
    */
-  look(id: number): Uint8Array | undefined {
+  readFirstPage(id: number): Uint8Array | undefined {
     if (this.#tx.cached(id) !== undefined) return undefined;
     if (this.#firstPageId === id) return this.#firstPage;
     // A read may fail halfway.
@@ -72,7 +72,7 @@ export class LeafOnDisk {
     const end = this.#valueAt + this.#valueSize;
     if (end <= this.#firstPage.length)
       return use === "kept"
-        ? copyBriefly(this.#firstPage.subarray(this.#valueAt, end))
+        ? copyShortLived(this.#firstPage.subarray(this.#valueAt, end))
         : this.#firstPage.subarray(this.#valueAt, end);
     const value = this.#memory(this.#valueSize, use !== "kept");
     return this.#tx.readPart(id, this.#valueAt, value) ? value : undefined;

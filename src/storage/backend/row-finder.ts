@@ -113,7 +113,7 @@ export class RowFinder {
         continue;
       }
       if (use !== "last") this.#recordLeaf(child);
-      const firstPage = scan === undefined ? this.#onDisk.look(child) : undefined;
+      const firstPage = scan === undefined ? this.#onDisk.readFirstPage(child) : undefined;
       const row = firstPage && this.#onDisk.row(child, first, main, sub, use);
       if (row !== undefined) return row;
       const cached = use === "last" ? this.#tx.cached(child) : undefined;

@@ -62,12 +62,12 @@ test("the file shrinks to the used size plus the spare space, as planned, and th
   await deleteRows(1, 6001);
   const { size, sizeInUse } = backend;
   const plan = backend.planShrink(100 << 10);
-  expect(plan.bytesBack).toBeGreaterThan(size * 0.6);
+  expect(plan.bytesReclaimed).toBeGreaterThan(size * 0.6);
   expect(plan.bytesToMove).toBeLessThanOrEqual(plan.bytesToCopy);
   const steps = await shrinkWhile("more", { spareBytes: 100 << 10, pagesMax: 100 });
-  expect(await backend.shrink({ spareBytes: 100 << 10 })).toEqual({ pagesMoved: 0, bytesBack: 0, state: "over" });
+  expect(await backend.shrink({ spareBytes: 100 << 10 })).toEqual({ pagesMoved: 0, bytesReclaimed: 0, state: "over" });
   for (const { pagesMoved } of steps) expect(pagesMoved).toBeLessThanOrEqual(100);
-  expect(size - backend.size).toBeGreaterThan(plan.bytesBack * 0.9);
+  expect(size - backend.size).toBeGreaterThan(plan.bytesReclaimed * 0.9);
   expect(backend.sizeInUse).toBeLessThan(sizeInUse * 1.1);
   expect(statSync(path).size).toBe(backend.size);
   expect(checkFile()).toEqual([]);
@@ -153,8 +153,8 @@ test("a file that is dense, or only preallocated, is left unchanged without a co
   const { commits } = backend;
   const { size } = statSync(path);
   expect(size).toBeGreaterThan(16 << 20);
-  expect(backend.planShrink()).toMatchObject({ bytesBack: 0, bytesToMove: 0 });
-  expect(await backend.shrink()).toEqual({ pagesMoved: 0, bytesBack: 0, state: "over" });
+  expect(backend.planShrink()).toMatchObject({ bytesReclaimed: 0, bytesToMove: 0 });
+  expect(await backend.shrink()).toEqual({ pagesMoved: 0, bytesReclaimed: 0, state: "over" });
   expect([backend.commits, statSync(path).size]).toEqual([commits, size]);
 });
 

@@ -20,7 +20,7 @@ export interface ShrinkOptions {
 /** The estimated cost and gain of shrinking. */
 export interface ShrinkPlan {
   /** Upper bound on the bytes reclaimed; a large value may not fit into any free run. */
-  readonly bytesBack: number;
+  readonly bytesReclaimed: number;
   /** Bytes that shrinking writes. */
   readonly bytesToMove: number;
   /** Bytes that defragmentation would write instead, and the free disk space that it needs. */
@@ -30,7 +30,7 @@ export interface ShrinkPlan {
 export interface ShrinkStep {
   readonly pagesMoved: number;
   /** Bytes by which the file shrank. */
-  readonly bytesBack: number;
+  readonly bytesReclaimed: number;
   /**
    * `more`: call again. `over`: nothing can be reclaimed now. `pinned`: for many steps, readers such as a snapshot
    * transfer or a long range have held the pages that must be freed; retry after they finish.
@@ -54,7 +54,7 @@ const reclaimedPagesMin = 16;
 /** The file's growth increment. Up to this much file space beyond the database does not count as waste. */
 const growthBytes = 17 << 20;
 
-export class Shrinking {
+export class Shrinker {
   readonly #file: { readonly db: BoltDb };
   readonly #commits: Commits;
   readonly #clock: Clock;
@@ -76,7 +76,7 @@ export class Shrinking {
     const { highWater, pageSize } = db.meta;
     const end = this.#end(spareBytes);
     return {
-      bytesBack: (highWater - end) * pageSize,
+      bytesReclaimed: (highWater - end) * pageSize,
       bytesToMove: db.usedPages(end) * pageSize,
       bytesToCopy: db.usedPages() * pageSize,
     };
@@ -84,17 +84,17 @@ export class Shrinking {
 
   async step({ spareBytes = spareBytesDefault, pagesMax = pagesMaxDefault }: ShrinkOptions = {}): Promise<ShrinkStep> {
     if (!this.#isInProgress && this.#isDense(spareBytes, growthBytes)) {
-      return { pagesMoved: 0, bytesBack: 0, state: "over" };
+      return { pagesMoved: 0, bytesReclaimed: 0, state: "over" };
     }
     if (this.#tail.length === 0 && this.#waitingSteps === 0) await this.#search(spareBytes);
     let { fileSize: sizeBefore, meta: metaBefore } = this.#file.db;
     let pagesMoved = 0;
     let pinnedPages = 0;
-    await this.#commits.ride(async (tx, pace) => {
+    await this.#commits.addToNextCommit(async (tx, pace) => {
       // The file may have been replaced since the step was scheduled.
       ({ fileSize: sizeBefore, meta: metaBefore } = this.#file.db);
       const end = this.#end(spareBytes);
-      tx.cutsTo = end;
+      tx.truncateTo = end;
       ({ pinnedPages } = tx);
       if (pinnedPages <= pinnedPagesMax) pagesMoved = await pace.run(moveTail(tx, this.#tail, { end, pagesMax }));
     });
@@ -103,7 +103,7 @@ export class Shrinking {
     const hasChanged = pagesMoved > 0 || reclaimed > 0 || meta.highWater < metaBefore.highWater;
     const state = this.#stateAfter(hasChanged, pinnedPages > 0, spareBytes);
     this.#isInProgress = state !== "over";
-    return { pagesMoved, bytesBack: reclaimed, state };
+    return { pagesMoved, bytesReclaimed: reclaimed, state };
   }
 
   #stateAfter(hasChanged: boolean, isPinned: boolean, spareBytes: number): ShrinkStep["state"] {

@@ -36,7 +36,7 @@ export class TreeReader {
   }
 
   /** A reader that shares this reader's resident pages. `tx` must see the same state or the next one. */
-  of(tx: Tx): TreeReader {
+  forTx(tx: Tx): TreeReader {
     return new TreeReader(tx, this.#resident);
   }
 

@@ -8,7 +8,7 @@
 import { assert } from "../../base/assert.ts";
 import { elementSize, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
 import type { Bucket } from "./bucket.ts";
-import { areApart, largeRowBytes, endsPage, type Node } from "./node.ts";
+import { needSeparateLeaves, largeRowBytes, endsPage, type Node } from "./node.ts";
 import type { Tx } from "./tx.ts";
 
 /** Rows by index, in ascending order of their keys. */
@@ -46,7 +46,7 @@ export class LeafAppender {
     const { parent } = tail;
     if (parent === undefined || tail.sizeOf() < largeRowBytes) return;
     assert(Buffer.compare(tail.keys[tail.count - 1], key) < 0, "append: the key is not greater than the last");
-    this.#bucket.keep(tail, parent);
+    this.#bucket.forgetCleanLeaf(tail, parent);
     this.#tail = this.#bucket.addTail(parent, key);
     this.#tailSize = pageHeaderSize;
   }
@@ -126,7 +126,7 @@ export class LeafAppender {
     let end = 0;
     for (let at = from; at < to; at++) {
       const row = this.#rowSize(at);
-      const mayEnd = endsPage(at - from, size, row, threshold) || (at > from && areApart(before, row));
+      const mayEnd = endsPage(at - from, size, row, threshold) || (at > from && needSeparateLeaves(before, row));
       if (end === 0 && (mayEnd || at === to - rowsPerPageMin)) end = at;
       size += row;
       before = row;
@@ -164,7 +164,7 @@ export class LeafAppender {
       tail.write(bytes, 0, page, overflow, 0, split),
     );
     this.#tx.markCold(id);
-    this.#bucket.settle(tail, tail.keys[0], id);
+    this.#bucket.replaceWithPage(tail, tail.keys[0], id);
   }
 
   #writeLeaf(bytes: Uint8Array, id: number, overflow: number, from: number, to: number): void {

@@ -1,7 +1,7 @@
 /** The value of a bucket's element in its parent: its root page, or the whole bucket if it is inline. */
 import { bucketElement, bucketHeaderSize, pageHeaderSize } from "./format.ts";
 import type { Node } from "./node.ts";
-import { Page, pageFault } from "./page.ts";
+import { Page, findPageCorruption } from "./page.ts";
 
 export interface BucketHeader {
   /** Page of the root; 0 while inline. */
@@ -22,7 +22,7 @@ export function decodeBucketHeader(value: Uint8Array, corrupt: (problem: string)
   const padded = new Uint8Array((size + 3) & ~3);
   padded.set(value.subarray(bucketHeaderSize));
   const problem =
-    size < pageHeaderSize ? "it is truncated" : pageFault(padded, new Uint32Array(padded.buffer), 0, size);
+    size < pageHeaderSize ? "it is truncated" : findPageCorruption(padded, new Uint32Array(padded.buffer), 0, size);
   if (problem !== undefined) corrupt(`inline page: ${problem}`);
   const page = new Page(0, padded);
   if (!page.isLeaf) corrupt("its inline page is not a leaf");

@@ -14,7 +14,7 @@ import { BucketError } from "./bucket-error.ts";
 import { decodeBucketHeader, encodeBucketHeader, encodeInlineBucket, isInlineable, nameOf } from "./bucket-header.ts";
 import { Cursor, type CursorSource, type PageSource } from "./cursor.ts";
 import { bucketElement, keySizeMax, treeDepthMax, valueSizeMax } from "./format.ts";
-import { areApart, Node } from "./node.ts";
+import { needSeparateLeaves, Node } from "./node.ts";
 import { childIndexFor, type Elements, Page } from "./page.ts";
 import type { Tx } from "./tx.ts";
 
@@ -223,7 +223,7 @@ export class Bucket implements CursorSource {
   }
 
   /** Drops the node of a leaf that has been written to its final page. */
-  settle(node: Node, firstKey: Uint8Array, page: number): void {
+  replaceWithPage(node: Node, firstKey: Uint8Array, page: number): void {
     const parent = node.parent;
     assert(parent !== undefined, "bucket: a written leaf must have a parent");
     this.#nodes.delete(node.page);
@@ -233,7 +233,7 @@ export class Bucket implements CursorSource {
   }
 
   /** Forgets an unmodified leaf node, so that the commit neither rewrites nor frees its page. */
-  keep(node: Node, parent: Node): void {
+  forgetCleanLeaf(node: Node, parent: Node): void {
     assert(node.page > 0, "bucket: a clean leaf must have a committed page");
     this.#nodes.delete(node.page);
     parent.removeChild(node);
@@ -354,7 +354,8 @@ export class Bucket implements CursorSource {
     if (parent.count < 2) return undefined;
     const index = childIndexFor(parent, node.key ?? node.keys[0]);
     // Do not move an adjacent large row.
-    if (node.isLeaf && areApart(0, this.#sizeOfLeaf(parent.pages[index === 0 ? 1 : index - 1]))) return undefined;
+    if (node.isLeaf && needSeparateLeaves(0, this.#sizeOfLeaf(parent.pages[index === 0 ? 1 : index - 1])))
+      return undefined;
     const left = index === 0 ? node : this.#childNode(parent, index - 1);
     const right = index === 0 ? this.#childNode(parent, 1) : node;
     left.absorb(right);

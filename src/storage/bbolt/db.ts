@@ -3,7 +3,7 @@
  * It takes no lock: the caller locks the data directory. See etcd-io/bbolt db.go.
  */
 import { assert } from "../../base/assert.ts";
-import { runAtOnce, type Steps } from "../../base/steps.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
@@ -13,7 +13,7 @@ import { defaultPageSize, encodeNewFile, type Meta, PageFlag, pageHeaderSize } f
 import { Freelist } from "./freelist.ts";
 import { readMeta, restoreAdvice } from "./meta-pages.ts";
 import { PageCache } from "./page-cache.ts";
-import { Page, pageFault } from "./page.ts";
+import { Page, findPageCorruption } from "./page.ts";
 import { reachablePages } from "./reachable.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import { StagedFile } from "./staged-file.ts";
@@ -102,7 +102,7 @@ export class BoltDb {
    * @throws {CorruptionError} @throws {DiskError}
    */
   static open(disk: Disk, path: string, options: BoltOptions = {}): BoltDb {
-    return runAtOnce(BoltDb.openInSteps(disk, path, options));
+    return runToCompletion(BoltDb.openInSteps(disk, path, options));
   }
 
   /** Like {@link open}, in steps. */
@@ -211,7 +211,7 @@ export class BoltDb {
 
   /** IDs of the free and pending pages, for the check. For a read-only file they are found by walking the tree. */
   freeIds(): number[] {
-    return this.#options.readOnly === true ? runAtOnce(this.#findFree()).ids() : this.#host.freelist.ids();
+    return this.#options.readOnly === true ? runToCompletion(this.#findFree()).ids() : this.#host.freelist.ids();
   }
 
   /** Number of pages of the stored free list. The meta page must refer to one. @throws {CorruptionError} */
@@ -276,7 +276,7 @@ export class BoltDb {
       },
       freelistRun: (id) => this.#freelistHeader(id).run,
       growFile: (highWater) => this.#growFile(highWater),
-      shortenFile: (highWater) => this.#truncateFile(highWater),
+      truncateFile: (highWater) => this.#truncateFile(highWater),
       corrupt: (what, page) => this.#corrupt(what, page),
       committed: (next) => {
         this.#host.meta = next;
@@ -342,7 +342,7 @@ export class BoltDb {
       bytes = new Uint8Array(run * pageSize);
       if (this.#reads.readSync(bytes, id * pageSize) < bytes.length) this.#corrupt("the file ends inside the page", id);
     }
-    const problem = pageFault(bytes, new Uint32Array(bytes.buffer), 0, bytes.length);
+    const problem = findPageCorruption(bytes, new Uint32Array(bytes.buffer), 0, bytes.length);
     if (problem !== undefined) this.#corrupt(problem, id);
     return new Page(id, bytes);
   }

@@ -207,7 +207,7 @@ export class Freelist {
   }
 
   /** Drops the free pages from `end` on, which are about to be truncated from the file. */
-  cut(end: number): void {
+  truncate(end: number): void {
     for (let id = end; id < this.#limit; id++) {
       assert(hasBit(this.#free, id), "freelist: only free pages can be truncated");
       clearBit(this.#free, id);

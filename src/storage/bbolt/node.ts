@@ -203,7 +203,7 @@ export class Node implements Elements {
     for (; index < this.count - splitElementsMin; index++) {
       const element = this.elementSize(index);
       if (endsPage(index - from, size, element, threshold)) break;
-      if (this.isLeaf && index > from && areApart(before, element)) break;
+      if (this.isLeaf && index > from && needSeparateLeaves(before, element)) break;
       size += element;
       before = element;
     }
@@ -249,6 +249,6 @@ export function endsPage(count: number, size: number, next: number, threshold: n
 }
 
 /** Whether two adjacent rows of these sizes belong in different leaves, because one of them is large. */
-export function areApart(row: number, next: number): boolean {
+export function needSeparateLeaves(row: number, next: number): boolean {
   return row >= largeRowBytes || next >= largeRowBytes;
 }

@@ -7,7 +7,7 @@
  *     8  u64 child page                    8  u32 key size
  *                                          12 u32 value size
  *
- * Every page that comes from the disk is checked once ({@link pageFault}): all positions inside the run, keys strictly
+ * Every page that comes from the disk is checked once ({@link findPageCorruption}): all positions inside the run, keys strictly
  * ascending. After that the accessors need no checks of their own.
  */
 import { assert } from "../../base/assert.ts";
@@ -48,7 +48,7 @@ export class Page implements Elements {
   /** The keys decoded as numbers, cached here by `RowFinder`. */
   keyNumbers: Float64Array | undefined = undefined;
 
-  /** @param bytes - a run that {@link pageFault} has validated, or that was just written; 4-byte aligned. */
+  /** @param bytes - a run that {@link findPageCorruption} has validated, or that was just written; 4-byte aligned. */
   constructor(id: number, bytes: Uint8Array) {
     assert(bytes.byteOffset % 4 === 0, "page memory is not aligned");
     this.id = id;
@@ -134,7 +134,12 @@ export function childIndexFor(branch: Elements, key: Uint8Array): number {
  *
  * @returns a description of the corruption, or undefined if the run is safe to use.
  */
-export function pageFault(bytes: Uint8Array, words: Uint32Array, start: number, length: number): string | undefined {
+export function findPageCorruption(
+  bytes: Uint8Array,
+  words: Uint32Array,
+  start: number,
+  length: number,
+): string | undefined {
   const headerWord = start >>> 2;
   const flags = words[headerWord + 2] & 0xffff;
   const count = words[headerWord + 2] >>> 16;

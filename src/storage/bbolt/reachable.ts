@@ -6,7 +6,7 @@
 import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
 import { bucketElement, type Meta, PageFlag, pageHeaderSize, treeDepthMax } from "./format.ts";
-import { type Page, pageFault } from "./page.ts";
+import { type Page, findPageCorruption } from "./page.ts";
 import type { StagedFile } from "./staged-file.ts";
 
 export interface ReachableOptions {
@@ -108,7 +108,7 @@ function* surveyPages({ file, meta }: ReachableOptions): Steps<{ seen: Uint8Arra
       const run = words[word + 3] + 1;
       // A run that goes beyond this chunk is checked in the walk.
       if (index + run > pages || (words[word + 2] & 0xffff) !== PageFlag.leaf) continue;
-      if (pageFault(bytes, words, index * pageSize, run * pageSize) !== undefined) continue;
+      if (findPageCorruption(bytes, words, index * pageSize, run * pageSize) !== undefined) continue;
       if (!hasBuckets(words, word)) seen[id] = Seen.leaf;
     }
     yield;

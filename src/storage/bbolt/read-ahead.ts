@@ -7,7 +7,7 @@
  */
 import type { ScanSource } from "./cursor.ts";
 import { PageFlag } from "./format.ts";
-import { Page, pageFault } from "./page.ts";
+import { Page, findPageCorruption } from "./page.ts";
 import type { StagedFile } from "./staged-file.ts";
 
 const chunkBytesMin = 16 << 10;
@@ -132,7 +132,7 @@ export class ReadAhead implements ScanSource {
     const run = this.#runAt(chunk, index);
     if (index + run > chunk.count) return undefined;
     const size = run * pageSize;
-    if (pageFault(chunk.bytes, chunk.words, start, size) !== undefined) return undefined;
+    if (findPageCorruption(chunk.bytes, chunk.words, start, size) !== undefined) return undefined;
     return new Page(id, chunk.bytes.subarray(start, start + size));
   }
 }

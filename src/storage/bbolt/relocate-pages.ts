@@ -109,11 +109,11 @@ function movePage(tx: Tx, { id, bucket: name, key }: TailPage, end: number, scan
   const index = path.at(-1);
   if (index === undefined || !page.isLeaf) {
     // A page with children changes with them, so it becomes a node, which the commit writes to the first free run.
-    if (!tx.hasPlace(count, end)) return undefined;
+    if (!tx.hasFreeRun(count, end)) return undefined;
     bucket.touch(path);
     return count;
   }
-  if (!tx.hasPlace(count, end)) return undefined;
+  if (!tx.hasFreeRun(count, end)) return undefined;
   // This may have to wait for a page, so it precedes the copy.
   const parent = bucket.touch(path.slice(0, -1));
   const copy = tx.copyRun(page, end);

@@ -277,7 +277,7 @@ export class StagedFile {
 
 /** Waits for the bytes that a reader needs. It may also read ahead, but does not wait for that. */
 export class ReadWait extends Wait {
-  isOver = false;
+  isDone = false;
   error: Error | undefined;
   readonly file: StagedFile;
   /** Pairs of block numbers, `[from, to)`: the needed range, then the ranges to read ahead. */
@@ -313,14 +313,14 @@ export class ReadWait extends Wait {
   begin(resume: () => void): void {
     if (this.#isReleased) return;
     this.#resume = resume;
-    if (this.isOver) void Promise.resolve().then(() => this.#notify());
+    if (this.isDone) void Promise.resolve().then(() => this.#notify());
     else if (!this.#hasBegun) this.file.start(this);
     this.#hasBegun = true;
   }
 
   end(error: Error | undefined): void {
-    if (this.isOver) return;
-    this.isOver = true;
+    if (this.isDone) return;
+    this.isDone = true;
     this.error = error;
     this.#notify();
   }

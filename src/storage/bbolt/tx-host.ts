@@ -36,7 +36,7 @@ export interface TxHost {
   freelistRun(id: number): number;
   growFile(highWater: number): Promise<void>;
   /** Truncates part of the file beyond the high water mark. */
-  shortenFile(highWater: number): Promise<void>;
+  truncateFile(highWater: number): Promise<void>;
   corrupt(what: string, page?: number): never;
   committed(meta: Meta): void;
   rolledBack(): void;

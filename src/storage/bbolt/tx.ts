@@ -9,7 +9,7 @@
  * See etcd-io/bbolt tx.go.
  */
 import { assert } from "../../base/assert.ts";
-import { runAtOnce, type Steps } from "../../base/steps.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { attempt, reading, type Wait } from "../../base/waits.ts";
 import type { Pace } from "../../platform/slicer.ts";
 import { Bucket } from "./bucket.ts";
@@ -52,7 +52,7 @@ export class Tx {
    * When set, the commit lowers the high water mark to the last page in use, but not below this page, and truncates the
    * file to what both meta pages cover.
    */
-  cutsTo: number | undefined;
+  truncateTo: number | undefined;
   /** Pages that would be free if no open reader could see them. */
   readonly pinnedPages: number;
 
@@ -119,13 +119,13 @@ export class Tx {
   /** Makes everything durable and visible. On a failed write the database rejects further writes. */
   async commit(pace?: Pace): Promise<void> {
     this.assertWritable();
-    if (pace === undefined) runAtOnce(this.#buildPages());
+    if (pace === undefined) runToCompletion(this.#buildPages());
     else await pace.run(this.#buildPages());
     const { freelist } = this.#host;
-    if (this.cutsTo !== undefined && this.cutsTo < this.#highWater) {
+    if (this.truncateTo !== undefined && this.truncateTo < this.#highWater) {
       // These pages are free, not only pending: neither the previous state nor any reader refers to them.
-      this.#highWater = Math.max(this.cutsTo, freelist.usedEnd);
-      freelist.cut(this.#highWater);
+      this.#highWater = Math.max(this.truncateTo, freelist.usedEnd);
+      freelist.truncate(this.#highWater);
     }
     const meta: Meta = {
       ...this.#meta,
@@ -140,7 +140,7 @@ export class Tx {
       await this.#writePages(pace);
       await this.#write([encodeMetaPage(meta, meta.txid % 2)], (meta.txid % 2) * meta.pageSize, meta.pageSize);
       if (this.#host.syncs) await this.#host.file.datasync();
-      if (this.cutsTo !== undefined) await this.#host.shortenFile(Math.max(this.#meta.highWater, meta.highWater));
+      if (this.truncateTo !== undefined) await this.#host.truncateFile(Math.max(this.#meta.highWater, meta.highWater));
     } catch (error) {
       this.#open = false;
       this.#host.failed(error);
@@ -254,7 +254,7 @@ export class Tx {
   }
 
   /** True when a run of `count` pages is free before page `end`. */
-  hasPlace(count: number, end: number): boolean {
+  hasFreeRun(count: number, end: number): boolean {
     return this.#host.freelist.hasRun(count, end);
   }
 
@@ -394,7 +394,7 @@ export class Tx {
       const isCacheable = (page.words[2] & PageFlag.freelist) === 0 && page.bytes.length <= cachedBytesMax;
       if (isCacheable && !this.#cold.has(page.id)) cache.add(page);
       else cache.remove(page.id);
-      if (pace?.due() === true) await pace.turn();
+      if (pace?.due() === true) await pace.nextSlice();
     }
   }
 }

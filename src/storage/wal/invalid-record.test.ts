@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { describe, expect, test } from "vitest";
-import { beginLog, drawBrokenLog, outcomeOf } from "../../../test/support/broken-logs.ts";
+import { beginWal, generateCorruptWal, outcomeOf } from "../../../test/support/broken-logs.ts";
 import { EntryType } from "../../wire/raft/types.ts";
 import { FRAME_SIZE, readFrame } from "./record.ts";
 
@@ -14,14 +14,14 @@ test("arbitrary bytes after the last record are read, repaired or rejected as in
   const recorded = readFileSync(join(import.meta.dirname, "testdata", "broken-logs.txt"), "utf8");
   const lines = recorded.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
   expect(lines).toHaveLength(400);
-  expect(lines.map((_, index) => `${index + 1} ${outcomeOf(drawBrokenLog(index + 1))}`)).toEqual(lines);
+  expect(lines.map((_, index) => `${index + 1} ${outcomeOf(generateCorruptWal(index + 1))}`)).toEqual(lines);
 });
 
 test.each([
   ["corruption if other records follow it", 2, "refused"],
   ["a torn write if it is the last record", 4, "repaired 3"],
 ])("a record that seems to end in the middle of its data is %s", (_what, broken, outcome) => {
-  const encoder = beginLog();
+  const encoder = beginWal();
   let lengthAt = 0;
   for (let index = 1; index <= 4; index++) {
     encoder.addEntry({ type: EntryType.Normal, term: 1, index, data: new Uint8Array(40).fill(7) });
@@ -39,7 +39,7 @@ describe("a length field", () => {
 
   /** A WAL with entries of these sizes, each followed by a HardState, then zeros. Also returns each record's offset. */
   function walOf(sizes: readonly number[]): { bytes: Uint8Array; starts: number[]; end: number } {
-    const encoder = beginLog();
+    const encoder = beginWal();
     for (const [at, size] of sizes.entries()) {
       encoder.addEntry({ type: EntryType.Normal, term: 1, index: at + 1, data: new Uint8Array(size).fill(7) });
       encoder.addHardState({ term: 1, vote: 1n, commit: at });

@@ -59,8 +59,8 @@ export function decodeAsEtcd(bytes: Uint8Array, start: number, end: number): Dec
 }
 
 /** Whether `[start, end)` holds exactly one complete record in the form that etcd writes. */
-export function isWrittenRecord(bytes: Uint8Array, start: number, end: number): boolean {
-  return sizeByHead(bytes, start, end) === end - start;
+export function isWellFormedRecord(bytes: Uint8Array, start: number, end: number): boolean {
+  return sizeFromHeader(bytes, start, end) === end - start;
 }
 
 /**
@@ -68,7 +68,7 @@ export function isWrittenRecord(bytes: Uint8Array, start: number, end: number): 
  *
  * @returns undefined unless it begins as etcd writes it: type, checksum, data. Other bytes are unlikely to match.
  */
-export function sizeByHead(bytes: Uint8Array, start: number, end: number): number | undefined {
+export function sizeFromHeader(bytes: Uint8Array, start: number, end: number): number | undefined {
   const fields = new Fields(bytes, start, end);
   try {
     if (fields.varint() !== 0x08n) return undefined;

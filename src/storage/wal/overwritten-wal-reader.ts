@@ -17,7 +17,7 @@ import type { Disk } from "../../platform/disk.ts";
 import { decodeEntry, decodeHardState } from "../../wire/raft/entry-codec.ts";
 import { RaftDecodeError } from "../../wire/raft/reader.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
-import { isWrittenRecord } from "./invalid-record.ts";
+import { isWellFormedRecord } from "./invalid-record.ts";
 import { FRAME_SIZE, parseRecord, readFrame, RecordType, type RecordView } from "./record.ts";
 import { listSegments, type SegmentName } from "./segment.ts";
 import { decodeWalSnapshot } from "./wal-snapshot.ts";
@@ -45,7 +45,7 @@ export function overwrittenSegments(disk: Disk, directory: string): SegmentName[
     const end = FRAME_SIZE + size;
     // A longer record is recognized by its first bytes; nothing else writes these field keys there.
     if (end > bytes.length) return bytes[FRAME_SIZE] === 0x08 && bytes[FRAME_SIZE + 1] === RecordType.Entry;
-    return isWrittenRecord(bytes, FRAME_SIZE, end) && bytes[FRAME_SIZE + 1] !== RecordType.Crc;
+    return isWellFormedRecord(bytes, FRAME_SIZE, end) && bytes[FRAME_SIZE + 1] !== RecordType.Crc;
   });
 }
 
@@ -105,7 +105,7 @@ function* findRecords(bytes: Uint8Array): Generator<FoundRecord> {
     const { size, padding } = readFrame(bytes, offset);
     const start = offset + FRAME_SIZE;
     const end = start + size;
-    if (size === 0 || end + padding > bytes.length || !isWrittenRecord(bytes, start, end)) {
+    if (size === 0 || end + padding > bytes.length || !isWellFormedRecord(bytes, start, end)) {
       offset += ALIGNMENT;
       continue;
     }

@@ -13,7 +13,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { RaftDecodeError } from "../../wire/raft/reader.ts";
-import { decodeAsEtcd, isWrittenRecord, sizeByHead } from "./invalid-record.ts";
+import { decodeAsEtcd, isWellFormedRecord, sizeFromHeader } from "./invalid-record.ts";
 import {
   FRAME_SIZE,
   isEndMark,
@@ -128,7 +128,7 @@ export class RecordReader {
    */
   #checkLength(): void {
     this.#fill(FRAME_SIZE + RECORD_HEAD_SIZE_MAX);
-    const size = sizeByHead(this.#window, this.#start + FRAME_SIZE, this.#end);
+    const size = sizeFromHeader(this.#window, this.#start + FRAME_SIZE, this.#end);
     if (size === undefined || !this.#hasEntryFrom(FRAME_SIZE + size + paddingOf(size))) return;
     if (this.#takeRecord(size)) throw this.corruption("wal: the length field does not match its record");
   }
@@ -161,7 +161,7 @@ export class RecordReader {
     const end = frameEnd + size + padding;
     if (!this.#has(end)) return undefined;
     const start = this.#start + frameEnd;
-    return isWrittenRecord(this.#window, start, start + size) ? { type: this.#window[start + 1], end } : undefined;
+    return isWellFormedRecord(this.#window, start, start + size) ? { type: this.#window[start + 1], end } : undefined;
   }
 
   /** A CRC record states the running checksum. A reader that starts in a later segment, with 0, adopts it. */

@@ -40,9 +40,9 @@ export interface SalvagedRun {
 export interface WalSalvage {
   /** Metadata of the last readable segment; undefined if there is none. */
   readonly metadata: Uint8Array | undefined;
-  readonly stretches: readonly SalvagedRun[];
+  readonly runs: readonly SalvagedRun[];
   /** A description of each error; empty if the WAL is intact. A torn last write is not an error. */
-  readonly damage: readonly string[];
+  readonly errors: readonly string[];
 }
 
 /** Undefined if the index is outside the run. */
@@ -61,7 +61,7 @@ export function salvageWal(disk: Disk, directory: string, applied?: WalPosition)
   if (applied !== undefined && overwritten !== undefined) {
     builder.addSnapshot(applied);
     for (const entry of overwritten.entries) builder.add(entry);
-    return { metadata: overwritten.metadata, stretches: builder.finish(), damage: [] };
+    return { metadata: overwritten.metadata, runs: builder.finish(), errors: [] };
   }
   let metadata: Uint8Array | undefined;
   const problems = readRecords(disk, directory, {
@@ -75,7 +75,7 @@ export function salvageWal(disk: Disk, directory: string, applied?: WalPosition)
     },
     gap: () => builder.end(),
   });
-  return { metadata, stretches: builder.finish(), damage: problems };
+  return { metadata, runs: builder.finish(), errors: problems };
 }
 
 /**

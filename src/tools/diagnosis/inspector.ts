@@ -12,7 +12,7 @@ import { differingMemberLists } from "./member-lists.ts";
 import { Metrics } from "./metrics.ts";
 import { commitIndexOf, type EarlierState, type Observation, type ObservedMember } from "./observation.ts";
 import { Scraper } from "./scraper.ts";
-import { askMember, type MemberSpace } from "./space.ts";
+import { readMemberSpace, type MemberSpace } from "./space.ts";
 import { accessLimitations, callStatistics, statisticsMethods } from "./statistics-methods.ts";
 import { isTimeout, type SurveyedMember, Surveyor } from "./survey.ts";
 import { printableEndpoint } from "./text.ts";
@@ -113,9 +113,9 @@ export class Inspector {
         if (endpoint === undefined || status === undefined)
           throw error instanceof Error ? error : new Error(String(error));
         const client = { call: this.#connections.call.bind(this.#connections, endpoint) } as Parameters<
-          typeof askMember
+          typeof readMemberSpace
         >[0];
-        return askMember(client, { endpoint: printableEndpoint(endpoint), limit, timeoutMs });
+        return readMemberSpace(client, { endpoint: printableEndpoint(endpoint), limit, timeoutMs });
       }),
     );
     const found = results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));

@@ -47,7 +47,7 @@ export interface SpaceReport extends Partial<RowsReport> {
   readonly isComplete?: boolean;
 }
 
-export function spaceReport({ endpoint, status, quotaBytes, usage, counts, filling }: MemberSpace): SpaceReport {
+export function spaceReport({ endpoint, status, quotaBytes, usage, counts, summary }: MemberSpace): SpaceReport {
   const size = Number(status.dbSize);
   return {
     endpoint,
@@ -56,7 +56,7 @@ export function spaceReport({ endpoint, status, quotaBytes, usage, counts, filli
     free: size - Number(status.dbSizeInUse),
     quota: quotaBytes === Infinity ? undefined : quotaBytes,
     ...(usage === undefined ? {} : usageReport(usage)),
-    minutesUntilFull: filling?.minutesLeft,
+    minutesUntilFull: summary?.minutesLeft,
     ...(counts === undefined ? {} : countsReport(counts)),
   };
 }

@@ -27,10 +27,10 @@ export interface MemberSpace {
   /** Exactly one of `usage` and `counts` is set. */
   readonly usage: UsageResponse | undefined;
   readonly counts: KeyCounts | undefined;
-  readonly filling: UsageSummary | undefined;
+  readonly summary: UsageSummary | undefined;
 }
 
-export interface Question {
+export interface SpaceQuery {
   readonly endpoint: string;
   /** The maximum number of prefixes and keys to report. */
   readonly limit: number;
@@ -38,9 +38,9 @@ export interface Question {
 }
 
 /** @throws {ClientError} */
-export async function askMember(
+export async function readMemberSpace(
   client: Pick<Client, "call">,
-  { endpoint, limit, timeoutMs }: Question,
+  { endpoint, limit, timeoutMs }: SpaceQuery,
 ): Promise<MemberSpace> {
   const status = await client.call(methods.status, {}, { timeoutMs });
   const reportedQuota = Number(status.dbSizeQuota);
@@ -48,10 +48,10 @@ export async function askMember(
   const known = { endpoint, status, quotaBytes };
   try {
     const usage = await client.call(usageMethod, { limit }, { timeoutMs, mayBeMissing: true });
-    return { ...known, usage, counts: undefined, filling: summarize(usage, remainingBytes(status, quotaBytes, usage)) };
+    return { ...known, usage, counts: undefined, summary: summarize(usage, remainingBytes(status, quotaBytes, usage)) };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== Code.Unimplemented) throw error;
-    return { ...known, usage: undefined, counts: await countKeys(client, timeoutMs), filling: undefined };
+    return { ...known, usage: undefined, counts: await countKeys(client, timeoutMs), summary: undefined };
   }
 }
 

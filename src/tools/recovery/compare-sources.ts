@@ -14,23 +14,23 @@ import { replayWal } from "../../repair/wal-replay.ts";
 import { readMarkers } from "../../server/cluster/unverified-marker.ts";
 import { selectSource } from "./select-source.ts";
 import { entriesOf } from "./planner.ts";
-import type { DatabaseFacts, Source } from "./source.ts";
+import type { DatabaseInfo, Source } from "./source.ts";
 
 /** The WAL of a larger database is not replayed, because the result is held in memory. */
 const replayBytesMax = 256 << 20;
 
 export interface SourceComparison {
   /** Databases that cannot be decoded or that a majority contradicts, with the reason. */
-  readonly corrupt: ReadonlyMap<DatabaseFacts, string>;
+  readonly corrupt: ReadonlyMap<DatabaseInfo, string>;
   /** Differences for which there is no majority. */
   readonly disputes: readonly string[];
   /** Databases whose revisions all match a second source. */
-  readonly verified: ReadonlySet<DatabaseFacts>;
+  readonly verified: ReadonlySet<DatabaseInfo>;
 }
 
 interface Candidate {
   /** Undefined for the replayed WAL. */
-  readonly database: DatabaseFacts | undefined;
+  readonly database: DatabaseInfo | undefined;
   readonly copy: DatabaseCopy;
   readonly origin: string | undefined;
 }
@@ -41,7 +41,7 @@ export async function compareSources(platform: Platform, sources: readonly Sourc
   try {
     for (const source of local) for (const database of source.databases) comparer.open(platform.disk, source, database);
     const result = comparer.result();
-    const isDecided = (database: DatabaseFacts): boolean =>
+    const isDecided = (database: DatabaseInfo): boolean =>
       result.verified.has(database) || result.corrupt.has(database);
     if (local.every(({ databases }) => databases.every(isDecided))) return result;
     const copy = await replay(platform, local).catch((error: unknown) =>
@@ -66,9 +66,9 @@ export function withoutCorrupt(source: Source, { corrupt }: SourceComparison): S
 class Comparer {
   readonly #vote = new CopyVote();
   readonly #candidates: Candidate[] = [];
-  readonly #unreadable = new Map<DatabaseFacts, string>();
+  readonly #unreadable = new Map<DatabaseInfo, string>();
 
-  open(disk: Disk, source: Source, database: DatabaseFacts): void {
+  open(disk: Disk, source: Source, database: DatabaseInfo): void {
     const name = database.name ?? database.path;
     let copy: DatabaseCopy | undefined;
     try {
@@ -95,7 +95,7 @@ class Comparer {
     const result = {
       corrupt: new Map(this.#unreadable),
       disputes: new Array<string>(),
-      verified: new Set<DatabaseFacts>(),
+      verified: new Set<DatabaseInfo>(),
     };
     for (const candidate of this.#candidates) {
       const { database, copy, origin } = candidate;

@@ -15,11 +15,11 @@ import { InUseError } from "./read-source.ts";
 import type { SshOptions } from "./ssh-options.ts";
 import { inUse, lockScript } from "./remote-lock.ts";
 import { formatRemotePath, type RemotePath } from "./remote-path.ts";
-import { quoted } from "./shell-quote.ts";
+import { shellQuote } from "./shell-quote.ts";
 import { startOnHost, Subprocess } from "./subprocess.ts";
 
 export interface RemoteDisk {
-  readonly place: RemotePath;
+  readonly remotePath: RemotePath;
   /** The remote `--wal-dir`; empty for none. It is ignored if it does not exist and the data directory has a WAL. */
   readonly walDir: string;
   readonly reach: SshOptions;
@@ -58,7 +58,7 @@ const spareBytes = 16 << 20;
  * @throws {InUseError} if a member runs on the remote directory. @throws {Error} with the stderr of ssh or the script.
  */
 export async function copyRemote(
-  { place: remote, walDir, reach }: RemoteDisk,
+  { remotePath: remote, walDir, reach }: RemoteDisk,
   {
     into,
     freeBytes,
@@ -139,7 +139,7 @@ async function failureOf(
 
 function adviceWithoutSsh({ path }: RemotePath): string {
   return (
-    `\nWithout ssh: run there\n  quorate recover --from ${quoted(path)} --describe\nand paste the line that it prints as --from, or mount ` +
+    `\nWithout ssh: run there\n  quorate recover --from ${shellQuote(path)} --describe\nand paste the line that it prints as --from, or mount ` +
     "the disk here"
   );
 }

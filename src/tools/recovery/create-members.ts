@@ -8,7 +8,7 @@ import type { Platform } from "../../platform/platform.ts";
 import { clearCheckpoints } from "../../lease/lease-rows.ts";
 import { tryRemove } from "../../platform/try-remove.ts";
 import { rollForward } from "../../server/apply/roll-forward.ts";
-import { missingLevels, syncNames } from "../../server/bootstrap/data-dir.ts";
+import { missingDirectories, syncDirectoryEntries } from "../../server/bootstrap/data-dir.ts";
 import { unfinishedMember } from "../../server/bootstrap/interrupted-restore.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
@@ -82,7 +82,7 @@ async function writeDatabases(context: CreationContext, plan: Plan, state: Initi
     makeDirectoryDurably(disk, snapDir);
     if (databases.length === 0) {
       onProgress(`writing the database of ${member.name}`);
-      if (strategy === CopyStrategy.TakenOver) await writePlan(disk, { ...plan, isReady: false });
+      if (strategy === CopyStrategy.InPlace) await writePlan(disk, { ...plan, isReady: false });
       await writeDatabase(context, plan, state, database);
     } else {
       onProgress(`copying it for ${member.name}`);
@@ -151,9 +151,9 @@ export function removeLeftovers(
 
 /** Also fsyncs the parents of all directories that it creates. */
 function makeDirectoryDurably(disk: Disk, directory: string): void {
-  const created = missingLevels(disk, directory);
+  const created = missingDirectories(disk, directory);
   disk.makeDirectory(directory);
-  syncNames(disk, created);
+  syncDirectoryEntries(disk, created);
 }
 
 /** Renames the staged directories into place. Idempotent. */
@@ -195,12 +195,12 @@ async function writeDatabase(
   path: string,
 ): Promise<void> {
   const { disk, clock, log } = platform;
-  if (state.database !== undefined && strategy === CopyStrategy.TakenOver) disk.link(state.database, path);
+  if (state.database !== undefined && strategy === CopyStrategy.InPlace) disk.link(state.database, path);
   else if (state.database !== undefined) {
     await disk.copy(state.database, path);
     removeDigest(platform, path);
   }
-  const noSync = strategy !== CopyStrategy.TakenOver;
+  const noSync = strategy !== CopyStrategy.InPlace;
   const backend = await Backend.open(disk, clock, log, path, { ...oneBatch, noSync });
   try {
     if (state.entries.length > 0) await rollForward(platform, backend, state.entries);

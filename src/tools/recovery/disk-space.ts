@@ -13,7 +13,7 @@ export const CopyStrategy = {
   /** Databases for other machines are hard links to one file. */
   Shared: "shared",
   /** No copy fits: the old database is converted in place. */
-  TakenOver: "taken over",
+  InPlace: "taken over",
 } as const;
 export type CopyStrategy = (typeof CopyStrategy)[keyof typeof CopyStrategy];
 
@@ -38,7 +38,7 @@ export async function selectCopyStrategy(disk: Disk, { members }: Plan, state: S
     if (free >= onDevice.length * size) continue;
     isShared = true;
     if (free >= (inPlace + Math.min(1, onDevice.length - inPlace)) * size) continue;
-    if (free >= spareBytesMin && isOwnDatabase(members, state)) return CopyStrategy.TakenOver;
+    if (free >= spareBytesMin && isOwnDatabase(members, state)) return CopyStrategy.InPlace;
     throw new Error(
       `not enough disk space: ${onDevice.length} database(s) of ${humanSize(size)} do not fit into ` +
         `${humanSize(free)} at ${onDevice[0].dataDir}. Specify a directory on another disk with --to. Or recover ` +

@@ -40,7 +40,7 @@ export async function fetchSources(
     }
     const remote = parseRemotePath(context.disk, name);
     const copy =
-      remote && (await fetchDisk(context, { place: remote, walDir: walDirs[at] ?? "", reach: context.reach }));
+      remote && (await fetchDisk(context, { remotePath: remote, walDir: walDirs[at] ?? "", reach: context.reach }));
     const found = (await decryptBackup(context, copy ?? { path: name })) ?? copy;
     if (found !== undefined) fetched.set(name, found);
   }
@@ -50,7 +50,7 @@ export async function fetchSources(
 async function fetchDisk({ workspace, onProgress }: FetchContext, disk: RemoteDisk): Promise<FetchedSource> {
   const into = await workspace.directory();
   const { path, walDir, origin } = await copyRemote(disk, { into, freeBytes: await workspace.freeBytes(), onProgress });
-  const { place: remote, reach } = disk;
+  const { remotePath: remote, reach } = disk;
   return {
     path,
     walDir,

@@ -5,10 +5,10 @@ import { checkUrls } from "../../membership/peer-urls.ts";
 import { decodeEntryRequest } from "../../server/apply/entry-request.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
-import type { DatabaseFacts } from "./source.ts";
+import type { DatabaseInfo } from "./source.ts";
 
 /** The membership after applying `entries` to `database`, sorted by ID. */
-export function membersAfter(database: DatabaseFacts | undefined, entries: readonly Entry[]): readonly ClusterMember[] {
+export function membersAfter(database: DatabaseInfo | undefined, entries: readonly Entry[]): readonly ClusterMember[] {
   const table = new MemberTable(database?.members, database?.removedIds);
   for (const { type, data } of entries) {
     if (type === EntryType.ConfChange) {

@@ -49,7 +49,7 @@ export interface Findings {
 export interface Work {
   readonly plan: Plan;
   readonly state: State;
-  readonly room: CopyStrategy;
+  readonly strategy: CopyStrategy;
   readonly entries: readonly Entry[];
 }
 
@@ -120,7 +120,7 @@ async function planWork(
   const token = `recovered-${formatId(clusterId)}-${random.uint32().toString(16)}${random.uint32().toString(16)}`;
   const plan = planRecovery(disk, { sources, state, entries, initialCluster, to, token });
   checkTargets(disk, plan);
-  return { plan, state, entries, room: await selectCopyStrategy(disk, plan, state) };
+  return { plan, state, entries, strategy: await selectCopyStrategy(disk, plan, state) };
 }
 
 /** No second database has the last rows of the newest one. An older database and checksummed WAL entries may give the same state. */
@@ -175,7 +175,7 @@ export async function executeRecovery(
 ): Promise<void> {
   const { plan, state, entries } = work;
   try {
-    await createMembers({ ...context, strategy: work.room }, plan, { database: state.database?.path, entries });
+    await createMembers({ ...context, strategy: work.strategy }, plan, { database: state.database?.path, entries });
   } finally {
     prepared.release();
   }

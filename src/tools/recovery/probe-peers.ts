@@ -11,7 +11,7 @@ import type { Platform } from "../../platform/platform.ts";
 import type { ClientTls } from "../../platform/tls.ts";
 import { Url } from "../../base/url.ts";
 import { nameOf } from "./new-cluster-members.ts";
-import { isEveryWriteHere, type Source } from "./source.ts";
+import { coversEveryWrite, type Source } from "./source.ts";
 
 export interface PeerProbe {
   readonly member: ClusterMember;
@@ -114,7 +114,7 @@ export function refuseRunningMember(probes: readonly PeerProbe[], sources: reado
   }
   if (
     running.length === 0 ||
-    isEveryWriteHere(
+    coversEveryWrite(
       probes.map(({ member }) => member),
       sources,
     )

@@ -20,7 +20,7 @@ import { walExists } from "../../storage/wal/segment.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import { inTransaction, pairsOf } from "../../offline/inspect/database.ts";
 import { digestSize, hasDigest } from "../../offline/restore/copy-snapshot.ts";
-import type { DatabaseFacts, Source } from "./source.ts";
+import type { DatabaseInfo, Source } from "./source.ts";
 
 /** The paths of a member's files. */
 export interface MemberPaths {
@@ -76,8 +76,8 @@ export async function readDataDir(disk: Disk, dataDir: string, dedicated?: strin
       memberId: ids?.NodeID,
       clusterId: ids?.ClusterID,
       databases,
-      stretches: wal.stretches,
-      hasWholeLog: wal.metadata !== undefined && wal.damage.length === 0,
+      stretches: wal.runs,
+      hasWholeLog: wal.metadata !== undefined && wal.errors.length === 0,
       damage,
       writtenMs: Math.max(newestWrite(disk, snapDir), newestWrite(disk, walDir)),
     };
@@ -128,7 +128,7 @@ export async function lockSource(disk: Disk, dataDir: string, walDir: string | u
   }
 }
 
-const noWal: WalSalvage = { metadata: undefined, stretches: [], damage: [] };
+const noWal: WalSalvage = { metadata: undefined, runs: [], errors: [] };
 
 function readWal(disk: Disk, walDir: string, damage: string[], applied: WalPosition | undefined): WalSalvage {
   if (!walExists(disk, walDir)) {
@@ -136,12 +136,12 @@ function readWal(disk: Disk, walDir: string, damage: string[], applied: WalPosit
     return noWal;
   }
   const salvage = salvageWal(disk, walDir, applied);
-  damage.push(...salvage.damage);
+  damage.push(...salvage.errors);
   return salvage;
 }
 
 /** Reads the database, and newer snapshot databases received from a leader. */
-function readDatabases(disk: Disk, snapDir: string, damage: string[]): DatabaseFacts[] {
+function readDatabases(disk: Disk, snapDir: string, damage: string[]): DatabaseInfo[] {
   const names = disk.exists(snapDir) ? disk.list(snapDir) : [];
   if (!names.includes("db")) damage.push(`${join(snapDir, "db")}: there is no database`);
   return names
@@ -152,7 +152,7 @@ function readDatabases(disk: Disk, snapDir: string, damage: string[]): DatabaseF
 }
 
 /** Undefined when it is corrupt; `damage` then gives the cause. */
-export function readDatabase(disk: Disk, path: string, damage: string[]): DatabaseFacts | undefined {
+export function readDatabase(disk: Disk, path: string, damage: string[]): DatabaseInfo | undefined {
   try {
     const db = BoltDb.open(disk, path, { readOnly: true });
     try {
@@ -174,7 +174,7 @@ function withPath(path: string, problem: string): string {
   return problem.startsWith(path) ? problem : `${path}: ${problem}`;
 }
 
-function factsOf(tx: Tx, path: string, sizeBytes: number): DatabaseFacts {
+function factsOf(tx: Tx, path: string, sizeBytes: number): DatabaseInfo {
   const rows = { get: (bucket: { bytes: Uint8Array }, key: Uint8Array) => tx.bucket(bucket.bytes)?.get(key) };
   const cursor = tx.bucket(buckets.key.bytes)?.cursor();
   return {

@@ -1,12 +1,12 @@
 /** Selects the initial state of the new cluster, and computes what each source alone would lose. No I/O. */
 import type { WalPosition, SalvagedRun } from "../../storage/wal/salvage.ts";
 import { commonIndex, comparePositions, type History, historyFrom } from "./history.ts";
-import type { DatabaseFacts, Source } from "./source.ts";
+import type { DatabaseInfo, Source } from "./source.ts";
 
 /** A database and the WAL entries that follow it. */
 export interface State {
   /** Undefined: the WALs start at index 1 and are applied to an empty database. */
-  readonly database: DatabaseFacts | undefined;
+  readonly database: DatabaseInfo | undefined;
   readonly base: WalPosition;
   readonly history: History;
 }
@@ -80,7 +80,7 @@ function bestState(sources: readonly Source[], owned: readonly OwnedStretch[]): 
 
 const emptyRun: SalvagedRun = { first: 0, last: -1, terms: [] };
 
-function stateFrom(database: DatabaseFacts | undefined, stretches: readonly SalvagedRun[]): State {
+function stateFrom(database: DatabaseInfo | undefined, stretches: readonly SalvagedRun[]): State {
   const base = database?.position ?? logStart;
   return { database, base, history: historyFrom(base, stretches) };
 }

@@ -22,7 +22,7 @@ export interface Source {
   readonly memberId: bigint | undefined;
   readonly clusterId: bigint | undefined;
   /** The valid databases, newest first. */
-  readonly databases: readonly DatabaseFacts[];
+  readonly databases: readonly DatabaseInfo[];
   /** The contiguous runs of readable WAL entries. */
   readonly stretches: readonly SalvagedRun[];
   /** The WAL is intact, so it has every entry that the member acknowledged, unless this is an older copy. */
@@ -43,7 +43,7 @@ export interface RemoteLocation {
   readonly walDir: string | undefined;
 }
 
-export interface DatabaseFacts {
+export interface DatabaseInfo {
   readonly path: string;
   /** The original path of a fetched copy. */
   readonly name?: string;
@@ -69,7 +69,7 @@ export function absentVoters(members: readonly ClusterMember[], sources: readonl
 }
 
 /** Every write reached a quorum. If fewer disks than a quorum are missing, a source has it. */
-export function isEveryWriteHere(members: readonly ClusterMember[], sources: readonly Source[]): boolean {
+export function coversEveryWrite(members: readonly ClusterMember[], sources: readonly Source[]): boolean {
   const voters = members.filter(({ isLearner }) => !isLearner);
   return absentVoters(members, sources).length < quorumSize(voters.length);
 }

@@ -6,22 +6,22 @@ import {
   counter,
   deleteRangeRequest,
   deleteRangeResponse,
-  deleteRangeResponseTwin,
-  deleteRangeTwin,
+  toHotDeleteRangeResponse,
+  toHotDeleteRange,
   id,
   keyValue,
   putRequest,
   putResponse,
-  putResponseTwin,
-  putTwin,
+  toHotPutResponse,
+  toHotPut,
   rangeRequest,
   rangeResponse,
-  rangeResponseTwin,
-  rangeTwin,
+  toHotRangeResponse,
+  toHotRange,
   txnRequest,
   txnResponse,
-  txnResponseTwin,
-  txnTwin,
+  toHotTxnResponse,
+  toHotTxn,
 } from "../../../test/support/wire-twins.ts";
 import * as pb from "../gen/etcdserverpb/rpc.ts";
 import { Event, KeyValue } from "../gen/mvccpb/kv.ts";
@@ -73,7 +73,7 @@ test("RangeRequest", () => {
     fc.property(rangeRequest, (message) => {
       const bytes = pb.RangeRequest.encode(message).finish();
       const decoded = decodeRangeRequest(bytes);
-      expect(decoded).toEqual(rangeTwin(message));
+      expect(decoded).toEqual(toHotRange(message));
       expect(bytesOf(encodeRangeRequest(decoded))).toEqual(bytes);
     }),
   );
@@ -84,7 +84,7 @@ test("PutRequest", () => {
     fc.property(putRequest, (message) => {
       const bytes = pb.PutRequest.encode(message).finish();
       const decoded = decodePutRequest(bytes);
-      expect(decoded).toEqual(putTwin(message));
+      expect(decoded).toEqual(toHotPut(message));
       expect(bytesOf(encodePutRequest(decoded))).toEqual(bytes);
       expect(canonicalPutRequest(bytes, decoded)).toBe(bytes);
     }),
@@ -96,7 +96,7 @@ test("DeleteRangeRequest", () => {
     fc.property(deleteRangeRequest, (message) => {
       const bytes = pb.DeleteRangeRequest.encode(message).finish();
       const decoded = decodeDeleteRangeRequest(bytes);
-      expect(decoded).toEqual(deleteRangeTwin(message));
+      expect(decoded).toEqual(toHotDeleteRange(message));
       expect(bytesOf(encodeDeleteRangeRequest(decoded))).toEqual(bytes);
       expect(canonicalDeleteRangeRequest(bytes, decoded)).toBe(bytes);
     }),
@@ -109,7 +109,7 @@ test("TxnRequest", () => {
       const message = pb.TxnRequest.fromPartial(partial);
       const bytes = pb.TxnRequest.encode(message).finish();
       const decoded = decodeTxnRequest(bytes);
-      expect(decoded).toEqual(txnTwin(message));
+      expect(decoded).toEqual(toHotTxn(message));
       expect(bytesOf(encodeTxnRequest(decoded))).toEqual(bytes);
       expect(bytesOf(canonicalTxnRequest(bytes, decoded))).toEqual(bytes);
     }),
@@ -148,7 +148,7 @@ test("ResponseHeader", () => {
 test("RangeResponse", () => {
   fc.assert(
     fc.property(rangeResponse, (message) => {
-      const hot = rangeResponseTwin(message);
+      const hot = toHotRangeResponse(message);
       const bytes = written(sizeOfRangeResponse(hot, encodedHeader), (target, offset) =>
         writeRangeResponse(hot, encodedHeader, target, offset),
       );
@@ -160,7 +160,7 @@ test("RangeResponse", () => {
 test("PutResponse", () => {
   fc.assert(
     fc.property(putResponse, (message) => {
-      const hot = putResponseTwin(message);
+      const hot = toHotPutResponse(message);
       const bytes = written(sizeOfPutResponse(hot, encodedHeader), (target, offset) =>
         writePutResponse(hot, encodedHeader, target, offset),
       );
@@ -172,7 +172,7 @@ test("PutResponse", () => {
 test("DeleteRangeResponse", () => {
   fc.assert(
     fc.property(deleteRangeResponse, (message) => {
-      const hot = deleteRangeResponseTwin(message);
+      const hot = toHotDeleteRangeResponse(message);
       const bytes = written(sizeOfDeleteRangeResponse(hot, encodedHeader), (target, offset) =>
         writeDeleteRangeResponse(hot, encodedHeader, target, offset),
       );
@@ -185,7 +185,7 @@ test("TxnResponse", () => {
   fc.assert(
     fc.property(txnResponse, (partial) => {
       const message = pb.TxnResponse.fromPartial(partial);
-      const hot = txnResponseTwin(message);
+      const hot = toHotTxnResponse(message);
       const bytes = written(sizeOfTxnResponse(hot, encodedHeader), (target, offset) =>
         writeTxnResponse(hot, encodedHeader, target, offset),
       );

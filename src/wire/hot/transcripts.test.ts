@@ -7,15 +7,15 @@ import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import {
   bytesOf,
-  deleteRangeResponseTwin,
-  deleteRangeTwin,
-  putResponseTwin,
-  putTwin,
-  rangeResponseTwin,
-  rangeTwin,
+  toHotDeleteRangeResponse,
+  toHotDeleteRange,
+  toHotPutResponse,
+  toHotPut,
+  toHotRangeResponse,
+  toHotRange,
   saturate,
-  txnResponseTwin,
-  txnTwin,
+  toHotTxnResponse,
+  toHotTxn,
 } from "../../../test/support/wire-twins.ts";
 import * as pb from "../gen/etcdserverpb/rpc.ts";
 import { KeyValue } from "../gen/mvccpb/kv.ts";
@@ -115,10 +115,10 @@ test("requests decode as with the generated codecs, and canonicalize to the byte
   const txn = messagesOf("/etcdserverpb.KV/Txn").requests;
   expect(Math.min(range.length, put.length, deleteRange.length, txn.length)).toBeGreaterThan(10);
 
-  for (const bytes of range) expect(decodeRangeRequest(bytes)).toEqual(rangeTwin(pb.RangeRequest.decode(bytes)));
+  for (const bytes of range) expect(decodeRangeRequest(bytes)).toEqual(toHotRange(pb.RangeRequest.decode(bytes)));
   for (const bytes of put) {
     const message = pb.PutRequest.decode(bytes);
-    expect(decodePutRequest(bytes)).toEqual(putTwin(message));
+    expect(decodePutRequest(bytes)).toEqual(toHotPut(message));
     expect(bytesOf(canonicalPutRequest(bytes, decodePutRequest(bytes)))).toEqual(
       pb.PutRequest.encode(message).finish(),
     );
@@ -126,7 +126,7 @@ test("requests decode as with the generated codecs, and canonicalize to the byte
   for (const bytes of deleteRange) {
     const message = pb.DeleteRangeRequest.decode(bytes);
     const decoded = decodeDeleteRangeRequest(bytes);
-    expect(decoded).toEqual(deleteRangeTwin(message));
+    expect(decoded).toEqual(toHotDeleteRange(message));
     expect(bytesOf(canonicalDeleteRangeRequest(bytes, decoded))).toEqual(
       pb.DeleteRangeRequest.encode(message).finish(),
     );
@@ -134,7 +134,7 @@ test("requests decode as with the generated codecs, and canonicalize to the byte
   for (const bytes of txn) {
     const message = pb.TxnRequest.decode(bytes);
     const decoded = decodeTxnRequest(bytes);
-    expect(decoded).toEqual(txnTwin(message));
+    expect(decoded).toEqual(toHotTxn(message));
     expect(bytesOf(canonicalTxnRequest(bytes, decoded))).toEqual(pb.TxnRequest.encode(message).finish());
   }
 });
@@ -143,7 +143,7 @@ test("responses are encoded byte for byte as etcd encoded them", () => {
   let count = 0;
   for (const bytes of messagesOf("/etcdserverpb.KV/Range").responses) {
     const message = pb.RangeResponse.decode(bytes);
-    const [hot, header] = [rangeResponseTwin(message), headerOf(message.header)];
+    const [hot, header] = [toHotRangeResponse(message), headerOf(message.header)];
     expect(write(sizeOfRangeResponse(hot, header), (to, at) => writeRangeResponse(hot, header, to, at))).toEqual(
       bytesOf(bytes),
     );
@@ -151,7 +151,7 @@ test("responses are encoded byte for byte as etcd encoded them", () => {
   }
   for (const bytes of messagesOf("/etcdserverpb.KV/Put").responses) {
     const message = pb.PutResponse.decode(bytes);
-    const [hot, header] = [putResponseTwin(message), headerOf(message.header)];
+    const [hot, header] = [toHotPutResponse(message), headerOf(message.header)];
     expect(write(sizeOfPutResponse(hot, header), (to, at) => writePutResponse(hot, header, to, at))).toEqual(
       bytesOf(bytes),
     );
@@ -159,7 +159,7 @@ test("responses are encoded byte for byte as etcd encoded them", () => {
   }
   for (const bytes of messagesOf("/etcdserverpb.KV/DeleteRange").responses) {
     const message = pb.DeleteRangeResponse.decode(bytes);
-    const [hot, header] = [deleteRangeResponseTwin(message), headerOf(message.header)];
+    const [hot, header] = [toHotDeleteRangeResponse(message), headerOf(message.header)];
     expect(
       write(sizeOfDeleteRangeResponse(hot, header), (to, at) => writeDeleteRangeResponse(hot, header, to, at)),
     ).toEqual(bytesOf(bytes));
@@ -167,7 +167,7 @@ test("responses are encoded byte for byte as etcd encoded them", () => {
   }
   for (const bytes of messagesOf("/etcdserverpb.KV/Txn").responses) {
     const message = pb.TxnResponse.decode(bytes);
-    const [hot, header] = [txnResponseTwin(message), headerOf(message.header)];
+    const [hot, header] = [toHotTxnResponse(message), headerOf(message.header)];
     expect(write(sizeOfTxnResponse(hot, header), (to, at) => writeTxnResponse(hot, header, to, at))).toEqual(
       bytesOf(bytes),
     );

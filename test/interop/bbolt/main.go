@@ -1,4 +1,4 @@
-// A tool on the real bbolt, for the interop test beside it:
+// A tool built on upstream bbolt, for bbolt.test.ts:
 //
 //	bbolt check FILE            runs bbolt's own consistency check
 //	bbolt dump FILE             prints every pair as "bucket/hexkey=hexvalue", nested buckets as path elements

@@ -1,5 +1,5 @@
-// Does what kube-apiserver and controllers do with etcd's own client, and prints what comes of it, line by line: the same
-// steps against two servers must print the same. Usage: go-client plain|auth|leader ENDPOINT
+// Does what kube-apiserver and controllers do with clientv3, and prints each result on a line. The same
+// steps against two servers must produce the same output. Usage: go-client plain|auth|leader ENDPOINT
 package main
 
 import (
@@ -314,7 +314,7 @@ func maintenance(ctx context.Context, client *clientv3.Client) {
 	say("alarms %d", len(alarms.Alarms))
 }
 
-// The server's tokens live for two seconds: the client asks for new ones unseen.
+// The server's tokens expire after two seconds; the client renews them transparently.
 func auth(ctx context.Context, endpoint string) {
 	root := connect(endpoint)
 	_, err := root.RoleAdd(ctx, "reader")
@@ -375,7 +375,7 @@ func auth(ctx context.Context, endpoint string) {
 	say("root disables: %v", err)
 }
 
-// Told on the standard input when the other members are gone, and when they are back.
+// A line on stdin signals that the other members have been killed, and another that they have restarted.
 func leader(ctx context.Context, endpoint string) {
 	client := connect(endpoint)
 	needed := client.Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify())

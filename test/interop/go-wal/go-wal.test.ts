@@ -9,7 +9,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { segmentName } from "../../../src/storage/wal/segment.ts";
-import { drawBrokenLog } from "../../support/broken-logs.ts";
+import { generateCorruptWal } from "../../support/broken-logs.ts";
 import { removeDirectory, temporaryDirectory } from "../../support/fixture.ts";
 import { buildGo, buildMs, hasGo } from "../go-build.ts";
 
@@ -43,7 +43,7 @@ test.skipIf(!hasGo)(
     const logs = recorded.map((_, index) => {
       const log = join(directory, `log-${index + 1}`);
       mkdirSync(log);
-      writeFileSync(join(log, segmentName(0, 0).name), drawBrokenLog(index + 1));
+      writeFileSync(join(log, segmentName(0, 0).name), generateCorruptWal(index + 1));
       return log;
     });
     const output = execFileSync(join(directory, "open-logs"), logs, { encoding: "utf8" });

@@ -1,5 +1,5 @@
-// Opens logs as an etcd server does when it starts, and prints what became of each: "read", "repaired" or "refused", and the
-// index of its last entry. Arguments: directories of logs.
+// Opens WALs as an etcd server does at startup, and prints the outcome for each: "read", "repaired" or "refused", and the
+// index of its last entry. Arguments: WAL directories.
 package main
 
 import (

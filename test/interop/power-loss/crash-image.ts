@@ -64,7 +64,7 @@ export function writeImage(inode: Inode, path: string): void {
     return;
   }
   const file = openSync(path, "wx", 0o600);
-  for (const [position, page] of inode.current.written()) writeSync(file, page, 0, page.length, position);
+  for (const [position, page] of inode.current.allocatedPages()) writeSync(file, page, 0, page.length, position);
   ftruncateSync(file, inode.current.size);
   closeSync(file);
 }

@@ -12,14 +12,14 @@ import { SeededRandom } from "../../../src/platform/virtual/random.ts";
 import { bytes, put, withClient } from "../../support/client.ts";
 import {
   freePorts,
-  patienceMs,
+  defaultTimeoutMs,
   type Ports,
   program,
   removeFolder,
   ServerProcess,
   temporaryFolder,
 } from "../../support/process.ts";
-import { goEtcd, theGoEtcd, titleFor } from "../go-etcd.ts";
+import { goEtcd, requireGoEtcd, titleFor } from "../go-etcd.ts";
 import { differences, dropUnsynced, type OmittedSyncs, replay, writeImage } from "./crash-image.ts";
 import { Recorder, type TraceEvent } from "./trace.ts";
 import { memberFlags, runWorkload, valueOf } from "./workload.ts";
@@ -120,7 +120,7 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
     }
     if (acks.length > 0) crashes.push({ at: acks[random.below(acks.length)] });
     // Upstream cannot complete an interrupted bootstrap, its own included.
-    const commands = phase === "bootstrap" ? [program("etcd")] : [program("etcd"), theGoEtcd("3.6").etcd];
+    const commands = phase === "bootstrap" ? [program("etcd")] : [program("etcd"), requireGoEtcd("3.6").etcd];
     const failures: string[] = [];
     for (const crash of crashes) failures.push(...(await failuresOf(crash, commands)));
     expect(failures).toEqual([]);
@@ -141,11 +141,11 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
 
 /** The revision of each key. @throws {Error} when the server does not start, holds a wrong value, or rejects a write. */
 async function storedKeys(server: ServerProcess): Promise<Map<string, number>> {
-  if (!(await server.becomesReady())) throw new Error(`did not start: ${server.lines.slice(-3).join("\n")}`);
+  if (!(await server.waitUntilReady())) throw new Error(`did not start: ${server.lines.slice(-3).join("\n")}`);
   return withClient(server.endpoint, async (client) => {
     await put(client, "after", "the crash");
     const range = { key: bytes("key-"), rangeEnd: bytes("key.") };
-    const { kvs } = await client.call(methods.range, range, { timeoutMs: patienceMs });
+    const { kvs } = await client.call(methods.range, range, { timeoutMs: defaultTimeoutMs });
     return new Map(
       kvs.map(({ key, value, modRevision }) => {
         const name = Buffer.from(key).toString();

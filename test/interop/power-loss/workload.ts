@@ -4,7 +4,7 @@ import type { Client } from "../../../src/client/tools/client.ts";
 import { methods } from "../../../src/client/methods.ts";
 import { Compare, Compare_CompareResult, PutRequest } from "../../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, put, withClient } from "../../support/client.ts";
-import { patienceMs, type Ports, program, runBeside, ServerProcess } from "../../support/process.ts";
+import { defaultTimeoutMs, type Ports, program, runAsync, ServerProcess } from "../../support/process.ts";
 import type { Recorder } from "./trace.ts";
 
 export const memberFlags = [
@@ -14,7 +14,7 @@ export const memberFlags = [
   "--election-timeout=100",
 ];
 
-const callOptions = { timeoutMs: patienceMs };
+const callOptions = { timeoutMs: defaultTimeoutMs };
 const WRITERS = 4;
 /** A WAL segment has 64 MB. */
 const SEGMENT_FILL_MEGABYTES = 64;
@@ -62,7 +62,7 @@ export async function runWorkload(recorder: Recorder, dataDir: string, ports: Po
   });
 
   recorder.phase("offline defragmentation");
-  const { code, stderr } = await runBeside(program("etcdutl"), ["defrag", "--data-dir", dataDir], recorder.env);
+  const { code, stderr } = await runAsync(program("etcdutl"), ["defrag", "--data-dir", dataDir], recorder.env);
   if (code !== 0) throw new Error(stderr);
 
   recorder.phase("restart");

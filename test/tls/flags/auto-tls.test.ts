@@ -4,13 +4,13 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { certificatesMissing } from "../../support/certificates.ts";
-import { patienceMs } from "../../support/process.ts";
+import { defaultTimeoutMs } from "../../support/process.ts";
 import { handshake, titleOf, TlsFixture } from "../../support/tls-fixture.ts";
 import { clientFlags, etcdctl } from "../../support/tls-member.ts";
 
 describe.skipIf(certificatesMissing !== undefined)(
   titleOf("self-signed certificates"),
-  { timeout: 2 * patienceMs },
+  { timeout: 2 * defaultTimeoutMs },
   () => {
     let tls: TlsFixture;
 
@@ -37,7 +37,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       const almostTwoYears = String(700 * 86_400);
       expect(openssl("x509", "-in", cert, "-noout", "-checkend", almostTwoYears).status).toBe(0);
 
-      await member.stop();
+      await member.kill();
       const restarted = await tls.start(flags, { dataDir: member.dataDir, ports: [member.port, member.peerPort] });
       expect(readFileSync(cert)).toEqual(generated);
       expect(restarted.lines("automatically generate certificates")).toEqual([]);
@@ -46,13 +46,13 @@ describe.skipIf(certificatesMissing !== undefined)(
 
     test("a validity of 0 years fails the start with etcd's message", async () => {
       const member = await tls.launch(["--auto-tls", "--self-signed-cert-validity=0"]);
-      expect(await member.end()).toBe(1);
-      expect(await member.says("failed to get client self-signed certs")).toBe(true);
-      expect(await member.says("selfSignedCertValidity is invalid,it should be greater than 0")).toBe(true);
+      expect(await member.exit()).toBe(1);
+      expect(await member.waitForLine("failed to get client self-signed certs")).toBe(true);
+      expect(await member.waitForLine("selfSignedCertValidity is invalid,it should be greater than 0")).toBe(true);
     });
 
     test("certificate files take precedence", async () => {
-      const member = await tls.start([...tls.clientSide(), "--auto-tls"]);
+      const member = await tls.start([...tls.clientTlsFlags(), "--auto-tls"]);
       expect(member.lines("ignoring client auto TLS since certs given")).toHaveLength(1);
       const { authority, client } = tls;
       const certificate = await handshake(member, { authority, pair: client }, (socket) => socket.getPeerCertificate());
@@ -85,7 +85,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       for (const member of members) await member.ready();
       expect(etcdctl([`--endpoints=${members[0].endpoint}`, "put", "a", "b"]).stdout).toBe("OK\n");
       const [line] = members[0].lines(
-        "with --peer-auto-tls every host that reaches the peer port is let in; these flags change nothing",
+        "--peer-auto-tls accepts every host that reaches the peer port; these flags have no effect",
       );
       for (const authFlag of authFlags) expect(JSON.stringify(line)).toContain(authFlag.split("=")[0]);
     });

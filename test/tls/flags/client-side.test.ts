@@ -3,13 +3,13 @@ import { chmodSync, copyFileSync, readdirSync, statSync, writeFileSync } from "n
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../../support/certificates.ts";
-import { freePorts, patienceMs } from "../../support/process.ts";
+import { freePorts, defaultTimeoutMs } from "../../support/process.ts";
 import { handshake, titleOf, TlsFixture } from "../../support/tls-fixture.ts";
-import { clientFlags, etcdctl, fetchPage } from "../../support/tls-member.ts";
+import { clientFlags, etcdctl, httpsRequest } from "../../support/tls-member.ts";
 
 describe.skipIf(certificatesMissing !== undefined)(
   titleOf("TLS flags for clients"),
-  { timeout: 2 * patienceMs },
+  { timeout: 2 * defaultTimeoutMs },
   () => {
     let tls: TlsFixture;
 
@@ -23,18 +23,18 @@ describe.skipIf(certificatesMissing !== undefined)(
       const { authority, client } = tls;
       const revoked = authority.sign("revoked");
       const list = authority.revoke();
-      const member = await tls.start([...tls.clientSide(), `--client-crl-file=${list}`]);
-      expect(await tls.letsIn(member, revoked)).toBe(true);
+      const member = await tls.start([...tls.clientTlsFlags(), `--client-crl-file=${list}`]);
+      expect(await tls.acceptsClient(member, revoked)).toBe(true);
 
       authority.revoke(revoked);
-      expect(await tls.letsIn(member, revoked)).toBe(false);
-      expect(await tls.letsIn(member, client)).toBe(true);
-      expect(await member.says(" revoked")).toBe(true);
+      expect(await tls.acceptsClient(member, revoked)).toBe(false);
+      expect(await tls.acceptsClient(member, client)).toBe(true);
+      expect(await member.waitForLine(" revoked")).toBe(true);
       expect(member.log()).toMatch(/transport: certificate serial [0-9a-f]+ revoked/);
 
       writeFileSync(list, "nonsense");
-      expect(await tls.letsIn(member, client)).toBe(false);
-      expect(await member.says("x509: malformed crl")).toBe(true);
+      expect(await tls.acceptsClient(member, client)).toBe(false);
+      expect(await member.waitForLine("x509: malformed crl")).toBe(true);
     });
 
     test("--client-crl-file also applies to a separate HTTP listener", async () => {
@@ -42,32 +42,32 @@ describe.skipIf(certificatesMissing !== undefined)(
       const revoked = authority.sign("revoked-http");
       const [httpPort] = await freePorts(1);
       const member = await tls.start([
-        ...tls.clientSide(),
+        ...tls.clientTlsFlags(),
         `--client-crl-file=${authority.revoke(revoked)}`,
         `--listen-client-http-urls=https://127.0.0.1:${httpPort}`,
       ]);
-      expect(await member.says("serving client traffic securely")).toBe(true);
+      expect(await member.waitForLine("serving client traffic securely")).toBe(true);
       const request = { port: httpPort, path: "/version", authority };
-      expect((await fetchPage({ ...request, pair: client })).status).toBe(200);
-      await expect(fetchPage({ ...request, pair: revoked })).rejects.toThrow();
+      expect((await httpsRequest({ ...request, pair: client })).status).toBe(200);
+      await expect(httpsRequest({ ...request, pair: revoked })).rejects.toThrow();
     });
 
     test("--client-cert-allowed-hostname: the certificate must be for one of the hosts", async () => {
       const { authority, client } = tls;
-      const member = await tls.start([...tls.clientSide(), "--client-cert-allowed-hostname=api.example,192.0.2.9"]);
-      expect(await tls.letsIn(member, authority.sign("api", { names: ["DNS:api.example"] }))).toBe(true);
-      expect(await tls.letsIn(member, authority.sign("api-ip", { names: ["IP:192.0.2.9"] }))).toBe(true);
-      expect(await tls.letsIn(member, client)).toBe(false);
+      const member = await tls.start([...tls.clientTlsFlags(), "--client-cert-allowed-hostname=api.example,192.0.2.9"]);
+      expect(await tls.acceptsClient(member, authority.sign("api", { names: ["DNS:api.example"] }))).toBe(true);
+      expect(await tls.acceptsClient(member, authority.sign("api-ip", { names: ["IP:192.0.2.9"] }))).toBe(true);
+      expect(await tls.acceptsClient(member, client)).toBe(false);
       // A common name does not count as a host name.
-      expect(await tls.letsIn(member, authority.sign("api.example"))).toBe(false);
-      expect(await member.says("client certificate authentication failed")).toBe(true);
+      expect(await tls.acceptsClient(member, authority.sign("api.example"))).toBe(false);
+      expect(await member.waitForLine("client certificate authentication failed")).toBe(true);
     });
 
     test("--client-cert-file and --client-key-file are read when the member starts", async () => {
       const { cert, key } = tls.client;
       const clientPairFlags = [`--client-cert-file=${cert}`, `--client-key-file=${key}`];
-      const member = await tls.start([...tls.clientSide(), ...clientPairFlags]);
-      expect(await tls.letsIn(member, tls.client)).toBe(true);
+      const member = await tls.start([...tls.clientTlsFlags(), ...clientPairFlags]);
+      expect(await tls.acceptsClient(member, tls.client)).toBe(true);
     });
 
     test("https and http client listeners and an https metrics listener work together", async () => {
@@ -75,16 +75,16 @@ describe.skipIf(certificatesMissing !== undefined)(
       const [clientPort, peerPort, plainPort, metricsPort] = await freePorts(4);
       const urls = `--listen-client-urls=https://127.0.0.1:${clientPort},http://127.0.0.1:${plainPort}`;
       const metrics = `--listen-metrics-urls=https://127.0.0.1:${metricsPort}`;
-      const member = await tls.start([...tls.clientSide(), urls, metrics], { ports: [clientPort, peerPort] });
+      const member = await tls.start([...tls.clientTlsFlags(), urls, metrics], { ports: [clientPort, peerPort] });
 
       const secure = [`--endpoints=${member.endpoint}`, ...clientFlags(authority, client)];
       expect(etcdctl([...secure, "put", "a", "b"]).stdout).toBe("OK\n");
       expect(etcdctl([`--endpoints=http://127.0.0.1:${plainPort}`, "get", "a"]).stdout).toBe("a\nb\n");
       const request = { port: metricsPort, path: "/metrics", authority };
-      expect((await fetchPage({ ...request, pair: client })).text).toContain("etcd_server_has_leader 1");
-      await expect(fetchPage(request)).rejects.toThrow();
+      expect((await httpsRequest({ ...request, pair: client })).text).toContain("etcd_server_has_leader 1");
+      await expect(httpsRequest(request)).rejects.toThrow();
 
-      expect(await member.says("serving metrics")).toBe(true);
+      expect(await member.waitForLine("serving metrics")).toBe(true);
       expect(member.lines("serving client traffic securely")).toHaveLength(1);
       expect(member.lines("serving client traffic insecurely; this is strongly discouraged!")).toHaveLength(1);
       const ignored =
@@ -120,11 +120,11 @@ describe.skipIf(certificatesMissing !== undefined)(
       const member = await tls.start([`--config-file=${file}`], { ports: [clientPort, peerPort] });
       const suite = await handshake(member, { authority, pair: client }, (socket) => socket.getCipher().name);
       expect(suite).toBe("ECDHE-ECDSA-AES256-GCM-SHA384");
-      expect(await tls.letsIn(member, client)).toBe(true);
-      expect(await tls.letsIn(member, undefined)).toBe(false);
-      expect(await tls.letsPeerIn(member, client)).toBe(true);
+      expect(await tls.acceptsClient(member, client)).toBe(true);
+      expect(await tls.acceptsClient(member, undefined)).toBe(false);
+      expect(await tls.acceptsPeer(member, client)).toBe(true);
       const outsider = new CertificateAuthority(folder, "outsider").sign("peer");
-      expect(await tls.letsPeerIn(member, outsider)).toBe(false);
+      expect(await tls.acceptsPeer(member, outsider)).toBe(false);
     });
 
     test("a world-readable key causes one warning", async () => {
@@ -133,7 +133,7 @@ describe.skipIf(certificatesMissing !== undefined)(
       chmodSync(key, 0o644);
       const [metricsPort] = await freePorts(1);
       const flags = [`--key-file=${key}`, `--listen-metrics-urls=https://127.0.0.1:${metricsPort}`];
-      const member = await tls.start([...tls.clientSide(), ...flags]);
+      const member = await tls.start([...tls.clientTlsFlags(), ...flags]);
       const warnings = member.lines("the private key can be read by every user of this machine");
       expect(warnings.map((line) => line["key-file"])).toEqual([key]);
     });

@@ -3,7 +3,7 @@ import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../../support/certificates.ts";
-import { patienceMs } from "../../support/process.ts";
+import { defaultTimeoutMs } from "../../support/process.ts";
 import { handshake, titleOf, TlsFixture } from "../../support/tls-fixture.ts";
 import { clientFlags, etcdctl } from "../../support/tls-member.ts";
 
@@ -57,21 +57,21 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("certificate rotation
       for (const each of files) each.install(old, [old]);
       const [first, second] = await tls.launchPair((index) => ({ flags: files[index].flags }));
       await Promise.all([first.ready(), second.ready()]);
-      expect(await tls.letsIn(first, client)).toBe(true);
+      expect(await tls.acceptsClient(first, client)).toBe(true);
 
       // First all members trust both CAs, then each gets a certificate from the new CA, then the old CA is removed.
       for (const each of files) each.install(old, [old, next]);
       for (const each of files) each.install(next, [old, next]);
       for (const each of files) each.install(next, [next]);
 
-      expect(await tls.letsIn(first, client)).toBe(false);
+      expect(await tls.acceptsClient(first, client)).toBe(false);
       const newClient = next.sign("k8sclient");
       const hello = { authority: next, pair: newClient };
       const certificate = await handshake(first, hello, (socket) => socket.getPeerCertificate());
       expect(certificate?.issuer.CN).toBe("next");
 
       // A restarted member trusts only the new CA, and the member that kept running accepts it.
-      await second.stop();
+      await second.kill();
       const { name, port, peerPort, dataDir, initialCluster } = second;
       const options = { name, ports: [port, peerPort], dataDir, initialCluster, peerScheme: "https" } as const;
       const restarted = await tls.start(files[1].flags, options);
@@ -79,6 +79,6 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("certificate rotation
       expect(etcdctl([`--endpoints=${restarted.endpoint}`, ...identity, "put", "rotated", "yes"]).stdout).toBe("OK\n");
       expect(etcdctl([`--endpoints=${first.endpoint}`, ...identity, "get", "rotated"]).stdout).toBe("rotated\nyes\n");
     },
-    2 * patienceMs,
+    2 * defaultTimeoutMs,
   );
 });

@@ -1,11 +1,11 @@
 /** `--tls-min-version`, `--tls-max-version` and `--cipher-suites`: what a handshake with a real member negotiates. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { certificatesMissing } from "../../support/certificates.ts";
-import { patienceMs } from "../../support/process.ts";
-import { handshake, type Hello, titleOf, TlsFixture } from "../../support/tls-fixture.ts";
+import { defaultTimeoutMs } from "../../support/process.ts";
+import { handshake, type HandshakeOptions, titleOf, TlsFixture } from "../../support/tls-fixture.ts";
 import type { TlsMember } from "../../support/tls-member.ts";
 
-describe.skipIf(certificatesMissing !== undefined)(titleOf("TLS versions"), { timeout: 2 * patienceMs }, () => {
+describe.skipIf(certificatesMissing !== undefined)(titleOf("TLS versions"), { timeout: 2 * defaultTimeoutMs }, () => {
   let tls: TlsFixture;
 
   beforeAll(() => {
@@ -14,10 +14,13 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("TLS versions"), { ti
   afterEach(() => tls.stopMembers());
   afterAll(() => tls.close());
 
-  const start = (...flags: string[]): Promise<TlsMember> => tls.start([...tls.clientSide(), ...flags]);
+  const start = (...flags: string[]): Promise<TlsMember> => tls.start([...tls.clientTlsFlags(), ...flags]);
 
   /** The negotiated version and cipher suite; undefined if the handshake fails. */
-  const negotiate = (member: TlsMember, clientOptions: Omit<Hello, "authority"> = {}): Promise<string | undefined> =>
+  const negotiate = (
+    member: TlsMember,
+    clientOptions: Omit<HandshakeOptions, "authority"> = {},
+  ): Promise<string | undefined> =>
     handshake(
       member,
       { authority: tls.authority, pair: tls.client, ...clientOptions },
@@ -30,8 +33,8 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("TLS versions"), { ti
     const other = { ciphers: "ECDHE-ECDSA-AES128-GCM-SHA256", maxVersion: "TLSv1.2" } as const;
     expect(await negotiate(member, other)).toBeUndefined();
     expect(await negotiate(member, { minVersion: "TLSv1.3" })).toBeUndefined();
-    expect(await member.says("tls: no cipher suite supported by both client and server")).toBe(true);
-    expect(await tls.letsIn(member, tls.client)).toBe(true);
+    expect(await member.waitForLine("tls: no cipher suite supported by both client and server")).toBe(true);
+    expect(await tls.acceptsClient(member, tls.client)).toBe(true);
   });
 
   test.each([

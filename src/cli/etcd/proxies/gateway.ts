@@ -7,7 +7,7 @@ import { messageOf } from "../../../base/errors.ts";
 import { isHostPort, splitHostPort } from "../../../base/host-port.ts";
 import { quote } from "../../../base/quote.ts";
 import { Url } from "../../../base/url.ts";
-import { parseEndpoint, wholeEndpoints } from "../../../client/endpoint.ts";
+import { parseEndpoint, rejoinEndpoints } from "../../../client/endpoint.ts";
 import { openFileLimit } from "../../../http-api/metrics/runtime-metrics.ts";
 import { ConnectionLimiter } from "../../../platform/connection-limiter.ts";
 import type { Address } from "../../../platform/address.ts";
@@ -23,7 +23,7 @@ import type { Terminal } from "../../shared/terminal.ts";
 import { stopOnSignals } from "../process-exit.ts";
 import { serviceManager } from "../service-manager/notify.ts";
 import { listenAddress, listenFailure } from "./host-port.ts";
-import { commandLine, failedWith, proxyPlatform } from "./start.ts";
+import { commandLine, failOnStderr, proxyPlatform } from "./start.ts";
 
 /** File descriptors reserved for the process. Each client uses two more: its connection and the connection to a member. */
 const reservedFiles = 50;
@@ -103,7 +103,7 @@ async function startListening(
     await gateway.start();
     return gateway;
   } catch (error) {
-    throw failedWith(terminal, listenFailure(address, error));
+    throw failOnStderr(terminal, listenFailure(address, error));
   }
 }
 
@@ -126,9 +126,9 @@ async function membersOf(given: FlagSet, platform: Platform, terminal: Terminal)
       return discovery.acceptsInsecure ? { remotes } : { remotes, check: await endpointCheck(discovery, platform) };
     }
   } catch (error) {
-    throw failedWith(terminal, messageOf(error));
+    throw failOnStderr(terminal, messageOf(error));
   }
-  const endpoints = wholeEndpoints(given.list("endpoints")).filter((endpoint) => endpoint !== "");
+  const endpoints = rejoinEndpoints(given.list("endpoints")).filter((endpoint) => endpoint !== "");
   const remotes = endpoints.map((endpoint) => {
     const text = hostPortOf(endpoint);
     if (!isHostPort(text)) throw failOnStdout(terminal, `error parsing endpoint ${quote(text)}`, "");
@@ -185,7 +185,7 @@ function connectionLimiter({ clock, disk, log }: Platform): ConnectionLimiter {
   const files = limit > 0 ? limit : Number.MAX_SAFE_INTEGER;
   const max = Math.max(1, Math.floor((files - reservedFiles) / 2));
   return new ConnectionLimiter(max, clock, () => {
-    log.warn("too many client connections; closing new connections", { "connections-limit": max });
+    log.warn("too many client connections; closing inactive or new ones", { "connections-limit": max });
   });
 }
 

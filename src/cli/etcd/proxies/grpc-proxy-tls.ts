@@ -69,7 +69,7 @@ export async function listenTls(given: FlagSet, platform: Platform): Promise<Ser
 }
 
 /** The TLS settings with which the proxy connects to its own listener for its health check. */
-export function ownSecurity({ certFile, keyFile, caFile }: ServerTls, isSelfSigned: boolean): ClientSecurity {
+export function selfCheckSecurity({ certFile, keyFile, caFile }: ServerTls, isSelfSigned: boolean): ClientSecurity {
   return { certFile, keyFile, caFile, verifiesServer: !isSelfSigned };
 }
 
@@ -98,7 +98,7 @@ export function memberSecurity(given: FlagSet, { log }: Platform): ClientSecurit
 }
 
 /** The TLS settings for the members' HTTP endpoints. */
-export function pageTls(security: ClientSecurity, { log }: Platform): Omit<ClientTls, "serverName"> {
+export function httpTls(security: ClientSecurity, { log }: Platform): Omit<ClientTls, "serverName"> {
   return { ...security, verifiesServer: security.verifiesServer ?? true, alpn: ["http/1.1"], log };
 }
 

@@ -7,7 +7,7 @@ import { hostname } from "node:os";
 import { messageOf } from "../../../base/errors.ts";
 import type { ChannelOptions, ClientSecurity } from "../../../client/channel.ts";
 import { Client } from "../../../client/tools/client.ts";
-import { wholeEndpoints } from "../../../client/endpoint.ts";
+import { rejoinEndpoints } from "../../../client/endpoint.ts";
 import { methods } from "../../../client/methods.ts";
 import { codeName } from "../../../wire/errors.ts";
 import { WatchCreateRequest } from "../../../wire/gen/etcdserverpb/rpc.ts";
@@ -34,9 +34,9 @@ import { isSecureUrl } from "../../../embed/settings/tls-settings.ts";
 import { stopOnSignals } from "../process-exit.ts";
 import { serviceManager } from "../service-manager/notify.ts";
 import { grpcProxyFlags } from "./grpc-proxy-flags.ts";
-import { checkTlsFlags, listenTls, memberSecurity, ownSecurity, pageTls } from "./grpc-proxy-tls.ts";
+import { checkTlsFlags, listenTls, memberSecurity, selfCheckSecurity, httpTls } from "./grpc-proxy-tls.ts";
 import { listenAddress } from "./host-port.ts";
-import { failedWith, proxyMemoryLimit, proxyPlatform } from "./start.ts";
+import { failOnStderr, proxyMemoryLimit, proxyPlatform } from "./start.ts";
 
 /** How long to wait for an endpoint's first response. */
 const dialTimeoutMs = 5000;
@@ -63,7 +63,7 @@ async function startGrpcProxy({ flags: given, terminal }: Invocation): Promise<n
     await serve(given, platform);
   } catch (error) {
     if (error instanceof CommandFailure) throw error;
-    throw failedWith(terminal, messageOf(error));
+    throw failOnStderr(terminal, messageOf(error));
   }
   return new Promise<never>(() => undefined);
 }
@@ -116,8 +116,8 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
   });
   proxy.register(grpc);
   const selfCheck = new SelfCheck(given, platform, tls);
-  const memberHttpTls = security === undefined ? undefined : pageTls(security, platform);
-  const pages = proxyHandlers({
+  const memberHttpTls = security === undefined ? undefined : httpTls(security, platform);
+  const handlers = proxyHandlers({
     proxy,
     platform,
     grpc,
@@ -129,8 +129,8 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
     },
     ownProblem: () => selfCheck.problem(),
   });
-  const http = new HttpServer({ clock: platform.clock, pages, prefixes: await pprofHandlers(given, platform) });
-  servers.serve(grpc, http, new HttpServer({ clock: platform.clock, pages }));
+  const http = new HttpServer({ clock: platform.clock, handlers, prefixes: await pprofHandlers(given, platform) });
+  servers.serve(grpc, http, new HttpServer({ clock: platform.clock, handlers }));
   log.info("started gRPC proxy", { address: given.text("listen-addr") });
   stopOnSignals(log, async () => {
     serviceManager().stopping();
@@ -159,7 +159,7 @@ async function channelOptions(
     caFile: given.text("cacert"),
   };
   const found = await discoverEndpoints(discovery, platform);
-  const endpoints = found.length > 0 ? found.map(({ url }) => url) : wholeEndpoints(given.list("endpoints"));
+  const endpoints = found.length > 0 ? found.map(({ url }) => url) : rejoinEndpoints(given.list("endpoints"));
   if (endpoints.length === 0) throw new Error("etcdclient: no available endpoints");
   const { network, clock, random, log } = platform;
   return {
@@ -233,7 +233,7 @@ class Servers {
 
   serve(grpc: GrpcServer, http: HttpServer, metrics: HttpServer): void {
     this.#clients.serve({ grpc, http });
-    this.#metrics.serve({ grpc, http: metrics, takesCalls: false });
+    this.#metrics.serve({ grpc, http: metrics, servesGrpc: false });
     if (this.#given.text("metrics-addr") !== "") this.#log.info("gRPC proxy server metrics URL serving");
   }
 
@@ -256,7 +256,7 @@ class SelfCheck {
       random,
       log: log.withCaller("client/tools/client.ts"),
       endpoints: [advertised],
-      security: tls === undefined ? undefined : ownSecurity(tls, isSelfSigned),
+      security: tls === undefined ? undefined : selfCheckSecurity(tls, isSelfSigned),
       dialTimeoutMs,
       keepaliveTimeMs: 0,
       keepaliveTimeoutMs: 0,

@@ -20,7 +20,7 @@ export function proxyPlatform(level: "info" | "debug", caller: string): Platform
   applyMemoryLimit(memoryLimit, log);
   const platform = createNodePlatform({ log });
   const stalls = createStallMonitor(platform, memoryLimit);
-  platform.clock.nextTurn(() => stalls.start());
+  platform.clock.nextIteration(() => stalls.start());
   return platform;
 }
 
@@ -34,7 +34,7 @@ export function commandLine(args: readonly string[]): string[] {
 }
 
 /** Prints `text` to stderr without a prefix and returns a failure with exit code 1. */
-export function failedWith(terminal: Terminal, text: string): CommandFailure {
+export function failOnStderr(terminal: Terminal, text: string): CommandFailure {
   terminal.error.write(`${text}\n`);
   return new CommandFailure(ExitCode.Error, undefined);
 }

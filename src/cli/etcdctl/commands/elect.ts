@@ -19,7 +19,7 @@ export const electCommand: Command = {
     }
     const [name, proposal] = args;
     const isListening = flags.bool("listen");
-    const { connect, printer } = await openContext(invocation, { isPatient: true });
+    const { connect, printer } = await openContext(invocation, { retriesForever: true });
     const client = await connect();
     if (proposal === undefined && !isListening) throw badArguments("no proposal argument but -l not set");
     if (proposal !== undefined && isListening) throw badArguments("proposal given but -l is set");

@@ -14,7 +14,7 @@ import type { Command, Invocation } from "../../shared/command.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSpec } from "../../shared/flags.ts";
 import type { EndpointHash, EndpointHealth, EndpointStatus } from "../responses.ts";
-import { openContext, suitCluster, type Context } from "../connect.ts";
+import { openContext, matchClusterStyle, type Context } from "../connect.ts";
 
 export const clusterFlag: FlagSpec = {
   name: "cluster",
@@ -74,7 +74,7 @@ async function matchEndpointStyle(endpoint: string | undefined, context: Context
   if (endpoint === undefined || context.printer.format !== "table") return;
   try {
     const client = await context.connect([endpoint]);
-    await suitCluster(client, context);
+    await matchClusterStyle(client, context);
     client.close();
   } catch (error) {
     // The responses are still printed if the endpoint has become unreachable since.
@@ -132,7 +132,7 @@ async function status(invocation: Invocation): Promise<void> {
       invocation.terminal.error.write(`Failed to get the status of endpoint ${endpoint} (${messageOf(error)})\n`);
     }
   }
-  printer.suit(response[0]?.status.storageVersion ?? "");
+  printer.matchVersion(response[0]?.status.storageVersion ?? "");
   printer.print("endpointStatus", { response });
   if (response.length < endpoints.length) throw new CommandFailure(ExitCode.Error, undefined);
 }

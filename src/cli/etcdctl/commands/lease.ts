@@ -88,7 +88,7 @@ async function keepAlive(invocation: Invocation): Promise<void> {
   if (args.length !== 1) throw badArguments("lease keep-alive command needs lease ID as argument");
   const leaseId = leaseIdOf(args[0]);
   const isOnce = flags.bool("once");
-  const { connect, printer, timeoutMs } = await openContext(invocation, { isPatient: !isOnce });
+  const { connect, printer, timeoutMs } = await openContext(invocation, { retriesForever: !isOnce });
   const client = await connect();
   if (isOnce) {
     const response = await request(keepAliveOnce(client, leaseId, timeoutMs), ExitCode.BadConnection);

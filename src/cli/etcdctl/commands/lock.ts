@@ -18,7 +18,7 @@ export const lockCommand: Command = {
   async run(invocation) {
     const { args, terminal } = invocation;
     if (args.length === 0) throw badArguments("lock takes a lock name argument and an optional command to execute");
-    const { connect, printer } = await openContext(invocation, { isPatient: true });
+    const { connect, printer } = await openContext(invocation, { retriesForever: true });
     const client = await connect();
     const session = await request(Session.open(client, timeToLive(invocation)));
     const mutex = new Mutex(session, bytesOf(args[0]));

@@ -70,7 +70,7 @@ export const makeMirrorCommand: Command = {
     const { args, flags, terminal } = invocation;
     if (args.length !== 1) throw badArguments("make-mirror takes one destination argument");
     const destination = await connectDestination(invocation, args[0]);
-    const { connect } = await openContext(invocation, { isPatient: true });
+    const { connect } = await openContext(invocation, { retriesForever: true });
     const source = await connect();
     const given = flags.text("dest-prefix");
     if (flags.bool("no-dest-prefix") && given !== "") {

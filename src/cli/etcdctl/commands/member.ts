@@ -6,7 +6,7 @@ import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { parseUint64 } from "../../shared/go-number.ts";
 import { quote } from "../../../base/quote.ts";
-import { openContext, request, suitCluster } from "../connect.ts";
+import { openContext, request, matchClusterStyle } from "../connect.ts";
 import { isSerializable } from "./get.ts";
 
 export const memberCommand: Command = {
@@ -118,7 +118,7 @@ async function list(invocation: Invocation): Promise<void> {
   const { connect, printer, timeoutMs } = await openContext(invocation);
   const client = await connect();
   const response = await request(client.call(methods.memberList, { linearizable }, { timeoutMs }));
-  if (printer.format === "table") await suitCluster(client, { printer, timeoutMs });
+  if (printer.format === "table") await matchClusterStyle(client, { printer, timeoutMs });
   printer.print("memberList", { response });
 }
 

@@ -10,7 +10,7 @@ import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts"
 import { humanSize } from "../../../base/human-size.ts";
 import { ToolLogger } from "../../shared/tool-logger.ts";
 import { openContext } from "../connect.ts";
-import { checkNameOfFile, writeNewFile } from "../../shared/new-file.ts";
+import { checkOutputPath, writeNewFile } from "../../shared/new-file.ts";
 import { ProgressBar } from "../../shared/progress-bar.ts";
 import type { Sink } from "../../shared/terminal.ts";
 import { downloadSnapshot, type Progress } from "../../../client/tools/snapshot-download.ts";
@@ -82,7 +82,7 @@ async function save(invocation: Invocation): Promise<void> {
   // A large database can take long, so only an explicit `--command-timeout` applies.
   const options = flags.changed("command-timeout") ? { timeoutMs } : {};
   try {
-    checkNameOfFile(path);
+    checkOutputPath(path);
     const client = await connect();
     const { clock } = client.channel;
     const version = await writeNewFile(new NodeDisk(log), path, async (file) => {

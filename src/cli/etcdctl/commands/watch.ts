@@ -15,7 +15,7 @@ import { FlagError, FlagSet, HelpRequested } from "../../shared/flags.ts";
 import { inheritingHangup } from "../../shared/hangup.ts";
 import { quote, quoteBytes } from "../../../base/quote.ts";
 import type { Terminal } from "../../shared/terminal.ts";
-import { openContext, suitCluster } from "../connect.ts";
+import { openContext, matchClusterStyle } from "../connect.ts";
 import type { Printer } from "../printer.ts";
 import { splitWords } from "../shell-words.ts";
 import { endFailure, startFailure } from "../spawn-failure.ts";
@@ -64,9 +64,9 @@ async function watchArguments(invocation: Invocation, environment: WatchEnvironm
 }
 
 async function openWatches(invocation: Invocation): Promise<{ watches: Watches; printer: Printer }> {
-  const context = await openContext(invocation, { isWatch: true, isPatient: true });
+  const context = await openContext(invocation, { isWatch: true, retriesForever: true });
   const client = await context.connect();
-  if (context.printer.format === "json") await suitCluster(client, context);
+  if (context.printer.format === "json") await matchClusterStyle(client, context);
   return { watches: new Watches(client, { endsWithoutLeader: true }), printer: context.printer };
 }
 

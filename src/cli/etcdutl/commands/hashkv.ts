@@ -4,7 +4,7 @@ import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { readDatabase } from "../read-database.ts";
 import { inTransaction, storageVersion } from "../../../offline/inspect/database.ts";
 import { hashKeyValues } from "../../../offline/inspect/hash-kv.ts";
-import { createPrinter, hashPage } from "../printer.ts";
+import { createPrinter, hashReport } from "../printer.ts";
 
 export const hashKvCommand: Command = {
   name: "hashkv",
@@ -20,7 +20,7 @@ export const hashKvCommand: Command = {
     }
     const wanted = Math.max(0, Number(revision));
     const report = readDatabase(args[0], terminal, (db) =>
-      inTransaction(db, (tx) => hashPage(hashKeyValues(tx, wanted), storageVersion(tx))),
+      inTransaction(db, (tx) => hashReport(hashKeyValues(tx, wanted), storageVersion(tx))),
     );
     print(report);
   },

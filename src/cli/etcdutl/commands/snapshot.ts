@@ -110,13 +110,13 @@ The items in the lists are hash, revision, total keys, total size.
 `,
   async run({ args, flags, terminal }) {
     if (args.length !== 1) throw badArguments("snapshot status requires exactly one argument");
-    const [{ readDatabase }, { createPrinter, statusPage }, { snapshotStatus }] = await Promise.all([
+    const [{ readDatabase }, { createPrinter, statusReport }, { snapshotStatus }] = await Promise.all([
       import("../read-database.ts"),
       import("../printer.ts"),
       import("../../../offline/inspect/snapshot-status.ts"),
     ]);
     const status = readDatabase(args[0], terminal, snapshotStatus);
-    createPrinter(flags.text("write-out"), terminal)(statusPage(status));
+    createPrinter(flags.text("write-out"), terminal)(statusReport(status));
   },
 };
 

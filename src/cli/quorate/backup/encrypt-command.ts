@@ -6,12 +6,12 @@ import { putFile, writeChunks } from "../../../backup/store/transfer.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
-import { cleaningUp } from "../../shared/clean-up.ts";
+import { withCleanup } from "../../shared/clean-up.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { createEncrypter, encryptFile, type FileDigest } from "../../../backup/encrypt.ts";
-import { isNameTaken } from "../../shared/new-file.ts";
+import { pathExists } from "../../shared/new-file.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
 import { s3Flags, splitObjectUrl, withRepository } from "./repository-flags.ts";
 import { withScratch } from "./scratch.ts";
@@ -34,11 +34,11 @@ async function encrypt({ args, flags, terminal }: Invocation): Promise<void> {
   const encrypter = createEncrypter(recipients);
   const encryptLocal = (from: string, to: string): Promise<FileDigest> => {
     // An existing file is rejected below, and must not be removed.
-    let isComplete = isNameTaken(to);
+    let isComplete = pathExists(to);
     const cleanUp = (): void => {
       if (!isComplete) tryRemove(disk, to, log);
     };
-    return cleaningUp(cleanUp, async () => {
+    return withCleanup(cleanUp, async () => {
       const digest = await encryptFile(disk, encrypter, from, to);
       isComplete = true;
       return digest;

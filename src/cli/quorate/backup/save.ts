@@ -15,16 +15,16 @@ import { formatTimestamp } from "../../../platform/node/stderr-logger.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import type { RestoreHost } from "../../../offline/restore/restore.ts";
 import { downloadSnapshot } from "../../../client/tools/snapshot-download.ts";
-import { cleaningUp } from "../../shared/clean-up.ts";
+import { withCleanup } from "../../shared/clean-up.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { FileHash } from "../../../offline/inspect/hash-kv.ts";
 import {
   backupName,
-  type BackupFacts,
+  type BackupMetadata,
   listBackups,
-  removeOld,
-  removeRemains,
-  writeFacts,
+  removeExpired,
+  removeStaleTempFiles,
+  writeMetadata,
 } from "../../../backup/catalog.ts";
 import { drill } from "../../../offline/restore/drill.ts";
 import { createEncrypter, digestFile, encryptFile } from "../../../backup/encrypt.ts";
@@ -45,7 +45,7 @@ export interface SaveOptions {
 
 export interface Saved {
   readonly name: string;
-  readonly facts: BackupFacts;
+  readonly facts: BackupMetadata;
   readonly removed: readonly string[];
 }
 
@@ -58,7 +58,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   const { directory, recipients, endpoint } = options;
   const encrypter = recipients.length === 0 ? undefined : createEncrypter(recipients);
   disk.makeDirectory(directory);
-  await removeRemains(host, directory, host.clock.now());
+  await removeStaleTempFiles(host, directory, host.clock.now());
   // The name is unique to this process, so that concurrent saves do not write to the same file.
   const part = join(directory, `.saving-${process.pid}.part`);
   const encrypted = `${part}.age`;
@@ -67,7 +67,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   // A member that writes its backups here must be able to read and prune a backup that root adds.
   const earlier = process.geteuid?.() === 0 ? listBackups(disk, directory).at(-1) : undefined;
   const stopInheriting = earlier && disk.inheritOwner(join(directory, earlier.name), [directory]);
-  return cleaningUp(cleanUp, async () => {
+  return withCleanup(cleanUp, async () => {
     const hash = await downloadVerified(host, options, part);
     await compareWithPeers(host, options, hash);
     const { header } = await options.client.call(methods.status, {}, { timeoutMs: options.timeoutMs });
@@ -76,7 +76,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
     const digest =
       encrypter === undefined ? await digestFile(disk, part) : await encryptFile(disk, encrypter, part, encrypted);
     const name = backupName(clusterId, verifiedAt, hash.hashRevision, encrypter !== undefined);
-    const facts: BackupFacts = {
+    const facts: BackupMetadata = {
       clusterId,
       createdAt: verifiedAt,
       revision: hash.hashRevision,
@@ -88,11 +88,11 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
       endpoint,
     };
     disk.rename(encrypter === undefined ? part : encrypted, join(directory, name));
-    await writeFacts(disk, join(directory, `${name}.json`), facts);
+    await writeMetadata(disk, join(directory, `${name}.json`), facts);
     tryRemove(disk, part, host.log);
     await disk.syncDirectory(directory);
     const retention = { count: options.keep, ageMs: 0 };
-    const removed = await removeOld(host, directory, clusterId, retention, host.clock.now());
+    const removed = await removeExpired(host, directory, clusterId, retention, host.clock.now());
     return { name, facts, removed };
   }).finally(stopInheriting);
 }

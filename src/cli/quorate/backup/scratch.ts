@@ -2,12 +2,12 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { cleaningUp } from "../../shared/clean-up.ts";
+import { withCleanup } from "../../shared/clean-up.ts";
 
 /** @param parent - empty: the system's temporary directory. */
 export function withScratch<Result>(parent: string, work: (directory: string) => Promise<Result>): Promise<Result> {
   const directory = mkdtempSync(join(parent || tmpdir(), ".verifying-quorate-"));
-  return cleaningUp(
+  return withCleanup(
     () => rmSync(directory, { recursive: true, force: true }),
     () => work(directory),
   );

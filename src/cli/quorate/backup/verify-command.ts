@@ -4,12 +4,12 @@ import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
-import { cleaningUp } from "../../shared/clean-up.ts";
+import { withCleanup } from "../../shared/clean-up.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { VerifyOutput } from "../../../backup/backup-tool.ts";
-import { readFacts, writeFacts } from "../../../backup/catalog.ts";
-import { getFacts } from "../../../backup/repository/snapshots.ts";
+import { readMetadata, writeMetadata } from "../../../backup/catalog.ts";
+import { getMetadata } from "../../../backup/repository/snapshots.ts";
 import { writeChunks } from "../../../backup/store/transfer.ts";
 import { drill } from "../../../offline/restore/drill.ts";
 import { decryptFile } from "../../../backup/encrypt.ts";
@@ -61,8 +61,8 @@ async function verify(invocation: Invocation): Promise<void> {
     withScratch(flags.text("scratch-dir"), async (scratch) => {
       const path = join(scratch, name);
       await writeChunks(disk, path, store.get(name));
-      const facts = await getFacts(store, name);
-      if (facts !== undefined) await writeFacts(disk, `${path}.json`, facts);
+      const facts = await getMetadata(store, name);
+      if (facts !== undefined) await writeMetadata(disk, `${path}.json`, facts);
       await verifyFile(path, url, invocation);
     }),
   );
@@ -80,10 +80,10 @@ async function verifyFile(path: string, shown: string, { flags, terminal }: Invo
     if (isEncrypted) tryRemove(disk, plain, log);
     tryRemove(disk, `${scratch}.drill`, log, { recursive: true });
   };
-  const output = await cleaningUp(cleanUp, async (): Promise<VerifyOutput> => {
+  const output = await withCleanup(cleanUp, async (): Promise<VerifyOutput> => {
     if (isEncrypted) await decryptFile(disk, readLines(identityFile, "identity"), path, plain);
     const hash = await drill({ disk, clock: new NodeClock(), log }, plain, `${scratch}.drill`);
-    const facts = readFacts(disk, `${path}.json`);
+    const facts = readMetadata(disk, `${path}.json`);
     const asNoted = facts && facts.hash === hash.hash && facts.revision === hash.hashRevision;
     return asNoted === undefined ? hash : { ...hash, asNoted };
   });

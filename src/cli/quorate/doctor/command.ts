@@ -11,7 +11,7 @@ import { openContext, request } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
-import { checkNameOfFile, writeNewFile } from "../../shared/new-file.ts";
+import { checkOutputPath, writeNewFile } from "../../shared/new-file.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
 import { windowSecondsOf } from "../window-flag.ts";
@@ -65,7 +65,7 @@ async function run(invocation: Invocation): Promise<void> {
   }
   const bundlePath = flags.changed("bundle") ? flags.text("bundle") : undefined;
   try {
-    if (bundlePath !== undefined) checkNameOfFile(bundlePath);
+    if (bundlePath !== undefined) checkOutputPath(bundlePath);
   } catch (error) {
     throw badArguments(`--bundle: ${messageOf(error)}`);
   }

@@ -6,7 +6,7 @@ import { terminalText } from "../../../base/terminal-text.ts";
 import { RepositoryArchive } from "../../../tools/history/repository-archive.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
-import { cleaningUp } from "../../shared/clean-up.ts";
+import { withCleanup } from "../../shared/clean-up.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { repositoryFlags, withRepository } from "../backup/repository-flags.ts";
@@ -31,6 +31,6 @@ export async function withArchive<Result>(
       archive.close();
       rmSync(directory, { recursive: true, force: true });
     };
-    return cleaningUp(cleanUp, () => use(archive));
+    return withCleanup(cleanUp, () => use(archive));
   });
 }

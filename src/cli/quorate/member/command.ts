@@ -88,13 +88,13 @@ async function run(invocation: Invocation, replacement: Replacement): Promise<vo
   try {
     await replaceMember({
       access: { clock: new NodeClock(), endpoints, connect, timeoutMs },
-      wish: replacement,
-      say(line) {
+      replacement,
+      print(line) {
         terminal.output.write(`${line}\n`);
         terminal.flush();
       },
-      isTrial: flags.bool("dry-run"),
-      patienceMs: waitTimeoutMs > 0 ? waitTimeoutMs : undefined,
+      isDryRun: flags.bool("dry-run"),
+      waitTimeoutMs: waitTimeoutMs > 0 ? waitTimeoutMs : undefined,
     });
   } catch (error) {
     if (!(error instanceof ReplacementError)) throw error;

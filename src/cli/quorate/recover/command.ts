@@ -11,7 +11,7 @@ import type { Disk } from "../../../platform/disk.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import type { Sink, Terminal } from "../../shared/terminal.ts";
-import { cleaningUp } from "../../shared/clean-up.ts";
+import { withCleanup } from "../../shared/clean-up.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
@@ -133,7 +133,7 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
   if (await resumeInterrupted(platform, { from, to }, session)) return;
   const localDisk = from.find((name) => disk.exists(join(name, "member")));
   const workspace = new Workspace(platform, to || join(localDisk ?? ".", outputDirName));
-  await cleaningUp(
+  await withCleanup(
     () => workspace.remove(),
     async () => {
       const identityFile = flags.text("identity-file");
@@ -242,7 +242,7 @@ async function recover(platform: Platform, options: RecoveryOptions, session: Se
     }
     print(
       session,
-      `\n${describePlan(work.plan, work.state, work.room, findings.comparison)}\nNothing has been changed yet.\n`,
+      `\n${describePlan(work.plan, work.state, work.strategy, findings.comparison)}\nNothing has been changed yet.\n`,
     );
     if (!(await isConfirmed(formatId(findings.clusterId), confirmedId, isJson ? undefined : terminal))) {
       printJson(false);

@@ -6,7 +6,7 @@ import { previousWalName, previousMemberName, type NewMember, type Plan } from "
 import { defaultSshOptions } from "../../../tools/recovery/ssh-options.ts";
 import { formatSshFlags } from "./ssh-flags.ts";
 import { formatRemotePath } from "../../../tools/recovery/remote-path.ts";
-import { quoted } from "../../../tools/recovery/shell-quote.ts";
+import { shellQuote } from "../../../tools/recovery/shell-quote.ts";
 import type { RemoteLocation } from "../../../tools/recovery/source.ts";
 import { tlsPlaceholders } from "./tls-flags.ts";
 
@@ -53,7 +53,7 @@ function locationOf({ peerUrls, dataDir, walDir, home, isInPlace }: NewMember, {
 function copyCommand(from: string, { host, reach, dataDir, walDir }: RemoteLocation): string {
   const words = ["quorate", "recover", "send", from, formatRemotePath({ host, path: dataDir })];
   if (walDir !== undefined) words.push(`--wal-dir=${walDir}`);
-  return [...words.map(quoted), ...formatSshFlags(reach)].join(" ");
+  return [...words.map(shellQuote), ...formatSshFlags(reach)].join(" ");
 }
 
 function startCommand(
@@ -73,7 +73,7 @@ function startCommand(
     );
   }
   flags.push(...(tlsFlags ?? tlsPlaceholders({ peer: isSecure(peerUrls), client: isSecure(clientUrls) })));
-  return `etcd ${flags.map(quoted).join(" ")}`;
+  return `etcd ${flags.map(shellQuote).join(" ")}`;
 }
 
 function isSecure(urls: readonly string[]): boolean {

@@ -37,7 +37,7 @@ export function findingsToJson(
       lostEntries,
     })),
     refusal,
-    ...(work === undefined ? {} : { room: work.room, ...planToJson(work.plan, outcome) }),
+    ...(work === undefined ? {} : { room: work.strategy, ...planToJson(work.plan, outcome) }),
   };
 }
 

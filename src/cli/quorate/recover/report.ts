@@ -10,7 +10,7 @@ import { previousMemberName, type Plan } from "../../../tools/recovery/plan.ts";
 import type { Findings } from "../../../tools/recovery/prepare.ts";
 import type { Assessment, State } from "../../../tools/recovery/select-source.ts";
 import { CopyStrategy } from "../../../tools/recovery/disk-space.ts";
-import { absentVoters, isEveryWriteHere, type Source } from "../../../tools/recovery/source.ts";
+import { absentVoters, coversEveryWrite, type Source } from "../../../tools/recovery/source.ts";
 
 export function describeDisks({ clusterId, members, selection, nowMs, probes }: Findings): string {
   const { assessments, best } = selection;
@@ -79,7 +79,7 @@ function describeAbsent(members: readonly ClusterMember[], assessments: readonly
   const absent = absentVoters(members, sources);
   if (absent.length === 0) return [];
   const names = absent.map(nameOf).join(", ");
-  if (isEveryWriteHere(members, sources)) {
+  if (coversEveryWrite(members, sources)) {
     return [
       `No complete WAL from: ${names}. Every acknowledged write is also on a disk above, unless that is an older copy.`,
     ];
@@ -120,7 +120,7 @@ export function describePlan(
       "  There is not enough disk space for a copy for each: the directories to be copied share one file. Start none of them here.",
     );
   }
-  if (strategy === CopyStrategy.TakenOver) {
+  if (strategy === CopyStrategy.InPlace) {
     lines.push(
       "  THERE IS NO DISK SPACE FOR A COPY: the database itself becomes the new one, and there is no way back to the old one.",
       "  To keep it, specify a directory on another disk with --to.",

@@ -1,7 +1,7 @@
 /** The SSH flags for reaching other machines. */
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
 import type { SshOptions } from "../../../tools/recovery/ssh-options.ts";
-import { quoted } from "../../../tools/recovery/shell-quote.ts";
+import { shellQuote } from "../../../tools/recovery/shell-quote.ts";
 
 export const sshFlags: readonly FlagSpec[] = [
   {
@@ -24,5 +24,5 @@ export function sshOptionsOf(flags: FlagSet): SshOptions {
 /** Formats the options as flags for a printed command. */
 export function formatSshFlags({ ssh, isSudo }: SshOptions): string[] {
   const command = ssh.join(" ");
-  return [...(command === "ssh" ? [] : [quoted(`--ssh=${command}`)]), ...(isSudo ? ["--sudo"] : [])];
+  return [...(command === "ssh" ? [] : [shellQuote(`--ssh=${command}`)]), ...(isSudo ? ["--sudo"] : [])];
 }

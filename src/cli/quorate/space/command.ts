@@ -5,7 +5,7 @@ import { type Context, openContext } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { spaceReport } from "../../../tools/diagnosis/space-report.ts";
-import { askMember, type MemberSpace } from "../../../tools/diagnosis/space.ts";
+import { readMemberSpace, type MemberSpace } from "../../../tools/diagnosis/space.ts";
 import { wantsJson } from "../output-format.ts";
 import { spaceText } from "./text.ts";
 
@@ -42,7 +42,7 @@ async function run(invocation: Invocation): Promise<void> {
 async function queryEndpoint({ connect, timeoutMs }: Context, endpoint: string, limit: number): Promise<MemberSpace> {
   const client = await connect([endpoint]);
   try {
-    return await askMember(client, { endpoint, limit, timeoutMs });
+    return await readMemberSpace(client, { endpoint, limit, timeoutMs });
   } finally {
     client.close();
   }

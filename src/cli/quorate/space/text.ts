@@ -12,7 +12,7 @@ const keyWidth = 60;
 /** @param members - not empty. */
 export function spaceText(members: readonly MemberSpace[]): string {
   const reporter = members.find(({ usage }) => usage !== undefined) ?? members[0];
-  const sentence = reporter.filling === undefined ? "" : describeUsage(reporter.filling);
+  const sentence = reporter.summary === undefined ? "" : describeUsage(reporter.summary);
   const parts = [sentence === "" ? "" : `${sentence}\n`, ...new Set(members.flatMap(({ status }) => alarms(status)))];
   parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]));
   const source = members.length > 1 ? `Reported by ${reporter.endpoint}; all members hold the same data.\n` : "";
@@ -46,14 +46,14 @@ function shortages(members: readonly MemberSpace[]): string[] {
 const memberHeader = ["MEMBER", "FILE", "QUOTA", "LIVE", "HISTORY", "FREE", "VOLUME FREE", "GROWTH", "FULL IN"];
 const unknown = "?";
 
-function memberRow({ endpoint, status, quotaBytes, usage, filling }: MemberSpace): string[] {
+function memberRow({ endpoint, status, quotaBytes, usage, summary }: MemberSpace): string[] {
   const size = Number(status.dbSize);
   const free = humanSize(size - Number(status.dbSizeInUse));
   const file = [endpoint, humanSize(size), quotaText(size, quotaBytes)];
   if (usage === undefined) return [...file, unknown, unknown, free, unknown, unknown, unknown];
   const volume = usage.volumeBytes === 0n ? unknown : humanSize(Number(usage.volumeFreeBytes));
   const growth = numberOf(usage.bytesPerMinute);
-  const left = filling?.minutesLeft;
+  const left = summary?.minutesLeft;
   return [
     ...file,
     humanSize(Number(usage.total?.liveBytes ?? 0n)),

@@ -7,7 +7,7 @@ import { nameOf, toByteString } from "./byte-string.ts";
 
 const keysShown = 10;
 
-export function spaceOf({ endpoint, status, quotaBytes, usage, counts, filling }: MemberSpace): Space {
+export function spaceOf({ endpoint, status, quotaBytes, usage, counts, summary }: MemberSpace): Space {
   const total = usage === undefined ? countOnly(counts?.keys ?? 0) : usageOf(usage.total);
   const prefixes =
     usage?.prefixes.map(({ prefix, isKey, rows, bytesPerMinute }) => ({
@@ -26,7 +26,7 @@ export function spaceOf({ endpoint, status, quotaBytes, usage, counts, filling }
     hasSizes: usage !== undefined,
     total,
     bytesPerMinute: numberOf(usage?.bytesPerMinute),
-    timeUntilFull: filling?.minutesLeft === undefined ? undefined : describeMinutes(filling.minutesLeft),
+    timeUntilFull: summary?.minutesLeft === undefined ? undefined : describeMinutes(summary.minutesLeft),
     shortage: usage?.shortage,
     parts: disjointParts(total, prefixes),
     largestKeys: usage?.largestKeys.slice(0, keysShown).map(keyOf) ?? [],

@@ -1,6 +1,6 @@
-// Says what etcd's own TLS code thinks of certificates. `verdicts judge FOLDER` reads a list of cases as JSON, makes a
-// handshake for each, and prints a list of texts, empty for a certificate that was taken. `verdicts parse FOLDER` reads a list
-// of certificates, and prints for each whether it can be read.
+// Prints the verdicts of etcd's TLS code on certificates. `verdicts judge FOLDER` reads a list of cases as JSON, makes a
+// handshake for each, and prints a list of errors, empty for an accepted certificate. `verdicts parse FOLDER` reads a list
+// of certificates, and prints for each whether it can be parsed.
 package main
 
 import (
@@ -83,7 +83,7 @@ func judge(folder string) error {
 	return json.NewEncoder(os.Stdout).Encode(verdicts)
 }
 
-// keyPair takes certificates that tls.X509KeyPair would not.
+// keyPair accepts certificates that tls.X509KeyPair rejects.
 func keyPair(c verdictCase) (tls.Certificate, error) {
 	var found tls.Certificate
 	for rest := []byte(c.Chain); ; {
@@ -130,7 +130,7 @@ func judgeClient(c verdictCase, certificate tls.Certificate, folder, trusted str
 	defer conn.Close()
 	client := tls.Client(conn, &tls.Config{
 		InsecureSkipVerify: true,
-		// Whatever the server asks for.
+		// Present the certificate regardless of which CAs the server accepts.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &certificate, nil },
 	})
 	go handshakeOrClose(client)
@@ -162,7 +162,7 @@ func judgeServer(c verdictCase, certificate tls.Certificate, trusted string) err
 	return tls.Client(conn, config).Handshake()
 }
 
-// handshakeOrClose leaves nobody waiting for a certificate that cannot be shown.
+// handshakeOrClose closes the connection if the handshake fails, so that the other side does not block.
 func handshakeOrClose(conn *tls.Conn) {
 	if err := conn.Handshake(); err != nil {
 		conn.NetConn().Close()
