@@ -5,7 +5,7 @@ import { messageOf } from "../src/base/errors.ts";
 import { type Options, parseOptions, usage } from "./cli/options.ts";
 import { planOf, runPlan, runTask, type Summary, type Task } from "./cli/run-seed.ts";
 import { shrink } from "./cli/shrink.ts";
-import { formatReport } from "./cli/story.ts";
+import { formatReport } from "./cli/report.ts";
 import { runSwarm } from "./cli/swarm.ts";
 import { type MutationName, mutations } from "./mutations/mutations.ts";
 import { readPlan, saveFailingPlan } from "./plan/plan-file.ts";

@@ -5,7 +5,7 @@ import { message } from "../../test/support/raw-http2.ts";
 import { type Deadline, DeadlineQueue } from "./deadline-queue.ts";
 import { MessageReader } from "./message-reader.ts";
 import { PingPolicy } from "./ping-policy.ts";
-import { contentSubtype } from "./request-head.ts";
+import { contentSubtype } from "./request-headers.ts";
 import { decodeMessage, encodeMessage } from "./status.ts";
 import { formatTimeout, parseTimeout } from "./timeout.ts";
 

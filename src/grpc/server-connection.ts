@@ -22,7 +22,7 @@ import type {
 import type { DeadlineQueue } from "./deadline-queue.ts";
 import type { HttpStreams } from "./http-streams.ts";
 import { PingPolicy } from "./ping-policy.ts";
-import { RequestHeaders, contentSubtype } from "./request-head.ts";
+import { RequestHeaders, contentSubtype } from "./request-headers.ts";
 import { type HttpStatus, ResponseBlocks } from "./response-blocks.ts";
 import type { CallStart, ServerCall } from "./server-call.ts";
 import { encodeMessage } from "./status.ts";

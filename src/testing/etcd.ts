@@ -16,7 +16,7 @@ import type { LogLevel } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { VirtualDrive } from "../platform/virtual/index.ts";
 import { isDataDirInUse } from "../embed/data-dir-in-use.ts";
-import { ReservedPorts } from "./kept-ports.ts";
+import { ReservedPorts } from "./reserved-ports.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
 import { waitForCrashPropagation, StoppableClock } from "./stoppable-clock.ts";

@@ -14,7 +14,7 @@ import {
   type VirtualInternet,
   VirtualResolver,
 } from "../platform/virtual/index.ts";
-import { ReservedPorts } from "./kept-ports.ts";
+import { ReservedPorts } from "./reserved-ports.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
 import { StoppableClock } from "./stoppable-clock.ts";
 

@@ -8,7 +8,7 @@ import { execFile } from "node:child_process";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect } from "../../src/client/api/index.ts";
 import { withClient } from "../support/client.ts";
-import { alternativeNames, isAuthority, makeCertificate } from "../support/made-certificates.ts";
+import { alternativeNames, isAuthority, makeCertificate } from "../support/generated-certificates.ts";
 import { freePorts, defaultTimeoutMs, removeFolder, root, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { enableAuth } from "./support.ts";
 

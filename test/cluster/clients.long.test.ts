@@ -7,7 +7,7 @@ import { bytes, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { fetchSorted } from "../support/minority.ts";
 import { program, runAsync } from "../support/process.ts";
-import { watchOverLeaderLoss } from "../support/watch-over-loss.ts";
+import { watchOverLeaderLoss } from "../support/watch-over-leader-loss.ts";
 
 let cluster: TestCluster | undefined;
 afterEach(async () => {

@@ -14,7 +14,7 @@ import { checkDatabase } from "../../src/storage/bbolt/check.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { dumpSha256, hashKv, propose, put } from "../support/member.ts";
-import { overwrite } from "../support/overwritten-log.ts";
+import { overwrite } from "../support/overwritten-wal.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
 
 const database = "/data/member/snap/db";

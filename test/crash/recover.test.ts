@@ -16,7 +16,7 @@ import { createVirtualPlatform, VirtualDrive, type VirtualPlatform } from "../..
 import { DirectoryInode } from "../../src/platform/virtual/drive.ts";
 import { copyContents } from "../support/copied-drive.ts";
 import { get, put } from "../support/member.ts";
-import { overwrite } from "../support/overwritten-log.ts";
+import { overwrite } from "../support/overwritten-wal.ts";
 import { VirtualCluster, type VirtualMember } from "../support/virtual-cluster.ts";
 import { flipBit } from "../support/flip-bit.ts";
 

@@ -58,7 +58,7 @@ import { RaftDecodeError } from "../../src/wire/raft/reader.ts";
 import { createMessage, EntryType, MessageType, type Snapshot } from "../../src/wire/raft/types.ts";
 import { decodeRequest, WireError } from "../../src/wire/wire-error.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
-import { responseTargets } from "./answer-targets.ts";
+import { responseTargets } from "./response-targets.ts";
 import { fuzzConnection } from "./http2-fuzzer.ts";
 import { isUserFacingError, type FuzzTarget, isInstanceOf, picked, text, withPick } from "./target.ts";
 

@@ -1,6 +1,6 @@
 /** Sends one raw HTTP/2 request with Node's implementation, independently of quorate's client. */
 import { connect, type IncomingHttpHeaders } from "node:http2";
-import { withTimeout } from "./patience.ts";
+import { withTimeout } from "./timeout.ts";
 import type { Http2Result, Http2Step } from "./transcript.ts";
 
 /** A request counts as unanswered after this long. */

@@ -11,7 +11,7 @@ import { bareRequest } from "./bare-http2.ts";
 import { comparable } from "./compare.ts";
 import { translate } from "./differences.ts";
 import { decodeResponse, encodeRequest, expandVariables } from "./messages.ts";
-import { pause, withTimeout } from "./patience.ts";
+import { pause, withTimeout } from "./timeout.ts";
 import { SceneServer } from "./server.ts";
 import { StreamInbox } from "./stream-inbox.ts";
 import type {

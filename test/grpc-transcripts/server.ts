@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { GrpcClient } from "../../src/grpc/client.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { StatusResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
-import { pause, withTimeout } from "./patience.ts";
+import { pause, withTimeout } from "./timeout.ts";
 import { freePorts, ServerProcess, type ServerOptions } from "../support/process.ts";
 import type { ServerPlan } from "./transcript.ts";
 

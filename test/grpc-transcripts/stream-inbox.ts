@@ -2,7 +2,7 @@
 import type { ClientStream } from "../../src/grpc/client.ts";
 import { GrpcError } from "../../src/grpc/status.ts";
 import type { Status } from "./transcript.ts";
-import { withTimeout } from "./patience.ts";
+import { withTimeout } from "./timeout.ts";
 
 export class StreamInbox {
   readonly stream: ClientStream;

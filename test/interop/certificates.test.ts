@@ -12,7 +12,7 @@ import { CertificateError } from "../../src/x509/certificate-error.ts";
 import { handshakeWith } from "../support/certificate-handshake.ts";
 import { type CertificateCase, certificateMatrix } from "../support/certificate-matrix.ts";
 import { comparable, verifyCase, verdictLines, verdictsFile } from "../support/certificate-verdicts.ts";
-import { alternativeNames, makeCertificate } from "../support/made-certificates.ts";
+import { alternativeNames, makeCertificate } from "../support/generated-certificates.ts";
 import { defaultTimeoutMs, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
 import { buildGo, buildMs, hasGo } from "./go-build.ts";
 

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { runAsync } from "../support/process.ts";
-import { watchOverLeaderLoss } from "../support/watch-over-loss.ts";
+import { watchOverLeaderLoss } from "../support/watch-over-leader-loss.ts";
 import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
 
 describe.each(releasesOr("3.7"))("upstream etcdctl %s", (release) => {

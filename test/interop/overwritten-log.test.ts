@@ -5,7 +5,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { withClient } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { testPlatform } from "../support/member.ts";
-import { overwrite } from "../support/overwritten-log.ts";
+import { overwrite } from "../support/overwritten-wal.ts";
 import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
 import { manyPuts } from "./workload.ts";
 

@@ -10,7 +10,7 @@ import { program, removeFolder, runSync, type ServerProcess, temporaryFolder } f
 import { readContents } from "./contents.ts";
 import { goEtcd } from "./go-etcd.ts";
 import { type SshServer, startSshServer, sshMissing } from "./ssh-server.ts";
-import { type Report, startPrinted, killUnderLoad } from "./wrecked-cluster.ts";
+import { type Report, startPrinted, killUnderLoad } from "./killed-cluster.ts";
 
 const missing = sshMissing();
 let folder: string;

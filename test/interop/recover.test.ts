@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { program, removeFolder, runSync, type ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
 import { goEtcd, type Release, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
-import { type Report, startPrinted, killUnderLoad } from "./wrecked-cluster.ts";
+import { type Report, startPrinted, killUnderLoad } from "./killed-cluster.ts";
 
 let folder: string;
 let servers: ServerProcess[];

@@ -4,7 +4,7 @@ import type { OutgoingHttpHeaders } from "node:http";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ConsoleProcess } from "../support/console-process.ts";
-import { alternativeNames, makeCertificate } from "../support/made-certificates.ts";
+import { alternativeNames, makeCertificate } from "../support/generated-certificates.ts";
 import { freePorts, program, removeFolder, root, runAsync, temporaryFolder } from "../support/process.ts";
 import { refusingPort } from "../support/refusing-port.ts";
 

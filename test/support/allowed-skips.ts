@@ -81,7 +81,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
     "test/tls/flags/client-side.test.ts",
     "test/tls/flags/live-change.test.ts",
     "test/tls/flags/peer-side.test.ts",
-    "test/tls/flags/refused.test.ts",
+    "test/tls/flags/invalid-flags.test.ts",
     "test/tls/flags/versions.test.ts",
     "test/tls/handlers-http2.test.ts",
     "test/tls/kubernetes-guide-recovery.long.test.ts",

@@ -19,7 +19,7 @@ import {
   nameOf,
   netscapeType,
   subjectKeyId,
-} from "./made-certificates.ts";
+} from "./generated-certificates.ts";
 
 export interface CertificateCase {
   readonly id: string;

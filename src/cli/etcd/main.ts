@@ -24,7 +24,7 @@ import { serveFailpoints } from "../../embed/listeners/failpoint-control.ts";
 import { help, usage } from "./help.ts";
 import { createLogger, UnknownLevelError } from "../../embed/logging/logging.ts";
 import { parseLogRotation } from "../../embed/logging/log-rotation.ts";
-import { exitOnSignalsAsPid1 } from "../shared/first-process.ts";
+import { exitOnSignalsAsPid1 } from "../shared/pid1.ts";
 import { ignoreStraySignals } from "../shared/stray-signals.ts";
 import { writeStandard } from "../shared/standard-streams.ts";
 import { parseArguments, UsageError } from "../../embed/settings/parse.ts";

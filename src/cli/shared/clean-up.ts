@@ -1,5 +1,5 @@
 /** Removes temporary files even if a signal terminates the process. */
-import { exitBySignal } from "./first-process.ts";
+import { exitBySignal } from "./pid1.ts";
 import { hangupIsIgnored } from "./hangup.ts";
 
 /** Runs `work`, then `cleanUp`. `cleanUp` also runs if a signal terminates the process first. */

@@ -2,7 +2,7 @@
 import { readSync } from "node:fs";
 import { isatty } from "node:tty";
 import { decodeUserText, detectEncoding } from "../../base/user-text.ts";
-import { exitBySignal } from "./first-process.ts";
+import { exitBySignal } from "./pid1.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Longest password line read. */

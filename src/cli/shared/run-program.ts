@@ -3,7 +3,7 @@ import { processArguments } from "./argument-bytes.ts";
 import type { Program } from "./command.ts";
 import { complete } from "./completion-command.ts";
 import { execute } from "./execute.ts";
-import { exitOnSignalsAsPid1 } from "./first-process.ts";
+import { exitOnSignalsAsPid1 } from "./pid1.ts";
 import { restoreHangupDisposition } from "./hangup.ts";
 import { messageOf } from "../../base/errors.ts";
 import { CommandFailure, ExitCode } from "./failure.ts";

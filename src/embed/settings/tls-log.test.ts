@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
-import { extendedUsage, isAuthority, makeCertificate } from "../../../test/support/made-certificates.ts";
+import { extendedUsage, isAuthority, makeCertificate } from "../../../test/support/generated-certificates.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { Trust } from "../../platform/node/trust.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { DnsServer } from "../../../test/support/dns-server.ts";
-import { alternativeNames, makeCertificate } from "../../../test/support/made-certificates.ts";
+import { alternativeNames, makeCertificate } from "../../../test/support/generated-certificates.ts";
 import { parseCertificate } from "../../x509/certificate.ts";
 import { checkClientAddress } from "./certificate-checks.ts";
 import { NodeResolver } from "./resolver.ts";

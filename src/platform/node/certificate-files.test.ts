@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { isAuthority, type KeyKind, keyPair, makeCertificate } from "../../../test/support/made-certificates.ts";
+import { isAuthority, type KeyKind, keyPair, makeCertificate } from "../../../test/support/generated-certificates.ts";
 import { parseAuthorities, readKeyPair } from "./certificate-files.ts";
 
 let folder: string;

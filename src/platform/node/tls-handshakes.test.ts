@@ -14,7 +14,7 @@ import {
   keyUsage,
   makeCertificate,
   type GeneratedCertificate,
-} from "../../../test/support/made-certificates.ts";
+} from "../../../test/support/generated-certificates.ts";
 import type { Logger } from "../logger.ts";
 import type { Connection, Listener } from "../network.ts";
 import type { ClientTls, ServerTls, TlsVersion } from "../tls.ts";

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { certificateMatrix } from "../../../test/support/certificate-matrix.ts";
 import { verifyCase, verdictLines, verdictsFile } from "../../../test/support/certificate-verdicts.ts";
-import { alternativeNames, isAuthority, makeCertificate } from "../../../test/support/made-certificates.ts";
+import { alternativeNames, isAuthority, makeCertificate } from "../../../test/support/generated-certificates.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import { parseCertificate } from "../../x509/certificate.ts";
 import { Trust } from "./trust.ts";

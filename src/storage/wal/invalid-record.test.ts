@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { describe, expect, test } from "vitest";
-import { beginWal, generateCorruptWal, outcomeOf } from "../../../test/support/broken-logs.ts";
+import { beginWal, generateCorruptWal, outcomeOf } from "../../../test/support/corrupt-wals.ts";
 import { EntryType } from "../../wire/raft/types.ts";
 import { FRAME_SIZE, readFrame } from "./record.ts";
 

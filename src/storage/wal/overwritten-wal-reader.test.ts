@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Fate, rewrite } from "../../../test/support/overwritten-log.ts";
+import { type Fate, rewrite } from "../../../test/support/overwritten-wal.ts";
 import { Scheduler, VirtualClock, VirtualDisk, VirtualDrive } from "../../platform/virtual/index.ts";
 import { type Entry, EntryType, type HardState, NONE } from "../../wire/raft/types.ts";
 import { RecordEncoder } from "./record-encoder.ts";

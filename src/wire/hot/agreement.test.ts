@@ -22,7 +22,7 @@ import {
   txnResponse,
   toHotTxnResponse,
   toHotTxn,
-} from "../../../test/support/wire-twins.ts";
+} from "../../../test/support/wire-reference.ts";
 import * as pb from "../gen/etcdserverpb/rpc.ts";
 import { Event, KeyValue } from "../gen/mvccpb/kv.ts";
 import { decodeKeyValue, encodeKeyValue } from "./key-value.ts";

@@ -16,7 +16,7 @@ import {
   saturate,
   toHotTxnResponse,
   toHotTxn,
-} from "../../../test/support/wire-twins.ts";
+} from "../../../test/support/wire-reference.ts";
 import * as pb from "../gen/etcdserverpb/rpc.ts";
 import { KeyValue } from "../gen/mvccpb/kv.ts";
 import { decodeRequest } from "../wire-error.ts";

@@ -9,7 +9,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { segmentName } from "../../../src/storage/wal/segment.ts";
-import { generateCorruptWal } from "../../support/broken-logs.ts";
+import { generateCorruptWal } from "../../support/corrupt-wals.ts";
 import { removeDirectory, temporaryDirectory } from "../../support/fixture.ts";
 import { buildGo, buildMs, hasGo } from "../go-build.ts";
 

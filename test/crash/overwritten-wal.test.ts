@@ -9,7 +9,7 @@ import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, TestCluster } from "../support/cluster.ts";
 import { testPlatform } from "../support/member.ts";
-import { type Batch, overwrite, rewriteFile } from "../support/overwritten-log.ts";
+import { type Batch, overwrite, rewriteFile } from "../support/overwritten-wal.ts";
 import {
   freePorts,
   type Ports,
