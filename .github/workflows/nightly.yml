@@ -34,7 +34,8 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/ci
         with:
-          node-version: "26"
+          # The oldest supported version. Most steps install Node.js 26 themselves.
+          node-version: "20"
           steps: ${{ matrix.steps }}
       - name: Keep the simulator's failing plans and the upstream suites' logs
         if: failure()
