@@ -350,7 +350,7 @@ function isReason(error: unknown, message: string): boolean {
 function progressReporter({
   access: { clock },
   print,
-  waitTimeoutMs: waitTimeoutMs = Infinity,
+  waitTimeoutMs = Infinity,
 }: ReplacementJob): (state: string) => void {
   const startMs = clock.monotonic();
   let printedMs = startMs;

@@ -178,11 +178,7 @@ export class Listeners {
   }
 }
 
-function serveHttp2(
-  connection: Connection,
-  firstBytes: Uint8Array,
-  { grpc, http, servesGrpc: servesGrpc = true }: Service,
-): void {
+function serveHttp2(connection: Connection, firstBytes: Uint8Array, { grpc, http, servesGrpc = true }: Service): void {
   const httpStreams = http === undefined || connection.tls === undefined ? undefined : http2Handlers(http);
   if (grpc === undefined || (httpStreams === undefined && !servesGrpc)) connection.destroy();
   else grpc.handleConnection(connection, firstBytes, httpStreams && { httpStreams, servesGrpc });
