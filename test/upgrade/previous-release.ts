@@ -14,8 +14,8 @@ export function buildPreviousRelease(): string {
     mkdirSync(folder, { recursive: true });
     execFileSync("git", ["archive", `--output=${join(folder, "source.tar")}`, previousRelease.commit], { cwd: root });
     execFileSync("tar", ["-xf", "source.tar"], { cwd: folder });
-    execFileSync("npm", ["ci", "--no-audit", "--no-fund", "--ignore-scripts", `--prefix=${folder}`], { cwd: folder });
-    execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder });
+    const script = 'import { build, install } from "./scripts/setup.mjs"; install(); build();';
+    execFileSync(process.execPath, ["--input-type=module", "--eval", script], { cwd: folder });
   }
   return join(folder, "bin");
 }
