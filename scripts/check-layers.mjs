@@ -97,7 +97,7 @@ const hostGlobals = [
   "BroadcastChannel",
   "WeakRef",
   "FinalizationRegistry",
-  // Each of these reaches all the others.
+  // Each of these gives access to all the globals above.
   "globalThis",
   "global",
   "require",

@@ -1,4 +1,4 @@
-// What `npm start` and `npm test` share: install when the lock file changed, build when a source changed.
+// Shared by `npm start` and `npm test`: installs if the lock file changed, and builds if a source changed.
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -40,5 +40,5 @@ export function requireGoEtcd(release: Release): GoEtcd {
 export function titleFor(release: Release, title: string): string {
   const missing =
     goEtcd(release) === undefined ? " (skipped: node scripts/fetch-peers.mjs installs upstream etcd)" : "";
-  return `Go etcd ${release}: ${title}${missing}`;
+  return `upstream etcd ${release}: ${title}${missing}`;
 }

@@ -108,6 +108,6 @@ export const allowedSkips: readonly AllowedSkip[] = [
     reason: "upstream 3.6 lacks the flags that 3.7 added",
     applies: () => true,
     files: ["test/interop/side-by-side.test.ts"],
-    names: /Go etcd 3\.6: .* the flags and commands added in 3\.7$/,
+    names: /upstream etcd 3\.6: .* the flags and commands added in 3\.7$/,
   },
 ];

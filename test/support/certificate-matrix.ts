@@ -73,7 +73,7 @@ function leaf(issuer: GeneratedCertificate | undefined, spec: CertificateSpec = 
 function usages(root: GeneratedCertificate): CertificateCase[] {
   const keyUsages = {
     "no key usage": [],
-    "an empty one": [keyUsage()],
+    "an empty key usage": [keyUsage()],
     digitalSignature: [keyUsage("digitalSignature")],
     "keyEncipherment, dataEncipherment": [keyUsage("keyEncipherment", "dataEncipherment")],
     nonRepudiation: [keyUsage("nonRepudiation")],
@@ -88,7 +88,7 @@ function usages(root: GeneratedCertificate): CertificateCase[] {
     anyExtendedKeyUsage: [extendedUsage("any")],
     codeSigning: [extendedUsage("codeSigning")],
     "codeSigning, anyExtendedKeyUsage": [extendedUsage("codeSigning", "any")],
-    "one that nobody knows": [extendedUsage("unknown")],
+    "an unknown extended usage": [extendedUsage("unknown")],
   };
   const crossed = Object.entries(keyUsages).flatMap(([usage, first]) =>
     Object.entries(extendedUsages).flatMap(([extended, second]) =>
@@ -119,7 +119,7 @@ function chains(root: GeneratedCertificate): CertificateCase[] {
     const odd = below("odd", root, 4, spec);
     return [
       ...asClientAndServer(`an intermediate ${what}`, [leaf(odd), odd], [root]),
-      ...asClientAndServer(`the same, and it is the trusted one`, [leaf(odd), odd], [odd]).map((each) => ({
+      ...asClientAndServer(`a trusted intermediate`, [leaf(odd), odd], [odd]).map((each) => ({
         ...each,
         id: `${each.id}: ${what}`,
       })),
@@ -135,62 +135,62 @@ function chains(root: GeneratedCertificate): CertificateCase[] {
   const flatMiddle = below("flat middle", flat, 6);
   const twoCrossed = crossSigned();
   return [
-    ...asClientAndServer("an intermediate sent along", [own, middle], [root]),
-    ...asClientAndServer("an intermediate not sent along", [own], [root]),
-    ...asClientAndServer("an intermediate is the only trusted one", [own], [middle]),
-    ...asClientAndServer("an intermediate is the only trusted one, and sent along", [own, middle], [middle]),
-    ...asClientAndServer("an intermediate is the only trusted one, two above", [deep, lower], [middle]),
+    ...asClientAndServer("an intermediate is presented", [own, middle], [root]),
+    ...asClientAndServer("an intermediate is not presented", [own], [root]),
+    ...asClientAndServer("an intermediate is the only trust anchor", [own], [middle]),
+    ...asClientAndServer("an intermediate is the only trust anchor, and is presented", [own, middle], [middle]),
+    ...asClientAndServer("an intermediate is the only trust anchor, two levels above the leaf", [deep, lower], [middle]),
     ...asClientAndServer("an intermediate and its root are trusted", [own], [root, middle]),
     ...asClientAndServer("two intermediates in order", [deep, lower, middle], [root]),
-    ...asClientAndServer("two intermediates in the other order", [deep, middle, lower], [root]),
+    ...asClientAndServer("two intermediates in reverse order", [deep, middle, lower], [root]),
     ...asClientAndServer(
-      "two intermediates among strangers, the root too",
+      "two intermediates and the root among unrelated certificates",
       [deep, unrelated, middle, root, lower, own],
       [root],
     ),
     ...asClientAndServer("one of two intermediates is missing", [deep, lower], [root]),
     ...asClientAndServer("the same intermediate twice", [own, middle, middle], [root]),
     ...asClientAndServer("another root", [own, middle], [unrelated]),
-    ...asClientAndServer("a root sent along is not trusted for that", [leaf(unrelated), unrelated], [root]),
-    ...asClientAndServer("signed by itself", [selfSigned], [root]),
-    ...asClientAndServer("signed by itself and trusted", [selfSigned], [selfSigned]),
-    ...asClientAndServer("trusted itself, its issuer not", [own], [own]),
+    ...asClientAndServer("a presented root is not trusted", [leaf(unrelated), unrelated], [root]),
+    ...asClientAndServer("self-signed", [selfSigned], [root]),
+    ...asClientAndServer("self-signed and trusted", [selfSigned], [selfSigned]),
+    ...asClientAndServer("a trusted leaf with an untrusted issuer", [own], [own]),
     ...asClientAndServer(
-      "trusted itself, with a wrong usage",
+      "a trusted leaf with a wrong usage",
       ...selfTrusted(leaf(root, { extensions: [extendedUsage("codeSigning")] })),
     ),
-    ...asClientAndServer("trusted itself, and expired", ...selfTrusted(leaf(root, expired))),
+    ...asClientAndServer("a trusted leaf that is expired", ...selfTrusted(leaf(root, expired))),
     ...asClientAndServer("an authority's own certificate", [root], [root]),
     ...asClientAndServer("expired", [leaf(root, expired)], [root]),
     ...asClientAndServer("not valid yet", [leaf(root, { fromDay: 10, toDay: 20 })], [root]),
     ...withMiddle("that is expired", expired),
     ...withMiddle("that is not valid yet", { fromDay: 10, toDay: 20 }),
     ...withMiddle("without basic constraints", { extensions: [signs] }),
-    ...withMiddle("that is no authority", { extensions: [isNoAuthority, signs] }),
+    ...withMiddle("that is not a CA", { extensions: [isNoAuthority, signs] }),
     ...withMiddle("of version 1", { version: 1 }),
     ...withMiddle("that may not sign certificates", { extensions: [isAuthority(), keyUsage("digitalSignature")] }),
     ...withMiddle("without key usage", { extensions: [isAuthority()] }),
     ...withMiddle("for servers only", { extensions: [isAuthority(), signs, extendedUsage("serverAuth")] }),
     ...withMiddle("for clients only", { extensions: [isAuthority(), signs, extendedUsage("clientAuth")] }),
     ...withMiddle("for any use", { extensions: [isAuthority(), signs, extendedUsage("any")] }),
-    ...withMiddle("for code only", { extensions: [isAuthority(), signs, extendedUsage("codeSigning")] }),
+    ...withMiddle("for code signing only", { extensions: [isAuthority(), signs, extendedUsage("codeSigning")] }),
     ...withMiddle("that is forged", { isForged: true }),
     ...withRoot("that is expired", expired),
     ...withRoot("without basic constraints", { extensions: [signs] }),
     ...withRoot("of version 1", { version: 1 }),
-    ...withRoot("that is no authority", { extensions: [isNoAuthority] }),
+    ...withRoot("that is not a CA", { extensions: [isNoAuthority] }),
     ...withRoot("that may not sign certificates", { extensions: [isAuthority(), keyUsage("digitalSignature")] }),
     ...withRoot("for servers only", { extensions: [isAuthority(), signs, extendedUsage("serverAuth")] }),
     ...withRoot("signed with SHA-1", { key: "rsa2048", hash: "sha1" }),
-    ...asClientAndServer("a path length of 0, kept", [leaf(flat)], [flat]),
+    ...asClientAndServer("a path length of 0, respected", [leaf(flat)], [flat]),
     ...asClientAndServer("a path length of 0, exceeded", [leaf(flatMiddle), flatMiddle], [flat]),
     ...asClientAndServer(
-      "a path length of 0, exceeded above the trusted one",
+      "a path length of 0, exceeded above the trust anchor",
       [leaf(flatMiddle), flatMiddle],
       [flatMiddle],
     ),
     ...asClientAndServer("authorities that signed each other, neither trusted", twoCrossed, [root]),
-    ...asClientAndServer("a hundred and twenty issuers of one name", manyIssuers(root), [root]),
+    ...asClientAndServer("120 issuers with the same name", manyIssuers(root), [root]),
   ];
 }
 
@@ -219,7 +219,7 @@ function sameNameAuthorities(): CertificateCase[] {
     "without key identifiers": [[isAuthority(), signs], [isAuthority(), signs], []],
     "with key identifiers": [identified("old"), identified("new"), [authorityKeyId("new")]],
     "with identifiers that the certificate lacks": [identified("old"), identified("new"), []],
-    "with identifiers that fit the wrong one": [identified("old"), identified("new"), [authorityKeyId("old")]],
+    "with identifiers that match the wrong CA": [identified("old"), identified("new"), [authorityKeyId("old")]],
     "with one identifier for both": [identified("same"), identified("same"), [authorityKeyId("same")]],
   } as const;
   return Object.entries(kinds).flatMap(([what, [oldExtensions, newExtensions, own]]) => {
@@ -227,9 +227,9 @@ function sameNameAuthorities(): CertificateCase[] {
     const newer = authority("twin", { extensions: newExtensions, keyNumber: 2 });
     const certificate = [leaf(newer, { extensions: [names, both, ...own] })];
     return [
-      ...asClientAndServer(`two authorities of one name ${what}: old, new`, certificate, [older, newer]),
-      ...asClientAndServer(`two authorities of one name ${what}: new, old`, certificate, [newer, older]),
-      ...asClientAndServer(`two authorities of one name ${what}: only the old one`, certificate, [older]),
+      ...asClientAndServer(`two CAs with the same name ${what}: old, new`, certificate, [older, newer]),
+      ...asClientAndServer(`two CAs with the same name ${what}: new, old`, certificate, [newer, older]),
+      ...asClientAndServer(`two CAs with the same name ${what}: only the old one`, certificate, [older]),
     ];
   });
 }
@@ -266,16 +266,16 @@ function hosts(root: GeneratedCertificate): CertificateCase[] {
   const crossed = Object.entries(certificates).flatMap(([what, list]) => {
     const chain = [leaf(root, { extensions: [alternativeNames(...list)] })];
     return hostNames.map((hostName) =>
-      server(`certificate for ${what}, asked for ${hostName}`, hostName, chain, [root]),
+      server(`certificate for ${what}, host ${hostName}`, hostName, chain, [root]),
     );
   });
   const legacy = leaf(root, { name: "a.example.com", extensions: [] });
   const many = Array.from({ length: 150 }, (_, index) => `DNS:n${index}.example.com`);
   return [
     ...crossed,
-    server("a common name in place of names", "a.example.com", [legacy], [root]),
-    server("a common name, and an IP asked for", "10.0.0.1", [legacy], [root]),
-    server("150 names, and another", host, [leaf(root, { extensions: [alternativeNames(...many)] })], [root]),
+    server("a common name instead of SANs", "a.example.com", [legacy], [root]),
+    server("a common name, and the host is an IP address", "10.0.0.1", [legacy], [root]),
+    server("150 SANs, none of which matches", host, [leaf(root, { extensions: [alternativeNames(...many)] })], [root]),
   ];
 }
 
@@ -293,10 +293,10 @@ function keysAndSignatures(root: GeneratedCertificate): CertificateCase[] {
   const own = kinds
     // These keys are too short to sign a handshake, or Go does not support them.
     .filter((key) => !["rsa512", "p224", "ed448"].includes(key))
-    .flatMap((key) => asClientAndServer(`a key of kind ${key}`, [leaf(root, { key })], [root]));
+    .flatMap((key) => asClientAndServer(`a key of type ${key}`, [leaf(root, { key })], [root]));
   const issuers = kinds.flatMap((key) => {
     const issuer = authority("signer", { key });
-    return asClientAndServer(`signed by a key of kind ${key}`, [leaf(issuer)], [issuer]);
+    return asClientAndServer(`signed by a key of type ${key}`, [leaf(issuer)], [issuer]);
   });
   const rsa = authority("rsa", { key: "rsa2048" });
   const hashes = (["sha1", "sha256", "sha384", "sha512"] as const).flatMap((hash) => [
@@ -317,28 +317,28 @@ function constraints(): CertificateCase[] {
   const limits: Readonly<Record<string, Buffer>> = {
     "for its names": nameConstraints(local),
     "for other names": nameConstraints(["DNS:example.com"]),
-    "for hosts alone": nameConstraints(["DNS:localhost"]),
+    "for DNS names only": nameConstraints(["DNS:localhost"]),
     "for other networks": nameConstraints(["DNS:localhost", "IP:10.0.0.0/255.0.0.0"]),
-    "for a network with an address in it": nameConstraints(["IP:127.5.5.5/255.0.0.0"]),
+    "for a network with host bits set": nameConstraints(["IP:127.5.5.5/255.0.0.0"]),
     "that excludes its name": nameConstraints([], ["DNS:localhost"]),
     "that excludes its network": nameConstraints([], ["IP:127.0.0.0/255.0.0.0"]),
     "that excludes others": nameConstraints([], ["DNS:example.com", "IP:10.0.0.0/255.0.0.0"]),
     "that excludes all": nameConstraints([], ["DNS:"]),
-    "for IPv6 alone": nameConstraints(["IP:::/::"]),
+    "for IPv6 only": nameConstraints(["IP:::/::"]),
     "for mailboxes of a domain": nameConstraints(["email:example.com"]),
     "for URIs of a domain": nameConstraints(["URI:example.com"]),
-    "with a mask that has holes": nameConstraints(["IP:10.0.0.0/255.0.255.0"]),
+    "with a non-contiguous mask": nameConstraints(["IP:10.0.0.0/255.0.255.0"]),
   };
   const onLocal = Object.entries(limits).flatMap(([what, limit]) => {
     const issuer = authority("limited", { extensions: [isAuthority(), signs, limit] });
-    return asClientAndServer(`below an authority ${what}`, [leaf(issuer)], [issuer]);
+    return asClientAndServer(`issued by a CA ${what}`, [leaf(issuer)], [issuer]);
   });
   const directory = sequence(context(0, "constructed", sequence(context(4, "constructed", nameOf("a")))));
   const directoryCases = [true, false].flatMap((isCritical) => {
     const limit = extension("2.5.29.30", directory, isCritical);
     const issuer = authority("limited", { extensions: [isAuthority(), signs, limit] });
     const weight = isCritical ? "critical" : "not critical";
-    return asClientAndServer(`below an authority for directory names (${weight})`, [leaf(issuer)], [issuer]);
+    return asClientAndServer(`issued by a CA for directory names (${weight})`, [leaf(issuer)], [issuer]);
   });
   const pairs: readonly (readonly [string, string, string])[] = [
     ["DNS:a.example.com", "DNS:example.com", ""],
@@ -369,7 +369,7 @@ function constraints(): CertificateCase[] {
       extensions: [isAuthority(), signs, nameConstraints(permittedNames, excludedNames)],
     });
     const chain = [leaf(issuer, { extensions: [alternativeNames(name)] })];
-    const id = `client: ${name} below an authority for [${permitted}] without [${excluded}]`;
+    const id = `client: ${name} issued by a CA for [${permitted}] without [${excluded}]`;
     return { id, role: "client", host, chain, trusted: [issuer] };
   });
   return [...onLocal, ...directoryCases, ...named];
@@ -379,20 +379,20 @@ function extensions(root: GeneratedCertificate): CertificateCase[] {
   const odd: Readonly<Record<string, readonly Buffer[]>> = {
     "unknown, critical": [names, extension("1.2.3.4", Buffer.of(5, 0), true)],
     "unknown, not critical": [names, extension("1.2.3.4", Buffer.of(5, 0))],
-    "twice the same": [names, both, both],
+    "a duplicate": [names, both, both],
     "a key identifier that is critical": [names, extension("2.5.29.14", octetString(Buffer.from("a")), true)],
-    "names that are none of ours, critical": [directoryNames(true)],
-    "names that are none of ours": [directoryNames(false)],
+    "only unsupported SAN types, critical": [directoryNames(true)],
+    "only unsupported SAN types": [directoryNames(false)],
     "an IP of five bytes": [extension("2.5.29.17", sequence(context(7, "primitive", Buffer.alloc(5))))],
     "a host name that is not ASCII": [extension("2.5.29.17", sequence(context(2, "primitive", Buffer.of(0xe9))))],
-    "a URI with a host that cannot be": [alternativeNames("URI:https://a..b/")],
-    "a URI with a port that cannot be": [alternativeNames("URI:https://a:b/")],
-    "a URI with a broken escape": [alternativeNames("URI:https://a/%zz")],
-    "usages that are no list": [names, extension("2.5.29.37", Buffer.of(5, 0))],
-    "basic constraints that are no list": [names, extension("2.5.29.19", Buffer.of(5, 0))],
-    "an authority, as some make all of theirs": [names, isAuthority()],
-    "a list of revocation points": [names, extension("2.5.29.31", sequence(sequence()))],
-    "a list of revocation points that is none": [names, extension("2.5.29.31", Buffer.of(5, 0))],
+    "a URI with an invalid host": [alternativeNames("URI:https://a..b/")],
+    "a URI with an invalid port": [alternativeNames("URI:https://a:b/")],
+    "a URI with an invalid escape": [alternativeNames("URI:https://a/%zz")],
+    "malformed extended key usages": [names, extension("2.5.29.37", Buffer.of(5, 0))],
+    "malformed basic constraints": [names, extension("2.5.29.19", Buffer.of(5, 0))],
+    "a leaf that is marked as a CA": [names, isAuthority()],
+    "CRL distribution points": [names, extension("2.5.29.31", sequence(sequence()))],
+    "malformed CRL distribution points": [names, extension("2.5.29.31", Buffer.of(5, 0))],
   };
   return [
     ...Object.entries(odd).flatMap(([what, list]) =>
@@ -420,12 +420,12 @@ function policies(root: GeneratedCertificate): CertificateCase[] {
     issuer,
   ];
   return [
-    ...asClientAndServer("a policy that nobody asks for", below(middle(), 5), [root]),
-    ...asClientAndServer("a policy is wanted, and there", below(requiring, 2), [root]),
-    ...asClientAndServer("a policy is wanted, and another is there", below(requiring, 3), [root]),
-    ...asClientAndServer("a policy is wanted, and none is there", below(requiring), [root]),
-    ...asClientAndServer("a policy under another name", below(translating, 7), [root]),
-    ...asClientAndServer("a policy under its former name", below(translating, 1), [root]),
+    ...asClientAndServer("a policy that is not required", below(middle(), 5), [root]),
+    ...asClientAndServer("a required policy is present", below(requiring, 2), [root]),
+    ...asClientAndServer("a policy is required, and another is present", below(requiring, 3), [root]),
+    ...asClientAndServer("a policy is required, and none is present", below(requiring), [root]),
+    ...asClientAndServer("a mapped policy", below(translating, 7), [root]),
+    ...asClientAndServer("a mapped policy under its original identifier", below(translating, 1), [root]),
   ];
 }
 

@@ -29,7 +29,7 @@ export function comparable(text: string): string {
   return text.replace(/\d{4}-\d\d-\d\dT[\d:]+(?:Z|[+-]\d\d:\d\d)/g, "TIME");
 }
 
-/** One line each: `id: taken` or `id: x509: ...`. */
+/** One line each: `id: accepted` or `id: x509: ...`. */
 export function verdictLines(cases: readonly CertificateCase[], verdicts: readonly string[]): string {
-  return cases.map(({ id }, index) => `${id}: ${verdicts[index] || "taken"}\n`).join("");
+  return cases.map(({ id }, index) => `${id}: ${verdicts[index] || "accepted"}\n`).join("");
 }

@@ -12,13 +12,13 @@ export const protobufPackage = "authpb";
 export const protobufFileName = "authpb/auth.proto";
 
 export interface UserAddOptions {
-  /** The user is known by certificate only. */
+  /** The user can authenticate only with a client certificate. */
   noPassword: boolean;
 }
 
 export interface User {
   name: Uint8Array;
-  /** The bcrypt text. */
+  /** The bcrypt hash. */
   password: Uint8Array;
   roles: string[];
   options: UserAddOptions | undefined;

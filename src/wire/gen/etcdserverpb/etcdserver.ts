@@ -11,7 +11,7 @@ export const protobufPackage = "etcdserverpb";
 
 export const protobufFileName = "etcdserverpb/etcdserver.proto";
 
-/** An entry of the old v2 store; members before 3.5 published names and versions with it. */
+/** A v2 store request. Members before 3.5 used it to publish their attributes and the cluster version. */
 export interface Request {
   ID: bigint;
   Method: string;
@@ -32,7 +32,7 @@ export interface Request {
   Refresh?: boolean | undefined;
 }
 
-/** First record of every WAL file: whose log it is. */
+/** The first record of every WAL segment: the member and cluster that own the WAL. */
 export interface Metadata {
   NodeID: bigint;
   ClusterID: bigint;

@@ -46,18 +46,18 @@ export const protobufPackage = "etcdserverpb";
 export const protobufFileName = "etcdserverpb/raft_internal.proto";
 
 export interface RequestHeader {
-  /** Unique over all members; tells the proposer which request was applied. */
+  /** Unique across members. The proposer uses it to match the applied entry with its request. */
   ID: bigint;
-  /** Who asked, when authentication is on. */
+  /** The authenticated user, if authentication is enabled. */
   username: string;
-  /** The request fails if users or roles changed since. */
+  /** The request fails if users or roles have changed since this auth revision. */
   authRevision: bigint;
 }
 
 export interface InternalRaftRequest {
-  /** Written by very old members, before there was a header. */
+  /** The request ID in entries that predate the header. */
   ID: bigint;
-  /** Gone in 3.7. */
+  /** Removed in 3.7. */
   v2: Request | undefined;
   range: RangeRequest | undefined;
   put: PutRequest | undefined;
@@ -95,7 +95,7 @@ export interface InternalRaftRequest {
 export interface EmptyResponse {
 }
 
-/** The password was checked before: only the token is replicated. */
+/** The proposer has already checked the password, so only the token is replicated. */
 export interface InternalAuthenticateRequest {
   name: string;
   password: string;

@@ -56,33 +56,33 @@ export function alarmTypeToJSON(object: AlarmType): string {
   }
 }
 
-/** Comes first in nearly every answer. */
+/** The first field of nearly every response. */
 export interface ResponseHeader {
   clusterId: bigint;
-  /** The member that answered. */
+  /** The member that responded. */
   memberId: bigint;
-  /** The store's revision when the request was carried out. Zero in answers about the cluster. */
+  /** The store's revision when the request was executed. Zero in membership responses. */
   revision: bigint;
   raftTerm: bigint;
 }
 
-/** Empty range_end: just key. One zero byte: every key from key on. */
+/** An empty range_end selects only key. A single zero byte selects every key >= key. */
 export interface RangeRequest {
   key: Uint8Array;
   rangeEnd: Uint8Array;
-  /** Zero: no limit. */
+  /** Zero means no limit. */
   limit: bigint;
-  /** Zero or less: now. */
+  /** Zero or less means the current revision. */
   revision: bigint;
   sortOrder: RangeRequest_SortOrder;
   sortTarget: RangeRequest_SortTarget;
-  /** Answer from local state, possibly stale, without asking the others. */
+  /** Read local state, which may be stale, without a ReadIndex. */
   serializable: boolean;
-  /** Leave out values. */
+  /** Omit the values. */
   keysOnly: boolean;
-  /** Leave out the pairs. */
+  /** Omit kvs. */
   countOnly: boolean;
-  /** Bounds include their value; zero turns a bound off. Pairs outside are dropped before sort and limit. */
+  /** Inclusive bounds; zero disables a bound. They are applied before sorting and before the limit. */
   minModRevision: bigint;
   maxModRevision: bigint;
   minCreateRevision: bigint;
@@ -190,9 +190,9 @@ export function rangeRequest_SortTargetToJSON(object: RangeRequest_SortTarget): 
 export interface RangeResponse {
   header: ResponseHeader | undefined;
   kvs: KeyValue[];
-  /** limit cut the answer short. */
+  /** The limit truncated kvs. */
   more: boolean;
-  /** All keys of the range, whatever limit and bounds say. */
+  /** The number of keys in the range, regardless of the limit and the bounds. */
   count: bigint;
 }
 
@@ -204,13 +204,13 @@ export interface RangeStreamResponse {
 export interface PutRequest {
   key: Uint8Array;
   value: Uint8Array;
-  /** Zero: the key does not go away. */
+  /** Zero means no lease. */
   lease: bigint;
-  /** Answer with the pair that was replaced. */
+  /** Return the previous key-value pair. */
   prevKv: boolean;
-  /** Keep the present value; the key must exist. */
+  /** Keep the current value; the key must exist. */
   ignoreValue: boolean;
-  /** Keep the present lease; the key must exist. */
+  /** Keep the current lease; the key must exist. */
   ignoreLease: boolean;
 }
 
@@ -222,7 +222,7 @@ export interface PutResponse {
 export interface DeleteRangeRequest {
   key: Uint8Array;
   rangeEnd: Uint8Array;
-  /** Answer with the deleted pairs. */
+  /** Return the deleted key-value pairs. */
   prevKv: boolean;
 }
 
@@ -240,7 +240,7 @@ export interface RequestOp {
   requestTxn?: TxnRequest | undefined;
 }
 
-/** The answer to the operation at the same place. */
+/** The response to the operation at the same position. */
 export interface ResponseOp {
   responseRange?: RangeResponse | undefined;
   responsePut?: PutResponse | undefined;
@@ -248,7 +248,7 @@ export interface ResponseOp {
   responseTxn?: TxnResponse | undefined;
 }
 
-/** Holds when the target of every key in the range has the wanted relation to the operand. */
+/** True if, for every key in the range, the target field has the relation `result` to the operand. */
 export interface Compare {
   result: Compare_CompareResult;
   target: Compare_CompareTarget;
@@ -370,9 +370,9 @@ export function compare_CompareTargetToJSON(object: Compare_CompareTarget): stri
 
 export interface TxnRequest {
   compare: Compare[];
-  /** Run when all compares hold. */
+  /** Executed if all compares are true. */
   success: RequestOp[];
-  /** Run otherwise. */
+  /** Executed otherwise. */
   failure: RequestOp[];
 }
 
@@ -384,7 +384,7 @@ export interface TxnResponse {
 
 export interface CompactionRequest {
   revision: bigint;
-  /** Answer only when the history is gone from the backend as well. */
+  /** Respond only after the compacted revisions have been deleted from the backend. */
   physical: boolean;
 }
 
@@ -396,14 +396,14 @@ export interface HashRequest {
 }
 
 export interface HashKVRequest {
-  /** Hash the pairs up to this revision; zero: all. */
+  /** Hash the history up to this revision; zero means the current revision. */
   revision: bigint;
 }
 
 export interface HashKVResponse {
   header: ResponseHeader | undefined;
   hash: number;
-  /** History below it is not part of the hash. */
+  /** The hash does not cover the history before this revision. */
   compactRevision: bigint;
   /** The revision that was hashed. Since 3.6. */
   hashRevision: bigint;
@@ -424,9 +424,9 @@ export interface SnapshotResponse {
   header:
     | ResponseHeader
     | undefined;
-  /** Bytes of the backend file that are still to come. */
+  /** Bytes of the backend file that follow this message. */
   remainingBytes: bigint;
-  /** A part of the file; the last message holds the SHA-256 of all parts instead. */
+  /** A chunk of the file. In the last message, the SHA-256 of all chunks. */
   blob: Uint8Array;
   /** Storage version of the file. Since 3.6. */
   version: string;
@@ -441,16 +441,16 @@ export interface WatchRequest {
 export interface WatchCreateRequest {
   key: Uint8Array;
   rangeEnd: Uint8Array;
-  /** First revision to report; zero: from now on. */
+  /** The first revision to deliver; zero starts after the current revision. */
   startRevision: bigint;
-  /** Send an empty response now and then when nothing happens. */
+  /** Send periodic progress notifications while there are no events. */
   progressNotify: boolean;
-  /** Kinds of events to leave out. */
+  /** Event types to omit. */
   filters: WatchCreateRequest_FilterType[];
   prevKv: boolean;
-  /** Zero: the member picks one. */
+  /** If zero, the member assigns an ID. */
   watchId: bigint;
-  /** Split large responses. */
+  /** Split large responses into fragments. */
   fragment: boolean;
 }
 
@@ -496,7 +496,7 @@ export interface WatchCancelRequest {
   watchId: bigint;
 }
 
-/** Asks for one progress response for the whole stream. */
+/** Requests one progress notification for the whole stream. */
 export interface WatchProgressRequest {
 }
 
@@ -505,10 +505,10 @@ export interface WatchResponse {
   watchId: bigint;
   created: boolean;
   canceled: boolean;
-  /** Set when the watch ended because its start was compacted. */
+  /** Set if the watch was canceled because a revision that it needs was compacted. */
   compactRevision: bigint;
   cancelReason: string;
-  /** More parts of this response follow. */
+  /** More fragments of this response follow. */
   fragment: boolean;
   events: Event[];
 }
@@ -516,7 +516,7 @@ export interface WatchResponse {
 export interface LeaseGrantRequest {
   /** In seconds. */
   TTL: bigint;
-  /** Zero: the member picks one. */
+  /** If zero, the member assigns an ID. */
   ID: bigint;
 }
 
@@ -540,7 +540,7 @@ export interface LeaseCheckpoint {
   remainingTTL: bigint;
 }
 
-/** In the Raft log only: remaining times, so that a new leader does not start from the full ones. */
+/** Used only in the Raft log. Records remaining TTLs, so that a new leader does not reset leases to their full TTLs. */
 export interface LeaseCheckpointRequest {
   checkpoints: LeaseCheckpoint[];
 }
@@ -556,7 +556,7 @@ export interface LeaseKeepAliveRequest {
 export interface LeaseKeepAliveResponse {
   header: ResponseHeader | undefined;
   ID: bigint;
-  /** In seconds; zero: there is no such lease any more. */
+  /** In seconds; zero if the lease does not exist. */
   TTL: bigint;
 }
 
@@ -569,7 +569,7 @@ export interface LeaseTimeToLiveRequest {
 export interface LeaseTimeToLiveResponse {
   header: ResponseHeader | undefined;
   ID: bigint;
-  /** Seconds left; -1: there is no such lease. */
+  /** Remaining seconds; -1 if the lease does not exist. */
   TTL: bigint;
   grantedTTL: bigint;
   keys: Uint8Array[];
@@ -589,7 +589,7 @@ export interface LeaseLeasesResponse {
 
 export interface Member {
   ID: bigint;
-  /** Empty until the member has started once. */
+  /** Empty until the member's first start. */
   name: string;
   peerURLs: string[];
   clientURLs: string[];
@@ -627,7 +627,7 @@ export interface MemberUpdateResponse {
 }
 
 export interface MemberListRequest {
-  /** Ask a quorum first; else the answer is local. */
+  /** If set, a ReadIndex precedes the read; otherwise the list may be stale. */
   linearizable: boolean;
 }
 
@@ -653,7 +653,7 @@ export interface DefragmentResponse {
 }
 
 export interface MoveLeaderRequest {
-  /** The member that shall lead. */
+  /** The new leader. */
   targetID: bigint;
 }
 
@@ -663,7 +663,7 @@ export interface MoveLeaderResponse {
 
 export interface AlarmRequest {
   action: AlarmRequest_AlarmAction;
-  /** The member the alarm is about; not looked at by GET. */
+  /** The member that the alarm concerns. GET ignores it. */
   memberID: bigint;
   alarm: AlarmType;
 }
@@ -775,7 +775,7 @@ export interface DowngradeResponse {
   version: string;
 }
 
-/** Does nothing when applied; makes a log that old members cannot read. Since 3.6. */
+/** Since 3.6. Applying it has no effect; it makes the WAL unreadable for older versions. */
 export interface DowngradeVersionTestRequest {
   ver: string;
 }
@@ -786,16 +786,16 @@ export interface StatusRequest {
 export interface StatusResponse {
   header: ResponseHeader | undefined;
   version: string;
-  /** Bytes of the backend file. */
+  /** The size of the backend file in bytes. */
   dbSize: bigint;
-  /** Zero: none known. */
+  /** Zero if no leader is known. */
   leader: bigint;
   raftIndex: bigint;
   raftTerm: bigint;
   raftAppliedIndex: bigint;
-  /** Active alarms and the like, as text. */
+  /** Active alarms and other errors, as text. */
   errors: string[];
-  /** Bytes of it that hold data. */
+  /** The size of the backend file without its free pages. */
   dbSizeInUse: bigint;
   isLearner: boolean;
   /** Since 3.6, as are the fields after it. */
@@ -829,7 +829,7 @@ export interface AuthUserAddRequest {
   options:
     | UserAddOptions
     | undefined;
-  /** Base64 of the bcrypt text; set by the member that proposes, which clears password. */
+  /** The bcrypt hash in base64. The proposing member sets it and clears password. */
   hashedPassword: string;
 }
 

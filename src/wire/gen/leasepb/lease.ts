@@ -15,7 +15,7 @@ export const protobufFileName = "leasepb/lease.proto";
 export interface Lease {
   ID: bigint;
   TTL: bigint;
-  /** Last checkpoint; zero: none. */
+  /** Seconds remaining at the last checkpoint; zero without a checkpoint. */
   RemainingTTL: bigint;
 }
 

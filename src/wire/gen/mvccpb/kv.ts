@@ -13,24 +13,24 @@ export const protobufFileName = "mvccpb/kv.proto";
 
 export interface KeyValue {
   key: Uint8Array;
-  /** Revision that created the key (last time it was created). */
+  /** The revision at which the key was most recently created. */
   createRevision: bigint;
   /** Revision of the last change. */
   modRevision: bigint;
-  /** Changes since creation, starting at 1. */
+  /** 1 at creation; each put increments it. */
   version: bigint;
   value: Uint8Array;
-  /** Zero: none. */
+  /** Zero means no lease. */
   lease: bigint;
 }
 
 export interface Event {
   type: Event_EventType;
-  /** Of a deletion: only key and mod_revision. */
+  /** For a deletion, only key and mod_revision are set. */
   kv:
     | KeyValue
     | undefined;
-  /** The pair before the event, if asked for and still there. */
+  /** The key-value pair before the event, if it was requested and has not been compacted. */
   prevKv: KeyValue | undefined;
 }
 

@@ -12,10 +12,10 @@ export const protobufPackage = "quoratepb";
 
 export const protobufFileName = "quoratepb/space.proto";
 
-/** What fills the database of one member. Go's etcd does not have this service, and answers Unimplemented. */
+/** The space usage of one member's database. Upstream etcd responds with Unimplemented. */
 
 export interface UsageRequest {
-  /** How many prefixes and keys of each kind to name; 0 is 10, the most 100. */
+  /** The number of prefixes and keys per list: 10 by default, at most 100. */
   limit: number;
 }
 
@@ -24,16 +24,16 @@ export interface UsageResponse {
   total:
     | Rows
     | undefined;
-  /** Of all data; absent in the first seconds of a member. */
+  /** The growth of all data; absent for the first seconds after the member starts. */
   bytesPerMinute?:
     | bigint
     | undefined;
-  /** The largest first. One may begin with another, and is then counted in both. */
+  /** Largest first. Prefixes may be nested, in which case a key counts toward both. */
   prefixes: PrefixUsage[];
   largestKeys: KeyUsage[];
-  /** Those with the most older revisions that no compaction has removed. */
+  /** The keys with the most uncompacted old revisions. */
   mostRevisedKeys: KeyUsage[];
-  /** Of the file system that the database is on; 0 when the system does not say. */
+  /** The size and free space of the database's file system; 0 if unknown. */
   volumeBytes: bigint;
   volumeFreeBytes: bigint;
   /** Absent while ordinary writes are accepted. */
@@ -49,17 +49,17 @@ export interface Shortage {
   /** history, live-data, free-pages, alarm or volume. */
   cause: string;
   reason: string;
-  /** The event that ends it. */
+  /** The event that will end the shortage. */
   until: string;
-  /** Until the automatic compaction that frees enough, if one is scheduled. */
+  /** The time until an automatic compaction frees enough space, if one is scheduled. */
   secondsLeft?:
     | number
     | undefined;
-  /** Ends it now. */
+  /** A command that ends the shortage immediately. */
   command: string;
 }
 
-/** What rows take in the database. Live is the newest row of each key that exists, history all the rest. */
+/** The space that rows use. The newest row of each existing key is live; all other rows are history. */
 export interface Rows {
   keys: bigint;
   liveBytes: bigint;
@@ -69,7 +69,7 @@ export interface Rows {
 
 export interface PrefixUsage {
   prefix: Uint8Array;
-  /** A single key, not all that begin with it. */
+  /** `prefix` is a single key rather than a prefix. */
   isKey: boolean;
   rows: Rows | undefined;
   bytesPerMinute?: bigint | undefined;

@@ -19,9 +19,9 @@ export const protobufFileName = "quoratepb/statistics.proto";
  */
 
 export interface LoadRequest {
-  /** 0 is 60; at most an hour is kept. */
+  /** 60 by default; at most an hour is kept. */
   windowSeconds: number;
-  /** Rows per table; 0 is 20, the maximum 300. */
+  /** Rows per table: 20 by default, at most 300. */
   limit: number;
   /** time (the default), requests, bytes or errors. */
   order: string;
@@ -95,7 +95,7 @@ export interface SlowRequest {
 }
 
 export interface HealthRequest {
-  /** How much history to return; 0 is none. */
+  /** How much history to return; 0 returns none. */
   historySeconds: number;
 }
 
@@ -106,7 +106,7 @@ export interface HealthResponse {
   hasAutoCompaction: boolean;
   /** Oldest first. The last point ends now. */
   history: HistoryPoint[];
-  /** The most recent ones, oldest first. */
+  /** The most recent changes, oldest first. */
   leaderChanges: LeaderChange[];
   stalls: Stall[];
   links: PeerLink[];
@@ -153,7 +153,7 @@ export interface LeaderChange {
   to: string;
 }
 
-/** The event loop did not run. */
+/** A period in which the event loop was blocked. */
 export interface Stall {
   at: number;
   durationMs: number;
@@ -165,11 +165,11 @@ export interface Stall {
 export interface PeerLink {
   peer: string;
   isActive: boolean;
-  /** Of the most recent probes. */
+  /** The round-trip times of the most recent probes. */
   roundTripsMs: number[];
 }
 
-/** The certificate of a configured file that expires first. */
+/** The certificate that expires first in a configured file. */
 export interface CertificateFile {
   flag: string;
   path: string;

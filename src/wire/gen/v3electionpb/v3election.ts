@@ -27,7 +27,7 @@ export interface CampaignResponse {
 export interface LeaderKey {
   name: Uint8Array;
   key: Uint8Array;
-  /** Creation revision of key: proof of leadership in compares. */
+  /** The create revision of key. Transactions compare it to check leadership. */
   rev: bigint;
   lease: bigint;
 }

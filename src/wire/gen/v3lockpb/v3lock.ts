@@ -14,7 +14,7 @@ export const protobufFileName = "v3lockpb/v3lock.proto";
 
 export interface LockRequest {
   name: Uint8Array;
-  /** The lock ends with it; zero: the member grants one. */
+  /** The lock is released when this lease ends. If zero, the member grants a lease. */
   lease: bigint;
 }
 

@@ -18,9 +18,9 @@ import (
 )
 
 type verdictCase struct {
-	Role    string // what the other end is to us: client, peer or server
-	Host    string // whom a server must be
-	Chain   string // PEM, what the other end sends
+	Role    string // the role of the remote side: client, peer or server
+	Host    string // the host name that a server's certificate must match
+	Chain   string // PEM, the chain that the remote side presents
 	Key     string // PEM
 	Trusted string // PEM
 }
