@@ -17,6 +17,7 @@ const NODES = 5;
 const STEPS = 4_000;
 /** Rounds within which a healed group must elect a leader and commit. Each election takes a few dozen ticks. */
 const HEALING_ROUNDS = 2_000;
+const DIFFERENT_ENTRIES = "two nodes applied different entries at one index";
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
@@ -208,7 +209,7 @@ class Cluster {
       const content = `${entry.term} ${entry.type} ${Buffer.from(entry.data).toString("hex")}`;
       const recorded = this.#history.get(entry.index);
       if (recorded === undefined) this.#history.set(entry.index, content);
-      else expect(content).toBe(recorded);
+      else expect(content, DIFFERENT_ENTRIES).toBe(recorded);
       node.applied = entry.index;
       if (isConfChangeEntry(entry) && node.raft !== undefined) {
         node.confState = node.raft.applyConfChange(decodeConfChangeEntry(entry));
@@ -308,8 +309,9 @@ test("the checker detects two nodes applying different entries", () => {
         }
       }
       return false;
-    } catch {
-      return true;
+    } catch (error) {
+      // With other seeds, Raft or the check for two leaders notices the lost log first.
+      return error instanceof Error && error.name === "AssertionError" && error.message.includes(DIFFERENT_ENTRIES);
     }
   });
   expect(isDetected).toBe(true);
