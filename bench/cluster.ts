@@ -24,7 +24,7 @@ interface Seed {
 }
 
 interface Member {
-  readonly place: Required<MemberAddresses>;
+  readonly addresses: Required<MemberAddresses>;
   readonly folder: string;
   server: RunningServer;
 }
@@ -67,19 +67,19 @@ export class RunningCluster {
     const spawned: RunningServer[] = [];
     const starting = Promise.all(
       peerUrls.map(async (peerUrl, index) => {
-        const place = {
+        const addresses = {
           name: `m${index}`,
           port: ports[index],
           metricsPort: ports[count + index],
           peerUrl,
           initialCluster,
         };
-        const memberFolder = join(folder, place.name);
-        if (seed !== undefined) await restore(seed, memberFolder, place);
+        const memberFolder = join(folder, addresses.name);
+        if (seed !== undefined) await restore(seed, memberFolder, addresses);
         return {
-          place,
+          addresses,
           folder: memberFolder,
-          server: await RunningServer.startAt(contender, memberFolder, place, listeners, (server) =>
+          server: await RunningServer.startAt(contender, memberFolder, addresses, listeners, (server) =>
             spawned.push(server),
           ),
         };
@@ -96,12 +96,12 @@ export class RunningCluster {
   }
 
   get ports(): readonly number[] {
-    return this.#members.map(({ place }) => place.port);
+    return this.#members.map(({ addresses }) => addresses.port);
   }
 
   /** In the order of {@link ports}. */
   get metricsPorts(): readonly number[] {
-    return this.#members.map(({ place }) => place.metricsPort);
+    return this.#members.map(({ addresses }) => addresses.metricsPort);
   }
 
   /** In the order of {@link ports}. */
@@ -118,7 +118,7 @@ export class RunningCluster {
     const member = this.#members[1];
     await member.server.stop({ keep: true, signal: "SIGKILL" });
     const adopt = (server: RunningServer): void => void (member.server = server);
-    return () => RunningServer.startAt(this.#contender, member.folder, member.place, this.#listeners, adopt);
+    return () => RunningServer.startAt(this.#contender, member.folder, member.addresses, this.#listeners, adopt);
   }
 
   /** The sum over all members. */
@@ -137,7 +137,7 @@ export class RunningCluster {
   async failOver(): Promise<number> {
     await this.findLeader();
     const [leader, ...others] = this.#members;
-    const clients = others.map(({ place }) => connect(place.port, { tls: this.#listeners.tls }));
+    const clients = others.map(({ addresses }) => connect(addresses.port, { tls: this.#listeners.tls }));
     // Connect first, so that connection setup is not measured.
     await Promise.all(clients.map((client) => client.call(methods.status, {})));
     const killed = leader.server.stop({ keep: true, signal: "SIGKILL" });
@@ -147,7 +147,7 @@ export class RunningCluster {
     finished.abort();
     await killed;
     for (const client of clients) client.close();
-    leader.server = await RunningServer.startAt(this.#contender, leader.folder, leader.place, this.#listeners);
+    leader.server = await RunningServer.startAt(this.#contender, leader.folder, leader.addresses, this.#listeners);
     return tookMs;
   }
 
@@ -172,16 +172,20 @@ export class RunningCluster {
   }
 }
 
-async function restore({ database, etcdutl, restored }: Seed, folder: string, place: MemberAddresses): Promise<void> {
+async function restore(
+  { database, etcdutl, restored }: Seed,
+  folder: string,
+  addresses: MemberAddresses,
+): Promise<void> {
   const flags = [
     "--skip-hash-check",
     `--data-dir=${join(folder, "data")}`,
-    `--name=${place.name}`,
-    `--initial-cluster=${place.initialCluster}`,
-    `--initial-advertise-peer-urls=${place.peerUrl}`,
+    `--name=${addresses.name}`,
+    `--initial-cluster=${addresses.initialCluster}`,
+    `--initial-advertise-peer-urls=${addresses.peerUrl}`,
   ];
   await promisify(execFile)(etcdutl, ["snapshot", "restore", database, ...flags]);
-  await restored?.(join(folder, "data", "member", "snap", "db"), place.port);
+  await restored?.(join(folder, "data", "member", "snap", "db"), addresses.port);
 }
 
 async function isLeader(port: number, tls: TlsFiles | undefined): Promise<boolean> {

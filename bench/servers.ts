@@ -63,9 +63,9 @@ export class RunningServer {
     const folder = keep ?? mkdtempSync(join(base, `bench-${contender.name}-`));
     const [port, peer] = await freePorts(2);
     const peerUrl = `http://127.0.0.1:${peer}`;
-    const place = { name: "default", port, peerUrl, initialCluster: `default=${peerUrl}` };
+    const addresses = { name: "default", port, peerUrl, initialCluster: `default=${peerUrl}` };
     const started = performance.now();
-    const server = await RunningServer.startAt(contender, folder, place, listeners);
+    const server = await RunningServer.startAt(contender, folder, addresses, listeners);
     return Object.assign(server, { startMs: performance.now() - started });
   }
 
@@ -73,17 +73,17 @@ export class RunningServer {
   static async startAt(
     contender: Contender,
     folder: string,
-    place: MemberAddresses,
+    addresses: MemberAddresses,
     { tls, isSplit, isMutual = false }: ListenerOptions,
     onSpawned?: (server: RunningServer) => void,
   ): Promise<RunningServer> {
     const [http, spare] = await freePorts(2);
-    const metrics = place.metricsPort ?? spare;
+    const metrics = addresses.metricsPort ?? spare;
     const scheme = tls === undefined ? "http" : "https";
-    const { port, peerUrl } = place;
+    const { port, peerUrl } = addresses;
     const flags = [
       ...contender.args,
-      ...memberFlags({ ...place, dataDir: join(folder, "data"), clientUrl: `${scheme}://127.0.0.1:${port}` }),
+      ...memberFlags({ ...addresses, dataDir: join(folder, "data"), clientUrl: `${scheme}://127.0.0.1:${port}` }),
       `--quota-backend-bytes=${contender.quotaBytes ?? 16 * 1024 ** 3}`,
       "--log-level=error",
       `--listen-metrics-urls=http://127.0.0.1:${metrics}`,

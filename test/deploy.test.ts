@@ -81,7 +81,7 @@ test.skipIf(certificatesMissing !== undefined)(
       copyFileSync(pair.key, join(certificates, `${name}.key`));
     }
     const [local, client, peer, metrics] = await freePorts(4);
-    const places: readonly [string, string][] = [
+    const substitutions: readonly [string, string][] = [
       ["/var/lib/etcd", join(folder, "data")],
       ["/etc/kubernetes/pki/etcd", certificates],
       ["https://127.0.0.1:2379", `https://127.0.0.1:${local}`],
@@ -89,16 +89,17 @@ test.skipIf(certificatesMissing !== undefined)(
       ["192.168.0.10:2380", `127.0.0.1:${peer}`],
       ["127.0.0.1:2381", `127.0.0.1:${metrics}`],
     ];
-    const placed = (word: string): string => places.reduce((text, [from, to]) => text.replaceAll(from, to), word);
+    const substitute = (word: string): string =>
+      substitutions.reduce((text, [from, to]) => text.replaceAll(from, to), word);
     const [name, ...args] = container.command;
     expect(name).toBe("etcd");
-    const child = spawn(program("etcd"), args.map(placed), { stdio: "ignore" });
+    const child = spawn(program("etcd"), args.map(substitute), { stdio: "ignore" });
     const ended = new Promise<number | null>((resolve) => child.once("exit", resolve));
     try {
       for (const { httpGet } of probes) {
         const url = `http://127.0.0.1:${metrics}${httpGet.path}`;
-        const answers = async (): Promise<boolean> => (await fetch(url).catch(() => undefined))?.status === 200;
-        while (child.exitCode === null && !(await answers()));
+        const isResponding = async (): Promise<boolean> => (await fetch(url).catch(() => undefined))?.status === 200;
+        while (child.exitCode === null && !(await isResponding()));
         expect(child.exitCode).toBeNull();
       }
       const tls = ["ca.crt", "server.crt", "server.key"].map((each) => join(certificates, each));

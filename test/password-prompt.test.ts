@@ -32,8 +32,9 @@ describe.skipIf(!hasScript)("passwords on a terminal (skipped without util-linux
   const etcdctl = (args: string): string => `'${program("etcdctl")}' --endpoints=${server.endpoint} ${args}`;
 
   /**
-   * Runs a shell command on a new terminal, and types each input when its prompt appears. @returns the terminal's
-   * output.
+   * Runs a shell command on a new terminal, and types each input when its prompt appears.
+   *
+   * @returns the terminal's output.
    */
   function runOnTerminal(line: string, inputs: readonly (readonly [prompt: string, input: string])[]): Promise<string> {
     const child = spawn("script", ["-qec", line, "/dev/null"], { stdio: ["pipe", "pipe", "inherit"] });

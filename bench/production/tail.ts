@@ -33,10 +33,10 @@ export class TailTrace {
   /** Prints how much of the slow requests' time each activity covers on any member, and how much of all time. */
   async explain(slowest: readonly Interval[], pids: readonly number[]): Promise<void> {
     const activities = [this.#stopSampling(), ...(await Promise.all(pids.map((pid) => this.#take(pid))))].flat();
-    const whole: Interval = [Math.min(...slowest.map(([start]) => start)), Math.max(...slowest.map(([, end]) => end))];
+    const span: Interval = [Math.min(...slowest.map(([start]) => start)), Math.max(...slowest.map(([, end]) => end))];
     const row = (name: string, chosen: readonly Activity[]): string[] => {
       const busy = union(chosen.map(([, ...interval]) => interval));
-      return [`  ${name}`, percent(coverage(slowest, busy)), percent(coverage([whole], busy))];
+      return [`  ${name}`, percent(coverage(slowest, busy)), percent(coverage([span], busy))];
     };
     const byName = [...new Set(activities.map(([name]) => name))].sort().map((name) =>
       row(

@@ -82,8 +82,8 @@ async function startMembers(): Promise<SoakMember[]> {
   const flags = ["--log-level=warn", "--bcrypt-cost=4", "--snapshot-count=5000", "--auth-token-ttl=60"];
   return names.map((name, number) => {
     const folder = join(work, name);
-    const place = { name, folder, port: ports[2 * number], peerUrl: peerUrl(number), initialCluster, tls };
-    return SoakMember.start(options.root, place, flags);
+    const config = { name, folder, port: ports[2 * number], peerUrl: peerUrl(number), initialCluster, tls };
+    return SoakMember.start(options.root, config, flags);
   });
 }
 

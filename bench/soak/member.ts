@@ -61,29 +61,29 @@ async function probe(): Promise<void> {
 export class SoakMember {
   readonly url: string;
   readonly name: string;
-  readonly #place: SoakMemberConfig;
+  readonly #config: SoakMemberConfig;
   readonly #process: ServerProcess;
 
-  private constructor(place: SoakMemberConfig, url: string, child: ServerProcess) {
-    this.#place = place;
+  private constructor(config: SoakMemberConfig, url: string, child: ServerProcess) {
+    this.#config = config;
     this.url = url;
-    this.name = place.name;
+    this.name = config.name;
     this.#process = child;
   }
 
-  static start(root: string, place: SoakMemberConfig, flags: readonly string[]): SoakMember {
-    const { tls, folder, port, peerUrl } = place;
+  static start(root: string, config: SoakMemberConfig, flags: readonly string[]): SoakMember {
+    const { tls, folder, port, peerUrl } = config;
     const url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
     const args = [
       `--import=data:text/javascript,${encodeURIComponent(`(${probe.toString()})()`)}`,
       join(root, "bin", "etcd"),
-      ...memberFlags({ ...place, dataDir: folder, clientUrl: url }),
+      ...memberFlags({ ...config, dataDir: folder, clientUrl: url }),
       ...(tls === undefined ? [] : [`--cert-file=${tls.cert}`, `--key-file=${tls.key}`]),
       ...flags,
     ];
     const options = { env: inheritedEnv, port, peerUrl, logFile: `${folder}.log`, ipc: true };
     const child = ServerProcess.spawn({ command: process.execPath, flags: args, ...options });
-    return new SoakMember(place, url, child);
+    return new SoakMember(config, url, child);
   }
 
   get isUp(): boolean {
@@ -95,7 +95,7 @@ export class SoakMember {
     const probed = await this.#queryProbe();
     const status = readFileSync(`/proc/${pid}/status`, "latin1");
     const times = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1].split(" ");
-    const { folder } = this.#place;
+    const { folder } = this.#config;
     return {
       ...probed,
       rss: Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1] ?? 0) * 1024,
@@ -125,7 +125,7 @@ export class SoakMember {
       };
       const onExit = (): void => {
         settle();
-        reject(new Error(`member ${this.name} has exited: see ${this.#place.folder}.log`));
+        reject(new Error(`member ${this.name} has exited: see ${this.#config.folder}.log`));
       };
       const timer = setTimeout(() => {
         settle();

@@ -18,7 +18,7 @@ export const slowFilesMissing: string | undefined =
   process.getuid?.() === 0 && existsSync("/dev/fuse") ? undefined : "needs root and /dev/fuse";
 
 export class SlowFile {
-  /** Whether the read of `nextReadMs` has arrived. */
+  /** Whether the read that `nextReadMs` delays has started. */
   hasHung = false;
   readonly #path: string;
   readonly #server: ChildProcess;

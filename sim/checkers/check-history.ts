@@ -3,7 +3,7 @@ import type { History, Violation } from "../history/history.ts";
 import { checkDurability } from "./durability.ts";
 import { checkLeases, type LeaseRules } from "./leases.ts";
 import { checkLinearizability, searchStepsMax } from "./linearizability.ts";
-import { collectSeen, nothingSeen, type Revisions } from "./seen.ts";
+import { collectObservations, noObservations, type Revisions } from "./observations.ts";
 import { checkStaleReads } from "./stale-reads.ts";
 import { checkWatches } from "./watch.ts";
 
@@ -24,13 +24,13 @@ export interface HistoryReport {
 }
 
 export function checkHistory({ operations, watches }: History, rules: HistoryRules = {}): HistoryReport {
-  const seen = collectSeen(operations, watches);
+  const seen = collectObservations(operations, watches);
   const steps = rules.searchSteps ?? searchStepsMax;
   // If watch events or stale reads are wrong, no order may agree with them. Search again with fewer constraints, and
   // let their own checkers report the violation.
   let result = checkLinearizability(operations, { ...seen, complete: rules.hints }, steps);
   if (result.kind !== "linearizable")
-    result = checkLinearizability(operations, { ...nothingSeen, events: seen.events }, steps);
+    result = checkLinearizability(operations, { ...noObservations, events: seen.events }, steps);
   if (result.kind === "undecided") {
     return { violations: checkDurability(operations, Infinity), isUndecided: true, undecided: result.details };
   }

@@ -4,7 +4,7 @@ import type { Operation, Outcome, Request, Result } from "../history/history.ts"
 import { checkHistory } from "./check-history.ts";
 import { EtcdModel } from "./etcd-model.ts";
 import { checkLinearizability } from "./linearizability.ts";
-import { collectSeen } from "./seen.ts";
+import { collectObservations } from "./observations.ts";
 
 const put = (key: string, value: string, lease?: string): Request => ({ kind: "put", key, value, lease });
 const get = (key: string): Request => ({ kind: "range", key });
@@ -119,7 +119,7 @@ test("watch events determine which of many writes with unknown outcome took effe
     call: 0,
     messages: [{ kind: "events" as const, at: 5, revision: 31, events }],
   };
-  const result = checkLinearizability(operations, collectSeen(operations, [watch]));
+  const result = checkLinearizability(operations, collectObservations(operations, [watch]));
   expect(result.kind).toBe("linearizable");
 });
 
@@ -249,7 +249,7 @@ test("the version that a reader saw determines which writes with unknown outcome
   );
   const last = operation(1, 8, 9, put("c", "1"), done(5));
   const operations = [old, deletion, other, again, read, last];
-  const result = checkLinearizability(operations, collectSeen(operations, []));
+  const result = checkLinearizability(operations, collectObservations(operations, []));
   expect(result.kind).toBe("linearizable");
   if (result.kind === "linearizable") expect(result.linearization.effects.get(3)?.[0]?.key).toBe("b");
 });

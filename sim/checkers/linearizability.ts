@@ -8,7 +8,7 @@
  *
  * etcd's revisions make the search fast. An acknowledged write can be next only when the model's revision is one below
  * its own, so it has no alternative, and a read that matches can always be taken immediately. Only operations with an
- * unknown outcome cause branching. {@link Seen} limits it: such an operation can create a revision only if it produces
+ * unknown outcome cause branching. {@link Observations} limits it: such an operation can create a revision only if it produces
  * everything that watchers and readers observed at that revision.
  *
  * Lease expiry is modelled as one revocation per lease, which may happen at any time after the grant.
@@ -22,7 +22,7 @@ import { describeOperation } from "../history/describe.ts";
 import { EtcdModel, sameResult, type Step } from "./etcd-model.ts";
 import { changedRevision } from "./durability.ts";
 import { type Hash, mix, toggle } from "./hash.ts";
-import { isSamePut, lasted, nothingSeen, type Seen } from "./seen.ts";
+import { isSamePut, lasted, noObservations, type Observations } from "./observations.ts";
 
 /** The client of the revocations that the cluster makes itself when a lease expires. */
 export const expiryClient = -1;
@@ -78,7 +78,7 @@ const noOpStep: Step = {
 
 export function checkLinearizability(
   operations: readonly Operation[],
-  seen: Seen = nothingSeen,
+  seen: Observations = noObservations,
   stepsMax = searchStepsMax,
 ): LinearizabilityResult {
   return new Search(operations, seen).run(stepsMax);
@@ -94,7 +94,7 @@ function isOrdered({ request, outcome }: Operation): boolean {
 
 class Search {
   readonly #model = new EtcdModel();
-  readonly #seen: Seen;
+  readonly #seen: Observations;
   /** Sorted by call time. */
   readonly #known: readonly Candidate[];
   readonly #unknown: readonly Candidate[];
@@ -112,7 +112,7 @@ class Search {
   #deepest = -1;
   #deepestDetails: string[] = [];
 
-  constructor(operations: readonly Operation[], seen: Seen) {
+  constructor(operations: readonly Operation[], seen: Observations) {
     this.#seen = seen;
     const all = [...operations.filter(isOrdered), ...expirations(operations)].map(toCandidate);
     const byCall = (a: Candidate, b: Candidate): number => a.call - b.call;

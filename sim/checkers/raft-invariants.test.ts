@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { RaftInvariants, type SeenEntry, type SeenLog } from "./raft-invariants.ts";
+import { RaftInvariants, type ObservedEntry, type ObservedLog } from "./raft-invariants.ts";
 
-const entry = (index: number, term: number, digest = index): SeenEntry => ({ index, term, digest });
-const logOf = (...terms: number[]): SeenLog => ({
+const entry = (index: number, term: number, digest = index): ObservedEntry => ({ index, term, digest });
+const logOf = (...terms: number[]): ObservedLog => ({
   firstIndex: 1,
   lastIndex: terms.length,
   term: (index) => terms[index - 1],

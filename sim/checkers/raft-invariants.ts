@@ -16,7 +16,7 @@ import type { Violation } from "../history/history.ts";
 
 const retainedIndexes = 50_000;
 
-export interface SeenEntry {
+export interface ObservedEntry {
   readonly index: number;
   readonly term: number;
   /** Checksum of the type and data. */
@@ -24,14 +24,14 @@ export interface SeenEntry {
 }
 
 /** The part of a node's log that has not been compacted. */
-export interface SeenLog {
+export interface ObservedLog {
   readonly firstIndex: number;
   readonly lastIndex: number;
   /** Undefined if the log has no such entry. */
   term(index: number): number | undefined;
 }
 
-export interface SeenCommit {
+export interface ObservedCommit {
   readonly term: number;
   readonly index: number;
   readonly entryTerm: number | undefined;
@@ -47,7 +47,7 @@ export class RaftInvariants {
   readonly #configurations = new Map<number, { readonly text: string; readonly by: bigint }>();
   #newestCommitted = 0;
 
-  elected(id: bigint, term: number, log: SeenLog): void {
+  elected(id: bigint, term: number, log: ObservedLog): void {
     const other = this.#leaders.get(term);
     if (other !== undefined && other !== id) {
       this.#report("election safety", `${hex(other)} and ${hex(id)} both lead in term ${term}`);
@@ -83,7 +83,7 @@ export class RaftInvariants {
   }
 
   /** A node appends entries after an entry of `previousTerm` (undefined if unknown). */
-  appended(entries: readonly SeenEntry[], previousTerm: number | undefined): void {
+  appended(entries: readonly ObservedEntry[], previousTerm: number | undefined): void {
     let before = previousTerm;
     for (const { index, term, digest } of entries) {
       let atIndex = this.#entries.get(index);
@@ -107,7 +107,7 @@ export class RaftInvariants {
    *
    * @param after - the last index that this node applied; undefined if it has just started.
    */
-  committed(id: bigint, entries: readonly SeenEntry[], after: number | undefined): void {
+  committed(id: bigint, entries: readonly ObservedEntry[], after: number | undefined): void {
     let expected = after === undefined ? entries[0]?.index : after + 1;
     for (const { index, term, digest } of entries) {
       if (index !== expected) {
@@ -133,7 +133,7 @@ export class RaftInvariants {
    *
    * @param matches - the match index of each voter.
    */
-  commitAdvanced(id: bigint, { term, index, entryTerm, matches }: SeenCommit): void {
+  commitAdvanced(id: bigint, { term, index, entryTerm, matches }: ObservedCommit): void {
     if (entryTerm !== term) {
       const own = `${hex(id)}, leader of term ${term},`;
       this.#report("commit rule", `${own} commits entry ${index} of term ${entryTerm ?? "unknown"} by counting`);

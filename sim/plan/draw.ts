@@ -23,7 +23,7 @@ export interface DrawOptions {
   readonly backup?: boolean | undefined;
   /** Whether the members have very little memory, and their reads are disturbed; drawn when left out. */
   readonly scarceMemory?: boolean | undefined;
-  /** What collides besides two member IDs; drawn when left out. */
+  /** The kind of collision in addition to two colliding member IDs; chosen at random if omitted. */
   readonly collisions?: Collisions | "none" | undefined;
   /** Member flags that override the generated flags. */
   readonly flags?: readonly string[] | undefined;

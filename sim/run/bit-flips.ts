@@ -1,6 +1,6 @@
 /**
  * Silent corruption combined with repair and recovery. A bit flips in the database file of a running member; then another
- * member needs a copy of the data, or the whole cluster is recovered. No member but the first may ever serve the wrong value.
+ * member needs a copy of the data, or the whole cluster is recovered. The wrong value must never spread to another member.
  */
 import { methods } from "../../src/client/methods.ts";
 import { SeededRandom, VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";

@@ -1,6 +1,6 @@
 /**
- * Observes every Raft node in the process by wrapping methods of the production classes, and reports to {@link
- * RaftInvariants}. The product has no hooks for this.
+ * Observes every Raft node in the process by wrapping methods of the production classes, and reports to
+ * {@link RaftInvariants}. The product has no hooks for this.
  */
 import { updateCrc32c } from "../../src/base/crc32c.ts";
 import { PeerTransport } from "../../src/peer/transport.ts";
@@ -10,7 +10,7 @@ import { RawNode } from "../../src/raft/raw-node.ts";
 import { Applied } from "../../src/server/consensus/applied.ts";
 import { describeConfState } from "../../src/raft/describe.ts";
 import { type ConfState, type Entry, MessageType } from "../../src/wire/raft/types.ts";
-import type { RaftInvariants, SeenEntry } from "../checkers/raft-invariants.ts";
+import type { RaftInvariants, ObservedEntry } from "../checkers/raft-invariants.ts";
 import { type Undo, wrap } from "./wrap.ts";
 
 /** @returns a function that ends the observation. */
@@ -74,6 +74,6 @@ export function observeRaft(invariants: RaftInvariants): Undo {
   return () => undos.forEach((undo) => undo());
 }
 
-function toSeenEntry({ index, term, type, data }: Entry): SeenEntry {
+function toSeenEntry({ index, term, type, data }: Entry): ObservedEntry {
   return { index, term, digest: updateCrc32c(type, data) };
 }

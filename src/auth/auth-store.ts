@@ -153,7 +153,8 @@ export class AuthStore implements AuthState {
   /**
    * Applies an authentication; the password was checked before the entry was proposed.
    *
-   * @returns the token. @throws {EtcdError} `authNotEnabled`, `authFailed`, `verifyOnlyKey`.
+   * @returns the token.
+   * @throws {EtcdError} `authNotEnabled`, `authFailed`, `verifyOnlyKey`.
    */
   authenticate(username: string, entry: { prefix: string; index: number; isProposer: boolean }): string {
     if (!this.#isEnabled) throw new EtcdError("authNotEnabled");

@@ -116,7 +116,7 @@ export async function removeExpired(
   return removed;
 }
 
-/** The names that {@link removeExpired} removes. @param backups - of one cluster, sorted. */
+/** The names that {@link removeExpired} removes. @param backups - one cluster's backups, sorted. */
 export function expiredBackups(
   backups: readonly { readonly name: string; readonly isVerified: boolean }[],
   clusterId: string,

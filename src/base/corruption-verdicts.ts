@@ -1,12 +1,12 @@
 /**
  * Which copy of the data is right when copies differ. Every verdict requires a strict majority and never breaks a
- * tie. They count different voters, because a wrong verdict and a missing verdict have different costs:
+ * tie. Each verdict counts a different set of votes, because the cost of a wrong or missing verdict differs:
  *
  *     verdict    decides                         counted                     why
- *     member     whether a member's database     all members, also silent    it starts the overwrite unattended, and
- *                is overwritten                  ones and learners           waiting costs nothing
+ *     member     whether a member's database     all members, including      it starts the overwrite unattended, and
+ *                is overwritten                  unreachable and learners    waiting costs nothing
  *     snapshot   whether a follower installs     the sender and the          quorum may depend on the follower, so a
- *                a received database             witnesses that respond      silent witness must not block it
+ *                a received database             witnesses that respond      missing response must not block it
  *     source     whose data a new member may     the voters that respond     it runs because a member is missing, and
  *                copy                            with a hash                 overwrites nothing
  *     row        which downloaded database       the origins of the copies   two copies may be corrupt in different

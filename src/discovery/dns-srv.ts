@@ -33,7 +33,7 @@ export interface SrvDiscovery {
 
 type Scheme = "http" | "https";
 
-/** @throws {Error} by rejection, with etcd's message, if there are no records or none matches this member. */
+/** @throws {Error} with etcd's message, if there are no records or none matches this member. */
 export async function membersBySrv(options: SrvDiscovery): Promise<NamedUrls[]> {
   const { log, name } = options;
   const found: string[] = [];
@@ -119,7 +119,7 @@ export interface ClientRecord extends ServiceRecord {
 /**
  * Looks up the client endpoints, TLS first. Host names keep their trailing dot, as etcdctl prints them.
  *
- * @throws {Error} by rejection, with etcd's message, if both lookups fail.
+ * @throws {Error} with etcd's message, if both lookups fail.
  */
 export async function clientRecords(resolver: Resolver, domain: string, serviceName: string): Promise<ClientRecord[]> {
   const endpoints: ClientRecord[] = [];

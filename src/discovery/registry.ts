@@ -43,7 +43,7 @@ interface Registered {
  * indefinitely.
  *
  * @returns the initial members, including `own`.
- * @throws {DiscoveryError} by rejection.
+ * @throws {DiscoveryError}
  */
 export async function joinByRegistry(options: RegistryOptions, memberId: bigint, own: NamedUrls): Promise<NamedUrls[]> {
   const log = options.log.withCaller("discovery/registry.ts");

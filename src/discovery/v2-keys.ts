@@ -97,7 +97,7 @@ export class V2Keys {
     );
   }
 
-  /** @throws {KeysError} by rejection, with code 105 if the key exists. */
+  /** @throws {KeysError} with code 105 if the key exists. */
   create(key: string, value: string): Promise<KeysResponse> {
     return this.#request("PUT", this.#url(key, { prevExist: "false" }), REQUEST_TIMEOUT_MS, value);
   }

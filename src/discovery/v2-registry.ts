@@ -43,7 +43,7 @@ export class DuplicateNameError extends Error {
  * no leader is retried indefinitely.
  *
  * @returns the initial members, including `own`.
- * @throws {DiscoveryError} by rejection.
+ * @throws {DiscoveryError}
  */
 export async function joinByV2Registry(
   { platform, url, proxy }: V2RegistryOptions,
@@ -134,7 +134,7 @@ class V2Registry {
     }
   }
 
-  /** The registered members. @throws {Error} by rejection, if the cluster is full without this member. */
+  /** The registered members. @throws {Error} if the cluster is full without this member. */
   async #check(): Promise<ClusterStatus> {
     const size = await this.#readSize();
     const { node, index } = await this.#keys.get(this.#directory);

@@ -179,10 +179,10 @@ function decompress(call: ReceivingCall, message: Uint8Array, flag: number): Uin
   const plain = gunzip(message, limit);
   call.session.input.spend(gunzipUnits + ((plain instanceof Uint8Array ? plain.length : limit) >>> 10));
   if (plain instanceof Uint8Array) return plain;
-  if (plain.fault === "too-large") {
+  if (plain.kind === "too-large") {
     call.fail(Code.ResourceExhausted, `grpc: received message after decompression larger than max ${limit}`);
   } else {
-    const what = plain.fault === "head" ? "decompress the message" : "read decompressed data";
+    const what = plain.kind === "header" ? "decompress the message" : "read decompressed data";
     call.fail(Code.Internal, `grpc: failed to ${what}: ${plain.reason}`);
   }
   return undefined;

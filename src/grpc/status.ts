@@ -18,7 +18,7 @@ export class GrpcError extends Error {
     this.isUnsent = options.isUnsent === true;
   }
 
-  /** As Go prints it: `rpc error: code = NotFound desc = ...`. */
+  /** In grpc-go's format: `rpc error: code = NotFound desc = ...`. */
   toGoString(): string {
     return `rpc error: code = ${codeName(this.code)} desc = ${this.message}`;
   }

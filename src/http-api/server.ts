@@ -196,8 +196,9 @@ export class HttpServer {
   }
 
   /**
-   * Applies the access rules to an upgrade request, for which Node.js creates no response. @returns true if they
-   * responded.
+   * Applies the access rules to an upgrade request, for which Node.js creates no response.
+   *
+   * @returns true if they responded.
    */
   #applyRulesToUpgrade(access: AccessRules, request: IncomingMessage, socket: Duplex, url: URL): boolean {
     const response = new ServerResponse(request);

@@ -20,7 +20,7 @@ export interface FetchLimits {
  * A GET that fails on a reused connection before any response is repeated on a new one. Other methods are not
  * idempotent: they fail as on a broken network, and the caller decides whether to retry.
  *
- * @throws by rejection: a NetworkError, or an {@link HttpSyntaxError} for a malformed or oversized response.
+ * @throws a NetworkError, or an {@link HttpSyntaxError} for a malformed or oversized response.
  */
 export function fetchWhole(dialer: HttpDialer, request: HttpRequest, limits: FetchLimits): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {

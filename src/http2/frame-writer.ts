@@ -76,8 +76,8 @@ export abstract class FrameWriter {
   }
 
   /**
-   * Sends a copy of a complete DATA frame that is shared between streams, with this stream's identifier. {@link
-   * canSendNow} must allow it.
+   * Sends a copy of a complete DATA frame that is shared between streams, with this stream's identifier.
+   * {@link canSendNow} must allow it.
    */
   sendFrame(stream: SendingStream, frame: Uint8Array): void {
     const { output } = this;

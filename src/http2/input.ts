@@ -26,7 +26,7 @@ export class InputBudget {
     this.#clock = clock;
   }
 
-  get left(): number {
+  get remaining(): number {
     return unitsPerIteration - this.#spent;
   }
 
@@ -102,7 +102,7 @@ export class Input {
   /** @param chunk - borrowed. */
   receive(chunk: Uint8Array): void {
     if (this.#job !== undefined) return void this.#chunks.push(copyBytes(chunk));
-    const consumed = this.#readWithin(chunk, Math.max(this.#budget?.left ?? Infinity, unitsPerChunk));
+    const consumed = this.#readWithin(chunk, Math.max(this.#budget?.remaining ?? Infinity, unitsPerChunk));
     this.#budget?.spend(this.#spent);
     if (consumed < chunk.length) this.#chunks.push(copyBytes(chunk.subarray(consumed)));
     else if (!this.hasDeferred) return;

@@ -489,11 +489,11 @@ test("pings that are too frequent cause too_many_pings, unless responses are sen
     );
     expect(goAwayCode(replies)).toBeUndefined();
   }
-  const patient = new RawPeer();
-  await patient.open(patient.headers(1));
+  const slowPinger = new RawPeer();
+  await slowPinger.open(slowPinger.headers(1));
   for (let n = 0; n < 10; n++) {
-    await patient.clock.advanceAsync(5001);
-    expect(goAwayCode(await patient.send(frame(ping, 0, 0, pingPayload)))).toBeUndefined();
+    await slowPinger.clock.advanceAsync(5001);
+    expect(goAwayCode(await slowPinger.send(frame(ping, 0, 0, pingPayload)))).toBeUndefined();
   }
 });
 

@@ -2,8 +2,8 @@
  * Leases. Applied log entries grant and revoke them identically on all members. Only the primary (the leader) tracks
  * expiry, and it proposes the revocations.
  *
- * The lessor has no clock: every time is an argument, in milliseconds of one monotonic clock. The server calls {@link
- * Lessor.takeExpired} and {@link Lessor.takeCheckpoints} from its 500 ms tick and proposes the results.
+ * The lessor has no clock: every time is an argument, in milliseconds of one monotonic clock. The server calls
+ * {@link Lessor.takeExpired} and {@link Lessor.takeCheckpoints} from its 500 ms tick and proposes the results.
  *
  * A lease refers to its keys by the store's item numbers (see LeaseBook in src/mvcc). Expiry times are not persisted:
  * after a restart or a leader change, a lease gets its full TTL again, or the remaining TTL of its last checkpoint.
@@ -333,30 +333,30 @@ export class Lessor {
     return due;
   }
 
-  /** For the store: whether the lease is granted. */
+  /** Whether the lease exists. */
   has(leaseId: bigint): boolean {
     return this.#leases.find(leaseId) !== noLease;
   }
 
-  /** For the store, once after each load of the leases: gives the lessor access to the keys. */
+  /** Gives the lessor access to the keys. The store calls it once after each load of the leases. */
   bind(keys: AttachedKeys): void {
     assert(this.#keys === undefined, "lessor bound to two stores");
     this.#keys = keys;
   }
 
-  /** For the store. */
+  /** Attaches a key to a lease. Called by the store. */
   attach(leaseId: bigint, item: number): boolean {
     return this.#leases.attach(leaseId, item);
   }
 
-  /** For the store. */
+  /** Detaches a key from its lease. Called by the store. @returns false if the lease does not exist. */
   detach(leaseId: bigint, item: number): boolean {
     if (!this.has(leaseId)) return false;
     this.#leases.attachments.set(item, noLease);
     return true;
   }
 
-  /** For the store: the key's lease, or 0n if it has none. */
+  /** The key's lease, or 0n if it has none. */
   leaseOf(item: number): bigint {
     return this.#leases.idOf(this.#leases.attachments.ownerOf(item));
   }

@@ -79,7 +79,9 @@ export class MemberTable {
   }
 
   /**
-   * Applies a valid change. @returns the updated member, or undefined if the change removed it.
+   * Applies a valid change.
+   *
+   * @returns the updated member, or undefined if the change removed it.
    * @throws {SyntaxError} when the context is not a member's JSON.
    */
   apply(change: ConfChange): ClusterMember | undefined {

@@ -219,8 +219,8 @@ function readRow<T>(bucket: Bucket, key: Uint8Array, read: () => T): T {
 }
 
 function rowError(bucket: Bucket, key: Uint8Array, cause?: unknown): CorruptionError {
-  const place = { path: `${bucket.name}/${asBuffer(key).toString("latin1")}` };
-  return new CorruptionError(place, "is not in etcd's format", undefined, { cause });
+  const location = { path: `${bucket.name}/${asBuffer(key).toString("latin1")}` };
+  return new CorruptionError(location, "is not in etcd's format", undefined, { cause });
 }
 
 function text(value: string): Uint8Array {

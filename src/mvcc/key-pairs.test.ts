@@ -100,7 +100,7 @@ test.each(["buffered", "sorted", "streamed"])("a keys-only list of many keys (%s
       pairs.push(encodedPairs(runToCompletion(store.rangeInSteps(keysOnlyRequest({ sortOrder }), 0))));
     } else {
       const range = runToCompletion(store.streamRange(keysOnlyRequest()));
-      while (range.left > 0) runToCompletion(range.next(1000, Infinity, (pair) => pairs.push(pair)));
+      while (range.remaining > 0) runToCompletion(range.next(1000, Infinity, (pair) => pairs.push(pair)));
       range.close();
     }
   });

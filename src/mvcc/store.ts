@@ -307,8 +307,9 @@ export class Store {
   }
 
   /**
-   * A transaction of top-level ranges only, served without a Raft proposal. @throws {EtcdError} `compacted`,
-   * `futureRevision`.
+   * A transaction of top-level ranges only, served without a Raft proposal.
+   *
+   * @throws {EtcdError} `compacted`, `futureRevision`.
    */
   *readTxn(request: TxnRequest): Steps<StoreResult<TxnResponse>> {
     const view = new ReadView(this.#core);

@@ -67,7 +67,7 @@ test("a stream returns the state at its start, regardless of writes and compacti
         else if (action.kind === "step") store.stepCompaction(action.units);
         else if (store.compactRevision < store.currentRevision) store.compact(store.currentRevision);
       }
-      while (stream.left > 0) read(7);
+      while (stream.remaining > 0) read(7);
       expect(seen).toEqual(expected);
       stream.close();
       while (store.stepCompaction(1000) !== "idle");

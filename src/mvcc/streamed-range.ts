@@ -30,7 +30,7 @@ export class StreamedRange implements SlowReader {
   /** The limit excludes some keys. */
   isTruncated = false;
   /** Number of pairs not yet returned. */
-  left = 0;
+  remaining = 0;
   readonly #core: Core;
   /** Fills `#found`; undefined once it is complete. */
   #scan: Steps<number> | undefined;
@@ -54,7 +54,7 @@ export class StreamedRange implements SlowReader {
     }
     range.count = count;
     range.isTruncated = request.limit > 0 && request.limit < count;
-    range.left = range.isTruncated ? request.limit : count;
+    range.remaining = range.isTruncated ? request.limit : count;
     return range;
   }
 
@@ -65,7 +65,7 @@ export class StreamedRange implements SlowReader {
     this.#keysOnly = request.keysOnly;
     this.#scan = core.ranges.scan(keys, this.readRevision, (slot, main, sub) => {
       this.#found.push(main, sub, slot);
-      return this.#found.length - this.#next < this.left;
+      return this.#found.length - this.#next < this.remaining;
     });
     core.slowReaders.add(this);
     if (core.isBeingReplaced) this.pin();
@@ -79,9 +79,9 @@ export class StreamedRange implements SlowReader {
    * @throws {EtcdError} `compacted`: too many pairs remained to retain them across a compaction.
    */
   *next(pairsMax: number, bytesMax: number, visit: (pair: Uint8Array) => void): Waits<void> {
-    const leftAfter = this.left - Math.min(pairsMax, this.left);
+    const leftAfter = this.remaining - Math.min(pairsMax, this.remaining);
     let bytes = 0;
-    const needsMore = (): boolean => this.left > leftAfter && bytes < bytesMax;
+    const needsMore = (): boolean => this.remaining > leftAfter && bytes < bytesMax;
     const read = (at: number): boolean => {
       const rows = this.#view ?? this.#core.rows;
       const { main, sub, slot } = this.#found;
@@ -90,7 +90,7 @@ export class StreamedRange implements SlowReader {
         : requireRow(rows, main[at], sub[at], "transient");
       bytes += pair.length;
       this.#next++;
-      this.left--;
+      this.remaining--;
       visit(pair);
       return needsMore();
     };
@@ -123,7 +123,7 @@ export class StreamedRange implements SlowReader {
   detachFromIndex(): boolean {
     this.pin();
     const ahead = this.#found.length - this.#next;
-    if (this.#scan !== undefined && ahead < Math.min(this.left, recordedKeysMax)) this.#lookUp();
+    if (this.#scan !== undefined && ahead < Math.min(this.remaining, recordedKeysMax)) this.#lookUp();
     else this.#core.slowReaders.delete(this);
     return !this.#core.slowReaders.has(this);
   }
@@ -133,7 +133,7 @@ export class StreamedRange implements SlowReader {
     this.#core.slowReaders.delete(this);
     this.#view?.release();
     this.#view = undefined;
-    this.left = 0;
+    this.remaining = 0;
   }
 
   #readAhead(wait: Wait, at: number): boolean {

@@ -36,7 +36,9 @@ export function currentRow(core: Core, key: Uint8Array, main: number, use?: RowU
 }
 
 /**
- * The fast path. @returns undefined, having written nothing, if the request needs {@link applyPutInSteps}.
+ * The fast path.
+ *
+ * @returns undefined, having written nothing, if the request needs {@link applyPutInSteps}.
  * @throws {EtcdError} `leaseNotFound`, `keyNotFound`; nothing is written.
  */
 export function applyPut(
@@ -58,7 +60,7 @@ export function applyPut(
   return { revision: write.end(), response: needsPrevious ? { prevKv: previous } : noPrevious };
 }
 
-/** For a put whose key exists, and whose previous row is not in memory. */
+/** Applies a put that must first read the key's previous row from disk. */
 export function* applyPutInSteps(
   core: Core,
   write: WriteTxn,
@@ -101,7 +103,7 @@ export function* applyTxn(
 ): Steps<StoreResult<TxnResponse>> {
   const view = viewOfEntry(core);
   const path = yield* planTxn(view, request, rules);
-  const run: Run = { view, write: write.begin(), path, isProposer, entered: 0, error: undefined };
+  const run: TxnExecution = { view, write: write.begin(), path, isProposer, entered: 0, error: undefined };
   const response = yield* execute(run, request);
   const revision = write.end();
   if (run.error !== undefined) throw run.error;
@@ -125,7 +127,7 @@ export function* readTxn(view: ReadView, request: TxnRequest): Steps<StoreResult
   return view.result(revision, { succeeded, responses });
 }
 
-interface Run {
+interface TxnExecution {
   readonly view: ReadView;
   readonly write: WriteTxn;
   readonly path: readonly boolean[];
@@ -137,7 +139,7 @@ interface Run {
   error: EtcdError | undefined;
 }
 
-function* execute(run: Run, txn: TxnRequest): Steps<TxnResponse> {
+function* execute(run: TxnExecution, txn: TxnRequest): Steps<TxnResponse> {
   const { view, path } = run;
   const succeeded = path[run.entered++];
   let responses: ResponseOp[] = [];
@@ -151,7 +153,7 @@ function* execute(run: Run, txn: TxnRequest): Steps<TxnResponse> {
   return { succeeded, responses };
 }
 
-function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
+function* executeOp(run: TxnExecution, op: RequestOp): Steps<ResponseOp | undefined> {
   const { view, write } = run;
   const revision = write.readRevision;
   const needsResponse = run.isProposer && run.error === undefined && !view.isOverLimit;
@@ -178,20 +180,20 @@ function* executeOp(run: Run, op: RequestOp): Steps<ResponseOp | undefined> {
   }
 }
 
-type PutRun = Pick<Run, "view" | "write" | "error">;
+type PutExecution = Pick<TxnExecution, "view" | "write" | "error">;
 type PutOp = Extract<ResponseOp, { kind: "put" }>;
 
-function* putInSteps(run: PutRun, request: PutRequest, needsResponse: boolean): Steps<PutOp> {
+function* putInSteps(run: PutExecution, request: PutRequest, needsResponse: boolean): Steps<PutOp> {
   const { view, write } = run;
   const { key, prevKv } = request;
   const revision = write.readRevision;
-  const whole = wholeRange({ key, rangeEnd: emptyBytes });
-  const { kvs, deferred } = prevKv && needsResponse ? yield* executeRange(view, whole, revision) : notRead;
+  const keyRange = wholeRange({ key, rangeEnd: emptyBytes });
+  const { kvs, deferred } = prevKv && needsResponse ? yield* executeRange(view, keyRange, revision) : notRead;
   const previous = keepsValueOrLease(request) ? yield* reading(() => currentRow(view.core, key, revision)) : undefined;
   return putOp(run, request, { prevKv: kvs.at(0), deferred }, previous);
 }
 
-function putOp(run: PutRun, request: PutRequest, put: PutResponse, previous: Uint8Array | undefined): PutOp {
+function putOp(run: PutExecution, request: PutRequest, put: PutResponse, previous: Uint8Array | undefined): PutOp {
   const { view, write } = run;
   // Upstream accepts a delete to the end of the key space followed by a put with ignore_value of one of those keys, and
   // crashes on that entry at every start. Here the put does nothing.

@@ -62,12 +62,14 @@ export interface PeerServices {
   /**
    * Waits up to one second for committed entries to be applied, then renews the lease.
    *
-   * @returns the TTL in seconds. @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else becomes status 400.
+   * @returns the TTL in seconds.
+   * @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else becomes status 400.
    */
   renewLease(leaseId: bigint): Promise<number>;
   /**
-   * Waits for applied entries in the same way. @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else (such
-   * as lost leadership) becomes status 500.
+   * Waits for applied entries in the same way.
+   *
+   * @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else (such as lost leadership) becomes status 500.
    */
   leaseTimeToLive(leaseId: bigint, withKeys: boolean): Promise<LeaseRemaining>;
   /** @param revision - 0 means the current revision. @throws `compacted`, `futureRevision`. */

@@ -77,7 +77,7 @@ export class SnapshotFile {
    * state.
    *
    * @param check - throws if the database is unusable.
-   * @throws {DiskError} by rejection, or the error from `check`. The temporary file is removed.
+   * @throws {DiskError} or the error from `check`. The temporary file is removed.
    */
   async finish(index: number, check: (path: string, index: number) => void | Promise<void>): Promise<void> {
     const file = await this.#file;

@@ -60,7 +60,7 @@ export interface SpaceRequest {
 
 /**
  * @returns undefined if the member lacks this endpoint, which means that it runs upstream etcd.
- * @throws by rejection: NetworkError, HttpSyntaxError, or SyntaxError for a malformed response.
+ * @throws NetworkError, HttpSyntaxError, or SyntaxError for a malformed response.
  */
 export async function fetchSpaceReport(
   dialer: HttpDialer,

@@ -77,8 +77,9 @@ export class PeerTransport {
   // ------------------------------------------------------------------------------------------------------ membership
 
   /**
-   * Starts dialing a member and accepts its streams. A no-op for an existing peer. @param urls - valid peer URLs, at
-   * least one.
+   * Starts dialing a member and accepts its streams. A no-op for an existing peer.
+   *
+   * @param urls - valid peer URLs, at least one.
    */
   addPeer(peerId: bigint, urls: readonly string[]): void {
     assert(!this.#isStopped, "the transport is running");
@@ -203,7 +204,7 @@ export class PeerTransport {
   /**
    * Sends a snapshot and its database. The outcome is reported through `reportSnapshot`.
    *
-   * @param message - of type `Snap`; describes the same state as `image`.
+   * @param message - a MsgSnap that describes the same state as `image`.
    * @param image - the transport takes ownership and closes it.
    */
   sendSnapshot(message: Message, image: SnapshotImage): void {

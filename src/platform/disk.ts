@@ -22,7 +22,7 @@ export interface Disk {
   renameAsync(from: string, to: string): Promise<void>;
   /**
    * Copies a file to a new path with mode 0600, without fsync. Uses a reflink if the file system supports it.
-   * @throws {DiskError} by rejection; a partial copy may remain.
+   * @throws {DiskError} A partial copy may remain.
    */
   copy(from: string, to: string): Promise<void>;
   /** Creates a hard link. @throws {DiskError} `EXDEV` across file systems. */

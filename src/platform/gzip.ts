@@ -4,10 +4,10 @@ import { messageOf } from "../base/errors.ts";
 
 export interface GunzipFailure {
   /**
-   * `too-large`: the output exceeds the limit, at which decompression stopped. `head`: the gzip header is invalid.
-   * `damaged`: the data is corrupt.
+   * `too-large`: the output exceeds the limit, at which decompression stopped. `header`: the gzip header is invalid.
+   * `corrupt`: the data is corrupt.
    */
-  readonly fault: "too-large" | "head" | "damaged";
+  readonly kind: "too-large" | "header" | "corrupt";
   readonly reason: string;
 }
 
@@ -19,15 +19,15 @@ export function gzip(bytes: Uint8Array): Uint8Array {
 
 /** @param bytesMax - maximum output size. @returns owned bytes, or the error, with the message of Go's reader. */
 export function gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | GunzipFailure {
-  if (bytes.length === 0) return { fault: "head", reason: "EOF" };
-  if (bytes.length < headerBytes) return { fault: "head", reason: "unexpected EOF" };
+  if (bytes.length === 0) return { kind: "header", reason: "EOF" };
+  if (bytes.length < headerBytes) return { kind: "header", reason: "unexpected EOF" };
   try {
     return gunzipSync(bytes, { maxOutputLength: bytesMax });
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ERR_BUFFER_TOO_LARGE") return { fault: "too-large", reason: "" };
+    if ((error as NodeJS.ErrnoException).code === "ERR_BUFFER_TOO_LARGE") return { kind: "too-large", reason: "" };
     const text = messageOf(error);
-    if (text === "incorrect header check") return { fault: "head", reason: "gzip: invalid header" };
-    return { fault: "damaged", reason: reasons.get(text) ?? text };
+    if (text === "incorrect header check") return { kind: "header", reason: "gzip: invalid header" };
+    return { kind: "corrupt", reason: reasons.get(text) ?? text };
   }
 }
 

@@ -23,7 +23,7 @@ export interface EndpointDiscovery {
   readonly caFile: string;
 }
 
-/** @throws {Error} by rejection, with etcd's message, if there are no SRV records. */
+/** @throws {Error} with etcd's message, if there are no SRV records. */
 export async function discoverEndpoints(discovery: EndpointDiscovery, platform: Platform): Promise<ClientRecord[]> {
   const { domain, serviceName, acceptsInsecure } = discovery;
   if (domain === "") return [];
@@ -71,10 +71,10 @@ async function validateRecords(
   return { valid, error: problems.length === 0 ? undefined : new Error(problems.join(",")) };
 }
 
-/** Resolves if the server at `address` has a certificate for the domain. @throws {NetworkError} by rejection. */
+/** Resolves if the server at `address` has a certificate for the domain. @throws {NetworkError} */
 export type EndpointCheck = (address: Address) => Promise<void>;
 
-/** @throws {NetworkError} by rejection, `ETLS` if the CA file is unusable. */
+/** @throws {NetworkError} `ETLS` if the CA file is unusable. */
 export async function endpointCheck(
   { domain, caFile }: Pick<EndpointDiscovery, "domain" | "caFile">,
   { network, log }: Platform,

@@ -13,7 +13,7 @@ const base = Url.parse("http://member");
 /**
  * @param tls - settings for endpoints that use TLS, if any.
  * @returns the response body.
- * @throws {Error} by rejection, if the request fails or the status is not 200.
+ * @throws {Error} if the request fails or the status is not 200.
  */
 export async function httpGet(
   endpointText: string,

@@ -39,8 +39,8 @@ export function createStorageAppend(raft: Raft, work: StorageWork): Message {
 }
 
 /**
- * Whether the core needs a MsgStorageAppendResp. It may need one even without new entries; see {@link
- * createStorageAppendResp}.
+ * Whether the core needs a MsgStorageAppendResp. It may need one even without new entries; see
+ * {@link createStorageAppendResp}.
  */
 export function needsStorageAppendResp(raft: Raft, work: StorageWork): boolean {
   return raft.log.unstable.length > 0 || work.snapshot !== undefined;

@@ -12,10 +12,10 @@ test("a new member's client URLs are derived from its peers' URLs", () => {
   const other = member(1n, "m1", "https://10.0.0.1:2380", "https://10.0.0.1:2379");
   expect(deriveClientUrls(own, [other, own])).toEqual(["https://10.0.0.4:2379"]);
   // Members on one machine use different ports.
-  const here = member(4n, "", "http://127.0.0.1:22380");
+  const colocated = member(4n, "", "http://127.0.0.1:22380");
   const neighbor = member(1n, "m1", "http://127.0.0.1:12380", "http://127.0.0.1:12379");
-  expect(deriveClientUrls(here, [neighbor])).toEqual(["http://127.0.0.1:22379"]);
-  expect(deriveClientUrls({ ...here, peerUrls: ["http://127.0.0.1:12380"] }, [neighbor])).toEqual([]);
+  expect(deriveClientUrls(colocated, [neighbor])).toEqual(["http://127.0.0.1:22379"]);
+  expect(deriveClientUrls({ ...colocated, peerUrls: ["http://127.0.0.1:12380"] }, [neighbor])).toEqual([]);
   expect(deriveClientUrls(own, [member(1n, "", "https://10.0.0.1:2380")])).toEqual([]);
   expect(deriveClientUrls(member(5n, "", "https://[fd00::5]:2380"), [other])).toEqual(["https://[fd00::5]:2379"]);
 });
@@ -34,10 +34,10 @@ test("members with an empty or duplicate name are listed by their ID", () => {
 });
 
 test("a member listens on its address, or on all addresses if that is a host name or not local", () => {
-  const here = (url: string): boolean => !url.includes("192.0.2.1");
-  expect(listenUrlFor("https://10.0.0.4:2380", here)).toBe("https://10.0.0.4:2380");
-  expect(listenUrlFor("https://m4.example.com:2380", here)).toBe("https://0.0.0.0:2380");
-  expect(listenUrlFor("https://192.0.2.1:2380", here)).toBe("https://0.0.0.0:2380");
-  expect(listenUrlFor("https://[fd00::5]:2380", here)).toBe("https://[fd00::5]:2380");
+  const isLocal = (url: string): boolean => !url.includes("192.0.2.1");
+  expect(listenUrlFor("https://10.0.0.4:2380", isLocal)).toBe("https://10.0.0.4:2380");
+  expect(listenUrlFor("https://m4.example.com:2380", isLocal)).toBe("https://0.0.0.0:2380");
+  expect(listenUrlFor("https://192.0.2.1:2380", isLocal)).toBe("https://0.0.0.0:2380");
+  expect(listenUrlFor("https://[fd00::5]:2380", isLocal)).toBe("https://[fd00::5]:2380");
   expect(listenUrlFor("https://[fd00::5]:2380", () => false)).toBe("https://[::]:2380");
 });

@@ -314,7 +314,8 @@ async function moveLeader(
 /**
  * Sends a membership change, and retries while the members have not been connected for long enough.
  *
- * @throws {ReplacementError} if the cluster rejects it. @throws {UnknownOutcome}
+ * @throws {ReplacementError} if the cluster rejects it.
+ * @throws {UnknownOutcome}
  */
 async function sendChange<T>(
   { access }: ReplacementJob,

@@ -64,7 +64,7 @@ const stepsMax = 8;
 export function nextStep(cluster: ClusterHealth, replacement: Replacement, isInProgress = false): Outcome {
   const roles = rolesOf(cluster, replacement, isInProgress);
   if ("kind" in roles) return roles;
-  const { old, fresh: incoming } = roles;
+  const { old, incoming } = roles;
   const quorumLost = withoutQuorum(cluster, incoming);
   if (quorumLost !== undefined) return quorumLost;
   if (old !== undefined && !old.isUp && (incoming !== undefined || !mayAddFirst(cluster, replacement))) {
@@ -124,7 +124,7 @@ export function nameOf({ name, id, peerUrls }: MemberHealth): string {
 
 interface Roles {
   readonly old: MemberHealth | undefined;
-  readonly fresh: MemberHealth | undefined;
+  readonly incoming: MemberHealth | undefined;
 }
 
 /** Identifies the old and the new member in the current member list. */
@@ -151,7 +151,7 @@ function rolesOf({ members }: ClusterHealth, replacement: Replacement, isInProgr
           `\`etcdctl member remove ${formatId(old.id)}\``,
       );
     }
-    return { old, fresh: occupant };
+    return { old, incoming: occupant };
   }
   const sameName = members.find((member) => member !== old && member.name === replacement.name);
   if (sameName !== undefined) {
@@ -173,7 +173,7 @@ function rolesOf({ members }: ClusterHealth, replacement: Replacement, isInProgr
         `\`quorate member add ${replacement.name}=${replacement.peerUrls.join(",")}\``,
     );
   }
-  return { old, fresh: undefined };
+  return { old, incoming: undefined };
 }
 
 /** Handles a reinstalled machine that keeps its name and address. */
@@ -181,8 +181,8 @@ function sameAddress(old: MemberHealth, replacement: Replacement): Roles | Outco
   const isNamedById = old.name !== replacement.old && old.name !== "";
   const isLost = old.id === replacement.lostLearnerId && !old.isUp;
   // The name does not distinguish the new member from the old member: a learner is the new member, unless it is lost.
-  if (old.isLearner && !isNamedById && !isLost) return { old: undefined, fresh: old };
-  if (!old.isUp) return { old, fresh: undefined };
+  if (old.isLearner && !isNamedById && !isLost) return { old: undefined, incoming: old };
+  if (!old.isUp) return { old, incoming: undefined };
   if (old.name === replacement.name && !isNamedById) return { kind: "done" };
   const reason = `${nameOf(old)} responds at ${old.peerUrls.join(",")}: stop it first, or give ${replacement.name} a different address`;
   return { kind: "refused", reason };

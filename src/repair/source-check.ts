@@ -31,7 +31,8 @@ export class DisagreementError extends Error {
 
 /**
  * @returns the IDs of the reachable voters that differ from the majority of the reachable voters.
- * @throws {DisagreementError} if there is no majority. @throws {Error} when the hashes cannot be obtained.
+ * @throws {DisagreementError} if there is no majority.
+ * @throws {Error} when the hashes cannot be obtained.
  */
 export async function findCorruptVoters(access: ClusterAccess): Promise<readonly bigint[]> {
   for (let attempt = 1; ; attempt++) {

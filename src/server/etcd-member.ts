@@ -127,7 +127,7 @@ export class EtcdMember implements Member {
 
     const lifecycle = new MemberLifecycle(clock, log);
     const applied = new Applied(clock, storage.snapshot().metadata);
-    const scheduler = new ReadyScheduler(clock, () => this.#loop.runTurn());
+    const scheduler = new ReadyScheduler(clock, () => this.#loop.runCycle());
     const consensus = new Consensus({
       config,
       platform,
@@ -222,8 +222,9 @@ export class EtcdMember implements Member {
   }
 
   /**
-   * The initial corruption check. @throws {DifferentDataError} by rejection if this member's data differs from its
-   * peers'.
+   * The initial corruption check.
+   *
+   * @throws {DifferentDataError} if this member's data differs from its peers'.
    */
   async checkBeforeStart(hasRunBefore: boolean): Promise<void> {
     const { corruption } = this.#cluster;

@@ -227,8 +227,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Waits until a quorum follows one leader, and returns that leader. After a {@link crash}, {@link stop} or {@link
-   * partition} of the leader, this is its successor. With the manual clock, advances virtual time while it waits.
+   * Waits until a quorum follows one leader, and returns that leader. After a {@link crash}, {@link stop} or
+   * {@link partition} of the leader, this is its successor. With the manual clock, advances virtual time while it
+   * waits.
    *
    * @throws {Error} if the running, connected members cannot form a quorum, or if no leader is elected within 10
    * seconds.

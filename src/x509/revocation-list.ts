@@ -16,8 +16,8 @@ import { DerReader, tag } from "./der.ts";
 import { pemBlocks } from "./pem.ts";
 
 /**
- * @returns serial numbers in the format of {@link Certificate.serialNumber}. @throws {CertificateError} if the CRL is
- * malformed.
+ * @returns serial numbers in the format of {@link Certificate.serialNumber}.
+ * @throws {CertificateError} if the CRL is malformed.
  */
 export function revokedSerials(file: Uint8Array): ReadonlySet<string> {
   const bytes = pemBlocks(file).find(({ type }) => type === "X509 CRL")?.bytes ?? file;

@@ -7,7 +7,7 @@ import { bytes, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { fetchSorted } from "../support/minority.ts";
 import { program, runAsync } from "../support/process.ts";
-import { watchOverLeaderLoss } from "../support/watch-over-leader-loss.ts";
+import { checkWatchAcrossLeaderLoss } from "../support/watch-across-leader-loss.ts";
 
 let cluster: TestCluster | undefined;
 afterEach(async () => {
@@ -62,7 +62,7 @@ test("an alarm raised by one member is reported and enforced by all members unti
 
 test("a watch receives every event exactly once when the leader is killed, in the library and in etcdctl", async () => {
   cluster = await TestCluster.bootstrap(threeMembers);
-  await watchOverLeaderLoss(cluster, program("etcdctl"));
+  await checkWatchAcrossLeaderLoss(cluster, program("etcdctl"));
 });
 
 test("a lease survives a leader change with its full TTL, and expires under the new leader", async () => {

@@ -80,7 +80,7 @@ test("the guide's start commands: one member, also with five client URLs", async
 });
 
 test("five members tolerate two failures but not three, and restarted members catch up", async () => {
-  cluster = await GuideCluster.found(5);
+  cluster = await GuideCluster.bootstrap(5);
   const load = startWriting();
   await load.waitForProgress();
   const [first, second, third] = cluster.members;
@@ -101,7 +101,7 @@ test("five members tolerate two failures but not three, and restarted members ca
 });
 
 test("a failed member is replaced: member list, member remove, member add, start with the printed variables", async () => {
-  cluster = await GuideCluster.found(3);
+  cluster = await GuideCluster.bootstrap(3);
   const load = startWriting();
   await load.waitForProgress();
   const [failed, second, third] = cluster.members;
@@ -141,7 +141,7 @@ test.each([
   ["as voters", []],
   ["as learners that are promoted", ["--learner"]],
 ])("a cluster grows from three to five members, one at a time, %s", async (_, flags) => {
-  cluster = await GuideCluster.found(3);
+  cluster = await GuideCluster.bootstrap(3);
   const load = startWriting();
   await load.waitForProgress();
   for (const size of [4, 5]) {

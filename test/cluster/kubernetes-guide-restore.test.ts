@@ -13,7 +13,7 @@ afterEach(async () => {
 });
 
 test("a lost cluster is recovered with snapshot save, snapshot status and snapshot restore for each member", async () => {
-  cluster = await GuideCluster.found(3);
+  cluster = await GuideCluster.bootstrap(3);
   await cluster.etcdctl("put", "before", "snapshot");
   const file = join(cluster.folder, "snapshotdb");
   const saved = await cluster.etcdctl("--endpoints", cluster.members[0].clientUrl, "snapshot", "save", file);

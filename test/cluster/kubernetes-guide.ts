@@ -64,7 +64,7 @@ export class GuideCluster {
     return cluster;
   }
 
-  static async found(count: number): Promise<GuideCluster> {
+  static async bootstrap(count: number): Promise<GuideCluster> {
     const cluster = await GuideCluster.prepare(count);
     const initialCluster = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
     const env = { ETCD_INITIAL_CLUSTER: initialCluster, ETCD_INITIAL_CLUSTER_STATE: "new" };

@@ -35,8 +35,9 @@ async function tryPut(key: string, text: string, member = 0): Promise<boolean> {
 }
 
 /**
- * Attempts to write more than the quota, one commit per write, while a Kubernetes lease is renewed. @returns the keys
- * written.
+ * Attempts to write more than the quota, one commit per write, while a Kubernetes lease is renewed.
+ *
+ * @returns the keys written.
  */
 async function fill(keyOf: (count: number) => string): Promise<string[]> {
   const keys: string[] = [];

@@ -5,7 +5,7 @@ import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
-import { requireGoEtcd } from "../interop/go-etcd.ts";
+import { requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
 import { bytes, connect, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { restrictUsers } from "../support/console-data.ts";
@@ -149,7 +149,7 @@ test("a restricted user sees their keys, and denied screens say so", async () =>
 });
 
 test("every screen works against upstream etcd, and reports what is unavailable", async () => {
-  const { etcd } = requireGoEtcd("3.6");
+  const { etcd } = requireUpstreamEtcd("3.6");
   const [cluster, client] = await startCluster([etcd, etcd, etcd]);
   const [page] = await openConsole(client);
   await shows(memberRow(page, await cluster.leader()), "leader");

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { SecureContextOptions } from "node:tls";
-import { requireGoEtcd } from "../interop/go-etcd.ts";
+import { requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
@@ -104,7 +104,7 @@ export class Deployment {
     const isQuorate = member.program === "quorate";
     const release = this.setup.newer?.[this.members.indexOf(member)] ?? this.setup.version;
     const server = ServerProcess.spawn({
-      command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : requireGoEtcd(release).etcd,
+      command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : requireUpstreamEtcd(release).etcd,
       flags: [...this.#flagsOf(member), ...flags],
       // Upstream's verification takes a stack trace at every lock, which is slow.
       env: isQuorate ? (this.#instrumented?.env ?? {}) : { ETCD_VERIFY: "" },

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { type Release, releases, requireGoEtcd } from "../interop/go-etcd.ts";
+import { type Release, releases, requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
 import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanOptions } from "./generator/generate.ts";
 import { type Difference, type Mode, type Plan, readPlan, writePlan } from "./plan.ts";
@@ -132,7 +132,7 @@ async function main(): Promise<number> {
   // The test runs as a bundle, whose location does not identify the checkout.
   process.env["QUORATE_BIN"] ??= resolve("bin");
   process.env["QUORATE_PEERS"] ??= resolve("node_modules/.cache/peers");
-  if (options.replay === undefined) for (const { version } of targets) requireGoEtcd(version);
+  if (options.replay === undefined) for (const { version } of targets) requireUpstreamEtcd(version);
   const replaysByKind = new Map<string, string[]>();
   const total = { runs: 0, steps: 0, failed: 0 };
   const coverage = options.coverage === true ? new Coverage() : undefined;

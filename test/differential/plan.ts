@@ -1,6 +1,6 @@
 /** A plan is a setup and a list of steps. The generator draws it from a seed, and a replay file stores it. */
 import { readFileSync, writeFileSync } from "node:fs";
-import type { Release } from "../interop/go-etcd.ts";
+import type { Release } from "../interop/upstream-etcd.ts";
 import type { Message } from "./message.ts";
 
 export type Mode = "pair" | "mixed";

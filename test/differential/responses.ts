@@ -3,7 +3,7 @@
  * differ between two upstream clusters, and the intended differences of docs/reference/compatibility.md.
  */
 import { isUtf8 } from "node:buffer";
-import type { Release } from "../interop/go-etcd.ts";
+import type { Release } from "../interop/upstream-etcd.ts";
 import {
   isSet,
   type Message,

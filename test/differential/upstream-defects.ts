@@ -2,7 +2,7 @@
  * The requests that crash upstream etcd or make its members diverge among themselves, and how a run avoids each. There
  * is no correct behavior to compare with. `replays/upstream/NAME.json` demonstrates each one on upstream members alone.
  */
-import type { Release } from "../interop/go-etcd.ts";
+import type { Release } from "../interop/upstream-etcd.ts";
 import { isSet, type Message, messageOf, messagesOf, numberOf, textOf } from "./message.ts";
 import type { Call, Mode, Program } from "./plan.ts";
 

@@ -39,7 +39,7 @@ export interface FuzzOptions {
   readonly onInput?: (seed: number, input: Uint8Array) => void;
 }
 
-/** @throws {FuzzFailure} by rejection, with the smallest input found. */
+/** @throws {FuzzFailure} with the smallest input found. */
 export async function fuzz(target: FuzzTarget, options: FuzzOptions): Promise<FuzzOutcome> {
   const corpus = await target.corpus();
   const bytesMax = target.bytesMax ?? bytesMaxDefault;

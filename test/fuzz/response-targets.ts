@@ -27,7 +27,7 @@ import { ManualClock } from "../support/manual-clock.ts";
 import { connectionPair } from "../support/memory-connection.ts";
 import { frame, message, settings } from "../support/raw-http2.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
-import { isUserFacingError, isInstanceOf, picked, text, withPick, type FuzzTarget } from "./target.ts";
+import { isUserFacingError, isInstanceOf, splitSelector, text, withSelector, type FuzzTarget } from "./target.ts";
 
 const silent = createStderrLogger("fatal", () => undefined);
 const key = text("some key");
@@ -47,23 +47,26 @@ const responses = [
 const clientMessages: FuzzTarget = {
   name: "client-messages",
   corpus: () => [
-    withPick(0, RangeResponse.encode(RangeResponse.fromPartial({ header, kvs: [kv, kv], count: 2n })).finish()),
-    withPick(
+    withSelector(0, RangeResponse.encode(RangeResponse.fromPartial({ header, kvs: [kv, kv], count: 2n })).finish()),
+    withSelector(
       1,
       TxnResponse.encode(
         TxnResponse.fromPartial({ header, succeeded: true, responses: [{ responsePut: { header, prevKv: kv } }] }),
       ).finish(),
     ),
-    withPick(2, WatchResponse.encode(WatchResponse.fromPartial({ header, events: [{ kv, prevKv: kv }] })).finish()),
-    withPick(3, LeaseKeepAliveResponse.encode(LeaseKeepAliveResponse.fromPartial({ header, ID: 7n })).finish()),
-    withPick(
+    withSelector(2, WatchResponse.encode(WatchResponse.fromPartial({ header, events: [{ kv, prevKv: kv }] })).finish()),
+    withSelector(3, LeaseKeepAliveResponse.encode(LeaseKeepAliveResponse.fromPartial({ header, ID: 7n })).finish()),
+    withSelector(
       4,
       MemberListResponse.encode(MemberListResponse.fromPartial({ members: [{ ID: 5n, peerURLs: ["a"] }] })).finish(),
     ),
-    withPick(5, StatusResponse.encode(StatusResponse.fromPartial({ header, version: "3.6.0", dbSize: 9n })).finish()),
+    withSelector(
+      5,
+      StatusResponse.encode(StatusResponse.fromPartial({ header, version: "3.6.0", dbSize: 9n })).finish(),
+    ),
   ],
   run(input) {
-    const [codec, bytes] = picked<{ decode(bytes: Uint8Array): unknown }>(responses, input);
+    const [codec, bytes] = splitSelector<{ decode(bytes: Uint8Array): unknown }>(responses, input);
     codec.decode(bytes);
   },
   // The protobuf reader throws built-in error classes, which the client wraps in ClientError.
@@ -147,13 +150,13 @@ const peerRequests: readonly ((client: PeerClient) => Promise<unknown>)[] = [
 const peerResponses: FuzzTarget = {
   name: "peer-answers",
   corpus: () => [
-    withPick(
+    withSelector(
       0,
       httpResponse('[{"id":10501334649042878790,"peerURLs":["http://a:1"],"name":"a","clientURLs":["http://a:2"]}]'),
     ),
-    withPick(1, httpResponse('{"etcdserver":"3.6.17","etcdcluster":"3.6.0","storage":"3.6.0"}')),
-    withPick(2, httpResponse('{"header":{"revision":7},"hash":123,"compact_revision":2,"hash_revision":5}')),
-    withPick(
+    withSelector(1, httpResponse('{"etcdserver":"3.6.17","etcdcluster":"3.6.0","storage":"3.6.0"}')),
+    withSelector(2, httpResponse('{"header":{"revision":7},"hash":123,"compact_revision":2,"hash_revision":5}')),
+    withSelector(
       3,
       httpResponse(
         LeaseInternalResponse.encode(
@@ -163,11 +166,11 @@ const peerResponses: FuzzTarget = {
         ).finish(),
       ),
     ),
-    withPick(4, httpResponse('[{"id":7,"isLearner":false,"peerURLs":[]}]')),
-    withPick(5, httpResponse("true")),
+    withSelector(4, httpResponse('[{"id":7,"isLearner":false,"peerURLs":[]}]')),
+    withSelector(5, httpResponse("true")),
   ],
   async run(input) {
-    const [sendRequest, bytes] = picked(peerRequests, input);
+    const [sendRequest, bytes] = splitSelector(peerRequests, input);
     const clock = new ManualClock();
     const [near, far] = connectionPair(clock);
     const platform = { ...new VirtualMachine(1).boot(), clock };
@@ -199,12 +202,12 @@ const signed = (content: string): string =>
 const jwt: FuzzTarget = {
   name: "jwt",
   corpus: () => [
-    withPick(
+    withSelector(
       0,
       text(signed(`${part('{"alg":"HS256","typ":"JWT"}')}.${part('{"exp":1001,"revision":7,"username":"u"}')}`)),
     ),
-    withPick(1, text('{"exp":1001,"revision":7,"username":"u","nbf":5}')),
-    withPick(2, text('{"alg":"HS256","typ":"JWT"}')),
+    withSelector(1, text('{"exp":1001,"revision":7,"username":"u","nbf":5}')),
+    withSelector(2, text('{"alg":"HS256","typ":"JWT"}')),
   ],
   run(input) {
     const method = signMethod("HS256");
@@ -232,9 +235,9 @@ const jwt: FuzzTarget = {
 const discovery: FuzzTarget = {
   name: "discovery",
   corpus: () => [
-    withPick(0, text("a=http://10.0.0.1:2380,b=https://[::1]:2380,a=http://10.0.0.2:2380")),
-    withPick(1, text("http://10.0.0.1:2380,HTTPS://b.example.com:1,unix://c")),
-    withPick(2, text("a.example.com. 2380\nb.example.com. 2381")),
+    withSelector(0, text("a=http://10.0.0.1:2380,b=https://[::1]:2380,a=http://10.0.0.2:2380")),
+    withSelector(1, text("http://10.0.0.1:2380,HTTPS://b.example.com:1,unix://c")),
+    withSelector(2, text("a.example.com. 2380\nb.example.com. 2381")),
   ],
   async run(input) {
     const kind = (input[0] ?? 0) % 3;

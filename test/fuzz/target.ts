@@ -22,9 +22,10 @@ export const isUserFacingError = (error: unknown): boolean =>
   !(error instanceof TypeError || error instanceof RangeError || error instanceof InvariantError);
 
 /** The first byte selects one of `choices`, and the rest is its input. */
-export function picked<T>(choices: readonly T[], input: Uint8Array): [T, Uint8Array] {
+export function splitSelector<T>(choices: readonly T[], input: Uint8Array): [T, Uint8Array] {
   return [choices[(input[0] ?? 0) % choices.length], input.subarray(1)];
 }
 
-export const withPick = (pick: number, bytes: Uint8Array): Uint8Array => Buffer.concat([Uint8Array.of(pick), bytes]);
+export const withSelector = (selector: number, bytes: Uint8Array): Uint8Array =>
+  Buffer.concat([Uint8Array.of(selector), bytes]);
 export const text = (value: string): Uint8Array => Buffer.from(value);

@@ -60,7 +60,7 @@ import { decodeRequest, WireError } from "../../src/wire/wire-error.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
 import { responseTargets } from "./response-targets.ts";
 import { fuzzConnection } from "./http2-fuzzer.ts";
-import { isUserFacingError, type FuzzTarget, isInstanceOf, picked, text, withPick } from "./target.ts";
+import { isUserFacingError, type FuzzTarget, isInstanceOf, splitSelector, text, withSelector } from "./target.ts";
 
 const silent = createStderrLogger("fatal", () => undefined);
 
@@ -133,20 +133,20 @@ const hotCodecs: readonly (readonly [(bytes: Uint8Array) => unknown, ((value: ne
 const hot: FuzzTarget = {
   name: "protobuf-hot",
   corpus: () => [
-    withPick(0, encodeRangeRequest(range)),
-    withPick(1, encodePutRequest(put)),
-    withPick(2, encodeDeleteRangeRequest(deletion)),
-    withPick(3, txn),
-    withPick(
+    withSelector(0, encodeRangeRequest(range)),
+    withSelector(1, encodePutRequest(put)),
+    withSelector(2, encodeDeleteRangeRequest(deletion)),
+    withSelector(3, txn),
+    withSelector(
       4,
       encodeKeyValue({ key: someBytes, createRevision: 1, modRevision: 300, version: 3, value: someBytes, lease: 9n }),
     ),
-    withPick(5, encodeRaftRequest("put", encodePutRequest(put), header)),
-    withPick(5, encodeRaftRequest("txn", txn, header)),
-    withPick(6, Uint8Array.of(8, 200, 1)),
+    withSelector(5, encodeRaftRequest("put", encodePutRequest(put), header)),
+    withSelector(5, encodeRaftRequest("txn", txn, header)),
+    withSelector(6, Uint8Array.of(8, 200, 1)),
   ],
   run(input) {
-    const [[decode, encode], bytes] = picked(hotCodecs, input);
+    const [[decode, encode], bytes] = splitSelector(hotCodecs, input);
     const value = decode(bytes);
     if (encode === undefined) return;
     const once = encode(value as never);
@@ -161,21 +161,24 @@ const generated = [WatchRequest, TxnRequest, LeaseGrantRequest, MemberAddRequest
 const gen: FuzzTarget = {
   name: "protobuf-generated",
   corpus: () => [
-    withPick(
+    withSelector(
       0,
       WatchRequest.encode(WatchRequest.fromPartial({ createRequest: { key: someBytes, filters: [0, 1] } })).finish(),
     ),
-    withPick(1, txn),
-    withPick(2, LeaseGrantRequest.encode({ TTL: 5n, ID: 6n }).finish()),
-    withPick(3, MemberAddRequest.encode({ peerURLs: ["http://a:1"], isLearner: true }).finish()),
-    withPick(
+    withSelector(1, txn),
+    withSelector(2, LeaseGrantRequest.encode({ TTL: 5n, ID: 6n }).finish()),
+    withSelector(3, MemberAddRequest.encode({ peerURLs: ["http://a:1"], isLearner: true }).finish()),
+    withSelector(
       4,
       AuthUserAddRequest.encode(AuthUserAddRequest.fromPartial({ name: "al", options: { noPassword: true } })).finish(),
     ),
-    withPick(5, SnapshotResponse.encode(SnapshotResponse.fromPartial({ blob: someBytes, version: "3.6.0" })).finish()),
+    withSelector(
+      5,
+      SnapshotResponse.encode(SnapshotResponse.fromPartial({ blob: someBytes, version: "3.6.0" })).finish(),
+    ),
   ],
   run(input) {
-    const [codec, bytes] = picked(generated, input);
+    const [codec, bytes] = splitSelector(generated, input);
     const decode = codec.decode.bind(codec) as (bytes: Uint8Array) => unknown;
     decodeRequest(decode, bytes);
   },
@@ -213,13 +216,13 @@ const raftDecoders = [
 const raft: FuzzTarget = {
   name: "raft",
   corpus: () => [
-    withPick(0, encodeMessage(append)),
-    withPick(0, encodeMessage({ ...createMessage(MessageType.Snap, 1n), from: 2n, term: 3, snapshot })),
-    withPick(1, Uint8Array.of(8, 0, 16, 2, 24, 8, 34, 1, 65)),
-    withPick(4, Uint8Array.of(8, 1, 16, 0, 24, 9, 34, 1, 65)),
+    withSelector(0, encodeMessage(append)),
+    withSelector(0, encodeMessage({ ...createMessage(MessageType.Snap, 1n), from: 2n, term: 3, snapshot })),
+    withSelector(1, Uint8Array.of(8, 0, 16, 2, 24, 8, 34, 1, 65)),
+    withSelector(4, Uint8Array.of(8, 1, 16, 0, 24, 9, 34, 1, 65)),
   ],
   run(input) {
-    const [decode, bytes] = picked<(bytes: Uint8Array) => unknown>(raftDecoders, input);
+    const [decode, bytes] = splitSelector<(bytes: Uint8Array) => unknown>(raftDecoders, input);
     decode(bytes);
   },
   isExpectedError: isInstanceOf(RaftDecodeError),
@@ -240,13 +243,13 @@ const peerStream: FuzzTarget = {
   corpus() {
     const next = { ...append, index: 9, logTerm: 2, commit: 9, entries: [{ ...entry, index: 10 }] };
     return [
-      withPick(0, encoded(new AppendEncoder(), [append, next])),
-      withPick(1, encoded(new MessageEncoder(), [append, next])),
+      withSelector(0, encoded(new AppendEncoder(), [append, next])),
+      withSelector(1, encoded(new MessageEncoder(), [append, next])),
     ];
   },
   run(input) {
     const decoders: StreamDecoder[] = [new AppendDecoder(1n, 2n), new MessageDecoder()];
-    const [decoder, bytes] = picked(decoders, input);
+    const [decoder, bytes] = splitSelector(decoders, input);
     for (let at = 0; at < bytes.length; at += 7)
       decoder.push(new Uint8Array(bytes.subarray(at, at + 7)), () => undefined);
   },
@@ -399,20 +402,20 @@ const messages = [
 const json: FuzzTarget = {
   name: "json",
   corpus: () => [
-    withPick(0, text('{"key":"Zm9v","range_end":"AA==","limit":"10","sortOrder":"DESCEND","serializable":true}')),
-    withPick(1, text('{"key":"Zm9v","value":"YmFy","lease":7587}')),
-    withPick(
+    withSelector(0, text('{"key":"Zm9v","range_end":"AA==","limit":"10","sortOrder":"DESCEND","serializable":true}')),
+    withSelector(1, text('{"key":"Zm9v","value":"YmFy","lease":7587}')),
+    withSelector(
       2,
       text(
         '{"compare":[{"result":"EQUAL","target":"VALUE","key":"Zm9v","value":"YmFy"}],"success":[{"requestPut":{"key":"Zm9v"}}]}',
       ),
     ),
-    withPick(3, text('{"create_request":{"key":"Zm9v","filters":["NOPUT",1],"start_revision":"-1"}}')),
-    withPick(4, text('{"peerURLs":["http://a:2380","\\u0041\\ud83d\\ude00"],"isLearner":null}')),
-    withPick(5, text('{"name":"r","perm":{"permType":"READWRITE","key":"AA"}} {"name":"s"}')),
+    withSelector(3, text('{"create_request":{"key":"Zm9v","filters":["NOPUT",1],"start_revision":"-1"}}')),
+    withSelector(4, text('{"peerURLs":["http://a:2380","\\u0041\\ud83d\\ude00"],"isLearner":null}')),
+    withSelector(5, text('{"name":"r","perm":{"permType":"READWRITE","key":"AA"}} {"name":"s"}')),
   ],
   run(input) {
-    const [name, bytes] = picked(messages, input);
+    const [name, bytes] = splitSelector(messages, input);
     const type = messageType(name);
     const values: Uint8Array[] = [];
     const splitter = new JsonSplitter({

@@ -202,7 +202,7 @@ class Player {
   async #quiet(step: QuietStep): Promise<void> {
     await pause(step.ms);
     const inbox = this.#stream(step.stream);
-    this.#compare(step, { unread: inbox.unread, ended: inbox.isOver }, { unread: 0, ended: step.ended });
+    this.#compare(step, { unread: inbox.unread, ended: inbox.hasEnded }, { unread: 0, ended: step.ended });
   }
 
   async #end(step: EndStep): Promise<void> {

@@ -18,7 +18,7 @@ export class StreamInbox {
     this.#finished = this.#read();
   }
 
-  get isOver(): boolean {
+  get hasEnded(): boolean {
     return this.#status !== undefined;
   }
 

@@ -16,7 +16,7 @@ import { defaultTimeoutMs, program, removeFolder, ServerProcess, temporaryFolder
 import { checkUsersInCluster } from "../support/auth-cluster.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { call } from "../support/service-member.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const platform = createNodePlatform({ log: createStderrLogger("fatal") });
 const args = ["--bcrypt-cost=4"];
@@ -181,12 +181,12 @@ function rows(directory: string): string[] {
   return found;
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(
+describe.skipIf(upstreamEtcd("3.6") === undefined)(
   titleFor("3.6", "users and roles"),
   { timeout: 10 * defaultTimeoutMs },
   () => {
     test("the same requests produce the same users, roles, responses and keys", async () => {
-      const upstream = await start(requireGoEtcd("3.6").etcd, "upstream");
+      const upstream = await start(requireUpstreamEtcd("3.6").etcd, "upstream");
       const quorate = await start(program("etcd"), "quorate");
       const expectSame = async (request: Request): Promise<void> => {
         expect(await responseTo(quorate, request), JSON.stringify(request, printable)).toEqual(
@@ -205,7 +205,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
 
       // Each server starts on the other's directory: passwords, permissions and the enabled flag are preserved.
       const [upstreamOnQuorateDir, quorateOnUpstreamDir] = [
-        await start(requireGoEtcd("3.6").etcd, "quorate"),
+        await start(requireUpstreamEtcd("3.6").etcd, "quorate"),
         await start(program("etcd"), "upstream"),
       ];
       for (const side of [upstreamOnQuorateDir, quorateOnUpstreamDir]) await logIn(side);
@@ -217,7 +217,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
     });
 
     test("permissions are enforced by every member of a mixed cluster", async () => {
-      const { etcd } = requireGoEtcd("3.6");
+      const { etcd } = requireUpstreamEtcd("3.6");
       for (const commands of [
         [undefined, etcd, undefined],
         [etcd, undefined, etcd],

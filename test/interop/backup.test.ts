@@ -18,7 +18,7 @@ import {
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, requireGoEtcd } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd } from "./upstream-etcd.ts";
 import { mixedLoad } from "./workload.ts";
 
 const age = externalProgram("age") ?? "age";
@@ -26,9 +26,9 @@ const hasAge = spawnSync(age, ["--version"]).error === undefined;
 const title =
   "stock age and upstream etcdutl restore an encrypted backup (skipped: needs age in PATH or in the peers directory, and upstream etcd 3.6)";
 
-test.skipIf(!hasAge || goEtcd("3.6") === undefined)(title, async () => {
+test.skipIf(!hasAge || upstreamEtcd("3.6") === undefined)(title, async () => {
   const folder = temporaryFolder();
-  const upstream = requireGoEtcd("3.6");
+  const upstream = requireUpstreamEtcd("3.6");
   let server = await ServerProcess.start({ dataDir: join(folder, "data") });
   try {
     await withClient(server.endpoint, (client) => mixedLoad(client, 1));
@@ -66,12 +66,12 @@ const scheduledTitle =
 const skipped =
   " (skipped: needs age in PATH or in the peers directory, and upstream etcd 3.6; waits for a full minute)";
 
-test.skipIf(!hasAge || goEtcd("3.6") === undefined)(
+test.skipIf(!hasAge || upstreamEtcd("3.6") === undefined)(
   scheduledTitle + skipped,
   { timeout: 6 * defaultTimeoutMs },
   async () => {
     const folder = temporaryFolder();
-    const upstream = requireGoEtcd("3.6");
+    const upstream = requireUpstreamEtcd("3.6");
     const { key, recipient } = newIdentity(folder);
     const directory = join(folder, "backups");
     const args = [

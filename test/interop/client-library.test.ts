@@ -1,10 +1,10 @@
 /** `quorate/client` against upstream's members and upstream's etcdctl. */
 import { describe } from "vitest";
 import { describeScenarios } from "../client/scenarios.ts";
-import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releases, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 for (const release of releases) {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "quorate/client"), () => {
-    describeScenarios(() => requireGoEtcd(release));
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "quorate/client"), () => {
+    describeScenarios(() => requireUpstreamEtcd(release));
   });
 }

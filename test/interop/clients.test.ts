@@ -2,11 +2,11 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { runAsync } from "../support/process.ts";
-import { watchOverLeaderLoss } from "../support/watch-over-leader-loss.ts";
-import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { checkWatchAcrossLeaderLoss } from "../support/watch-across-leader-loss.ts";
+import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 describe.each(releasesOr("3.7"))("upstream etcdctl %s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "etcdctl while members fail"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "etcdctl while members fail"), () => {
     let cluster: TestCluster | undefined;
     afterEach(async () => {
       await cluster?.close();
@@ -14,7 +14,7 @@ describe.each(releasesOr("3.7"))("upstream etcdctl %s", (release) => {
 
     test("a watch receives every event exactly once while leaders are killed", async () => {
       cluster = await TestCluster.bootstrap([undefined, undefined, undefined]);
-      await watchOverLeaderLoss(cluster, requireGoEtcd(release).etcdctl);
+      await checkWatchAcrossLeaderLoss(cluster, requireUpstreamEtcd(release).etcdctl);
     });
 
     test("etcdctl fails over to another endpoint when the first is suspended or killed", async () => {
@@ -23,7 +23,7 @@ describe.each(releasesOr("3.7"))("upstream etcdctl %s", (release) => {
       await cluster.moveLeader(second);
       const endpoints = cluster.members.map(({ endpoint }) => endpoint).join();
       const etcdctl = (...args: string[]) =>
-        runAsync(requireGoEtcd(release).etcdctl, ["--endpoints", endpoints, ...args]);
+        runAsync(requireUpstreamEtcd(release).etcdctl, ["--endpoints", endpoints, ...args]);
       expect(await etcdctl("put", "k", "v")).toMatchObject({ code: 0, stdout: "OK\n" });
       first.process?.signal("SIGSTOP");
       for (let count = 0; count < 3; count++) {

@@ -2,15 +2,15 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { clusterVersions } from "../support/metrics.ts";
-import { goEtcd, releasesOr, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releasesOr, titleFor } from "./upstream-etcd.ts";
 import { MixedCluster } from "./mixed-cluster.ts";
 
 let mixed: MixedCluster | undefined;
 afterEach(() => mixed?.close());
 
 describe.each(releasesOr("3.7"))("%s", (release) => {
-  test.skipIf(goEtcd(release) === undefined)(titleFor(release, "the cluster version metric"), async () => {
-    mixed = await MixedCluster.found(["quorate", release, release]);
+  test.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "the cluster version metric"), async () => {
+    mixed = await MixedCluster.bootstrap(["quorate", release, release]);
     const { cluster, members } = mixed;
     const scrape = () => Promise.all(members.map(({ endpoint }) => clusterVersions(endpoint)));
     const expectAgreement = async (): Promise<string[]> => {

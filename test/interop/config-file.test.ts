@@ -11,7 +11,7 @@ import { parseConfigFile } from "../../src/embed/settings/config-file.ts";
 import { formatUrlsMap, parseUrlsMap } from "../../src/membership/peer-urls.ts";
 import { rejected, spellings } from "../support/config-spellings.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 /** Ephemeral ports: these members are killed as soon as they have logged their settings. */
 const addresses =
@@ -22,7 +22,7 @@ type UpstreamSettings = Readonly<Record<string, unknown>>;
 /** Members that run concurrently; each spends most of its time waiting. */
 const concurrency = 3;
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "configuration files"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "configuration files"), () => {
   let folder: string;
   beforeAll(() => {
     folder = temporaryFolder();
@@ -34,7 +34,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "configuration file
     const home = mkdtempSync(join(folder, "go-"));
     const file = join(home, "etcd.yml");
     writeFileSync(file, text);
-    const child = spawn(requireGoEtcd("3.6").etcd, ["--config-file", file], { cwd: home, env: {} });
+    const child = spawn(requireUpstreamEtcd("3.6").etcd, ["--config-file", file], { cwd: home, env: {} });
     let output = "";
     let settings: UpstreamSettings | undefined;
     child.stderr.setEncoding("utf8").on("data", (chunk: string) => {

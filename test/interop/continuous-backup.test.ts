@@ -6,15 +6,15 @@ import { eventually, TestCluster } from "../support/cluster.ts";
 import { metricLines } from "../support/metrics.ts";
 import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, requireGoEtcd } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd } from "./upstream-etcd.ts";
 import { mixedLoad } from "./workload.ts";
 
-test.skipIf(goEtcd("3.6") === undefined)(
+test.skipIf(upstreamEtcd("3.6") === undefined)(
   "upstream leads, and starts on the restore (needs upstream etcd 3.6)",
   async () => {
     const folder = temporaryFolder();
     const repository = join(folder, "repository");
-    const upstream = requireGoEtcd("3.6").etcd;
+    const upstream = requireUpstreamEtcd("3.6").etcd;
     const cluster = await TestCluster.bootstrap([upstream, upstream, undefined], (command) =>
       command === upstream ? [] : [`--quorate-backup-url=${repository}`],
     );

@@ -11,7 +11,7 @@ import { PutRequest, RangeRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts
 import { bytes, get, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { defaultTimeoutMs, runAsync, ServerProcess } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { commandOf, type Kind } from "./mixed-cluster.ts";
 import { retrying } from "./workload.ts";
 
@@ -33,7 +33,7 @@ afterEach(async () => {
  * is the leader, the interim leader may have detected the corruption first, so there may be two alarms.
  */
 async function effects({ endpoint }: ClusterMember): Promise<unknown> {
-  const { etcdctl } = requireGoEtcd("3.6");
+  const { etcdctl } = requireUpstreamEtcd("3.6");
   const key = bytes("k");
   return withClient(endpoint, async (client) => {
     const outcomeOf = async (call: Promise<unknown>): Promise<unknown> => {
@@ -161,7 +161,7 @@ const mixes: readonly (readonly Kind[])[] = [
 /** The effects in the all-upstream cluster, which runs first and is the reference for the other clusters. */
 const reference = new Map<string, unknown>();
 
-describe.skipIf(goEtcd("3.6") === undefined)(
+describe.skipIf(upstreamEtcd("3.6") === undefined)(
   titleFor("3.6", "one member was altered"),
   { timeout: 6 * defaultTimeoutMs },
   () => {
@@ -192,7 +192,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(
           expect(observed).toEqual(reference.get("effects"));
         }
         // Disarm the alarm as an operator would. The leader raises it again as long as the data differs.
-        const { code, stdout } = await runAsync(requireGoEtcd("3.6").etcdctl, [
+        const { code, stdout } = await runAsync(requireUpstreamEtcd("3.6").etcdctl, [
           "--endpoints",
           altered.endpoint,
           "alarm",

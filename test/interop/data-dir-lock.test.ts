@@ -6,7 +6,7 @@ import { methods } from "../../src/client/methods.ts";
 import { get, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const servers: ServerProcess[] = [];
 afterEach(async () => {
@@ -47,9 +47,9 @@ async function expectRejected(waiter: ServerProcess): Promise<void> {
 }
 
 describe.each(releasesOr("3.6"))("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "one data directory"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "one data directory"), () => {
     test("a waiting upstream member stays locked out across online and offline defragmentations", async () => {
-      const { etcd } = requireGoEtcd(release);
+      const { etcd } = requireUpstreamEtcd(release);
       const dataDir = folder();
       const member = await start({ dataDir });
       await withClient(member.endpoint, (client) => put(client, "key", "value"));
@@ -78,7 +78,7 @@ describe.each(releasesOr("3.6"))("%s", (release) => {
   });
 });
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "one data directory"), () => {
   test("a waiting upstream member stays locked out when quorate installs a snapshot", async () => {
     const cluster = await TestCluster.bootstrap(
       [undefined, undefined, undefined],
@@ -96,7 +96,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory
     for (const peer of peers) peer.process?.signal("SIGSTOP");
     await cluster.launch(lagging, {});
     await lagging.process?.waitForLine("restarting local member");
-    const waiter = await launchWaiter(requireGoEtcd("3.6").etcd, lagging.dataDir);
+    const waiter = await launchWaiter(requireUpstreamEtcd("3.6").etcd, lagging.dataDir);
     for (const peer of peers) peer.process?.signal("SIGCONT");
     await expectRejected(waiter);
     expect(
@@ -106,7 +106,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory
 
   test("a waiting quorate member stays locked out while upstream replaces its database, and then reads the final state", async () => {
     const dataDir = folder();
-    const upstream = await start({ command: requireGoEtcd("3.6").etcd, dataDir, args: ["--snapshot-count=5"] });
+    const upstream = await start({ command: requireUpstreamEtcd("3.6").etcd, dataDir, args: ["--snapshot-count=5"] });
     const waiter = await launch({ dataDir });
     expect(await waiter.waitForLine("another process is using this data directory")).toBe(true);
     await withClient(upstream.endpoint, async (client) => {
@@ -130,7 +130,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "one data directory
     const script = 'set -o pipefail; tar -Scf - -C "$0" . | tar -xf - -C "$1"';
     expect((await runAsync("bash", ["-c", script, dataDir, unpacked])).code).toBe(0);
     for (const directory of [dataDir, unpacked]) {
-      const upstream = await start({ command: requireGoEtcd("3.6").etcd, dataDir: directory });
+      const upstream = await start({ command: requireUpstreamEtcd("3.6").etcd, dataDir: directory });
       expect(await withClient(upstream.endpoint, (client) => get(client, "key"))).toBe("value");
     }
   });

@@ -12,7 +12,7 @@ import { DowngradeRequest_DowngradeAction as Action } from "../../src/wire/gen/e
 import { put, withClient } from "../support/client.ts";
 import { defaultTimeoutMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, releasesOr, requireGoEtcd, titleFor, type Release } from "./go-etcd.ts";
+import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor, type Release } from "./upstream-etcd.ts";
 import { largePuts, manyPuts, mixedLoad } from "./workload.ts";
 
 interface Plan {
@@ -100,52 +100,58 @@ async function waitForVersion(endpoint: string, part: "etcdcluster" | "storage",
 }
 
 describe.each(releasesOr("3.6"))("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "shares a data directory with quorate"), () => {
-    test.each(plans)("quorate → upstream → quorate → upstream: $title", async (plan) => {
-      const { etcd } = requireGoEtcd(release);
-      const first = await runPhase(program("etcd"), plan, 1);
-      await prepareFor(release);
-      await first.end();
-      const second = await runPhase(etcd, plan, 2, first.contents);
-      await second.end();
-      const third = await runPhase(program("etcd"), plan, 3, second.contents);
-      await prepareFor(release);
-      await third.end();
-      const last = await runPhase(etcd, plan, 4, third.contents);
-      await last.end();
-    });
+  describe.skipIf(upstreamEtcd(release) === undefined)(
+    titleFor(release, "shares a data directory with quorate"),
+    () => {
+      test.each(plans)("quorate → upstream → quorate → upstream: $title", async (plan) => {
+        const { etcd } = requireUpstreamEtcd(release);
+        const first = await runPhase(program("etcd"), plan, 1);
+        await prepareFor(release);
+        await first.end();
+        const second = await runPhase(etcd, plan, 2, first.contents);
+        await second.end();
+        const third = await runPhase(program("etcd"), plan, 3, second.contents);
+        await prepareFor(release);
+        await third.end();
+        const last = await runPhase(etcd, plan, 4, third.contents);
+        await last.end();
+      });
 
-    test.each(plans)("upstream → quorate → upstream: $title", async (plan) => {
-      const { etcd } = requireGoEtcd(release);
-      const first = await runPhase(etcd, plan, 1);
-      await first.end();
-      const second = await runPhase(program("etcd"), plan, 2, first.contents);
-      await prepareFor(release);
-      await second.end();
-      const last = await runPhase(etcd, plan, 3, second.contents);
-      await last.end();
-    });
-  });
-});
-
-describe.skipIf(goEtcd("3.5") === undefined || goEtcd("3.6") === undefined)("a directory at version 3.6", () => {
-  test.each(["quorate", "upstream 3.6"])(
-    "written by %s is rejected by etcd 3.5 with the same message",
-    async (writer) => {
-      const command = writer === "quorate" ? program("etcd") : requireGoEtcd("3.6").etcd;
-      const dataDir = `${folder}/data`;
-      running = await ServerProcess.start({ command, dataDir });
-      await withClient(running.endpoint, (client) => put(client, "a", "b"));
-      await waitForVersion(running.endpoint, "storage", "3.6.0");
-      await running.stop();
-      running = await ServerProcess.launch({ command: requireGoEtcd("3.5").etcd, dataDir });
-      expect(await running.exit()).toBe(1);
-      const fatal = running.lines.find((line) => line.includes('"level":"fatal"')) ?? "{}";
-      expect(JSON.parse(fatal)).toMatchObject({
-        msg: "invalid downgrade; server version is lower than determined cluster version",
-        "current-server-version": expect.stringMatching(/^3\.5\./) as string,
-        "determined-cluster-version": "3.6",
+      test.each(plans)("upstream → quorate → upstream: $title", async (plan) => {
+        const { etcd } = requireUpstreamEtcd(release);
+        const first = await runPhase(etcd, plan, 1);
+        await first.end();
+        const second = await runPhase(program("etcd"), plan, 2, first.contents);
+        await prepareFor(release);
+        await second.end();
+        const last = await runPhase(etcd, plan, 3, second.contents);
+        await last.end();
       });
     },
   );
 });
+
+describe.skipIf(upstreamEtcd("3.5") === undefined || upstreamEtcd("3.6") === undefined)(
+  "a directory at version 3.6",
+  () => {
+    test.each(["quorate", "upstream 3.6"])(
+      "written by %s is rejected by etcd 3.5 with the same message",
+      async (writer) => {
+        const command = writer === "quorate" ? program("etcd") : requireUpstreamEtcd("3.6").etcd;
+        const dataDir = `${folder}/data`;
+        running = await ServerProcess.start({ command, dataDir });
+        await withClient(running.endpoint, (client) => put(client, "a", "b"));
+        await waitForVersion(running.endpoint, "storage", "3.6.0");
+        await running.stop();
+        running = await ServerProcess.launch({ command: requireUpstreamEtcd("3.5").etcd, dataDir });
+        expect(await running.exit()).toBe(1);
+        const fatal = running.lines.find((line) => line.includes('"level":"fatal"')) ?? "{}";
+        expect(JSON.parse(fatal)).toMatchObject({
+          msg: "invalid downgrade; server version is lower than determined cluster version",
+          "current-server-version": expect.stringMatching(/^3\.5\./) as string,
+          "determined-cluster-version": "3.6",
+        });
+      },
+    );
+  },
+);

@@ -6,15 +6,15 @@ import { CertificateAuthority, certificatesMissing } from "../support/certificat
 import { bytes, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { TlsMember } from "../support/tls-member.ts";
-import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 for (const release of releasesOr("3.7")) {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "quorate doctor and top"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "quorate doctor and top"), () => {
     let cluster: TestCluster;
     let endpoint: string;
 
     beforeAll(async () => {
-      const { etcd } = requireGoEtcd(release);
+      const { etcd } = requireUpstreamEtcd(release);
       cluster = await TestCluster.bootstrap([etcd, etcd, etcd], ["--quota-backend-bytes=16000000"]);
       ({ endpoint } = cluster.members[0]);
     });
@@ -62,7 +62,7 @@ for (const release of releasesOr("3.7")) {
       const authority = new CertificateAuthority(folder);
       const own = authority.sign("member", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
       const flags = [`--cert-file=${own.cert}`, `--key-file=${own.key}`];
-      const member = await TlsMember.start({ folder, command: requireGoEtcd(release).etcd, flags });
+      const member = await TlsMember.start({ folder, command: requireUpstreamEtcd(release).etcd, flags });
       onTestFinished(() => member.kill());
       const expiring = [{ members: ["default"], evidence: [expect.stringContaining("CN=member")] }];
       const { limitations } = await expectFindings(

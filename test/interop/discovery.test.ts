@@ -7,9 +7,9 @@ import { get, put, withClient } from "../support/client.ts";
 import { DiscoveryFixture, mayServeDns, namesAt, zoneOfThree } from "../support/discovery.ts";
 import { program, runAsync } from "../support/process.ts";
 import { V2Service } from "../support/v2-service.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () => {
   let discovery: DiscoveryFixture;
   beforeEach(() => {
     discovery = new DiscoveryFixture();
@@ -27,7 +27,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
   test.each(["upstream", "quorate"] as const)(
     "a mixed cluster bootstraps through a discovery service run by %s",
     async (kind) => {
-      const { etcd } = requireGoEtcd("3.6");
+      const { etcd } = requireUpstreamEtcd("3.6");
       await discovery.openRegistry(kind === "upstream" ? etcd : undefined, "mixed", "3");
       await discovery.register("m1", "mixed");
       await discovery.register("m2", "mixed", etcd);
@@ -48,7 +48,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
   test.skipIf(!mayServeDns())(
     "a mixed cluster bootstraps from SRV records, and either etcdctl discovers it",
     async () => {
-      const { etcd, etcdctl } = requireGoEtcd("3.6");
+      const { etcd, etcdctl } = requireUpstreamEtcd("3.6");
       const { ports, zone } = await zoneOfThree();
       await discovery.openDns(zone);
       await discovery.startBySrv("m1", ports[0], { command: etcd });
@@ -69,7 +69,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
   );
 
   test("a mixed cluster bootstraps through a v2 discovery service", async () => {
-    const { etcd } = requireGoEtcd("3.6");
+    const { etcd } = requireUpstreamEtcd("3.6");
     const service = await V2Service.start();
     try {
       service.set("/token/_config/size", "3");
@@ -83,7 +83,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "discovery"), () =>
   });
 
   test("quorate logs the same v2 discovery errors as upstream", async () => {
-    const { etcd } = requireGoEtcd("3.6");
+    const { etcd } = requireUpstreamEtcd("3.6");
     const service = await V2Service.start();
     try {
       service.set("/full/_config/size", "1");

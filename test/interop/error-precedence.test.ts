@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const range = (key: string, more = {}) => ({ requestRange: { key: base64(key), ...more } });
@@ -99,7 +99,7 @@ async function prepare(server: ServerProcess): Promise<void> {
   await call(server, "auth/role/grant", { name: "some", perm });
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "requests with two errors"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "requests with two errors"), () => {
   const folder = temporaryFolder();
   let servers: ServerProcess[] = [];
   const args = ["--max-txn-ops=4", "--max-request-bytes=2000", "--bcrypt-cost=4"];
@@ -107,7 +107,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "requests with two 
 
   beforeAll(async () => {
     servers = await Promise.all([
-      ServerProcess.start({ command: requireGoEtcd("3.6").etcd, dataDir: join(folder, "upstream"), args }),
+      ServerProcess.start({ command: requireUpstreamEtcd("3.6").etcd, dataDir: join(folder, "upstream"), args }),
       ServerProcess.start({ dataDir: join(folder, "quorate"), args }),
     ]);
     await both(prepare);

@@ -10,16 +10,16 @@ import { comparable, type Comparable } from "../etcdctl-transcripts/normalize.ts
 import { replay } from "../etcdctl-transcripts/replay.ts";
 import { readTranscript, type Step } from "../etcdctl-transcripts/transcript.ts";
 import { program, root } from "../support/process.ts";
-import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const fixtures = join(root, "test/fixtures/transcripts/etcdctl");
 const everyScene = ["kv", "txn", "watch", "lease", "lease-empty", "endpoint-maintenance", "member", "general"];
 const scenes = process.env["QUORATE_TEST_SCENES"]?.split(",") ?? everyScene;
 
 describe.each(releasesOr("3.6"))("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "etcdctl against quorate"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "etcdctl against quorate"), () => {
     test.each(scenes)("scene %s", async (name) => {
-      const { etcd, etcdctl, etcdutl } = requireGoEtcd(release);
+      const { etcd, etcdctl, etcdutl } = requireUpstreamEtcd(release);
       const transcript = readTranscript(join(fixtures, `${name}.jsonl.gz`));
       const [quorate, upstream] = await Promise.all(
         [{ etcd: program("etcd"), serverFlags: release === "3.7" ? ["--quorate-etcd-version=3.7"] : [] }, { etcd }].map(

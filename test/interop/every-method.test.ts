@@ -9,7 +9,7 @@ import { GrpcError } from "../../src/grpc/status.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { eventually, type ClusterMember, TestCluster } from "../support/cluster.ts";
 import { call, TypedStream } from "../support/service-member.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const platform = createNodePlatform({ log: createStderrLogger("fatal") });
 const key = Buffer.from("k");
@@ -152,7 +152,7 @@ afterEach(async () => {
 
 /** Starts a quorate cluster in 3.7 mode and an upstream cluster, each of `count` members. */
 async function startClusters(count: number): Promise<TestCluster[]> {
-  const { etcd } = requireGoEtcd("3.7");
+  const { etcd } = requireUpstreamEtcd("3.7");
   const flags = (command: string): string[] => [
     "--bcrypt-cost=4",
     ...(command === etcd ? [] : ["--quorate-etcd-version=3.7"]),
@@ -182,7 +182,7 @@ async function waitForVersion37(members: readonly ClusterMember[]): Promise<void
 
 const firstMembers = (clusters: readonly TestCluster[]): ClusterMember[] => clusters.map(({ members }) => members[0]);
 
-describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "every method"), () => {
+describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "every method"), () => {
   test("a single member", async () => {
     const both = firstMembers(await startClusters(1));
     await compare(both);
@@ -191,7 +191,7 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "every method"), ()
   });
 
   test("a learner", async () => {
-    const { etcd } = requireGoEtcd("3.7");
+    const { etcd } = requireUpstreamEtcd("3.7");
     const cluster = await TestCluster.bootstrap([etcd], ["--max-learners=2"]);
     openClusters.push(cluster);
     const learners = [

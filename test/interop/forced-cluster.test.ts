@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const clients = 20;
 
@@ -53,8 +53,8 @@ async function expectKeys(keys: readonly string[]): Promise<void> {
   expect(keys.filter((key) => !found.has(key))).toEqual([]);
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "--force-new-cluster"), () => {
-  const { etcd: upstream } = goEtcd("3.6") ?? { etcd: "" };
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "--force-new-cluster"), () => {
+  const { etcd: upstream } = upstreamEtcd("3.6") ?? { etcd: "" };
 
   test.each([
     ["quorate", program("etcd")],
@@ -86,7 +86,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "--force-new-cluste
     await expectKeys(acknowledged);
     await write("after", 10, acknowledged);
     await running.kill();
-    await start(requireGoEtcd("3.6").etcd);
+    await start(requireUpstreamEtcd("3.6").etcd);
     await expectKeys(acknowledged);
   });
 });

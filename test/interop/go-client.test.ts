@@ -8,9 +8,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { TestCluster } from "../support/cluster.ts";
 import { defaultTimeoutMs, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { buildGo, buildMs, hasGo } from "./go-build.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
-const isSkipped = goEtcd("3.6") === undefined || !hasGo;
+const isSkipped = upstreamEtcd("3.6") === undefined || !hasGo;
 const title = titleFor("3.6", `clientv3${hasGo ? "" : " (skipped: Go is not installed)"}`);
 
 describe.skipIf(isSkipped)(title, { timeout: 5 * defaultTimeoutMs }, () => {
@@ -33,7 +33,7 @@ describe.skipIf(isSkipped)(title, { timeout: 5 * defaultTimeoutMs }, () => {
 
   /** The program's output in `mode`, against upstream and against quorate. */
   async function runAgainstBoth(mode: string, args: readonly string[]): Promise<string[][]> {
-    const outcomes = [requireGoEtcd("3.6").etcd, undefined].map(async (command, index) => {
+    const outcomes = [requireUpstreamEtcd("3.6").etcd, undefined].map(async (command, index) => {
       const dataDir = join(folder, `${mode}-${index}`);
       const server = await ServerProcess.start({ dataDir, args, ...(command === undefined ? {} : { command }) });
       servers.push(server);
@@ -57,7 +57,7 @@ describe.skipIf(isSkipped)(title, { timeout: 5 * defaultTimeoutMs }, () => {
 
   test("a member without a quorum rejects clients that require a leader, and serves the other clients", async () => {
     const printed: string[][] = [];
-    for (const command of [requireGoEtcd("3.6").etcd, undefined]) {
+    for (const command of [requireUpstreamEtcd("3.6").etcd, undefined]) {
       const started = await TestCluster.bootstrap([command, command, command]);
       cluster = started;
       const [survivor, ...killed] = started.members;
@@ -84,6 +84,6 @@ describe.skipIf(isSkipped)(title, { timeout: 5 * defaultTimeoutMs }, () => {
       await started.close();
     }
     expect(printed[1]).toEqual(printed[0]);
-    expect(printed[1].join("\n")).toContain("the patient one sees back");
+    expect(printed[1].join("\n")).toContain("the watch without require-leader sees back");
   });
 });

@@ -4,7 +4,7 @@ import { messageOf } from "../../src/base/errors.ts";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect } from "../support/client.ts";
 import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const valueBytes = 1_400_000;
 const streams = 96;
@@ -43,14 +43,18 @@ async function load(endpoint: string): Promise<Map<string, number>> {
   return errors;
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large writes"), { timeout: 4 * defaultTimeoutMs }, () => {
-  test.each(["upstream", "quorate"] as const)("no write is rejected: %s", async (kind) => {
-    folder = temporaryFolder();
-    const command = kind === "upstream" ? { command: requireGoEtcd("3.6").etcd } : {};
-    server = await ServerProcess.start({ dataDir: folder, args: ["--quota-backend-bytes=8589934592"], ...command });
-    const errors = await load(server.endpoint);
-    // On a slow disk, writes time out with either server. That is not a rejection.
-    errors.delete("etcdserver: request timed out");
-    expect([...errors]).toEqual([]);
-  });
-});
+describe.skipIf(upstreamEtcd("3.6") === undefined)(
+  titleFor("3.6", "large writes"),
+  { timeout: 4 * defaultTimeoutMs },
+  () => {
+    test.each(["upstream", "quorate"] as const)("no write is rejected: %s", async (kind) => {
+      folder = temporaryFolder();
+      const command = kind === "upstream" ? { command: requireUpstreamEtcd("3.6").etcd } : {};
+      server = await ServerProcess.start({ dataDir: folder, args: ["--quota-backend-bytes=8589934592"], ...command });
+      const errors = await load(server.endpoint);
+      // On a slow disk, writes time out with either server. That is not a rejection.
+      errors.delete("etcdserver: request timed out");
+      expect([...errors]).toEqual([]);
+    });
+  },
+);

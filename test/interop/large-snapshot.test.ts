@@ -8,7 +8,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { retrying } from "./workload.ts";
 
 const valueBytes = 256 << 10;
@@ -27,7 +27,7 @@ afterEach(async () => {
 });
 
 const flags = (command: string): string[] =>
-  command === goEtcd("3.6")?.etcd || command.endsWith("bin/etcd")
+  command === upstreamEtcd("3.6")?.etcd || command.endsWith("bin/etcd")
     ? ["--snapshot-count=100", "--snapshot-catchup-entries=10"]
     : [];
 
@@ -83,7 +83,7 @@ async function promote(learner: ClusterMember): Promise<void> {
   });
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large snapshots"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "large snapshots"), () => {
   test("memory stays bounded while snapshots of hundreds of megabytes are sent to and received from quorate and upstream", async () => {
     cluster = await TestCluster.bootstrap([undefined], flags);
     const [first] = cluster.members;
@@ -96,7 +96,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "large snapshots"),
     await cluster.step("quorate to upstream", async () => {
       // One learner at a time is allowed.
       await promote(cluster!.members[1]);
-      const [sent] = await receive("quorate-to-upstream", first, requireGoEtcd("3.6").etcd);
+      const [sent] = await receive("quorate-to-upstream", first, requireUpstreamEtcd("3.6").etcd);
       expect(sent).toBeLessThan(maxGrowthBytes);
     });
     const third = cluster.members[2];

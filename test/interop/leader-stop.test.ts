@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const root = { user: "root", password: "root" };
 
@@ -17,7 +17,7 @@ class EtcdctlProcess {
 
   constructor(endpoints: readonly string[], withAuth: boolean, ...args: string[]) {
     const user = withAuth ? ["--user=root:root"] : [];
-    const { etcdctl } = requireGoEtcd("3.6");
+    const { etcdctl } = requireUpstreamEtcd("3.6");
     this.#child = spawn(etcdctl, [`--endpoints=${endpoints.join()}`, ...user, ...args], {
       stdio: ["ignore", "pipe", "pipe"],
     });
@@ -80,7 +80,7 @@ async function observe(withAuth: boolean): Promise<Record<string, string>> {
   }
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "the leader stops"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "the leader stops"), () => {
   test.each([false, true])("with authentication %s", async (withAuth) => {
     const runs = "runs";
     expect(await observe(withAuth)).toEqual({ watch: runs, lock: runs, campaign: runs, observer: runs });

@@ -8,7 +8,7 @@ import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
 import { program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 /** Fields that are not compared: process identity, source location and time. */
 const ignoredFields = new Set(["cluster-id", "local-member-id", "stacktrace", "caller", "ts"]);
@@ -61,10 +61,10 @@ async function session(command: string, ...flags: string[]): Promise<string[]> {
   return [...first.lines, ...server.lines];
 }
 
-describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "the log"), () => {
+describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "the log"), () => {
   test("log lines have all the fields of upstream's lines", async () => {
     const quorate = fieldsOf(await session(program("etcd"), "--quorate-etcd-version=3.7"));
-    const upstream = fieldsOf(await session(requireGoEtcd("3.7").etcd));
+    const upstream = fieldsOf(await session(requireUpstreamEtcd("3.7").etcd));
     // Excluded: upstream's warning about the name `default`, which repeats the name as a field.
     const shared = [...upstream].filter(([key]) => quorate.has(key) && !key.includes("default name"));
     expect(shared.length).toBeGreaterThan(30);

@@ -9,7 +9,7 @@ import { eventually } from "../support/eventually.ts";
 import { isolation } from "../support/lost-volumes.ts";
 import { freePorts, program, removeFolder, runAsync, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
-import { goEtcd, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const all = [0, 1, 2];
 let folder: string;
@@ -116,10 +116,10 @@ test("doctor explains the alarm of a second cluster, and its remedy recovers the
 });
 
 for (const release of releasesOr("3.6")) {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "lost volumes"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "lost volumes"), () => {
     /** @param layout - `q` for quorate and `u` for upstream, per member. */
     function use(layout: string): void {
-      commands = all.map((index) => (layout[index] === "q" ? program("etcd") : requireGoEtcd(release).etcd));
+      commands = all.map((index) => (layout[index] === "q" ? program("etcd") : requireUpstreamEtcd(release).etcd));
     }
 
     test("a member that lost its data exits until it is replaced, whether its upstream peers start before or after it", async () => {
@@ -174,7 +174,7 @@ for (const release of releasesOr("3.6")) {
     test("doctor is silent on upstream members under load, and reports those restored from different snapshots", async () => {
       use("uuu");
       await start(...all);
-      const { etcdctl, etcdutl } = requireGoEtcd(release);
+      const { etcdctl, etcdutl } = requireUpstreamEtcd(release);
       const load = { isRunning: true };
       const save = (name: string) =>
         runAsync(etcdctl, [`--endpoints=${endpoint(0)}`, "snapshot", "save", join(folder, name)]);

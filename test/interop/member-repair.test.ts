@@ -10,13 +10,13 @@ import { put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { flipBit } from "../support/flip-bit.ts";
 import { freePorts, program, runAsync, ServerProcess } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
-describe.skipIf(goEtcd("3.6") === undefined)(
+describe.skipIf(upstreamEtcd("3.6") === undefined)(
   titleFor("3.6", "member replacement and repair in a mixed cluster"),
   () => {
     test("an upstream member is replaced, and the quorate member copies its database from a peer", async () => {
-      const upstream = requireGoEtcd("3.6").etcd;
+      const upstream = requireUpstreamEtcd("3.6").etcd;
       const cluster = await TestCluster.bootstrap([upstream, upstream, undefined]);
       const [dead, other, quorateMember] = cluster.members;
       let replacement: ServerProcess | undefined;

@@ -7,13 +7,13 @@ import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { Writer } from "../support/writer.ts";
-import { goEtcd, type Release, requireGoEtcd } from "./go-etcd.ts";
+import { upstreamEtcd, type Release, requireUpstreamEtcd } from "./upstream-etcd.ts";
 
 /** The implementation that a member runs: quorate or an upstream release. */
 export type Kind = "quorate" | Release;
 
 export const commandOf = (kind: Kind): string | undefined =>
-  kind === "quorate" ? undefined : requireGoEtcd(kind).etcd;
+  kind === "quorate" ? undefined : requireUpstreamEtcd(kind).etcd;
 
 /** The three-member clusters that contain both implementations. */
 export const mixes = (release: Release): readonly (readonly Kind[])[] => [
@@ -54,9 +54,12 @@ export class MixedCluster {
     this.cluster = cluster;
   }
 
-  static async found(kinds: readonly Kind[], { flags = [], catchUpEntries }: MixedOptions = {}): Promise<MixedCluster> {
+  static async bootstrap(
+    kinds: readonly Kind[],
+    { flags = [], catchUpEntries }: MixedOptions = {},
+  ): Promise<MixedCluster> {
     const flagsFor = (command: string): string[] => {
-      const is35 = command === goEtcd("3.5")?.etcd;
+      const is35 = command === upstreamEtcd("3.5")?.etcd;
       const all = [...(is35 ? checks35 : checks36), ...flags];
       if (catchUpEntries !== undefined)
         all.push(`--${is35 ? "experimental-" : ""}snapshot-catchup-entries=${catchUpEntries}`);

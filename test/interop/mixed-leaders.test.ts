@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
-import { goEtcd, releasesOr, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releasesOr, titleFor } from "./upstream-etcd.ts";
 import { MixedCluster, mixes, versionsOf } from "./mixed-cluster.ts";
 import { mixedLoad, retrying } from "./workload.ts";
 
@@ -16,11 +16,11 @@ afterEach(async () => {
 });
 
 describe.each(releasesOr("3.7"))("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "mixed clusters, leaders"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "mixed clusters, leaders"), () => {
     test.each(mixes(release))(
       "%s, %s, %s: every member serves all kinds of writes under every leader",
       async (...kinds) => {
-        mixed = await MixedCluster.found(kinds);
+        mixed = await MixedCluster.bootstrap(kinds);
         mixed.startWriting();
         let seed = 0;
         for (const leader of mixed.members) {
@@ -44,7 +44,7 @@ describe.each(releasesOr("3.7"))("%s", (release) => {
     test.each(mixes(release))(
       "%s, %s, %s: each member is killed while it is the leader, and restarts",
       async (...kinds) => {
-        mixed = await MixedCluster.found(kinds);
+        mixed = await MixedCluster.bootstrap(kinds);
         const { cluster } = mixed;
         mixed.startWriting();
         for (const member of mixed.members) {
@@ -61,7 +61,7 @@ describe.each(releasesOr("3.7"))("%s", (release) => {
     );
 
     test("the cluster version is the lowest member version", async () => {
-      mixed = await MixedCluster.found(["quorate", release, "quorate"]);
+      mixed = await MixedCluster.bootstrap(["quorate", release, "quorate"]);
       const { members } = mixed;
       await eventually("the version is decided", async () => {
         for (const member of members) expect((await versionsOf(member)).cluster).toBe(`${release}.0`);

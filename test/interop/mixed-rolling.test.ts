@@ -10,7 +10,7 @@ import {
 } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { withClient } from "../support/client.ts";
 import { type ClusterMember, eventually } from "../support/cluster.ts";
-import { goEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { MixedCluster, versionsOf } from "./mixed-cluster.ts";
 
 let mixed: MixedCluster | undefined;
@@ -51,9 +51,9 @@ async function expectStorage(members: readonly ClusterMember[], version: string)
   });
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "rolling replacement"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "rolling replacement"), () => {
   test("3.6 → quorate → 3.6", async () => {
-    mixed = await MixedCluster.found(["3.6", "3.6", "3.6"]);
+    mixed = await MixedCluster.bootstrap(["3.6", "3.6", "3.6"]);
     mixed.startWriting();
     for (const kind of ["quorate", "3.6"] as const) {
       for (const member of mixed.members) await mixed.replace(member, kind);
@@ -62,9 +62,9 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "rolling replacemen
   });
 });
 
-describe.skipIf(goEtcd("3.5") === undefined)(titleFor("3.5", "rolling replacement"), () => {
+describe.skipIf(upstreamEtcd("3.5") === undefined)(titleFor("3.5", "rolling replacement"), () => {
   test("3.5 → quorate, which upgrades the cluster → 3.5 after a downgrade", async () => {
-    mixed = await MixedCluster.found(["3.5", "3.5", "3.5"]);
+    mixed = await MixedCluster.bootstrap(["3.5", "3.5", "3.5"]);
     mixed.startWriting();
     for (const member of mixed.members) {
       await expectVersion(mixed.members, "3.5");
@@ -84,13 +84,13 @@ describe.skipIf(goEtcd("3.5") === undefined)(titleFor("3.5", "rolling replacemen
   });
 });
 
-const hasBoth = goEtcd("3.5") !== undefined && goEtcd("3.6") !== undefined;
+const hasBoth = upstreamEtcd("3.5") !== undefined && upstreamEtcd("3.6") !== undefined;
 
 describe.skipIf(!hasBoth)(titleFor("3.6", "downgrade of a mixed cluster to 3.5"), () => {
   test.each(["quorate", "3.6"] as const)(
     "with %s as leader: enabled, cancelled, enabled again, and completed",
     async (leaderKind) => {
-      mixed = await MixedCluster.found(["quorate", "3.6", leaderKind === "quorate" ? "3.6" : "quorate"]);
+      mixed = await MixedCluster.bootstrap(["quorate", "3.6", leaderKind === "quorate" ? "3.6" : "quorate"]);
       const { cluster, members } = mixed;
       const leader = leaderKind === "quorate" ? members[0] : members[1];
       mixed.startWriting();

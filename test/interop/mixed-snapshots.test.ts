@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually } from "../support/cluster.ts";
-import { goEtcd, releasesOr, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releasesOr, titleFor } from "./upstream-etcd.ts";
 import { commandOf, MixedCluster, mixes } from "./mixed-cluster.ts";
 import { retrying } from "./workload.ts";
 
@@ -36,12 +36,12 @@ async function fill({ endpoint }: ClusterMember): Promise<void> {
 }
 
 describe.each(releasesOr("3.5"))("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "mixed clusters, snapshots"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "mixed clusters, snapshots"), () => {
     test.each([
       ["quorate", release],
       [release, "quorate"],
     ] as const)("from %s to %s, tens of megabytes", async (from, to) => {
-      mixed = await MixedCluster.found([from, to, "quorate"], options);
+      mixed = await MixedCluster.bootstrap([from, to, "quorate"], options);
       const { cluster } = mixed;
       const [leader, lagging] = mixed.members;
       await mixed.step(`${leader.name} leads`, () => cluster.moveLeader(leader));
@@ -61,7 +61,7 @@ describe.each(releasesOr("3.5"))("%s", (release) => {
     });
 
     test.each(mixes(release))("%s, %s, %s: learners of either kind catch up and are promoted", async (...kinds) => {
-      mixed = await MixedCluster.found(kinds, options);
+      mixed = await MixedCluster.bootstrap(kinds, options);
       const { cluster } = mixed;
       mixed.startWriting();
       await cluster.step("the Raft log is compacted", () => fill(mixed!.members[0]));

@@ -7,17 +7,17 @@ import { methods } from "../../src/client/methods.ts";
 import { DowngradeRequest_DowngradeAction as Action } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
-import { goEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { MixedCluster, versionsOf } from "./mixed-cluster.ts";
 
 let mixed: MixedCluster | undefined;
 afterEach(() => mixed?.close());
 
-const hasBoth = goEtcd("3.6") !== undefined && goEtcd("3.7") !== undefined;
+const hasBoth = upstreamEtcd("3.6") !== undefined && upstreamEtcd("3.7") !== undefined;
 
 describe.skipIf(!hasBoth)(titleFor("3.7", "upgrade and downgrade with a quorate member"), () => {
   test.each(["quorate", "upstream"])("%s leads", async (leaderKind) => {
-    mixed = await MixedCluster.found(["quorate", "3.6", "3.6"]);
+    mixed = await MixedCluster.bootstrap(["quorate", "3.6", "3.6"]);
     const { cluster, members } = mixed;
     const [quorateMember, second, third] = members;
     /** Waits until quorate reports server version `server` and all members report cluster version `agreed`. */
@@ -63,9 +63,9 @@ describe.skipIf(!hasBoth)(titleFor("3.7", "upgrade and downgrade with a quorate 
   });
 });
 
-describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "joining and replacement"), () => {
+describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "joining and replacement"), () => {
   test("a quorate member that joins during a downgrade reports 3.6", async () => {
-    mixed = await MixedCluster.found(["3.7", "3.7", "3.7"]);
+    mixed = await MixedCluster.bootstrap(["3.7", "3.7", "3.7"]);
     const { cluster, members } = mixed;
     const expectCluster = (version: string): Promise<void> =>
       eventually(`the cluster version is ${version}`, async () => {
@@ -81,7 +81,7 @@ describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "joining and replac
   });
 
   test("3.7 → quorate → 3.7", async () => {
-    mixed = await MixedCluster.found(["3.7", "3.7", "3.7"]);
+    mixed = await MixedCluster.bootstrap(["3.7", "3.7", "3.7"]);
     mixed.startWriting();
     for (const kind of ["quorate", "3.7"] as const) {
       for (const member of mixed.members) await mixed.replace(member, kind);

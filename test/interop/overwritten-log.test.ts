@@ -6,7 +6,7 @@ import { withClient } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { testPlatform } from "../support/member.ts";
 import { overwrite } from "../support/overwritten-wal.ts";
-import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releases, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { manyPuts } from "./workload.ts";
 
 let cluster: TestCluster | undefined;
@@ -17,8 +17,8 @@ afterEach(async () => {
 });
 
 describe.each(releases)("%s", (release) => {
-  test.skipIf(goEtcd(release) === undefined)(titleFor(release, "starts on a repaired WAL"), async () => {
-    const { etcd } = requireGoEtcd(release);
+  test.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "starts on a repaired WAL"), async () => {
+    const { etcd } = requireUpstreamEtcd(release);
     cluster = await TestCluster.bootstrap([etcd, etcd, undefined]);
     const [first, , member] = cluster.members;
     const { memberId } = await member.status();

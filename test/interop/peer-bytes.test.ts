@@ -10,7 +10,7 @@ import { MessageType } from "../../src/wire/raft/types.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
 import { freePorts, defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { retrying } from "./workload.ts";
 
 /** The bytes of one connection, in each direction. */
@@ -236,9 +236,9 @@ const fieldNumbers = (shape: string): string[] =>
 
 describe.each(["3.6", "3.7"] as const)("%s", (release) => {
   const title = titleFor(release, "peer traffic");
-  describe.skipIf(goEtcd(release) === undefined)(title, { timeout: 6 * defaultTimeoutMs }, () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(title, { timeout: 6 * defaultTimeoutMs }, () => {
     test("quorate sends the same headers and message fields as upstream", async () => {
-      const expected = await record(requireGoEtcd(release).etcd);
+      const expected = await record(requireUpstreamEtcd(release).etcd);
       await Promise.all(members.map((member) => member.kill()));
       removeFolder(folder);
       const actual = await record(undefined, [`--quorate-etcd-version=${release}`]);

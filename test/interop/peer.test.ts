@@ -12,7 +12,7 @@ import { deriveClusterId, deriveMemberId } from "../../src/server/consensus/ids.
 import { MessageType } from "../../src/wire/raft/types.ts";
 import { testPlatform } from "../support/member.ts";
 import { freePorts, defaultTimeoutMs, removeFolder, temporaryFolder } from "../support/process.ts";
-import { goEtcd, releases, requireGoEtcd, titleFor, type Release } from "./go-etcd.ts";
+import { upstreamEtcd, releases, requireUpstreamEtcd, titleFor, type Release } from "./upstream-etcd.ts";
 import { ScriptedMember } from "./scripted-member.ts";
 
 const token = "etcd-cluster";
@@ -135,7 +135,7 @@ async function startCluster(release: Release, more: readonly string[] = []): Pro
   quorate = createScriptedMember(true);
   await quorate.start();
   const cluster = `go=${upstream.member.peerUrls[0]},quorate=${self.peerUrls[0]}`;
-  upstream.start(requireGoEtcd(release).etcd, join(folder, "go"), cluster, more);
+  upstream.start(requireUpstreamEtcd(release).etcd, join(folder, "go"), cluster, more);
   await until(
     () => quorate.node.lead === upstream.member.id && upstream.log.includes("ready to serve client requests"),
   );
@@ -152,7 +152,7 @@ function hasCommitted(text: string): boolean {
 }
 
 describe.each(releases)("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(
+  describe.skipIf(upstreamEtcd(release) === undefined)(
     titleFor(release, "a two-member cluster with quorate's Raft core and transport"),
     () => {
       test("upstream is elected and replicates to quorate; after a leadership transfer the roles are reversed", async () => {
@@ -223,7 +223,7 @@ describe.each(releases)("%s", (release) => {
         const catchUp =
           release === "3.5" ? "--experimental-snapshot-catchup-entries=5" : "--snapshot-catchup-entries=5";
         const alone = `go=${upstream.member.peerUrls[0]}`;
-        upstream.start(requireGoEtcd(release).etcd, join(folder, "go"), alone, ["--snapshot-count=20", catchUp]);
+        upstream.start(requireUpstreamEtcd(release).etcd, join(folder, "go"), alone, ["--snapshot-count=20", catchUp]);
         await until(() => upstream.log.includes("ready to serve client requests"));
         const value = "v".repeat(10_000);
         for (let index = 0; index < 100; index++) await upstream.put(`key${index}`, value);
@@ -291,7 +291,7 @@ describe.each(releases)("%s", (release) => {
         quorate = createScriptedMember(true);
         await quorate.start();
         const cluster = `go=${upstream.member.peerUrls[0]},quorate=${self.peerUrls[0]}`;
-        upstream.start(requireGoEtcd(release).etcd, join(folder, "go"), cluster);
+        upstream.start(requireUpstreamEtcd(release).etcd, join(folder, "go"), cluster);
         await until(
           () => upstream.log.includes("request cluster ID mismatch") && upstream.log.includes("cluster ID mismatch"),
         );

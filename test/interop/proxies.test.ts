@@ -3,9 +3,9 @@ import { describe, expect, test } from "vitest";
 import { describeProxyScenarios, useMember } from "../process/grpc-proxy-scenarios.ts";
 import { gatewayErrors, gatewayHelpLines, grpcProxyErrors, withoutLog } from "../process/proxy-command-lines.ts";
 import { program, runSync } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
-const upstream = goEtcd("3.6");
+const upstream = upstreamEtcd("3.6");
 
 describe.skipIf(upstream === undefined)(titleFor("3.6", "the command lines of the proxies"), () => {
   test.each([
@@ -13,7 +13,7 @@ describe.skipIf(upstream === undefined)(titleFor("3.6", "the command lines of th
     ...gatewayHelpLines,
     ...grpcProxyErrors.map(([line]) => `grpc-proxy start ${line}`),
   ])("etcd %s prints the same and exits with the same status", (line) => {
-    const [actual, expected] = [program("etcd"), requireGoEtcd("3.6").etcd].map((etcd) => {
+    const [actual, expected] = [program("etcd"), requireUpstreamEtcd("3.6").etcd].map((etcd) => {
       const finished = runSync(etcd, line.split(" "));
       return { ...finished, stderr: withoutLog(finished.stderr) };
     });

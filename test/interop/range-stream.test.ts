@@ -11,7 +11,7 @@ import { methods } from "../../src/client/methods.ts";
 import type { RangeRequest, RangeResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { bytes, connect, put } from "../support/client.ts";
 import { defaultTimeoutMs, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const callOptions = { timeoutMs: defaultTimeoutMs };
 const all = { key: bytes("k"), rangeEnd: bytes("l") };
@@ -80,13 +80,13 @@ const invalidRequests: Record<string, Partial<RangeRequest>> = {
   "a future revision": { ...all, revision: 5000n },
 };
 
-describe.skipIf(goEtcd("3.7") === undefined)(titleFor("3.7", "RangeStream"), () => {
+describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "RangeStream"), () => {
   const folder = temporaryFolder();
   const servers: ServerProcess[] = [];
   const clients: Client[] = [];
 
   beforeAll(async () => {
-    for (const [name, command] of Object.entries({ quorate: undefined, upstream: requireGoEtcd("3.7").etcd })) {
+    for (const [name, command] of Object.entries({ quorate: undefined, upstream: requireUpstreamEtcd("3.7").etcd })) {
       const server = await ServerProcess.start({
         dataDir: join(folder, name),
         ...(command === undefined ? {} : { command }),

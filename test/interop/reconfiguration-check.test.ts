@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const unusedUrl = (port: number): string => `http://127.0.0.1:${port}`;
 
@@ -59,9 +59,9 @@ async function observe(command: string | undefined): Promise<string[]> {
   }
 }
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "the strict reconfiguration check"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "the strict reconfiguration check"), () => {
   test("quorate rejects the same changes as upstream, with the same messages", async () => {
-    const [upstream, quorate] = await Promise.all([observe(requireGoEtcd("3.6").etcd), observe(undefined)]);
+    const [upstream, quorate] = await Promise.all([observe(requireUpstreamEtcd("3.6").etcd), observe(undefined)]);
     const rejections = upstream.filter((line) => !line.endsWith(": done"));
     expect(rejections.some((line) => line.includes("not enough started members"))).toBe(true);
     expect(rejections.some((line) => line.includes("unhealthy cluster"))).toBe(true);

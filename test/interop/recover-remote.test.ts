@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { program, removeFolder, runSync, type ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd } from "./go-etcd.ts";
+import { upstreamEtcd } from "./upstream-etcd.ts";
 import { type SshServer, startSshServer, sshMissing } from "./ssh-server.ts";
 import { type Report, startPrinted, killUnderLoad } from "./killed-cluster.ts";
 
@@ -34,7 +34,7 @@ describe.skipIf(missing !== undefined)(
   () => {
     test("are fetched over SSH, and the new members are copied back to the old locations", async () => {
       const walDirOf = (name: string): string => join(folder, `log of ${name}`);
-      const commands = [program("etcd"), goEtcd("3.6")?.etcd ?? program("etcd"), program("etcd")];
+      const commands = [program("etcd"), upstreamEtcd("3.6")?.etcd ?? program("etcd"), program("etcd")];
       const acknowledged = await killUnderLoad({ folder, servers }, commands, (name) => [
         `--wal-dir=${walDirOf(name)}`,
       ]);

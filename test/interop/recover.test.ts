@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { program, removeFolder, runSync, type ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, type Release, releasesOr, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, type Release, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { type Report, startPrinted, killUnderLoad } from "./killed-cluster.ts";
 
 let folder: string;
@@ -31,9 +31,9 @@ function recover(...args: string[]): Report {
 }
 
 describe.each(releasesOr("3.6"))("%s", (release: Release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "a recovered cluster"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "a recovered cluster"), () => {
     test("is built from one of three disks, and its upstream and quorate members have the same contents", async () => {
-      const { etcd: upstream } = requireGoEtcd(release);
+      const { etcd: upstream } = requireUpstreamEtcd(release);
       const acknowledged = await killUnderLoad({ folder, servers }, [upstream, program("etcd"), upstream]);
       for (const lost of ["m2", "m3"]) rmSync(join(folder, lost), { recursive: true });
       const from = ["--from", join(folder, "m1")];

@@ -3,13 +3,13 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, connect } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
-import { goEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { commandOf } from "./mixed-cluster.ts";
 
 const key = bytes("key");
 const shortTimeout = { timeoutMs: 300 };
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "the leader of two members is removed"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "the leader of two members is removed"), () => {
   test.each([
     ["3.6", "quorate"],
     ["quorate", "3.6"],

@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { fixtureText } from "../support/fixture.ts";
 import { freePorts, program, removeFolder, root, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releases, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 interface MemberState {
   readonly revision: number;
@@ -59,7 +59,7 @@ async function expectState(endpoint: string, expected: MemberState): Promise<voi
 }
 
 describe.each(releases)("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "a restored member"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "a restored member"), () => {
     test.each([
       ["plain", "named", []],
       ["with-leases", "named", []],
@@ -68,7 +68,7 @@ describe.each(releases)("%s", (release) => {
     ] as const)("%s, %s: upstream etcd and then quorate serve the restored data", async (name, variant, flags) => {
       const dataDir = join(folder, "data");
       restore(unpack(name), `--data-dir=${dataDir}`, ...flags);
-      for (const command of [requireGoEtcd(release).etcd, program("etcd")]) {
+      for (const command of [requireUpstreamEtcd(release).etcd, program("etcd")]) {
         const server = await ServerProcess.start({ command, dataDir });
         servers.push(server);
         await expectState(server.endpoint, recordedState(name, variant));
@@ -80,7 +80,7 @@ describe.each(releases)("%s", (release) => {
       const file = unpack("with-members");
       const ports = await freePorts(6);
       const peers = [1, 2, 3].map((number) => `m${number}=http://127.0.0.1:${ports[number + 2]}`);
-      const { etcd } = requireGoEtcd(release);
+      const { etcd } = requireUpstreamEtcd(release);
       for (const [index, command] of [etcd, program("etcd"), etcd].entries()) {
         const dataDir = join(folder, `m${index + 1}`);
         const [name, url] = peers[index].split("=");

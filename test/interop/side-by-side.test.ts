@@ -17,7 +17,7 @@ import {
 } from "../support/process.ts";
 import { spawn } from "node:child_process";
 import { newerHelp } from "../etcdctl-transcripts/normalize.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const formats = ["simple", "json", "fields", "table", "protobuf", "unknown"];
 
@@ -268,7 +268,9 @@ const serverFlags = { "3.6": [], "3.7": ["--quorate-etcd-version=3.7"] };
 
 describe.each(["3.6", "3.7"] as const)("%s", (release) => {
   const suite = titleFor(release, "etcdctl compared with quorate's");
-  describe.skipIf(goEtcd(release) === undefined)(suite, { timeout: 4 * defaultTimeoutMs }, () => compareWith(release));
+  describe.skipIf(upstreamEtcd(release) === undefined)(suite, { timeout: 4 * defaultTimeoutMs }, () =>
+    compareWith(release),
+  );
 });
 
 function compareWith(release: "3.6" | "3.7"): void {
@@ -320,7 +322,7 @@ function compareWith(release: "3.6" | "3.7"): void {
     const differing: unknown[] = [];
     const work = async (): Promise<void> => {
       for (let next = remaining.shift(); next !== undefined; next = remaining.shift()) {
-        const upstream = await printedBy(requireGoEtcd(release).etcdctl, next);
+        const upstream = await printedBy(requireUpstreamEtcd(release).etcdctl, next);
         const quorate = await printedBy(program("etcdctl"), next);
         if (JSON.stringify(quorate) !== JSON.stringify(upstream)) differing.push({ ...next, upstream, quorate });
       }

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { withClient } from "../support/client.ts";
 import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releases, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 import { mixedLoad } from "./workload.ts";
 
 let folder: string;
@@ -32,9 +32,9 @@ function statusOf(etcdutl: string, file: string): Status {
 }
 
 describe.each(releases)("%s", (release) => {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "snapshots of a quorate member"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "snapshots of a quorate member"), () => {
     test.each(["upstream etcdctl", "quorate's etcdctl"])("saved by %s", async (tool) => {
-      const upstream = requireGoEtcd(release);
+      const upstream = requireUpstreamEtcd(release);
       await withClient(server.endpoint, (client) => mixedLoad(client, 1));
       const before = await readContents(server.endpoint);
       const file = `${folder}/snapshot.db`;

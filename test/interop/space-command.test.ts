@@ -3,16 +3,16 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { put, withClient } from "../support/client.ts";
 import { program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { goEtcd, releases, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, releases, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 for (const release of releases) {
-  describe.skipIf(goEtcd(release) === undefined)(titleFor(release, "quorate space"), () => {
+  describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "quorate space"), () => {
     let folder: string;
     let server: ServerProcess;
 
     beforeAll(async () => {
       folder = temporaryFolder();
-      server = await ServerProcess.start({ command: requireGoEtcd(release).etcd, dataDir: join(folder, "data") });
+      server = await ServerProcess.start({ command: requireUpstreamEtcd(release).etcd, dataDir: join(folder, "data") });
     });
 
     afterAll(async () => {

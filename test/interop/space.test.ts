@@ -6,17 +6,17 @@ import { overfillQuota, spaceScenario } from "../support/api-server.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { defaultTimeoutMs } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const scenario = spaceScenario(30);
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "an exhausted quota"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "an exhausted quota"), () => {
   test(
     "the compactor's write is rejected, so no space is freed",
     { timeout: scenario.seconds * 1_000 + 5 * defaultTimeoutMs },
     async () => {
       const cluster = await TestCluster.bootstrap(
-        [requireGoEtcd("3.6").etcd],
+        [requireUpstreamEtcd("3.6").etcd],
         [`--quota-backend-bytes=${scenario.quotaBytes}`],
       );
       const { endpoint } = cluster.members[0];
@@ -35,7 +35,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "an exhausted quota
   );
 
   test("quorate members free space in the database of an upstream member that has raised the alarm", async () => {
-    const { etcd } = requireGoEtcd("3.6");
+    const { etcd } = requireUpstreamEtcd("3.6");
     const upstreamQuota = 4 << 20;
     const flagsOf = (command: string): string[] =>
       command === etcd ? [`--quota-backend-bytes=${upstreamQuota}`] : ["--quorate-space-history=1s"];

@@ -5,9 +5,9 @@ import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { freePorts, program, ServerProcess } from "../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "./go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
-describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "startup errors"), () => {
+describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "startup errors"), () => {
   let cluster: TestCluster;
   let runs = 0;
   beforeAll(async () => {
@@ -89,7 +89,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "startup errors"), 
   test.each(Object.keys(mistakes))("the error is the same when %s", async (mistake) => {
     const [client, peer] = await freePorts(2);
     const args = mistakes[mistake](`http://127.0.0.1:${peer}`);
-    const upstream = await startupError(requireGoEtcd("3.6").etcd, args, { client, peer });
+    const upstream = await startupError(requireUpstreamEtcd("3.6").etcd, args, { client, peer });
     expect(await startupError(program("etcd"), args, { client, peer })).toBe(upstream);
   });
 
@@ -97,7 +97,7 @@ describe.skipIf(goEtcd("3.6") === undefined)(titleFor("3.6", "startup errors"), 
     const [first, , third] = cluster.members;
     await third.kill();
     const args = ["--name=m3", `--initial-cluster=${initialCluster()}`];
-    const upstream = await startupError(requireGoEtcd("3.6").etcd, args, third.ports);
+    const upstream = await startupError(requireUpstreamEtcd("3.6").etcd, args, third.ports);
     expect(upstream).toContain("has already been bootstrapped");
     expect(await startupError(program("etcd"), args, third.ports)).toBe(upstream);
     await eventually("the cluster is as before", async () => {

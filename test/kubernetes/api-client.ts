@@ -97,8 +97,9 @@ export class ApiClient {
   }
 
   /**
-   * Yields the events after a resource version until the server ends the stream. @throws {HttpStatusError} or a
-   * connection error.
+   * Yields the events after a resource version until the server ends the stream.
+   *
+   * @throws {HttpStatusError} or a connection error.
    */
   async *watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncGenerator<WatchEvent> {
     const query = `watch=1&allowWatchBookmarks=true&resourceVersion=${resourceVersion}`;

@@ -20,10 +20,10 @@ afterAll(async () => {
 });
 
 /** Starts an `etcdctl watch`, which runs until it gets a signal. */
-function startWatch(starter: readonly string[], launcher = program("etcdctl")) {
-  const [command, ...args] = [...starter, launcher, `--endpoints=${server.endpoint}`, "watch", "a", "--rev=1"];
+function startWatch(wrapper: readonly string[], launcher = program("etcdctl")) {
+  const [command, ...args] = [...wrapper, launcher, `--endpoints=${server.endpoint}`, "watch", "a", "--rev=1"];
   // Without nohup the command would kill itself with SIGHUP, and the watch would exit because its command failed.
-  const job = starter.length === 0 ? [] : ["--", "sh", "-c", "kill -HUP $$; echo the job lives"];
+  const job = wrapper.length === 0 ? [] : ["--", "sh", "-c", "kill -HUP $$; echo the command survived"];
   const child = spawn(command, [...args, ...job], { stdio: ["ignore", "pipe", "ignore"] });
   const watch = {
     text: "",
@@ -37,10 +37,10 @@ function startWatch(starter: readonly string[], launcher = program("etcdctl")) {
 test("under nohup a watch and the commands that it runs survive SIGHUP", async () => {
   await withClient(server.endpoint, (client) => put(client, "a", "1"));
   const watch = startWatch(["nohup"]);
-  await eventually("the first event", () => watch.text.includes("the job lives"));
+  await eventually("the first event", () => watch.text.includes("the command survived"));
   watch.signal("SIGHUP");
   await withClient(server.endpoint, (client) => put(client, "a", "2"));
-  await eventually("the second event", () => watch.text.split("the job lives").length === 3);
+  await eventually("the second event", () => watch.text.split("the command survived").length === 3);
   watch.signal("SIGTERM");
   expect(await watch.ended).toBe("SIGTERM");
 });
@@ -48,7 +48,7 @@ test("under nohup a watch and the commands that it runs survive SIGHUP", async (
 test("npm's launcher, which has no shell, also survives SIGHUP under nohup", async () => {
   await withClient(server.endpoint, (client) => put(client, "a", "1"));
   const watch = startWatch(["nohup"], join(root, "bin", "npm", "etcdctl"));
-  await eventually("the first event", () => watch.text.includes("the job lives"));
+  await eventually("the first event", () => watch.text.includes("the command survived"));
   watch.signal("SIGHUP");
   await withClient(server.endpoint, (client) => put(client, "a", "after the signal"));
   await eventually("the second event", () => watch.text.includes("after the signal"));

@@ -95,7 +95,7 @@ test("--sudo runs the remote command as root; without enough free space nothing 
 
   const into = join(folder, "into");
   mkdirSync(into);
-  const disk = { remotePath: { host: "node1", path: dataDir }, walDir: "", reach: { ssh: [ssh], isSudo: false } };
+  const disk = { remotePath: { host: "node1", path: dataDir }, walDir: "", sshOptions: { ssh: [ssh], isSudo: false } };
   const copied = copyRemote(disk, { into, freeBytes: 20 << 20, onProgress: () => undefined });
   await expect(copied).rejects.toThrow(
     /^not enough disk space for a copy of node1:.* it needs \d+ MB, .* has 21 MB free/,
@@ -147,7 +147,13 @@ test("a remote directory with any name is fetched and sent back; a local path ma
 function sendTo(path: string, walDir = ""): Promise<void> {
   const member = join(folder, "recovered", "default", "member");
   const names = { previousMemberName: "member.before-1", previousWalName: "before-1" };
-  return sendRemote({ member, to: { host: "node1", path }, walDir, ...names, reach: { ssh: [ssh], isSudo: false } });
+  return sendRemote({
+    member,
+    to: { host: "node1", path },
+    walDir,
+    ...names,
+    sshOptions: { ssh: [ssh], isSudo: false },
+  });
 }
 
 test.runIf(process.platform === "linux")(

@@ -118,12 +118,16 @@ export async function startS3Server(name: keyof typeof launchers): Promise<S3Ser
   });
   try {
     await prepare?.();
-    const patience = { pauseMs: 200, limitMs: 100_000 };
-    await eventually("the bucket is created", () => client.send(new CreateBucketCommand({ Bucket: bucket })), patience);
+    const retryOptions = { pauseMs: 200, limitMs: 100_000 };
+    await eventually(
+      "the bucket is created",
+      () => client.send(new CreateBucketCommand({ Bucket: bucket })),
+      retryOptions,
+    );
     await eventually(
       "the bucket accepts writes",
       () => client.send(new PutObjectCommand({ Bucket: bucket, Key: "ready", Body: "yes" })),
-      patience,
+      retryOptions,
     );
     return { endpoint, port, process: server, stop };
   } catch (cause) {

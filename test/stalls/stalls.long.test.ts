@@ -56,7 +56,7 @@ const flags = [
   "--unsafe-no-fsync",
   "--election-timeout=5000",
   `--max-learners=${misbehaviours.length}`,
-  // So that a stalled peer soon needs a snapshot.
+  // Frequent snapshots make a stalled peer need a snapshot soon.
   "--snapshot-count=100",
   "--snapshot-catchup-entries=50",
 ];

@@ -139,7 +139,11 @@ function chains(root: GeneratedCertificate): CertificateCase[] {
     ...asClientAndServer("an intermediate is not presented", [own], [root]),
     ...asClientAndServer("an intermediate is the only trust anchor", [own], [middle]),
     ...asClientAndServer("an intermediate is the only trust anchor, and is presented", [own, middle], [middle]),
-    ...asClientAndServer("an intermediate is the only trust anchor, two levels above the leaf", [deep, lower], [middle]),
+    ...asClientAndServer(
+      "an intermediate is the only trust anchor, two levels above the leaf",
+      [deep, lower],
+      [middle],
+    ),
     ...asClientAndServer("an intermediate and its root are trusted", [own], [root, middle]),
     ...asClientAndServer("two intermediates in order", [deep, lower, middle], [root]),
     ...asClientAndServer("two intermediates in reverse order", [deep, middle, lower], [root]),
@@ -265,9 +269,7 @@ function hosts(root: GeneratedCertificate): CertificateCase[] {
   ];
   const crossed = Object.entries(certificates).flatMap(([what, list]) => {
     const chain = [leaf(root, { extensions: [alternativeNames(...list)] })];
-    return hostNames.map((hostName) =>
-      server(`certificate for ${what}, host ${hostName}`, hostName, chain, [root]),
-    );
+    return hostNames.map((hostName) => server(`certificate for ${what}, host ${hostName}`, hostName, chain, [root]));
   });
   const legacy = leaf(root, { name: "a.example.com", extensions: [] });
   const many = Array.from({ length: 150 }, (_, index) => `DNS:n${index}.example.com`);

@@ -30,7 +30,7 @@ export async function openSegment(
   let contents: SegmentContents;
   try {
     const plain = gunzip(segment.isEncrypted ? await decryptBytes(identities, stored) : stored, segmentBytesMax);
-    if ("fault" in plain) throw new Error(plain.reason || "it is too large");
+    if ("kind" in plain) throw new Error(plain.reason || "it is too large");
     contents = decodeSegment(Buffer.from(plain.buffer, plain.byteOffset, plain.length));
   } catch (cause) {
     throw new Error(`${url} cannot be read: ${messageOf(cause)}`, { cause });

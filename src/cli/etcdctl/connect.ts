@@ -111,8 +111,9 @@ async function discover(domain: string, serviceName: string): Promise<readonly s
 }
 
 /**
- * Connects to a mirror's destination with the `--dest-` flags; the client retries indefinitely. @throws
- * {CommandFailure} like {@link openContext}.
+ * Connects to a mirror's destination with the `--dest-` flags; the client retries indefinitely.
+ *
+ * @throws {CommandFailure} like {@link openContext}.
  */
 export async function connectDestination(invocation: Invocation, endpoint: string): Promise<Client> {
   const security = await securityOf(invocation, "dest-");

@@ -94,8 +94,9 @@ async function follow(options: MirrorOptions, from: bigint): Promise<never> {
 }
 
 /**
- * Yields a watch's responses in order, and ends after the queue has overflowed. @throws {ClientError} if the server
- * cancels the watch.
+ * Yields a watch's responses in order, and ends after the queue has overflowed.
+ *
+ * @throws {ClientError} if the server cancels the watch.
  */
 async function* responses(
   watches: Watches,

@@ -38,7 +38,8 @@ export interface OpenOptions {
 /**
  * Waits for the data directory lock.
  *
- * @throws {Error} if there is no database, or the lock is not released in time. @throws {CorruptionError}
+ * @throws {Error} if there is no database, or the lock is not released in time.
+ * @throws {CorruptionError}
  */
 export async function openStoppedMember(
   dataDir: string,

@@ -1,6 +1,6 @@
 import { type AddressInfo, createServer } from "node:net";
 import { expect, test } from "vitest";
-import { firstTaken, freeShift } from "./free-ports.ts";
+import { firstPortInUse, freePortOffset } from "./free-ports.ts";
 
 test("a port in use is reported, and the whole set of ports is shifted", async () => {
   const server = createServer();
@@ -8,12 +8,12 @@ test("a port in use is reported, and the whole set of ports is shifted", async (
     server.listen(0, "127.0.0.1", () => resolve((server.address() as AddressInfo).port));
   });
   try {
-    expect(await firstTaken([port])).toBe(port);
+    expect(await firstPortInUse([port])).toBe(port);
     // Above 55,535 a shifted port would exceed the port range.
-    if (port < 55_536) expect(await freeShift([port])).toBeGreaterThan(0);
+    if (port < 55_536) expect(await freePortOffset([port])).toBeGreaterThan(0);
   } finally {
     await new Promise((resolve) => server.close(resolve));
   }
-  expect(await firstTaken([port])).toBeUndefined();
-  expect(await freeShift([port])).toBe(0);
+  expect(await firstPortInUse([port])).toBeUndefined();
+  expect(await freePortOffset([port])).toBe(0);
 });

@@ -2,7 +2,7 @@
 import { createServer } from "node:net";
 
 /** etcd's default ports first, then offsets that keep them recognizable. */
-const shifts = [0, 10_000, 20_000, 30_000, 40_000, 50_000];
+const offsets = [0, 10_000, 20_000, 30_000, 40_000, 50_000];
 
 /** Whether a server can currently listen on the port. */
 export function isFree(port: number): Promise<boolean> {
@@ -14,7 +14,7 @@ export function isFree(port: number): Promise<boolean> {
 }
 
 /** The first port in the list that is in use. */
-export async function firstTaken(ports: readonly number[]): Promise<number | undefined> {
+export async function firstPortInUse(ports: readonly number[]): Promise<number | undefined> {
   for (const port of ports) if (!(await isFree(port))) return port;
   return undefined;
 }
@@ -23,9 +23,9 @@ export async function firstTaken(ports: readonly number[]): Promise<number | und
  * The smallest offset at which all `ports` are free.
  * @throws {Error} that names a port in use if there is no such offset.
  */
-export async function freeShift(ports: readonly number[]): Promise<number> {
-  for (const shift of shifts) {
-    if ((await firstTaken(ports.map((port) => port + shift))) === undefined) return shift;
+export async function freePortOffset(ports: readonly number[]): Promise<number> {
+  for (const offset of offsets) {
+    if ((await firstPortInUse(ports.map((port) => port + offset))) === undefined) return offset;
   }
-  throw new Error(`port ${await firstTaken(ports)} and the higher candidate ports are in use`);
+  throw new Error(`port ${await firstPortInUse(ports)} and the higher candidate ports are in use`);
 }

@@ -16,7 +16,7 @@ import { httpGet } from "../shared/http-get.ts";
 import { runCommandLine } from "../shared/run-program.ts";
 import { processTerminal } from "../shared/terminal.ts";
 import { plainFlags } from "../shared/usage.ts";
-import { firstTaken, freeShift } from "./free-ports.ts";
+import { firstPortInUse, freePortOffset } from "./free-ports.ts";
 import { program as quorateProgram } from "./program.ts";
 
 const portStep = 10;
@@ -126,8 +126,8 @@ async function findBasePort(count: number, requested: number | undefined): Promi
     port,
     port + 1,
   ]);
-  if (requested === undefined) return first + (await freeShift(ports));
-  const taken = await firstTaken(ports);
+  if (requested === undefined) return first + (await freePortOffset(ports));
+  const taken = await firstPortInUse(ports);
   if (taken === undefined) return first;
   throw new Error(`port ${taken} is in use; choose another with --base-port, or omit it to use free ports`);
 }

@@ -26,7 +26,7 @@ export interface StreamOwner<Response> {
 
 export interface ReopenedStreamOptions<Request, Response> {
   readonly clock: Clock;
-  /** Has no deadline. @throws {ClientError} by rejection. */
+  /** Has no deadline. @throws {ClientError} */
   readonly open: () => Promise<MessageStream<Request, Response>>;
   /** Delay before a lost stream is reopened. */
   readonly reopenMs: number;

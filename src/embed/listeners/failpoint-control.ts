@@ -9,7 +9,7 @@ import { Listeners } from "./listeners.ts";
 /** A test needs only one or two connections. */
 const connectionsMax = 64;
 
-/** Serves until the process ends. @throws {ListenError} by rejection. */
+/** Serves until the process ends. @throws {ListenError} */
 export async function serveFailpoints(failpoints: Failpoints, address: string, platform: Platform): Promise<void> {
   const limiter = new ConnectionLimiter(connectionsMax, platform.clock, () => undefined);
   const listeners = new Listeners(platform, limiter);

@@ -32,10 +32,10 @@ export class StreamOutput implements Output {
   }
 
   finish(): boolean {
-    const isOver = (): boolean => this.#drain() !== "full";
-    if (pollUntil(isOver, finishTimeoutMs)) return true;
+    const isDone = (): boolean => this.#drain() !== "full";
+    if (pollUntil(isDone, finishTimeoutMs)) return true;
     this.#queue.dropAllButFatal();
-    pollUntil(isOver, finishTimeoutMs);
+    pollUntil(isDone, finishTimeoutMs);
     return true;
   }
 

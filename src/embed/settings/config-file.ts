@@ -62,8 +62,8 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
 
   function readSection(node: YamlNode, prefix: string): void {
     if (node.kind === "scalar" && node.value === null) return;
-    const place = `${path}, line ${node.line}`;
-    if (node.kind !== "section") throw new Error(`${place}: ${notASection(node, prefix)}`);
+    const position = `${path}, line ${node.line}`;
+    if (node.kind !== "section") throw new Error(`${position}: ${notASection(node, prefix)}`);
     // Upstream etcd processes the keys in byte order, so if two differ only in case, the lowercase key wins.
     const keys = [...node.entries.keys()].sort();
     for (const key of keys) {
@@ -73,9 +73,10 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
   }
 
   function readEntry(key: string, value: YamlNode, prefix: string): void {
-    const place = `${path}, line ${value.line}`;
+    const position = `${path}, line ${value.line}`;
     const problem = oddCharacterProblem(key);
-    if (problem !== undefined) throw new Error(`${place}: the key ${JSON.stringify(key)} cannot be read: ${problem}`);
+    if (problem !== undefined)
+      throw new Error(`${position}: the key ${JSON.stringify(key)} cannot be read: ${problem}`);
     const dotted = prefix + key.toLowerCase();
     if (sections.has(dotted)) {
       readSection(value, `${dotted}.`);
@@ -85,12 +86,12 @@ export function parseConfigFile(text: string, path: string): ConfigFile {
     if (name === undefined) {
       // An unknown key that defines an anchor is intentional.
       if (!anchorLines.has(value.line))
-        warnings.push(`${place}: ${prefix}${key} has no effect${adviceFor(key.toLowerCase(), prefix)}`);
+        warnings.push(`${position}: ${prefix}${key} has no effect${adviceFor(key.toLowerCase(), prefix)}`);
       return;
     }
-    const { setting, warning } = decodeSetting(name, value, { place, key: dotted });
+    const { setting, warning } = decodeSetting(name, value, { position, key: dotted });
     if (setting !== undefined) given.set(name, setting);
-    if (warning !== undefined) warnings.push(`${place}: ${dotted}: ${warning}`);
+    if (warning !== undefined) warnings.push(`${position}: ${dotted}: ${warning}`);
   }
 }
 

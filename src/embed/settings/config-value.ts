@@ -25,7 +25,7 @@ export interface Decoded {
 
 export interface ValueLocation {
   /** File and line. */
-  readonly place: string;
+  readonly position: string;
   readonly key: string;
 }
 
@@ -65,12 +65,12 @@ const verbatimSettings = new Set<FlagName>(["initial-cluster-token", "data-dir",
  * @throws {FileUrlError} for a URL list.
  * @throws {Error} with the location, the key and the problem.
  */
-export function decodeSetting(name: FlagName, node: YamlNode, { place, key }: ValueLocation): Decoded {
+export function decodeSetting(name: FlagName, node: YamlNode, { position, key }: ValueLocation): Decoded {
   if (node.kind === "scalar" && node.value === null) return { setting: undefined };
   const { fileType } = flags[name].kind;
   try {
     if (fileType === "string" || commaSeparated.has(name))
-      return { setting: decodeText(name, textOf(name, node), place) };
+      return { setting: decodeText(name, textOf(name, node), position) };
     if (fileType === "[]string") return { setting: listOf(name, node) };
     if (node.kind !== "scalar") throw new Error(`expected a single value, not ${describe(node)}`);
     if (fileType === "bool") return { setting: booleanOf(node) };
@@ -79,7 +79,7 @@ export function decodeSetting(name: FlagName, node: YamlNode, { place, key }: Va
   } catch (cause) {
     if (cause instanceof FileUrlError) throw cause;
     const reason = messageOf(cause);
-    throw new Error(`${place}: ${key}: ${reason}`, { cause });
+    throw new Error(`${position}: ${key}: ${reason}`, { cause });
   }
 }
 
@@ -136,7 +136,7 @@ function plainEntries({ entries }: YamlSection): [string, string | number | bool
   });
 }
 
-function decodeText(name: FlagName, text: string, place: string): unknown {
+function decodeText(name: FlagName, text: string, position: string): unknown {
   if (text === "" && (name in urlLists || name === "initial-cluster-state")) return undefined;
   const listName = urlLists[name];
   if (listName !== undefined) {
@@ -144,7 +144,7 @@ function decodeText(name: FlagName, text: string, place: string): unknown {
       return parseUrls(text.split(","));
     } catch (cause) {
       const reason = messageOf(cause);
-      const message = `unexpected error setting up ${listName}: ${reason}${oddCharacterHint(text)} (${place})`;
+      const message = `unexpected error setting up ${listName}: ${reason}${oddCharacterHint(text)} (${position})`;
       throw new FileUrlError(message, { cause });
     }
   }

@@ -73,8 +73,9 @@ function namedValues(text: string): [string, boolean][] {
 }
 
 /**
- * All gates for the metrics, including `AllAlpha` and `AllBeta`, sorted by name. @param featureGates - already
- * validated.
+ * All gates for the metrics, including `AllAlpha` and `AllBeta`, sorted by name.
+ *
+ * @param featureGates - already validated.
  */
 export function gatesForMetrics(
   values: GateValues,

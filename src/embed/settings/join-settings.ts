@@ -38,7 +38,7 @@ type DerivedFlags = Pick<
 /**
  * Completes the settings from the cluster's member list. Without `--join`, returns them unchanged.
  *
- * @throws {StartError} by rejection.
+ * @throws {StartError}
  */
 export async function joinSettings(settings: Settings, platform: Platform, log: Logger): Promise<Settings> {
   const { values } = settings;

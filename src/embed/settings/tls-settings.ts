@@ -58,7 +58,7 @@ export interface MemberTls {
 /**
  * Generates certificates for `--auto-tls` and `--peer-auto-tls`, and validates the files that listeners do not use.
  *
- * @throws {Error} with etcd's text, by rejection.
+ * @throws {Error} with etcd's text.
  */
 export async function memberTls(values: FlagValues, platform: Platform, log: Logger): Promise<MemberTls> {
   const peerValues = await withPeerPair(values, platform, log);

@@ -170,7 +170,7 @@ export function openDescriptors(disk: Disk): number {
   try {
     return disk.list("/proc/self/fd").length;
   } catch {
-    return 0; // Not Linux.
+    return 0; // Only Linux has /proc.
   }
 }
 
@@ -213,6 +213,6 @@ function readProc(disk: Disk, path: string): string {
       file.close();
     }
   } catch {
-    return ""; // Not Linux.
+    return ""; // Only Linux has /proc.
   }
 }

@@ -9,7 +9,7 @@ export function registerSpaceMetrics(registry: MetricsRegistry, member: Pick<Mem
   counter(
     "refused_requests_total",
     "Total number of requests rejected because the database or its volume is full.",
-    ({ refused }) => refused,
+    ({ rejected }) => rejected,
   );
   counter(
     "compactions_total",

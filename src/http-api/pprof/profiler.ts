@@ -58,7 +58,7 @@ export class Profiler {
    * Samples all allocations for the given time or until `signal`, including collected ones. V8 has one sampler, so the
    * heap profile restarts afterward.
    *
-   * @throws {ProfilerBusyError} by rejection, while another one is in progress.
+   * @throws {ProfilerBusyError} while another one is in progress.
    */
   async allocations(durationMs: number, signal: AbortSignal): Promise<Uint8Array> {
     if (this.#isSamplingAllocations) throw new ProfilerBusyError("allocations are being sampled");
@@ -77,7 +77,7 @@ export class Profiler {
   /**
    * Samples the CPU for the given time or until `signal` aborts.
    *
-   * @throws {ProfilerBusyError} by rejection, while another one is in progress.
+   * @throws {ProfilerBusyError} while another one is in progress.
    */
   async cpu(durationMs: number, signal: AbortSignal): Promise<Uint8Array> {
     if (this.#isSamplingCpu) throw new ProfilerBusyError("cpu profiling already in use");

@@ -27,7 +27,7 @@ export interface UsageFigures {
   readonly bytes: number;
   readonly bytesPerMinute: number | undefined;
   /** Bytes that may still be written. */
-  readonly leftBytes: number;
+  readonly remainingBytes: number;
   readonly largest: LargestPrefix | undefined;
 }
 
@@ -37,12 +37,12 @@ export interface LargestPrefix {
   readonly bytesPerMinute: number | undefined;
 }
 
-export function summarizeUsage({ bytes, bytesPerMinute, leftBytes, largest }: UsageFigures): UsageSummary {
+export function summarizeUsage({ bytes, bytesPerMinute, remainingBytes, largest }: UsageFigures): UsageSummary {
   return {
     prefix: largest === undefined ? undefined : printableKey(largest.prefix),
     share: largest === undefined ? 0 : largest.bytes / bytes,
     bytesPerMinute: largest === undefined ? bytesPerMinute : largest.bytesPerMinute,
-    minutesLeft: minutesUntilFull(leftBytes, bytesPerMinute),
+    minutesLeft: minutesUntilFull(remainingBytes, bytesPerMinute),
   };
 }
 
@@ -55,14 +55,14 @@ export function summarizeReport(
   return summarizeUsage({
     bytes: bytesOf(total),
     bytesPerMinute: growth.totalRate(),
-    leftBytes: size.limitBytes - size.usedBytes,
+    remainingBytes: size.limitBytes - size.usedBytes,
     largest: largest && { prefix: largest.prefix, bytes: bytesOf(largest), bytesPerMinute: growth.prefixRate(largest) },
   });
 }
 
-function minutesUntilFull(leftBytes: number, bytesPerMinute: number | undefined): number | undefined {
-  if (bytesPerMinute === undefined || bytesPerMinute <= 0 || leftBytes === Infinity) return undefined;
-  return Math.max(0, leftBytes) / bytesPerMinute;
+function minutesUntilFull(remainingBytes: number, bytesPerMinute: number | undefined): number | undefined {
+  if (bytesPerMinute === undefined || bytesPerMinute <= 0 || remainingBytes === Infinity) return undefined;
+  return Math.max(0, remainingBytes) / bytesPerMinute;
 }
 
 /** Formats the known parts of a summary; empty if there are none. */

@@ -54,8 +54,9 @@ export class FanOut {
   }
 
   /**
-   * Delivers the current revision synchronously. @returns false, having delivered nothing, if that is too much work or
-   * needs the disk.
+   * Delivers the current revision synchronously.
+   *
+   * @returns false, having delivered nothing, if that is too much work or needs the disk.
    */
   deliverImmediately(main: number, changes: readonly Change[]): boolean {
     const { store, meter } = this.#context;
@@ -145,8 +146,8 @@ export class FanOut {
   }
 
   /**
-   * @param main - the revision at which the read begins. @returns no changes if the read is slow; all watchers are
-   * evicted then.
+   * @param main - the revision at which the read begins.
+   * @returns no changes if the read is slow; all watchers are evicted then.
    */
   *#readHistory(read: Waits<ChangeChunk>, main: number): Steps<ChangeChunk> {
     const chunk = yield* this.#options.isInLockstep === true ? read : this.#unlessSlow(read);

@@ -42,7 +42,7 @@ export function checkRevoked(certificates: readonly Certificate[], list: Revocat
  * Checks that a peer's certificate matches its source address: an IP SAN must equal the address, or a DNS SAN must
  * match it by forward or reverse lookup. A certificate without SANs matches any address.
  *
- * @throws {RejectedCertificateError} with etcd's message, by rejection.
+ * @throws {RejectedCertificateError} with etcd's message.
  */
 export async function checkClientAddress(
   certificate: Certificate,

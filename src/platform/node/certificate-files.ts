@@ -136,7 +136,7 @@ function rootsIn(files: readonly Buffer[]): Certificate[] {
   });
 }
 
-/** @throws {NetworkError} `ETLS`, by rejection. */
+/** @throws {NetworkError} `ETLS`. */
 export async function loadFile(path: string, bytesMax: number = fileBytesMax.pem): Promise<Buffer> {
   try {
     return await certificateLane.run(() => loadUserBytes(path, bytesMax));

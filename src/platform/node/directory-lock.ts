@@ -23,7 +23,8 @@ const RESPONSE_MS = 1_000;
 
 /**
  * @param system - as `os.type()`.
- * @returns undefined when the directory is locked. @throws {DiskError}
+ * @returns undefined when the directory is locked.
+ * @throws {DiskError}
  */
 export async function tryLockDirectory(
   path: string,
@@ -67,7 +68,7 @@ class NodeDirectoryLock implements DirectoryLock {
 
   /** False when the directory was replaced while it was being locked. */
   isCurrent(): boolean {
-    // Not the device: stat and fstat can report different ones on Windows.
+    // The device numbers are not compared, because stat and fstat can report different ones on Windows.
     return fs.statSync(this.#path, { bigint: true }).ino === fs.fstatSync(this.#descriptor, { bigint: true }).ino;
   }
 

@@ -147,7 +147,7 @@ export class NodeFile implements DiskFile {
     return inPool(path, async () => {
       const own = await fstat(this.#descriptor, { bigint: true });
       const named = await fs.promises.stat(path, { bigint: true }).catch(ignoring("ENOENT"));
-      // Not the device: stat and fstat can report different ones on Windows.
+      // The device numbers are not compared, because stat and fstat can report different ones on Windows.
       if (named?.ino !== own.ino) return own.nlink === 0n ? "deleted" : "none";
       return named.nlink === 1n && !(await fs.promises.lstat(path)).isSymbolicLink() ? "only" : "shared";
     });

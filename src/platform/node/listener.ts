@@ -10,7 +10,7 @@ const BACKLOG = 4096;
 /** The error codes of a system without IPv6 or without IPv4. */
 const missingAddressCodes = new Set(["EADDRNOTAVAIL", "EAFNOSUPPORT", "EINVAL"]);
 
-/** Listens on the first target whose address this machine has. @throws {NetworkError} by rejection. */
+/** Listens on the first target whose address this machine has. @throws {NetworkError} */
 export async function startListening(
   server: Server,
   targets: readonly ListenOptions[],
@@ -26,7 +26,7 @@ export async function startListening(
   }
 }
 
-/** @throws {NetworkError} by rejection; the server can then try another target. */
+/** @throws {NetworkError} The server can then try another target. */
 function listenAt(server: Server, target: ListenOptions, reusesPort: boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => reject(networkError(error));

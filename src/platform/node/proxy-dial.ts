@@ -24,7 +24,7 @@ export interface ProxiedSocket {
   readonly proxyFields?: Connection["proxyFields"];
 }
 
-/** @throws {NetworkError} `EPROXY`, by rejection. The message contains no credentials. */
+/** @throws {NetworkError} `EPROXY`. The message contains no credentials. */
 export async function dialThroughProxy(dial: ProxyDial): Promise<ProxiedSocket> {
   const { proxy, options } = dial;
   try {

@@ -158,7 +158,7 @@ export class NodeResolver implements Resolver {
     return found;
   }
 
-  /** Queries each candidate for `name` until one resolves. @throws {NetworkError} by rejection. */
+  /** Queries each candidate for `name` until one resolves. @throws {NetworkError} */
   async #queryCandidates<T>(name: string, query: (resolver: dns.Resolver, name: string) => Promise<T>): Promise<T> {
     const conf = await this.#conf.current();
     const servers = this.#rotatedServers(conf);

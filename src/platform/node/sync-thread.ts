@@ -95,8 +95,9 @@ class SyncThread {
   #bytes = new Uint8Array(this.#memory);
 
   /**
-   * Copies the bytes before returning. @returns undefined, having written nothing, if the thread cannot accept the
-   * write.
+   * Copies the bytes before returning.
+   *
+   * @returns undefined, having written nothing, if the thread cannot accept the write.
    */
   write(
     { descriptor, toError, log }: WriteTarget,

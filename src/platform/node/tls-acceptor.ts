@@ -62,7 +62,7 @@ export class TlsAcceptor {
     this.#revoked = revoked;
   }
 
-  /** @throws {NetworkError} `ETLS` for files that cannot be used, by rejection. */
+  /** @throws {NetworkError} `ETLS` for files that cannot be used. */
   static async open(tls: ServerTls, resolver: NodeResolver): Promise<TlsAcceptor> {
     const files = await TlsContextSource.open(tls);
     if (tls.requiresClientCertificate) await files.loadRoots();
@@ -141,8 +141,9 @@ export class TlsAcceptor {
   }
 
   /**
-   * Returns the client's verified certificates; empty if none was requested. @throws {Error} if they are untrusted, by
-   * rejection.
+   * Returns the client's verified certificates; empty if none was requested.
+   *
+   * @throws {Error} if they are untrusted.
    */
   async #verifyClient({ socket, trust }: Handshake): Promise<readonly Certificate[]> {
     if (!this.#tls.requiresClientCertificate) return [];

@@ -29,7 +29,7 @@ interface Target {
   readonly socket: Socket;
 }
 
-/** @throws {NetworkError} by rejection. */
+/** @throws {NetworkError} */
 export async function dialTls(target: Target, tls: ClientTls, timeoutMs: number): Promise<SecureSocket> {
   const startMs = performance.now();
   const prepared = await filesFor(target.socket, tls, timeoutMs);
@@ -109,7 +109,7 @@ function handshake(
   });
 }
 
-/** Verifies and returns the server's certificate. @throws {Error} if it is rejected, by rejection. */
+/** Verifies and returns the server's certificate. @throws {Error} if it is rejected. */
 async function verifyServer(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<Certificate> {
   const presented = presentedCertificates(socket);
   if (presented.length === 0) throw new Error("tls: server presented no certificate");

@@ -70,7 +70,7 @@ export class TlsContextSource {
     });
   }
 
-  /** Reads the files now. Later dials with the same settings start from them. @throws {NetworkError} `ETLS`, by rejection. */
+  /** Reads the files now. Later dials with the same settings start from them. @throws {NetworkError} `ETLS`. */
   static async open(material: TlsMaterial): Promise<TlsContextSource> {
     const source = new TlsContextSource(material);
     await source.current();
@@ -78,7 +78,7 @@ export class TlsContextSource {
     return source;
   }
 
-  /** @throws {NetworkError} `ETLS` if the files have never been usable, by rejection. */
+  /** @throws {NetworkError} `ETLS` if the files have never been usable. */
   static async forDial(tls: ClientTls): Promise<LoadedTls> {
     const [sources, key] = [sourcesOf(tls.log), settingsKey(tls)];
     const source = sources.get(key) ?? new TlsContextSource(tls);
@@ -136,7 +136,7 @@ export class RevocationList {
     this.#files = new ReloadedFiles(certificateLane, [path], () => readRevoked(path));
   }
 
-  /** @throws {NetworkError} `ETLS`, by rejection. */
+  /** @throws {NetworkError} `ETLS`. */
   static async open(path: string): Promise<RevocationList> {
     const list = new RevocationList(path);
     await list.refresh();

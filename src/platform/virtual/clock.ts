@@ -32,8 +32,8 @@ export class VirtualClock implements ProcessClock {
   #lastReadMs = 0;
   #isDraining = false;
   /**
-   * Local milliseconds per scheduler millisecond since {@link #rateSinceMs}, when the monotonic clock read {@link
-   * #monotonicMs}.
+   * Local milliseconds per scheduler millisecond since {@link #rateSinceMs}, when the monotonic clock read
+   * {@link #monotonicMs}.
    */
   #rate = 1;
   #rateSinceMs = 0;

@@ -32,7 +32,7 @@ export interface TcpGatewayOptions {
    */
   readonly check?: EndpointCheck | undefined;
   /** Limits the client connections. */
-  readonly places: ConnectionLimiter;
+  readonly limiter: ConnectionLimiter;
 }
 
 export class TcpGateway {
@@ -55,9 +55,9 @@ export class TcpGateway {
     return this.#listener?.address;
   }
 
-  /** Resolves when the gateway is listening. @throws {NetworkError} by rejection, if the port cannot be bound. */
+  /** Resolves when the gateway is listening. @throws {NetworkError} if the port cannot be bound. */
   async start(): Promise<void> {
-    const { platform, listen, places: limiter } = this.#options;
+    const { platform, listen, limiter } = this.#options;
     this.#listener = await platform.network.listen(listen, (connection) => void this.#serve(connection), { limiter });
     const endpoints = this.#remotes.all.map(({ text }) => text);
     platform.log.info("ready to proxy client requests", { endpoints });

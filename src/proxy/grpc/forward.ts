@@ -79,8 +79,9 @@ export function failCall(call: Pick<UnaryCall | StreamCall, "fail">, error: unkn
 }
 
 /**
- * Converts an error to a gRPC status. Unknown errors come from malformed member responses. @throws {InvariantError}
- * unchanged, because it is a bug.
+ * Converts an error to a gRPC status. Unknown errors come from malformed member responses.
+ *
+ * @throws {InvariantError} unchanged, because it is a bug.
  */
 export function grpcErrorOf(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;

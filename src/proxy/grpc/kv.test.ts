@@ -12,7 +12,7 @@ import { RangeCache } from "./range-cache.ts";
 import type { Upstream } from "./upstream.ts";
 
 /** @param revisions - the header revisions of the successive responses. */
-function proxyOver(revisions: bigint[], { namespace = "", keepsOrder = false } = {}) {
+function createProxy(revisions: bigint[], { namespace = "", keepsOrder = false } = {}) {
   const handlers = new Map<string, UnaryHandler>();
   const sent: rpc.RangeRequest[] = [];
   const upstream: Pick<Upstream, "unary" | "endpoints"> = {
@@ -48,7 +48,7 @@ function proxyOver(revisions: bigint[], { namespace = "", keepsOrder = false } =
 const key = Buffer.from("k");
 
 test("with ordering, a stale response is retried, and the read fails if all members are stale", async () => {
-  const { range, sent } = proxyOver([5n, 3n, 4n, 6n], { keepsOrder: true });
+  const { range, sent } = createProxy([5n, 3n, 4n, 6n], { keepsOrder: true });
   expect(await range({ key })).toBe(5n);
   expect(await range({ key, limit: 1n })).toBe(6n);
   expect(sent).toHaveLength(4);
@@ -56,13 +56,13 @@ test("with ordering, a stale response is retried, and the read fails if all memb
 });
 
 test("without ordering, a stale response is returned", async () => {
-  const { range } = proxyOver([5n, 3n]);
+  const { range } = createProxy([5n, 3n]);
   expect(await range({ key })).toBe(5n);
   expect(await range({ key, limit: 1n })).toBe(3n);
 });
 
 test("only a serializable read is served from the cache", async () => {
-  const { range, sent } = proxyOver([5n, 6n, 7n]);
+  const { range, sent } = createProxy([5n, 6n, 7n]);
   expect(await range({ key })).toBe(5n);
   expect(await range({ key, serializable: true })).toBe(5n);
   expect(await range({ key })).toBe(6n);
@@ -71,7 +71,7 @@ test("only a serializable read is served from the cache", async () => {
 });
 
 test("an open range end becomes the end of the namespace", async () => {
-  const { range, sent } = proxyOver([1n], { namespace: "p/" });
+  const { range, sent } = createProxy([1n], { namespace: "p/" });
   await range({ key, rangeEnd: Uint8Array.of(0) });
   expect(sent).toEqual([
     expect.objectContaining({ key: new Uint8Array(Buffer.from("p/k")), rangeEnd: new Uint8Array(Buffer.from("p0")) }),

@@ -77,7 +77,7 @@ export class Upstream {
     this.#options.clock.setTimer(() => previous.close(), closeGraceMs);
   }
 
-  /** @param request - owned. @throws {GrpcError} by rejection; Unavailable when no member can be reached. */
+  /** @param request - owned. @throws {GrpcError} Unavailable when no member can be reached. */
   async unary(path: string, request: Uint8Array, caller: Caller): Promise<Uint8Array> {
     const { length } = this.endpoints;
     for (let attempt = 1; ; attempt++) {
@@ -91,7 +91,7 @@ export class Upstream {
     }
   }
 
-  /** @throws {GrpcError} by rejection, if no member is reachable. */
+  /** @throws {GrpcError} if no member is reachable. */
   async stream(path: string, caller: Caller): Promise<ClientStream> {
     const connection = await this.#connection(caller);
     return connection.stream(path, this.#callOptions(caller));

@@ -21,8 +21,8 @@ export class AuthApplier {
 
   /**
    * @param tokenIndex - the log index in a simple token assigned by this entry.
-   * @returns undefined for a read-only request without a local client. @throws {EtcdError} the outcome for the
-   *   proposer.
+   * @returns undefined for a read-only request without a local client.
+   * @throws {EtcdError} the outcome for the proposer.
    */
   *apply(request: AuthRequest, tokenIndex: number, isProposer: boolean): Steps<AuthOutcome | undefined> {
     const auth = this.#auth;

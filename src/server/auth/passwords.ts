@@ -75,7 +75,7 @@ export class Passwords {
     });
   }
 
-  /** @throws {EtcdError} by rejection: `passwordTooLong`, `tooManyRequests`, `stopped`. */
+  /** @throws {EtcdError} `passwordTooLong`, `tooManyRequests`, `stopped`. */
   async hash(password: string): Promise<string> {
     if (Buffer.byteLength(password) > passwordBytesMax) throw new EtcdError("passwordTooLong");
     return this.#run(password, this.#salt());

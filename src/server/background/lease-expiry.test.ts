@@ -30,7 +30,7 @@ let confirmations: number;
 let regranted: Set<bigint>;
 let whileConfirming: () => void;
 let forwarded: bigint[];
-let handleForwarded: (renewHere: () => Promise<number>) => Promise<number>;
+let handleForwarded: (renewLocally: () => Promise<number>) => Promise<number>;
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -64,9 +64,9 @@ beforeEach(() => {
     log: createStderrLogger("fatal"),
     checkpoints: true,
     failpoints: failpointsOff,
-    forward: (id, renewHere) => {
+    forward: (id, renewLocally) => {
       forwarded.push(id);
-      return handleForwarded(renewHere);
+      return handleForwarded(renewLocally);
     },
     propose: (kind, request, callback) => void proposed.push({ kind, request, callback }),
     unappliedGrants: { has: (id) => regranted.has(id) },
@@ -190,9 +190,9 @@ test("a non-primary forwards a renewal, and renews locally if it becomes the pri
   const remote = renew(1n);
   await Promise.resolve();
   expect([remote.outcome, forwarded]).toEqual([77, [1n]]);
-  handleForwarded = (renewHere) => {
+  handleForwarded = (renewLocally) => {
     lessor.promote(1_000, clock.monotonic());
-    return renewHere();
+    return renewLocally();
   };
   const local = renew(1n);
   await new Promise(setImmediate);

@@ -30,8 +30,8 @@ interface Renewal {
 export interface LeaseExpiryParts extends LeaseRevokerParts {
   readonly checkpoints: boolean;
   readonly failpoints: FailpointSlots;
-  /** Renews on the primary. @param renewHere - called if this member becomes the primary. */
-  readonly forward: (id: bigint, renewHere: () => Promise<number>) => Promise<number>;
+  /** Renews on the primary. @param renewLocally - called if this member becomes the primary. */
+  readonly forward: (id: bigint, renewLocally: () => Promise<number>) => Promise<number>;
   /** Confirms leadership with a quorum, regardless of the applied index. */
   readonly confirmLeader: (callback: ReadCallback) => void;
   /** Whether the leader lease is valid; if false, a quorum must confirm leadership. */
@@ -185,11 +185,11 @@ export class LeaseExpiry {
   }
 
   async #forward(id: bigint, callback: RenewCallback): Promise<void> {
-    const renewHere = (): Promise<number> => promised<number>((done) => this.renew(id, done));
+    const renewLocally = (): Promise<number> => promised<number>((done) => this.renew(id, done));
     let ttlSeconds = 0;
     let failure: EtcdError | undefined;
     try {
-      ttlSeconds = await this.#parts.forward(id, renewHere);
+      ttlSeconds = await this.#parts.forward(id, renewLocally);
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
       failure = error;

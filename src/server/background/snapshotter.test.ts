@@ -19,7 +19,7 @@ afterEach(() => {
 });
 
 /** Creates a snapshotter whose log entries share one buffer, so that a log of gigabytes takes no memory. */
-function snapshotterOver(dataBytes: number, { holdsLog = false, memory = memoryBudget(undefined) } = {}) {
+function createSnapshotter(dataBytes: number, { holdsLog = false, memory = memoryBudget(undefined) } = {}) {
   const directory = temporaryDirectory();
   directories.push(directory);
   const config = memberConfig({ dataDir: directory, memory });
@@ -70,7 +70,7 @@ function snapshotterOver(dataBytes: number, { holdsLog = false, memory = memoryB
 }
 
 test("large entries trigger log compaction and a disk snapshot by size, long before the entry count does", async () => {
-  const { snapshotter, storage, apply, snapshots } = snapshotterOver(1 << 20);
+  const { snapshotter, storage, apply, snapshots } = createSnapshotter(1 << 20);
   apply(200);
   const held = storage.lastIndex() - storage.firstIndex() + 1;
   const budget = memoryBudget(undefined).raftLogBytes >> 20;
@@ -84,7 +84,7 @@ test("large entries trigger log compaction and a disk snapshot by size, long bef
 });
 
 test("a snapshot forced during another save is saved afterwards, even without a further entry", async () => {
-  const { snapshotter, apply, snapshots } = snapshotterOver(1);
+  const { snapshotter, apply, snapshots } = createSnapshotter(1);
   for (let round = 0; round < 2; round++) {
     snapshotter.force();
     apply(1);
@@ -96,7 +96,7 @@ test("a snapshot forced during another save is saved afterwards, even without a 
 });
 
 test("a forced snapshot is saved at an index at which the log was already compacted", async () => {
-  const { snapshotter, storage, apply, snapshots } = snapshotterOver(1);
+  const { snapshotter, storage, apply, snapshots } = createSnapshotter(1);
   snapshotter.force();
   apply(1);
   snapshotter.force();
@@ -110,7 +110,7 @@ test("a forced snapshot is saved at an index at which the log was already compac
 
 test("a log that is held for a follower's snapshot is bounded only under a memory limit", async () => {
   const retainedMiB = async (limitBytes: number | undefined): Promise<number> => {
-    const { snapshotter, storage, apply } = snapshotterOver(1 << 20, {
+    const { snapshotter, storage, apply } = createSnapshotter(1 << 20, {
       holdsLog: true,
       memory: memoryBudget(limitBytes),
     });
@@ -126,7 +126,7 @@ test("a log that is held for a follower's snapshot is bounded only under a memor
 });
 
 test("the databases of snapshots that are not yet installed are not purged", async () => {
-  const { snapshotter, apply, snapDir, purge } = snapshotterOver(1);
+  const { snapshotter, apply, snapDir, purge } = createSnapshotter(1);
   const names = [1, 2, 3, 4, 5, 6, 7, 8].map((index) => `${index.toString(16).padStart(16, "0")}.snap.db`);
   for (const name of names) writeFileSync(join(snapDir, name), "");
   apply(1);
@@ -139,7 +139,7 @@ test("the databases of snapshots that are not yet installed are not purged", asy
 });
 
 test("small entries are retained by count", async () => {
-  const { snapshotter, storage, apply, snapshots } = snapshotterOver(100);
+  const { snapshotter, storage, apply, snapshots } = createSnapshotter(100);
   apply(9_999);
   expect(storage.firstIndex()).toBe(9_000 - 5_000 + 1);
   expect(snapshots()).toBe(0);
@@ -147,7 +147,7 @@ test("small entries are retained by count", async () => {
 });
 
 test("the last applied entry is retained even if it exceeds the byte limit", async () => {
-  const { snapshotter, storage, apply } = snapshotterOver(200 << 20);
+  const { snapshotter, storage, apply } = createSnapshotter(200 << 20);
   apply(3);
   expect(storage.firstIndex()).toBe(storage.lastIndex());
   await snapshotter.settled();
@@ -155,7 +155,7 @@ test("the last applied entry is retained even if it exceeds the byte limit", asy
 });
 
 test("a file that cannot be removed is logged and is not fatal", async () => {
-  const { snapshotter, apply, snapshots, snapDir, purge, lines } = snapshotterOver(1);
+  const { snapshotter, apply, snapshots, snapDir, purge, lines } = createSnapshotter(1);
   // unlink fails on a directory, even for root.
   const names = [1, 2, 3, 4, 5, 6].map((index) => `${index.toString(16).padStart(16, "0")}.snap.db`);
   for (const name of names) mkdirSync(join(snapDir, name));

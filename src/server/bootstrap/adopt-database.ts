@@ -40,8 +40,8 @@ export interface Adoption {
 }
 
 /**
- * @throws {CorruptionError} by rejection: the WAL or the received database is corrupt.
- * @throws {MismatchedDataError} by rejection: the database cannot be used for this member. Nothing is changed then.
+ * @throws {CorruptionError} the WAL or the received database is corrupt.
+ * @throws {MismatchedDataError} the database cannot be used for this member. Nothing is changed then.
  */
 export async function adoptDatabase(adoption: Adoption): Promise<{ index: number }> {
   const { config, platform, log, received, quarantinePath, checkLog } = adoption;

@@ -135,7 +135,7 @@ async function resolveCluster({ config, platform, log }: Context): Promise<Resol
   return { ...initialCluster(await register(found, log)), remotes: [] };
 }
 
-/** @throws {StartError} by rejection, when the other members cannot be found. */
+/** @throws {StartError} when the other members cannot be found. */
 async function lookUpMembers(config: MemberConfig): Promise<MemberConfig> {
   const { discovery } = config;
   if (discovery?.kind !== "lookup") return config;

@@ -62,7 +62,8 @@ export class DataDirLock implements DatabaseLock {
   /**
    * Until {@link release}, files that root creates in the data and WAL directories get the owner of the member's files.
    *
-   * @returns undefined while another process uses the directory. @throws {DiskError}
+   * @returns undefined while another process uses the directory.
+   * @throws {DiskError}
    */
   static async tryAcquire(disk: Disk, target: LockTarget): Promise<DataDirLock | undefined> {
     const { dataDir, isReadOnly = false } = target;
@@ -89,7 +90,8 @@ export class DataDirLock implements DatabaseLock {
    * Waits for the other process to exit.
    *
    * @param timeoutMs - 0 waits indefinitely, as upstream does.
-   * @throws {DataDirLockedError} after the timeout. @throws {DiskError}
+   * @throws {DataDirLockedError} after the timeout.
+   * @throws {DiskError}
    */
   static async acquire(
     { disk, clock, log }: { readonly disk: Disk; readonly clock: Clock; readonly log: Logger },

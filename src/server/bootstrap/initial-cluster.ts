@@ -70,8 +70,9 @@ export function rejectDuplicateUrls(cluster: readonly NamedUrls[], kind: "initia
 }
 
 /**
- * Checks that the advertised peer URLs match this member's entry in `--initial-cluster`. @throws {StartError} by
- * rejection.
+ * Checks that the advertised peer URLs match this member's entry in `--initial-cluster`.
+ *
+ * @throws {StartError}
  */
 export async function checkAdvertised(
   config: Pick<MemberConfig, "name" | "initialAdvertisePeerUrls" | "initialCluster">,

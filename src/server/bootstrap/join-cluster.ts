@@ -118,7 +118,8 @@ async function fetchCluster({ config, client, log }: JoinContext): Promise<Clust
  * Matches each member of the running cluster to the `--initial-cluster` entry with the same URLs. It compares the URL
  * strings first, because resolving an irrelevant host name may be slow.
  *
- * @returns this member. @throws {StartError} by rejection.
+ * @returns this member.
+ * @throws {StartError}
  */
 async function matchMembers({ config, platform, log }: JoinContext, cluster: ClusterMembers): Promise<ClusterMember> {
   const { members } = cluster;

@@ -20,7 +20,7 @@ export interface Identity {
   readonly clusterId: bigint;
 }
 
-/** @throws {Error} by rejection, with advice, if the identity cannot be determined. */
+/** @throws {Error} with advice, if the identity cannot be determined. */
 export async function recoverIdentity(config: MemberConfig, platform: Platform, table: MemberTable): Promise<Identity> {
   const members = table.list();
   const own = findLocalMember(members, config);

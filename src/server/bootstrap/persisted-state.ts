@@ -24,7 +24,9 @@ export interface PersistedState {
 }
 
 /**
- * Runs only if `ETCD_VERIFY` enables it. @throws {InvariantError} describing the inconsistency, which is also logged.
+ * Runs only if `ETCD_VERIFY` enables it.
+ *
+ * @throws {InvariantError} describing the inconsistency, which is also logged.
  */
 export function verifyPersistedState(state: PersistedState): void {
   if (!isVerified("storage_wal")) return;

@@ -114,8 +114,9 @@ class TestCluster {
   }
 
   /**
-   * Runs one round of the periodic check or the compaction hash check. @returns the member IDs for which the alarm was
-   * raised.
+   * Runs one round of the periodic check or the compaction hash check.
+   *
+   * @returns the member IDs for which the alarm was raised.
    */
   async runCheck(kind: "all" | "compactions"): Promise<bigint[]> {
     const check = this.check();

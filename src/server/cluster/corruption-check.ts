@@ -76,7 +76,7 @@ export class CorruptionCheck {
     this.#parts = parts;
   }
 
-  /** @throws {DifferentDataError} by rejection, when a peer differs and no majority confirms this member. */
+  /** @throws {DifferentDataError} when a peer differs and no majority confirms this member. */
   async beforeStart(): Promise<void> {
     const { log, memberId, requestTimeoutMs } = this.#parts;
     const local = { "local-member-id": formatId(memberId) };

@@ -239,9 +239,9 @@ export class HistoryCheck {
       if (isUnverified) void this.#compareLater(peerId, url, false);
       return undefined;
     }
-    const isPublishedHere = isPublished(membership.member(this.#memberId));
-    const mayLackOwnHistory = isPublishedHere && !listsThisMember;
-    const mayLackPeerHistory = isPublishedHere && !isPublished(membership.member(peerId));
+    const isPublishedLocally = isPublished(membership.member(this.#memberId));
+    const mayLackOwnHistory = isPublishedLocally && !listsThisMember;
+    const mayLackPeerHistory = isPublishedLocally && !isPublished(membership.member(peerId));
     if (!mayLackOwnHistory && !mayLackPeerHistory) return undefined;
     // One of the two either lags since the other's first start, or belongs to a cluster that formed without the other.
     const { comparison } = this;

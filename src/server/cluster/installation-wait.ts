@@ -7,7 +7,7 @@ import type { MemberContext } from "../consensus/member-context.ts";
 /** The leader sends the database again as soon as it is rejected, so this also paces the transfers. */
 const WAIT_MS_MAX = 30_000;
 
-/** @throws {Error} by rejection, if the installation takes too long or the member stops. */
+/** @throws {Error} if the installation takes too long or the member stops. */
 export async function waitForInstallation({
   consensus,
   applied,

@@ -37,7 +37,7 @@ export class LeaderRequests {
     this.#parts = parts;
   }
 
-  /** @throws {EtcdError} by rejection: the leader's error, or `noLeader`, `timeout`, `stopped`. */
+  /** @throws {EtcdError} the leader's error, or `noLeader`, `timeout`, `stopped`. */
   async send<T>({ forward, isFinal, serveLocally }: LeaderRequest<T>): Promise<T> {
     const { clock, timeoutMs } = this.#parts;
     const deadlineMs = clock.monotonic() + timeoutMs;

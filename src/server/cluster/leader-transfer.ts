@@ -33,7 +33,7 @@ export class LeaderTransfer {
   /**
    * @param timeoutMs - how long the transferee may take to win the election.
    * @param shouldAbort - returns true if the transferee cannot win.
-   * @throws {EtcdError} by rejection: `notLeader`, `badLeaderTransferee`, `timeoutLeaderTransfer`; `unhealthy` if
+   * @throws {EtcdError} `notLeader`, `badLeaderTransferee`, `timeoutLeaderTransfer`; `unhealthy` if
    * aborted.
    */
   async move(target: bigint, timeoutMs: number, shouldAbort: () => boolean = () => false): Promise<void> {

@@ -26,17 +26,17 @@ export class LeaseRequests {
     this.#parts = parts;
   }
 
-  /** Renews a lease on the leader. @param renewHere - called if this member becomes the primary. */
-  renew(id: bigint, renewHere: () => Promise<number>): Promise<number> {
+  /** Renews a lease on the leader. @param renewLocally - called if this member becomes the primary. */
+  renew(id: bigint, renewLocally: () => Promise<number>): Promise<number> {
     const { lessor, client, leaderRequests, timeoutMs } = this.#parts;
     return leaderRequests.send({
-      serveLocally: () => (lessor.isPrimary ? renewHere() : undefined),
+      serveLocally: () => (lessor.isPrimary ? renewLocally() : undefined),
       forward: (url) => client.renewLease(url, id, timeoutMs),
       isFinal: ({ reason }) => reason === "leaseNotFound",
     });
   }
 
-  /** The remaining TTL of a lease. @throws {EtcdError} by rejection: `leaseNotFound`, `noLeader`, `timeout`, `stopped`. */
+  /** The remaining TTL of a lease. @throws {EtcdError} `leaseNotFound`, `noLeader`, `timeout`, `stopped`. */
   timeToLive(id: bigint, withKeys: boolean): Promise<LeaseRemaining> {
     const { lessor, client, leaderRequests, timeoutMs, failpoints } = this.#parts;
     return leaderRequests.send({

@@ -72,7 +72,7 @@ export class SnapshotInstall {
     await failpoints.raftAfterSaveSnap?.pass();
   }
 
-  /** @throws {CorruptionError} by rejection, if the database file is missing or older than the snapshot. */
+  /** @throws {CorruptionError} if the database file is missing or older than the snapshot. */
   async install(snapshot: Snapshot): Promise<void> {
     this.isInstalling = true;
     try {
@@ -116,7 +116,9 @@ export class SnapshotInstall {
   }
 
   /**
-   * Call in the event loop iteration that installs the snapshot. @param revisionBefore - the store's previous revision.
+   * Call in the event loop iteration that installs the snapshot.
+   *
+   * @param revisionBefore - the store's previous revision.
    */
   #notify(index: number, revisionBefore: number): void {
     const { snapshotter, peers, publication, state, base } = this.#parts;

@@ -66,7 +66,7 @@ export class SnapshotVerifier {
     if (!this.isVerified) this.#scheduleRetry(RETRY_MS_MIN);
   }
 
-  /** @throws {Error} by rejection, when the database at `path` must not be installed. */
+  /** @throws {Error} when the database at `path` must not be installed. */
   async verifyReceived(path: string, index: number, senderId: bigint): Promise<void> {
     const {
       platform: { disk, clock },

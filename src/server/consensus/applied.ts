@@ -73,7 +73,7 @@ export class Applied {
 
   /**
    * Resolves when the entry at `index` is applied.
-   * @throws {EtcdError} by rejection, after a second: `timeoutWaitAppliedIndex`; `stopped`.
+   * @throws {EtcdError} `timeoutWaitAppliedIndex` after one second, or `stopped`.
    */
   until(index: number): Promise<void> {
     if (this.#index >= index) return Promise.resolve();

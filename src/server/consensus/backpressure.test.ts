@@ -11,8 +11,9 @@ const valueBytes = 32 << 10;
 const memory = { ...memoryBudget(undefined), writeBufferBytes: limitBytes, raftLogBytes: limitBytes };
 
 /**
- * Writes many times the limits through `via`. @returns the peak write buffer size of `observed` and the peak unapplied
- * bytes of any member.
+ * Writes many times the limits through `via`.
+ *
+ * @returns the peak write buffer size of `observed` and the peak unapplied bytes of any member.
  */
 async function write({ cluster }: ServedCluster, via: ServedMember, observed: ServedMember) {
   const peak = { bufferedBytes: 0, backlogBytes: 0 };

@@ -1,9 +1,9 @@
 /**
  * The entry point to Raft. Proposals, linearizable reads and peer messages are queued here, and the Raft loop
- * (raft-loop.ts) processes them in its next turn. A turn is one run of that loop within an event loop iteration.
+ * (raft-loop.ts) processes them in its next cycle. A cycle is one run of that loop within an event loop iteration.
  *
  *     propose, proposeConfChange ──► proposals ─┐
- *     readIndex ───────────────────► reads ─────┼─ beginTurn ──► raft core ──► raft loop
+ *     readIndex ───────────────────► reads ─────┼─ beginCycle ─► raft core ──► raft loop
  *     receive ──────────────────────────────────┘
  */
 import { promised } from "../../base/promised.ts";
@@ -229,7 +229,7 @@ export class Consensus {
     return true;
   }
 
-  /** Notifies the Raft core of an external event and schedules a turn. */
+  /** Notifies the Raft core of an external event and schedules a cycle. */
   report(notify: (node: RawNode) => void): void {
     if (this.#parts.lifecycle.isStopping) return;
     notify(this.node);
@@ -237,7 +237,7 @@ export class Consensus {
   }
 
   /** Passes queued proposals and reads to the Raft core. */
-  beginTurn(nowMs: number): void {
+  beginCycle(nowMs: number): void {
     this.proposals.timeline.nowMs = nowMs;
     if (this.#heldProposals.count > 0 && this.#acceptsProposals) this.#releaseHeldProposals();
     this.campaignIfAlone();

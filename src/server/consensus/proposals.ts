@@ -1,5 +1,5 @@
 /**
- * Pending proposals. Each is encoded, queued, passed to Raft in the next turn, and settled when its entry is applied
+ * Pending proposals. Each is encoded, queued, passed to Raft in the next cycle, and settled when its entry is applied
  * locally or it times out.
  *
  *     propose() ──► queued ──flush(), with a leader──► in Raft ──settle()──► settled
@@ -88,7 +88,7 @@ export class Proposals {
   #pendingBytes = 0;
   /** Queued proposals are waiting for capacity. */
   #isHeldBack = false;
-  /** Time of the first response in this turn, reused for the later ones. */
+  /** Time of the first response in this cycle, reused for the later ones. */
   #respondedMs: number | undefined;
   /** Latency from proposal to response. */
   readonly durations = new RequestDurations();
@@ -117,7 +117,7 @@ export class Proposals {
   }
 
   /**
-   * Encodes and queues a request; the caller must ensure that {@link flush} runs in this turn of the loop.
+   * Encodes and queues a request; the caller must ensure that {@link flush} runs in this cycle of the loop.
    *
    * @param request - borrowed until the call returns.
    * @throws {EtcdError} `requestTooLarge`, `noLeader`, `tooManyRequests`: not queued, the callback is not called.
@@ -200,7 +200,7 @@ export class Proposals {
     this.#pendingBytes += pending.entry.length;
   }
 
-  /** Passes queued proposals to Raft if there is a leader. Call at the start of a turn. */
+  /** Passes queued proposals to Raft if there is a leader. Call at the start of a cycle. */
   flush(): void {
     const { node } = this.#options;
     this.#respondedMs = undefined;
@@ -302,7 +302,7 @@ export class Proposals {
     if (this.#pending.size === 0) this.onIdle?.();
   }
 
-  /** Caches the time per turn, because reading the clock for each response costs 1% of a put. */
+  /** Caches the time per cycle, because reading the clock for each response costs 1% of a put. */
   #nowMs(isApplied: boolean): number {
     return isApplied ? (this.#respondedMs ??= this.#options.now()) : this.#options.now();
   }

@@ -53,7 +53,7 @@ import { HeartbeatMonitor } from "./heartbeat-monitor.ts";
 
 /** The transport to the peers. */
 export interface PeerLinks {
-  /** Sends the messages in order. A turn may call this more than once. */
+  /** Sends the messages in order. A cycle may call this more than once. */
   send(messages: readonly Message[]): void;
   /** Monotonic time since which the peer has been connected; undefined if it is disconnected. */
   activeSince(id: bigint): number | undefined;
@@ -106,7 +106,7 @@ export class RaftLoop {
   #outbox: Message[] = [];
   #leaderId = NONE;
   #isStopped = false;
-  #isInTurn = false;
+  #isRunning = false;
   /** WAL saves that have started and are not yet durable. */
   savesInFlight = 0;
   /** Counter of completed WAL saves. */
@@ -173,16 +173,16 @@ export class RaftLoop {
     });
   }
 
-  /** Runs one turn. Only the {@link ReadyScheduler} calls this. */
-  runTurn(): void {
-    assert(!this.#isInTurn, "the Raft loop is not reentrant");
-    this.#isInTurn = true;
+  /** Runs one cycle. Only the {@link ReadyScheduler} calls this. */
+  runCycle(): void {
+    assert(!this.#isRunning, "the Raft loop is not reentrant");
+    this.#isRunning = true;
     try {
       this.#run();
     } catch (error) {
       this.#fail(error);
     } finally {
-      this.#isInTurn = false;
+      this.#isRunning = false;
     }
   }
 
@@ -195,7 +195,7 @@ export class RaftLoop {
       if (!this.#applySlice()) this.#scheduler.schedule();
       return;
     }
-    consensus.beginTurn(this.#clock.monotonic());
+    consensus.beginCycle(this.#clock.monotonic());
     do {
       while (this.#hasReady()) this.#handleReady(this.#node.ready());
       this.#sendOutbox();

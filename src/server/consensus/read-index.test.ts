@@ -28,7 +28,7 @@ function setup(): {
   return { reads, requests, confirmedRounds, read };
 }
 
-test("reads of one turn share one request, and are served when their index is applied", () => {
+test("reads of one cycle share one request, and are served when their index is applied", () => {
   const { reads, requests, read } = setup();
   const first = read();
   const second = read();

@@ -65,7 +65,7 @@ export class ReadIndex {
     this.#options = options;
   }
 
-  /** Queues a read. The caller must ensure that {@link start} runs in this turn. */
+  /** Queues a read. The caller must ensure that {@link start} runs in this cycle. */
   add(callback: ReadCallback, owner?: RequestOwner): void {
     this.#waiting.push({ callback, owner });
   }

@@ -1,16 +1,16 @@
-/** Coalesces requests for a turn of the Raft loop into one run, after the I/O of the current event loop iteration. */
+/** Coalesces requests for a cycle of the Raft loop into one run, after the I/O of the current event loop iteration. */
 import type { Clock } from "../../platform/clock.ts";
 
 export class ReadyScheduler {
   readonly #clock: Clock;
-  readonly #runTurn: () => void;
+  readonly #runCycle: () => void;
   #isScheduled = false;
   #isStopped = false;
 
-  /** @param runTurn - never called synchronously. */
-  constructor(clock: Clock, runTurn: () => void) {
+  /** @param runCycle - never called synchronously. */
+  constructor(clock: Clock, runCycle: () => void) {
     this.#clock = clock;
-    this.#runTurn = runTurn;
+    this.#runCycle = runCycle;
   }
 
   get isStopped(): boolean {
@@ -23,13 +23,13 @@ export class ReadyScheduler {
     this.#clock.nextIteration(this.#run);
   }
 
-  /** Prevents all further turns. */
+  /** Prevents all further cycles. */
   stop(): void {
     this.#isStopped = true;
   }
 
   readonly #run = (): void => {
     this.#isScheduled = false;
-    if (!this.#isStopped) this.#runTurn();
+    if (!this.#isStopped) this.#runCycle();
   };
 }

@@ -19,11 +19,11 @@ export type AutoCompaction =
 
 /** How a new member discovers the other initial members. */
 export type Discovery =
-  /** All members, including the local member, are known in advance. @throws {Error} by rejection, with etcd's text. */
+  /** All members, including the local member, are known in advance. @throws {Error} with etcd's text. */
   | { readonly kind: "lookup"; readonly members: () => Promise<readonly NamedUrls[]> }
   /**
    * The member registers and waits for the other initial members.
-   * @throws {DiscoveryError} by rejection.
+   * @throws {DiscoveryError}
    */
   | {
       readonly kind: "registry";

@@ -106,7 +106,7 @@ export type RenewCallback = (error: EtcdError | undefined, ttlSeconds: number) =
 
 /** Password hashing, which is deliberately slow and runs off the event loop. */
 export interface PasswordHasher {
-  /** @throws {EtcdError} by rejection: `passwordTooLong`, `tooManyRequests`, `stopped`. */
+  /** @throws {EtcdError} `passwordTooLong`, `tooManyRequests`, `stopped`. */
   hash(password: string): Promise<string>;
   /** @param hash - as stored; undefined takes the same time and never matches. @param name - the user name. */
   matches(password: string, hash: string | undefined, name: string): Promise<boolean>;

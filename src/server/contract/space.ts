@@ -95,7 +95,7 @@ export interface SpaceGate {
 
 /** For the metrics endpoint; counts since the start. */
 export interface SpaceCounters {
-  readonly refused: number;
+  readonly rejected: number;
   readonly reclaimedBytes: number;
   readonly compactions: number;
   readonly disarmed: number;

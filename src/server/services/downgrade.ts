@@ -16,7 +16,7 @@ import type { ServiceContext } from "./service-context.ts";
 /** A semantic version, or its first two numbers. */
 const targetPattern = /^(\d+)\.(\d+)(\.\d+(-([\da-z-]+(\.[\da-z-]+)*)?)?(\+([\da-z-]+(\.[\da-z-]+)*)?)?)?$/i;
 
-/** @throws {EtcdError} by rejection. */
+/** @throws {EtcdError} */
 export async function downgrade(
   context: ServiceContext,
   { action, version }: DowngradeRequest,

@@ -21,7 +21,7 @@ import { createRevisionIs, deleteIfCreatedAt, LocalClient, put, recipeCall } fro
 import { failRecipe, recipeHandler } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { joinQueue, firstOf, queuePrefix, waitForTurn } from "./wait-queue.ts";
+import { joinQueue, firstOf, queuePrefix, waitUntilFirst } from "./wait-queue.ts";
 
 const sessionTtlSeconds = 60;
 
@@ -81,7 +81,7 @@ export class ElectionService {
     if (waiter.existing !== undefined && !equalBytes(waiter.existing.value, value)) {
       await this.#proclaimAs(client, leader, value);
     }
-    if ((await waitForTurn(client, prefix, waiter, call)) === undefined) throw new EtcdError("electionNotLeader");
+    if ((await waitUntilFirst(client, prefix, waiter, call)) === undefined) throw new EtcdError("electionNotLeader");
     return { header: this.#context.coldHeader(waiter.revision), leader };
   }
 

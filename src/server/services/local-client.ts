@@ -125,7 +125,8 @@ export class LocalClient {
   /**
    * Resolves at the first event in the range at `startRevision` or later.
    *
-   * @throws {CallCancelledError} if the call ends first. @throws {EtcdError} if the caller may not read the range.
+   * @throws {CallCancelledError} if the call ends first.
+   * @throws {EtcdError} if the caller may not read the range.
    */
   waitForChange(
     range: { key: Uint8Array; rangeEnd: Uint8Array },

@@ -8,7 +8,7 @@ import { LocalClient } from "./local-client.ts";
 import { recipeHandler } from "./concurrency-handler.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
-import { joinQueue, queuePrefix, waitForTurn } from "./wait-queue.ts";
+import { joinQueue, queuePrefix, waitUntilFirst } from "./wait-queue.ts";
 
 /** TTL of the lease that is granted for a lock request without one. It is never renewed. */
 const sessionTtlSeconds = 60;
@@ -38,7 +38,7 @@ export class LockService {
     const prefix = queuePrefix(name);
     const session = lease === 0n ? await client.grant(sessionTtlSeconds) : lease;
     const waiter = await joinQueue(client, prefix, { lease: session, value: emptyBytes });
-    const revision = await waitForTurn(client, prefix, waiter, call);
+    const revision = await waitUntilFirst(client, prefix, waiter, call);
     if (revision === undefined) throw new EtcdError("mutexSessionExpired");
     return { header: this.#context.coldHeader(revision), key: waiter.key };
   }

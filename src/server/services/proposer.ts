@@ -58,7 +58,7 @@ export class Proposer {
     else this.#member.propose(kind, request, callback, caller, owner);
   }
 
-  /** For a request whose permission is not checked when it is applied. @throws {EtcdError} by rejection. */
+  /** For a request whose permission is not checked when it is applied. @throws {EtcdError} */
   async confirmAdmin(call: IdentifiedCall): Promise<void> {
     await promised((done) => this.#member.readIndex(done));
     this.#callers.requireAdmin(call);

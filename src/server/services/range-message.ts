@@ -21,7 +21,7 @@ export class RangeMessage {
     this.#end = frontBytes;
   }
 
-  /** @param pair - encoded; copied. */
+  /** @param pair - an encoded KeyValue, which is copied. */
   add(pair: Uint8Array): void {
     const needed = this.#end + sizeOfLength(pair.length) + tailBytesMax;
     if (needed > this.#bytes.length) this.#grow(needed);

@@ -159,7 +159,9 @@ export class ServiceContext {
 
   /**
    * A request served without a proposal needs exactly the caller's auth revision. A signed token may carry a later one
-   * that this member has not applied. @throws {EtcdError} `authOldRevision`.
+   * that this member has not applied.
+   *
+   * @throws {EtcdError} `authOldRevision`.
    */
   requireCurrent({ revision }: Caller): void {
     if (revision !== 0 && revision !== this.member.auth.revision) throw new EtcdError("authOldRevision");

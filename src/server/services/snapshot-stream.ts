@@ -51,7 +51,7 @@ export class SnapshotReads {
   }
 }
 
-/** Sends the whole snapshot, unless the receiver closes first. @throws {DiskError} by rejection. */
+/** Sends the whole snapshot, unless the receiver closes first. @throws {DiskError} */
 export async function sendSnapshot(
   image: SnapshotImage,
   version: string,

@@ -71,7 +71,7 @@ export async function joinQueue(
  *
  * @returns a revision at which it is first; undefined if its key was deleted meanwhile.
  */
-export async function waitForTurn(
+export async function waitUntilFirst(
   client: LocalClient,
   prefix: Uint8Array,
   { key, createRevision, revision, existing, isFirst }: Waiter,

@@ -62,7 +62,7 @@ export class WatchOutbox implements PacedReader {
     return false;
   }
 
-  /** Requires {@link isBusy}. @param parts - of one message. */
+  /** Requires {@link isBusy}. @param parts - the parts of one message. */
   enqueue(parts: readonly Uint8Array[]): void {
     this.#waiting.push(parts);
     this.waitingBytes += sizeOf(parts);

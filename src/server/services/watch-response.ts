@@ -18,18 +18,18 @@ export class WatchResponses {
   readonly #context: ServiceContext;
   #events = noEvents;
   #watchId = -1n;
-  /** Head and events. */
+  /** The encoded header, followed by the events. */
   #parts = noEvents;
   #size = 0;
   #shared: SharedMessage | undefined;
-  /** Long lists of small events: undefined after the first watcher, then joined. */
+  /** Caches long lists of small events as one buffer. The first watcher only adds the key; the second joins the list. */
   readonly #joined = new WeakMap<readonly Uint8Array[], Uint8Array | undefined>();
 
   constructor(context: ServiceContext) {
     this.#context = context;
   }
 
-  /** @param events - of this revision; never changed afterwards. */
+  /** @param events - the encoded events of `revision`. The caller must not modify them afterwards. */
   send(call: StreamCall, watchId: bigint, revision: number, events: readonly Uint8Array[]): void {
     if (events !== this.#events || watchId !== this.#watchId) {
       this.#encode(watchId, revision, events);

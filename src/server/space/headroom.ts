@@ -61,8 +61,8 @@ export class Headroom {
     return backend.size + this.#uncommittedBytes + costBytes < this.#limitAt(0) && costBytes <= volume.headroomBytes;
   }
 
-  /** Considers committed data only; see {@link isContended}. */
-  obstacleTo(demand: SpaceDemand): Obstacle | undefined {
+  /** The limit that the write would exceed, if any. Considers committed data only; see {@link isContended}. */
+  exceededLimit(demand: SpaceDemand): Obstacle | undefined {
     const { backend, quota } = this.#parts;
     if (!this.#fitsVolume(demand)) return "volume";
     if (this.excessBytes(demand) >= 0) return "data";

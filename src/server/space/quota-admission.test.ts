@@ -29,7 +29,7 @@ function gateOf(
     store: { currentRevision: 9, valueBytesOf: (key) => stored.get(Buffer.from(key).toString()) },
     clock: new ManualClock(),
     timeoutMs: 7_000,
-    compactor: { canHelp: false, start: () => undefined },
+    compactor: { canFreeSpace: false, start: () => undefined },
     monitor: { current: () => undefined, noteRejection: () => undefined },
     raiseAlarm: (callback) => callback(),
   });

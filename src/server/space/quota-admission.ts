@@ -1,6 +1,7 @@
 /**
- * Admits, defers or rejects a write before it is proposed. Near the quota that depends on its class (write-class.ts) and on
- * the limit of that class (headroom.ts). Deletes, compactions and lease renewals store nothing and are never checked.
+ * Admits, defers or rejects a write before it is proposed. Near the quota, the decision depends on the write's class
+ * (write-class.ts) and on the limit of that class (headroom.ts). Deletes, compactions and lease renewals store nothing
+ * and are never checked.
  */
 import type { Store } from "../../mvcc/store.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -29,7 +30,7 @@ export interface QuotaAdmissionParts {
   readonly store: Pick<Store, "valueBytesOf" | "currentRevision">;
   readonly clock: Clock;
   readonly timeoutMs: number;
-  readonly compactor: Pick<ReserveCompactor, "canHelp" | "start">;
+  readonly compactor: Pick<ReserveCompactor, "canFreeSpace" | "start">;
   readonly monitor: Pick<ShortageMonitor, "current" | "noteRejection">;
   readonly raiseAlarm: (callback: () => void) => void;
 }
@@ -91,15 +92,15 @@ export class QuotaAdmission implements SpaceGate {
     const { headroom, compactor } = this.#parts;
     const { costBytes, writeClass } = demand;
     const isEssential = reserveShares[writeClass] > reserveShares.update;
-    const compacts = isEssential && headroom.isReserveLow(costBytes) && compactor.canHelp;
+    const compacts = isEssential && headroom.isReserveLow(costBytes) && compactor.canFreeSpace;
     if (compacts) compactor.start();
-    const obstacle = headroom.obstacleTo(demand);
+    const obstacle = headroom.exceededLimit(demand);
     if (obstacle === undefined) return headroom.isContended(demand) ? { kind: "deferred", demand } : undefined;
     if (obstacle === "data" && compacts) return { kind: "deferred", demand };
-    return { kind: headroom.isExhausted(costBytes) && !compactor.canHelp ? "exhausted" : "full", demand };
+    return { kind: headroom.isExhausted(costBytes) && !compactor.canFreeSpace ? "exhausted" : "full", demand };
   }
 
-  /** The lowest class among its puts. */
+  /** The lowest class among the transaction's puts. */
   #classOfTxn(request: TxnRequest): WriteClass {
     let lowest: WriteClass = "election";
     let count = 0;

@@ -21,8 +21,8 @@ test("writes keep waiting for a finished compaction until its last batch is comm
     compact: () => expect.unreachable(),
   });
   store.compactRevision = 9;
-  expect(compactor.canHelp).toBe(true);
+  expect(compactor.canFreeSpace).toBe(true);
   compactor.start();
   for (const callback of onCommit) callback();
-  expect(compactor.canHelp).toBe(false);
+  expect(compactor.canFreeSpace).toBe(false);
 });

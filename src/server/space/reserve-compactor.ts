@@ -37,7 +37,7 @@ export class ReserveCompactor {
   }
 
   /** Whether a compaction is in progress, or is allowed and would free enough. */
-  get canHelp(): boolean {
+  get canFreeSpace(): boolean {
     const { config, reserveBytes, store, isAlarmRaised } = this.#parts;
     if (reserveBytes === 0 || isAlarmRaised()) return false;
     if (this.#isRunning) return true;

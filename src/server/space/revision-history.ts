@@ -13,7 +13,7 @@ const USUAL_INTERVAL_MS = 300_000;
 interface Sample {
   readonly atMs: number;
   readonly revision: number;
-  /** What a compaction at this revision frees, plus what had been freed before the sample. */
+  /** The bytes that a compaction at this revision frees, plus the bytes freed before the sample. */
   readonly supersededBytes: number;
 }
 

@@ -43,7 +43,7 @@ export class ShortageMonitor {
     const { compacts, reclaims, disarms } = config.space;
     const costBytes = Math.max(this.#rejectedBytes, Math.min(config.maxRequestBytes, quota.reserveBytes / 4));
     const demand = { costBytes, writeClass: "ordinary" } as const;
-    const obstacle = headroom.obstacleTo(demand);
+    const obstacle = headroom.exceededLimit(demand);
     const isAlarmRaised = alarms.isRaised(AlarmType.NoSpace);
     if (obstacle === undefined && !isAlarmRaised) return undefined;
     const excessBytes = headroom.excessBytes(demand);

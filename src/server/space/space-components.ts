@@ -137,8 +137,8 @@ export class SpaceComponents {
     const { reclaimedBytes } = this.#reclaimer;
     const { disarmed } = this.#controller;
     const compactions = this.#controller.compactions + this.#compactor.compactions;
-    const refused = this.#monitor.rejected;
-    return { refused, reclaimedBytes, compactions, disarmed, volumeFreeBytes: this.#volume.freeBytes };
+    const rejected = this.#monitor.rejected;
+    return { rejected, reclaimedBytes, compactions, disarmed, volumeFreeBytes: this.#volume.freeBytes };
   }
 
   start(): void {

@@ -28,7 +28,7 @@ export interface UpstreamMemberParts {
   readonly clock: Clock;
 }
 
-/** @throws by rejection: the error from the last client URL. */
+/** @throws the error from the last client URL. */
 export async function sizeOfUpstreamMember(
   parts: UpstreamMemberParts,
   member: ClusterMember,
@@ -39,7 +39,7 @@ export async function sizeOfUpstreamMember(
   return { size: Number(dbSize), inUse: Number(dbSizeInUse), limit: quota < 0 ? undefined : quota };
 }
 
-/** The member serves no requests meanwhile. @throws by rejection, as above. */
+/** The member serves no requests meanwhile. @throws the error from the last client URL. */
 export async function defragmentUpstreamMember(parts: UpstreamMemberParts, member: ClusterMember): Promise<void> {
   await call(parts, member, "Defragment", new Uint8Array(0), DEFRAGMENT_TIMEOUT_MS);
 }

@@ -59,7 +59,7 @@ function prefixLength(key: Uint8Array): number {
   return end === key.length && isInRegistry(key) ? end : length;
 }
 
-/** Whether a single-key read is the API server asking for the current revision. @param prefix - of `key`. */
+/** Whether a single-key read is the API server asking for the current revision. @param prefix - the prefix of `key`. */
 export function isRevisionProbe(key: Uint8Array, prefix: Label): boolean {
   return key.length === prefix.key.length && isInRegistry(key) && prefix.key !== "/registry/health";
 }

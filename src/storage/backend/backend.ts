@@ -333,7 +333,7 @@ export class Backend implements BackendReader {
    *
    * @param prepare - reads the new file before it is in use.
    * @param replaced - runs in the same event loop iteration in which reads switch to the new file.
-   * @throws {CorruptionError} by rejection if the file is not a database, and whatever `prepare` throws. The old file
+   * @throws {CorruptionError} if the file is not a database, and whatever `prepare` throws. The old file
    *   then stays in use.
    */
   replaceBy<T>(

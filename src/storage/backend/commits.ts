@@ -221,7 +221,7 @@ export class Commits {
     if (this.#activity.kind !== "failure") this.#activity = activity;
   }
 
-  /** Waits until the file is idle, and keeps it so until {@link endDefragmentation}. @throws the error of a failed commit, by rejection. */
+  /** Waits until the file is idle, and keeps it so until {@link endDefragmentation}. @throws the error of a failed commit. */
   async beginSwitch(): Promise<void> {
     this.#isSwitchPending = true;
     while (this.#activity.kind === "commit" || this.#activity.kind === "held") await this.#activity.ended;

@@ -29,7 +29,7 @@ export async function loadFile(disk: Disk, path: string, options: BoltOptions): 
  * Reads the small buckets into memory. Unless the database is read-only, it first creates any missing buckets of etcd
  * 3.6.
  *
- * @throws {CorruptionError} by rejection; the database is closed then.
+ * @throws {CorruptionError} The database is closed then.
  */
 export async function openTree(db: BoltDb, isReadOnly: boolean, pace: Pace): Promise<TreeReader> {
   try {

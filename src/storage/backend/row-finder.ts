@@ -39,8 +39,8 @@ export class RowFinder {
   #leafDepth = -1;
   #leafId = 0;
   /**
-   * Counts leaves that were near their predecessor, and is halved at each leaf that was not. At most twice {@link
-   * scanAfterLeaves}.
+   * Counts leaves that were near their predecessor, and is halved at each leaf that was not. At most twice
+   * {@link scanAfterLeaves}.
    */
   #nearLeaves = 0;
   /** Read-ahead for long lists. */

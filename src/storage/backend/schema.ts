@@ -164,10 +164,10 @@ function counter(value: number): Uint8Array {
 function readCounter(reader: PairReader, key: Uint8Array, name: string): number {
   const value = reader.get(buckets.meta, key);
   if (value === undefined) return 0;
-  const place = { path: `meta/${name}` };
-  if (value.length !== 8) throw new CorruptionError(place, `has ${value.length} bytes, not 8`);
+  const location = { path: `meta/${name}` };
+  if (value.length !== 8) throw new CorruptionError(location, `has ${value.length} bytes, not 8`);
   const view = new DataView(value.buffer, value.byteOffset, value.byteLength);
   const high = view.getUint32(0);
-  if (high > 0x1f_ffff) throw new CorruptionError(place, "above 2^53 - 1, which no counter can reach");
+  if (high > 0x1f_ffff) throw new CorruptionError(location, "above 2^53 - 1, which no counter can reach");
   return high * 0x1_0000_0000 + view.getUint32(4);
 }

@@ -28,8 +28,9 @@ export class TreeReader {
   }
 
   /**
-   * A reader whose small buckets are in memory. @param previous - the reader of the preceding transaction in the same
-   * file.
+   * A reader whose small buckets are in memory.
+   *
+   * @param previous - the reader of the preceding transaction in the same file.
    */
   static *load(tx: Tx, previous?: TreeReader): Steps<TreeReader> {
     return new TreeReader(tx, yield* ResidentPages.load(tx, previous && previous.#resident));

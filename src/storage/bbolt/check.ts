@@ -102,16 +102,16 @@ class Check {
 
   /** False when the page was reached before: its subtree is not walked again. */
   #reach(page: Page): boolean {
-    let fresh = true;
+    let isFirstVisit = true;
     for (let id = page.id; id < page.id + page.bytes.length / this.#tx.pageSize; id++) {
       if (this.#reached[id] === 1) {
         this.#report(`page ${id}: multiple references`);
-        fresh = false;
+        isFirstVisit = false;
       }
       this.#reached[id] = 1;
       if (this.#freed[id] === 1) this.#report(`page ${id}: reachable freed`);
     }
-    return fresh;
+    return isFirstVisit;
   }
 
   /** Order inside the page was checked when it was read; this checks its order relative to its neighbours. */

@@ -99,7 +99,8 @@ export class BoltDb {
    * Opens a file, or creates it if it is missing or empty. Reads synchronously; without a stored free list, that is the
    * whole file.
    *
-   * @throws {CorruptionError} @throws {DiskError}
+   * @throws {CorruptionError}
+   * @throws {DiskError}
    */
   static open(disk: Disk, path: string, options: BoltOptions = {}): BoltDb {
     return runToCompletion(BoltDb.openInSteps(disk, path, options));
@@ -349,9 +350,9 @@ export class BoltDb {
 
   #corrupt(what: string, page?: number): never {
     const text = page === undefined ? what : `page ${page}: ${what}`;
-    const place =
+    const location =
       page === undefined ? { path: this.path } : { path: this.path, offset: page * this.#host.meta.pageSize };
-    throw new CorruptionError(place, text, restoreAdvice);
+    throw new CorruptionError(location, text, restoreAdvice);
   }
 
   #checkBounds(): void {

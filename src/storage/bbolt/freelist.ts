@@ -122,7 +122,9 @@ export class Freelist {
   }
 
   /**
-   * Frees a run that a committed transaction wrote. @returns false when a page of it is free already (a corrupt file).
+   * Frees a run that a committed transaction wrote.
+   *
+   * @returns false when a page of it is free already (a corrupt file).
    */
   free(id: number, count: number, txid: number): boolean {
     assert(id > 1, "freelist: the meta pages are never free");

@@ -73,7 +73,7 @@ export class StagedFile {
       const end = Math.min(
         length,
         offset + target.length - count,
-        this.#ownedEnd(first, offset, target.length - count),
+        this.#currentEnd(first, offset, target.length - count),
       );
       target.set(offset === 0 && end === bytes.length ? bytes : bytes.subarray(offset, end), count);
       count += end - offset;
@@ -135,8 +135,11 @@ export class StagedFile {
     return extent !== undefined && extent.waiting === undefined;
   }
 
-  /** The offset at which the extent that begins at block `first` stops being the source of `length` bytes from `offset` on. */
-  #ownedEnd(first: number, offset: number, length: number): number {
+  /**
+   * Where the extent that starts at block `first` stops being current for a read of `length` bytes at `offset`. Both
+   * offsets are relative to the extent; its later blocks may have been discarded or staged again.
+   */
+  #currentEnd(first: number, offset: number, length: number): number {
     const start = blockAt(offset);
     if ((start + 1) * blockBytes >= offset + length) return (start + 1) * blockBytes;
     const extent = this.#blocks.get(first + start);

@@ -169,8 +169,10 @@ export class Tx {
   // --- for buckets, cursors and the check ---
 
   /**
-   * A branch or leaf page. @param firstPage - the first page of the run, if it was already read. @throws
-   * {CorruptionError}
+   * A branch or leaf page.
+   *
+   * @param firstPage - the first page of the run, if it was already read.
+   * @throws {CorruptionError}
    */
   page(id: number, firstPage?: Uint8Array): Page {
     const dirty = this.writable ? this.#dirty.get(id) : undefined;
@@ -259,8 +261,9 @@ export class Tx {
   }
 
   /**
-   * Copies a committed run to a free run before page `end`, and frees it. @returns the copy's number; undefined if none
-   * is large enough.
+   * Copies a committed run to a free run before page `end`, and frees it.
+   *
+   * @returns the copy's number; undefined if none is large enough.
    */
   copyRun(page: Page, end: number): number | undefined {
     const { freelist, cache } = this.#host;

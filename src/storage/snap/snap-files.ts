@@ -53,7 +53,7 @@ export function parseSnapshotDatabaseName(name: string): number | undefined {
  * temporary name, so that a crash leaves no partial file (etcd writes in place and relies on the checksum).
  *
  * @param measure - where to record the duration, if given.
- * @throws {DiskError} by rejection; no file is left behind then.
+ * @throws {DiskError} No file is left behind then.
  */
 export async function saveSnapshot(
   disk: Disk,

@@ -203,7 +203,7 @@ class RecordChain {
   #startAt(link: Link, hardState: HardState | undefined): void {
     const { entry, crc } = link;
     if (entry === undefined || entry.index > this.#index + 1 || isEntryAfter(this.#start?.entry, entry)) return;
-    // Of two copies, prefer the one stored among its neighbours, which has a known HardState.
+    // If there are two copies, prefer the one stored among its neighbours, which has a known HardState.
     if (this.#start?.link.crc === crc && this.#start.hardState !== undefined) return;
     this.#start = { link, entry, hardState };
   }

@@ -17,7 +17,7 @@ const zeros = new Uint8Array(COPY_SIZE);
 /**
  * Truncates the torn tail of the last segment. Durable on return.
  *
- * @throws {CorruptionError} by rejection if an earlier segment ends prematurely. Each segment is fsynced before the
+ * @throws {CorruptionError} if an earlier segment ends prematurely. Each segment is fsynced before the
  *   next gets its final name, so a crash cannot cause that.
  */
 export async function repairTornTail(disk: Disk, tail: WalTail, log: Logger): Promise<void> {

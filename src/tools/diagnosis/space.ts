@@ -45,13 +45,18 @@ export async function readMemberSpace(
   const status = await client.call(methods.status, {}, { timeoutMs });
   const reportedQuota = Number(status.dbSizeQuota);
   const quotaBytes = reportedQuota === 0 ? undefined : reportedQuota < 0 ? Infinity : reportedQuota;
-  const known = { endpoint, status, quotaBytes };
+  const common = { endpoint, status, quotaBytes };
   try {
     const usage = await client.call(usageMethod, { limit }, { timeoutMs, mayBeMissing: true });
-    return { ...known, usage, counts: undefined, summary: summarize(usage, remainingBytes(status, quotaBytes, usage)) };
+    return {
+      ...common,
+      usage,
+      counts: undefined,
+      summary: summarize(usage, remainingBytes(status, quotaBytes, usage)),
+    };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== Code.Unimplemented) throw error;
-    return { ...known, usage: undefined, counts: await countKeys(client, timeoutMs), summary: undefined };
+    return { ...common, usage: undefined, counts: await countKeys(client, timeoutMs), summary: undefined };
   }
 }
 
@@ -68,7 +73,7 @@ function summarize({ total, bytesPerMinute, prefixes, mainPrefix }: UsageRespons
   return summarizeUsage({
     bytes: bytesOfRows(total),
     bytesPerMinute: numberOf(bytesPerMinute),
-    leftBytes: remaining,
+    remainingBytes: remaining,
     largest: largest && {
       prefix: largest.prefix,
       bytes: bytesOfRows(largest.rows),

@@ -22,7 +22,7 @@ export interface RemoteDisk {
   readonly remotePath: RemotePath;
   /** The remote `--wal-dir`; empty for none. It is ignored if it does not exist and the data directory has a WAL. */
   readonly walDir: string;
-  readonly reach: SshOptions;
+  readonly sshOptions: SshOptions;
 }
 
 /** The local and the original paths of the files. */
@@ -55,23 +55,24 @@ const spareBytes = 16 << 20;
 /**
  * @param into - an empty directory.
  * @param freeBytes - the free space on its file system.
- * @throws {InUseError} if a member runs on the remote directory. @throws {Error} with the stderr of ssh or the script.
+ * @throws {InUseError} if a member runs on the remote directory.
+ * @throws {Error} with the stderr of ssh or the script.
  */
 export async function copyRemote(
-  { remotePath: remote, walDir, reach }: RemoteDisk,
+  { remotePath, walDir, sshOptions }: RemoteDisk,
   {
     into,
     freeBytes,
     onProgress,
   }: { readonly into: string; readonly freeBytes: number; readonly onProgress: (step: string) => void },
 ): Promise<RemoteCopy> {
-  const shown = formatRemotePath(remote);
-  const command = reach.ssh.join(" ");
-  const ssh = startOnHost(reach, remote.host, script, [remote.path, walDir]);
+  const shown = formatRemotePath(remotePath);
+  const command = sshOptions.ssh.join(" ");
+  const ssh = startOnHost(sshOptions, remotePath.host, script, [remotePath.path, walDir]);
   const output = ssh.child.stdout as Readable;
   try {
     const header = await readLines(output, 3);
-    if (header === undefined) throw await failureOf(ssh, { remote, command });
+    if (header === undefined) throw await failureOf(ssh, { remotePath, command });
     const [total, path, wal] = header;
     const size = Number.parseInt(total);
     if (size + spareBytes > freeBytes) {
@@ -124,16 +125,16 @@ const notConnected = 255;
 
 async function failureOf(
   ssh: Subprocess,
-  { remote, command }: { remote: RemotePath; command: string },
+  { remotePath, command }: { remotePath: RemotePath; command: string },
 ): Promise<Error> {
-  const shown = formatRemotePath(remote);
+  const shown = formatRemotePath(remotePath);
   try {
     const code = await ssh.end;
     if (code === inUse) return new InUseError(`${shown} is in use: stop the member that runs on it`);
     const reason = `${shown} cannot be read: ${ssh.stderrTail || `${command} exited with status ${code}`}`;
-    return new Error(code === notConnected ? reason + adviceWithoutSsh(remote) : reason);
+    return new Error(code === notConnected ? reason + adviceWithoutSsh(remotePath) : reason);
   } catch (cause) {
-    return new Error(messageOf(cause) + adviceWithoutSsh(remote), { cause });
+    return new Error(messageOf(cause) + adviceWithoutSsh(remotePath), { cause });
   }
 }
 

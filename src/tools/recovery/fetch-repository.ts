@@ -27,7 +27,12 @@ export async function fetchRepository(
     onProgress(`reading ${store.url} up to revision ${plan.end.revision}`);
     const path = join(directory, "backup.db");
     const { timeMs } = await materialize(platform, repository, plan, { path, onWarning: onProgress });
-    return { path, prefix: { here: path, there: store.url }, clusterId: parseId(plan.clusterId), writtenMs: timeMs };
+    return {
+      path,
+      prefix: { local: path, original: store.url },
+      clusterId: parseId(plan.clusterId),
+      writtenMs: timeMs,
+    };
   } finally {
     store.close();
   }

@@ -14,7 +14,7 @@ import type { Workspace } from "./workspace.ts";
 export interface FetchContext {
   readonly disk: Disk;
   readonly workspace: Workspace;
-  readonly reach: SshOptions;
+  readonly sshOptions: SshOptions;
   /** age identities. Without any, encrypted backups are not decrypted. */
   readonly identities: readonly string[];
   /** Returns the latest state of a backup repository as a database in `directory`. */
@@ -24,7 +24,8 @@ export interface FetchContext {
 
 /**
  * @param walDirs - `--wal-dir` for each of `from`; empty: none.
- * @returns the sources that had to be fetched, by their `--from` value. @throws {Error} at the first failure.
+ * @returns the sources that had to be fetched, by their `--from` value.
+ * @throws {Error} at the first failure.
  */
 export async function fetchSources(
   context: FetchContext,
@@ -38,9 +39,10 @@ export async function fetchSources(
       fetched.set(name, await context.fetchRepository(name, await context.workspace.directory()));
       continue;
     }
-    const remote = parseRemotePath(context.disk, name);
+    const remotePath = parseRemotePath(context.disk, name);
     const copy =
-      remote && (await fetchDisk(context, { remotePath: remote, walDir: walDirs[at] ?? "", reach: context.reach }));
+      remotePath &&
+      (await fetchDisk(context, { remotePath, walDir: walDirs[at] ?? "", sshOptions: context.sshOptions }));
     const found = (await decryptBackup(context, copy ?? { path: name })) ?? copy;
     if (found !== undefined) fetched.set(name, found);
   }
@@ -50,12 +52,12 @@ export async function fetchSources(
 async function fetchDisk({ workspace, onProgress }: FetchContext, disk: RemoteDisk): Promise<FetchedSource> {
   const into = await workspace.directory();
   const { path, walDir, origin } = await copyRemote(disk, { into, freeBytes: await workspace.freeBytes(), onProgress });
-  const { remotePath: remote, reach } = disk;
+  const { remotePath, sshOptions } = disk;
   return {
     path,
     walDir,
-    prefix: { here: into, there: formatRemotePath({ ...remote, path: "" }) },
-    home: { host: remote.host, reach, dataDir: origin.path, walDir: origin.walDir },
+    prefix: { local: into, original: formatRemotePath({ ...remotePath, path: "" }) },
+    home: { host: remotePath.host, reach: sshOptions, dataDir: origin.path, walDir: origin.walDir },
   };
 }
 
@@ -69,7 +71,7 @@ async function decryptBackup(
     ? newestBackup(disk, path, { includesEncrypted: true })
     : { path, clusterId: undefined };
   if (backup?.path.endsWith(".age") !== true) return undefined;
-  const shown = prefix === undefined ? backup.path : backup.path.replace(prefix.here, prefix.there);
+  const shown = prefix === undefined ? backup.path : backup.path.replace(prefix.local, prefix.original);
   onProgress(`decrypting ${shown}`);
   const plain = join(await workspace.directory(), "backup.db");
   try {
@@ -79,7 +81,7 @@ async function decryptBackup(
   }
   return {
     path: plain,
-    prefix: { here: plain, there: shown },
+    prefix: { local: plain, original: shown },
     clusterId: backup.clusterId,
     writtenMs: disk.stat(backup.path).modifiedMs,
   };

@@ -23,7 +23,7 @@ export interface FetchedSource {
   readonly path: string;
   readonly walDir?: string | undefined;
   /** The path prefix of the copy, and the corresponding prefix of the original. */
-  readonly prefix: { readonly here: string; readonly there: string };
+  readonly prefix: { readonly local: string; readonly original: string };
   /** Taken from the file name of a backup. */
   readonly clusterId?: bigint | undefined;
   /** For a decrypted copy: the modification time of the encrypted file. */
@@ -57,9 +57,9 @@ export async function openSources(
 /** Replaces the paths of the temporary copy with the original paths, for reports. */
 function withOriginalPaths(
   source: Source,
-  { prefix: { here, there }, home, clusterId = source.clusterId, writtenMs = source.writtenMs }: FetchedSource,
+  { prefix: { local, original }, home, clusterId = source.clusterId, writtenMs = source.writtenMs }: FetchedSource,
 ): Source {
-  const shown = (text: string): string => text.replaceAll(here, there);
+  const shown = (text: string): string => text.replaceAll(local, original);
   return {
     ...source,
     name: shown(source.name),

@@ -53,7 +53,8 @@ export class InUseError extends Error {
 
 /**
  * @param dedicated - `--wal-dir`, if the member used it.
- * @throws {InUseError} if a member runs on it. @throws {DiskError} when it cannot be read at all.
+ * @throws {InUseError} if a member runs on it.
+ * @throws {DiskError} when it cannot be read at all.
  */
 export async function readDataDir(disk: Disk, dataDir: string, dedicated?: string): Promise<LockedSource> {
   const { snapDir, walDir } = memberPaths(dataDir, dedicated);

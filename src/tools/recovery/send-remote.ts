@@ -18,7 +18,7 @@ export interface SendOptions {
   /** The names to which the old files are renamed. */
   readonly previousMemberName: string;
   readonly previousWalName: string;
-  readonly reach: SshOptions;
+  readonly sshOptions: SshOptions;
 }
 
 const alreadyInstalled = 5;
@@ -58,10 +58,10 @@ export async function sendRemote({
   walDir,
   previousMemberName,
   previousWalName,
-  reach,
+  sshOptions,
 }: SendOptions): Promise<void> {
   const shown = formatRemotePath(to);
-  const ssh = startOnHost(reach, to.host, script, [to.path, previousMemberName, walDir, previousWalName]);
+  const ssh = startOnHost(sshOptions, to.host, script, [to.path, previousMemberName, walDir, previousWalName]);
   const tar = new Subprocess("tar", ["-cf", "-", "-C", member, "."], ["ignore", "pipe", "pipe"]);
   try {
     // The exit codes show which process failed.

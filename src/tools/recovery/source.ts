@@ -7,6 +7,7 @@ import type { ClusterMember } from "../../membership/member.ts";
 import type { SshOptions } from "./ssh-options.ts";
 import type { WalPosition, SalvagedRun } from "../../storage/wal/salvage.ts";
 
+/** A disk descriptor (disk-descriptor.ts) is this object as JSON, so its property names must not change. */
 export interface Source {
   /** For reports: a path, or host and path. */
   readonly name: string;
@@ -37,6 +38,7 @@ export interface Source {
 export interface RemoteLocation {
   /** The ssh destination. */
   readonly host: string;
+  /** How to connect to the host. */
   readonly reach: SshOptions;
   readonly dataDir: string;
   /** Undefined: in the data directory. */
@@ -63,9 +65,9 @@ export function highestRevision(sources: readonly Source[]): number {
 
 /** The voters whose complete WAL is not among the sources. */
 export function absentVoters(members: readonly ClusterMember[], sources: readonly Source[]): readonly ClusterMember[] {
-  const isWhole = (member: ClusterMember): boolean =>
+  const hasIntactWal = (member: ClusterMember): boolean =>
     sources.some(({ memberId, hasWholeLog }) => memberId === member.id && hasWholeLog);
-  return members.filter((member) => !member.isLearner && !isWhole(member));
+  return members.filter((member) => !member.isLearner && !hasIntactWal(member));
 }
 
 /** Every write reached a quorum. If fewer disks than a quorum are missing, a source has it. */

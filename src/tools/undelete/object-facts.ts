@@ -10,7 +10,7 @@ export interface OwnerReference {
   readonly uid: string;
 }
 
-/** Of an encrypted object only the fields of its key are known; the others are empty. */
+/** For an encrypted object, only the fields derived from its key are set; the others are empty. */
 export interface ObjectFacts extends RegistryKey, OwnerReference {
   readonly isEncrypted: boolean;
   readonly created: string;

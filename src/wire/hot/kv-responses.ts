@@ -1,7 +1,7 @@
 /**
- * Encodes KV responses around the stored bytes of their pairs. `header` is the complete header field, from {@link
- * HeaderEncoder} or, inside a transaction, from txn-response.ts. `writeX` writes exactly `sizeOfX` bytes and returns
- * the end offset.
+ * Encodes KV responses around the stored bytes of their pairs. `header` is the complete header field, from
+ * {@link HeaderEncoder} or, inside a transaction, from txn-response.ts. `writeX` writes exactly `sizeOfX` bytes and
+ * returns the end offset.
  */
 import type { DeleteRangeResponse, PutResponse, RangeResponse } from "./types.ts";
 import {

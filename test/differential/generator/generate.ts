@@ -1,5 +1,5 @@
 /** Draws a plan from a seed. Each seed also draws the weights of the services, so plans differ in character. */
-import type { Release } from "../../interop/go-etcd.ts";
+import type { Release } from "../../interop/upstream-etcd.ts";
 import { certificateUser } from "../deployment.ts";
 import { methodOf } from "../message.ts";
 import { type Call, forger, type Mode, type Plan, type Setup, type Step } from "../plan.ts";

@@ -379,8 +379,8 @@ func auth(ctx context.Context, endpoint string) {
 func leader(ctx context.Context, endpoint string) {
 	client := connect(endpoint)
 	needed := client.Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify())
-	patient := client.Watch(ctx, "k", clientv3.WithCreatedNotify())
-	say("created %v %v", (<-needed).Created, (<-patient).Created)
+	plain := client.Watch(ctx, "k", clientv3.WithCreatedNotify())
+	say("created %v %v", (<-needed).Created, (<-plain).Created)
 	lease, err := client.Grant(ctx, 600)
 	must(err)
 	renewals, err := client.KeepAlive(clientv3.WithRequireLeader(ctx), lease.ID)
@@ -411,5 +411,5 @@ func leader(ctx context.Context, endpoint string) {
 			break
 		}
 	}
-	say("the patient one sees %s", (<-patient).Events[0].Kv.Value)
+	say("the watch without require-leader sees %s", (<-plain).Events[0].Kv.Value)
 }

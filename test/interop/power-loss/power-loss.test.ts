@@ -19,13 +19,13 @@ import {
   ServerProcess,
   temporaryFolder,
 } from "../../support/process.ts";
-import { goEtcd, requireGoEtcd, titleFor } from "../go-etcd.ts";
+import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "../upstream-etcd.ts";
 import { differences, dropUnsynced, type OmittedSyncs, replay, writeImage } from "./crash-image.ts";
 import { Recorder, type TraceEvent } from "./trace.ts";
 import { memberFlags, runWorkload, valueOf } from "./workload.ts";
 
 const canRun =
-  process.platform === "linux" && goEtcd("3.6") !== undefined && spawnSync("cc", ["--version"]).status === 0;
+  process.platform === "linux" && upstreamEtcd("3.6") !== undefined && spawnSync("cc", ["--version"]).status === 0;
 const seed = Number(process.env["QUORATE_SEED"] ?? 0);
 
 interface Crash {
@@ -120,7 +120,7 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
     }
     if (acks.length > 0) crashes.push({ at: acks[random.below(acks.length)] });
     // Upstream cannot complete an interrupted bootstrap, its own included.
-    const commands = phase === "bootstrap" ? [program("etcd")] : [program("etcd"), requireGoEtcd("3.6").etcd];
+    const commands = phase === "bootstrap" ? [program("etcd")] : [program("etcd"), requireUpstreamEtcd("3.6").etcd];
     const failures: string[] = [];
     for (const crash of crashes) failures.push(...(await failuresOf(crash, commands)));
     expect(failures).toEqual([]);

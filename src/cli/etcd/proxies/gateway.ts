@@ -78,7 +78,7 @@ async function startGateway({ flags: given, processArguments, terminal }: Invoca
         remotes,
         retryDelayMs: given.duration("retry-delay"),
         check,
-        places: connectionLimiter(platform),
+        limiter: connectionLimiter(platform),
       });
     },
     terminal,

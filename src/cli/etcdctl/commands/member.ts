@@ -132,7 +132,9 @@ async function promote(invocation: Invocation): Promise<void> {
 
 /**
  * Validated in the client, because an invalid URL crashes upstream members when they apply the update and at every
- * restart. @throws {CommandFailure}
+ * restart.
+ *
+ * @throws {CommandFailure}
  */
 function checkPeerUrls(urls: readonly string[]): void {
   try {

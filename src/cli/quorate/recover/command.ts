@@ -142,7 +142,7 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
       const fetchLatest = async (url: string, directory: string): Promise<FetchedSource> =>
         fetchRepository(platform, await openRepository(url, flags, platform), { directory, onProgress });
       const fetched = await fetchSources(
-        { disk, workspace, reach: sshOptionsOf(flags), identities, fetchRepository: fetchLatest, onProgress },
+        { disk, workspace, sshOptions: sshOptionsOf(flags), identities, fetchRepository: fetchLatest, onProgress },
         from,
         walDirs,
       );
@@ -258,8 +258,8 @@ async function recover(platform: Platform, options: RecoveryOptions, session: Se
 }
 
 /**
- * @param terminal - where to prompt; undefined disables the prompt. @throws {CommandFailure} if the ID is not this
- * cluster's.
+ * @param terminal - where to prompt; undefined disables the prompt.
+ * @throws {CommandFailure} if the ID is not this cluster's.
  */
 async function isConfirmed(id: string, given: string, terminal: Terminal | undefined): Promise<boolean> {
   let typedId = given;

@@ -49,7 +49,7 @@ async function send({ args, flags, terminal }: Invocation): Promise<void> {
         walDir: flags.text("wal-dir"),
         previousMemberName: previousMemberName(names),
         previousWalName: previousWalName(names),
-        reach: sshOptionsOf(flags),
+        sshOptions: sshOptionsOf(flags),
       });
       terminal.output.write(`Done. The previous data is now in ${previousMemberName(names)}.\n`);
     } finally {

@@ -41,7 +41,7 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
   const client = await connect();
   const scope = await scopeOf(invocation, client, timeoutMs);
   const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, scope.range.key, timeoutMs);
-  const { cluster, choice, candidates } = await readPast(invocation, scope, openCluster);
+  const { cluster, choice, candidates } = await readFromHistory(invocation, scope, openCluster);
   const readLive = async (): Promise<LiveState> =>
     readLiveState(candidates, scope.etcdPrefix, { client, cluster: await openCluster(), timeoutMs });
   let live = await readLive();
@@ -67,10 +67,10 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
     needsRestart: needsControllerRestart(plan, scope),
   };
   if (!isJson) terminal.output.write(planText(report));
-  const isWanted = plan.restored.length > 0 && !flags.bool("dry-run");
-  if (!isWanted || !(flags.bool("yes") || (!isJson && (await isConfirmed(terminal))))) {
+  const shouldWrite = plan.restored.length > 0 && !flags.bool("dry-run");
+  if (!shouldWrite || !(flags.bool("yes") || (!isJson && (await isConfirmed(terminal))))) {
     if (isJson) terminal.output.write(`${jsonText(reportJson(report, undefined))}\n`);
-    if (isWanted) throw new Error("not confirmed, and nothing was changed; --yes confirms without asking");
+    if (shouldWrite) throw new Error("not confirmed, and nothing was changed; --yes confirms without asking");
     return;
   }
 
@@ -124,7 +124,7 @@ async function scopeOf({ args, flags }: Invocation, client: Client, timeoutMs: n
   return prefixScope(prefix, given ?? (await etcdPrefixAbove(client, prefix, timeoutMs)));
 }
 
-async function readPast(
+async function readFromHistory(
   invocation: Invocation,
   scope: Scope,
   openCluster: () => Promise<ClusterHistory>,

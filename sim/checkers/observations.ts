@@ -3,9 +3,9 @@ import type { KeyRange, Operation, Pair, Request, Result, WatchEvent, WatchRecor
 import { changedRevision } from "./durability.ts";
 import { snapshotReadsOf } from "./snapshot-reads.ts";
 
-export interface Seen {
+export interface Observations {
   /** The observed events of each revision, by key. A revision may have more events. */
-  readonly events: ReadonlyMap<number, ReadonlyMap<string, SeenEvent>>;
+  readonly events: ReadonlyMap<number, ReadonlyMap<string, ObservedEvent>>;
   /** Revisions whose events are all known. */
   readonly complete?: Revisions | undefined;
   /** Revisions `[from, to)` for which a watcher received every event in a key range, assuming that watches are correct. */
@@ -16,7 +16,7 @@ export interface Seen {
   readonly alive: ReadonlyMap<string, ReadonlyMap<number, number>>;
 }
 
-interface SeenEvent {
+interface ObservedEvent {
   readonly type: "put" | "delete";
   readonly value?: string;
   readonly createRevision?: number | undefined;
@@ -26,11 +26,16 @@ interface SeenEvent {
 /** The complete events of revisions. */
 export type Revisions = ReadonlyMap<number, readonly WatchEvent[]>;
 
-export const nothingSeen: Seen = { events: new Map(), watchedSpans: [], unchanged: new Map(), alive: new Map() };
+export const noObservations: Observations = {
+  events: new Map(),
+  watchedSpans: [],
+  unchanged: new Map(),
+  alive: new Map(),
+};
 
-export function collectSeen(operations: readonly Operation[], watches: readonly WatchRecord[]): Seen {
-  const events = new Map<number, Map<string, SeenEvent>>();
-  const add = (revision: number, key: string, observed: SeenEvent): void => {
+export function collectObservations(operations: readonly Operation[], watches: readonly WatchRecord[]): Observations {
+  const events = new Map<number, Map<string, ObservedEvent>>();
+  const add = (revision: number, key: string, observed: ObservedEvent): void => {
     const known = events.get(revision);
     if (known === undefined) events.set(revision, new Map([[key, observed]]));
     else known.set(key, observed);
@@ -88,7 +93,7 @@ export function lasted(
   return false;
 }
 
-export function isSamePut(event: WatchEvent, { value, createRevision, version }: SeenEvent): boolean {
+export function isSamePut(event: WatchEvent, { value, createRevision, version }: ObservedEvent): boolean {
   return (
     event.value === value &&
     (createRevision === undefined || event.createRevision === createRevision) &&
@@ -96,7 +101,7 @@ export function isSamePut(event: WatchEvent, { value, createRevision, version }:
   );
 }
 
-function watchedSpanOf({ key, end, startRevision, messages }: WatchRecord): Seen["watchedSpans"] {
+function watchedSpanOf({ key, end, startRevision, messages }: WatchRecord): Observations["watchedSpans"] {
   let from = startRevision > 0 ? startRevision : undefined;
   let to = 0;
   for (const message of messages) {

@@ -10,7 +10,7 @@ import { eventually, type TestCluster } from "./cluster.ts";
  * Fails unless a watch of quorate's client library and a watch of this etcdctl both receive every event once and in
  * order.
  */
-export async function watchOverLeaderLoss(cluster: TestCluster, etcdctl: string): Promise<void> {
+export async function checkWatchAcrossLeaderLoss(cluster: TestCluster, etcdctl: string): Promise<void> {
   const endpoints = cluster.members.map(({ endpoint }) => endpoint);
   const seen: string[] = [];
   const client = connect(endpoints);

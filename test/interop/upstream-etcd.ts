@@ -13,7 +13,7 @@ export function releasesOr(sample: Release): readonly Release[] {
   return process.env["QUORATE_SAMPLE"] === "1" ? [sample] : releases;
 }
 
-export interface GoEtcd {
+export interface UpstreamEtcd {
   readonly release: Release;
   readonly etcd: string;
   readonly etcdctl: string;
@@ -21,7 +21,7 @@ export interface GoEtcd {
 }
 
 /** Undefined if one of the binaries is missing. */
-export function goEtcd(release: Release): GoEtcd | undefined {
+export function upstreamEtcd(release: Release): UpstreamEtcd | undefined {
   const suffix = release.replace(".", "");
   const [etcd, etcdctl, etcdutl] = ["etcd", "etcdctl", "etcdutl"].map((name) => externalProgram(name + suffix));
   if (etcd === undefined || etcdctl === undefined || etcdutl === undefined) return undefined;
@@ -29,8 +29,8 @@ export function goEtcd(release: Release): GoEtcd | undefined {
 }
 
 /** The binaries of a release. @throws if they are missing, in which case the suite should have been skipped. */
-export function requireGoEtcd(release: Release): GoEtcd {
-  const found = goEtcd(release);
+export function requireUpstreamEtcd(release: Release): UpstreamEtcd {
+  const found = upstreamEtcd(release);
   if (found === undefined)
     throw new Error(`upstream etcd ${release} is not installed: run node scripts/fetch-peers.mjs`);
   return found;
@@ -39,6 +39,6 @@ export function requireGoEtcd(release: Release): GoEtcd {
 /** Title of a suite, with the reason when it is skipped. */
 export function titleFor(release: Release, title: string): string {
   const missing =
-    goEtcd(release) === undefined ? " (skipped: node scripts/fetch-peers.mjs installs upstream etcd)" : "";
+    upstreamEtcd(release) === undefined ? " (skipped: node scripts/fetch-peers.mjs installs upstream etcd)" : "";
   return `upstream etcd ${release}: ${title}${missing}`;
 }
