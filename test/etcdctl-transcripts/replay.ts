@@ -17,6 +17,8 @@ export interface Programs {
   readonly etcd: string;
   readonly etcdctl: string;
   readonly etcdutl: string;
+  /** Runs `etcdctl snapshot status` and `etcdctl snapshot restore`, which upstream removed in 3.6. */
+  readonly etcdctl35?: string;
   /** Added to the scene's flags. */
   readonly serverFlags?: readonly string[];
   /** Run etcdctl and etcdutl in this process where possible, because starting processes dominates the run time. */
@@ -277,7 +279,9 @@ class Player {
   }
 
   #spawn(step: Step): RunningCommand {
-    const program = step.tool === "etcdutl" ? this.#programs.etcdutl : this.#programs.etcdctl;
+    const { etcdctl: current, etcdctl35 = current } = this.#programs;
+    const isRemoved = /^snapshot (status|restore)\b/.test(step.argv?.join(" ") ?? "");
+    const program = step.tool === "etcdutl" ? this.#programs.etcdutl : isRemoved ? etcdctl35 : current;
     const { argv, environment: env } = this.#commandOf(step);
     return new RunningCommand(spawn(program, argv, { cwd: this.#work, env, stdio: ["pipe", "pipe", "pipe"] }), (text) =>
       this.#contract(text),

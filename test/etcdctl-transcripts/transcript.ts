@@ -65,11 +65,27 @@ export interface Transcript {
   readonly steps: readonly Step[];
 }
 
-/** Reads a file as recorded (`.jsonl`) or compressed (`.jsonl.gz`). */
+/** Reads a compressed transcript. */
 export function readTranscript(path: string): Transcript {
-  const bytes = readFileSync(path);
-  const text = (path.endsWith(".gz") ? gunzipSync(bytes) : bytes).toString("utf8");
+  const text = gunzipSync(readFileSync(path)).toString("utf8");
   const lines = text.split("\n").filter((line) => line !== "");
   const [scene, ...steps] = lines.map((line) => JSON.parse(line) as unknown);
   return { scene: scene as Scene, steps: steps as Step[] };
+}
+
+/** The values that the steps up to `last` captured when the recording was made. */
+export function recordedVariables({ scene, steps }: Transcript, last: Step): Map<string, string> {
+  const variables = new Map(Object.entries(scene.member_ids));
+  for (const step of steps) {
+    if (step.n > last.n) break;
+    for (const [name, pattern] of Object.entries(step.capture ?? {})) {
+      // A background command's output is recorded in its `bg-end` step.
+      const printing = step.bg === undefined ? step : steps.find(({ kind, bg }) => kind === "bg-end" && bg === step.bg);
+      const value = new RegExp(pattern).exec(printing?.stdout ?? "")?.[1];
+      if (value === undefined) continue;
+      variables.set(name, value);
+      if (/^[0-9a-f]{10,16}$/.test(value)) variables.set(`${name}(decimal)`, String(BigInt(`0x${value}`)));
+    }
+  }
+  return variables;
 }

@@ -8,14 +8,7 @@ import { gunzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { startForScene, type GatewayMember } from "./gateway-member.ts";
-
-interface Shape {
-  readonly type: string;
-  /** Omitted for Go runtime metrics, which quorate approximates and describes differently. */
-  readonly help?: string;
-  readonly labels?: readonly string[];
-  readonly bounds?: readonly string[];
-}
+import { shapesOf, type Shape } from "./metric-shapes.ts";
 
 const fixture = (name: string): Record<string, Shape> =>
   JSON.parse(readFileSync(join(import.meta.dirname, "../fixtures/metrics", name), "utf8")) as Record<string, Shape>;
@@ -40,29 +33,6 @@ afterAll(async () => {
 
 async function metrics(): Promise<string> {
   return (await fetch(`${member.urls.client}/metrics`)).text();
-}
-
-function shapesOf(text: string): Map<string, Shape> {
-  const shapes = new Map<string, Shape>();
-  for (const section of text.split(/^# HELP /m).slice(1)) {
-    const [helpLine, typeLine, ...lines] = section.split("\n");
-    const [name, type] = typeLine.replace("# TYPE ", "").split(" ");
-    const labels = new Set<string>();
-    const bounds = new Set<string>();
-    for (const line of lines) {
-      for (const [, label, value] of line.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)) {
-        if (label === "le") bounds.add(value);
-        else if (label !== "quantile") labels.add(label);
-      }
-    }
-    shapes.set(name, {
-      type,
-      ...(name.startsWith("go_") ? {} : { help: helpLine.slice(name.length + 1) }),
-      ...(labels.size > 0 ? { labels: [...labels].sort() } : {}),
-      ...(bounds.size > 0 ? { bounds: [...bounds] } : {}),
-    });
-  }
-  return shapes;
 }
 
 test("a new member exposes the metrics of etcd 3.6 and 3.7, with the same types, help texts, labels and bounds", async () => {

@@ -92,7 +92,7 @@ async function start(scene: Scene): Promise<Urls> {
 test.each(scenes)("%s: HTTP responses match upstream etcd", async (name) => {
   const scene = readScene(name);
   const urls = await start(scene);
-  const differences = await replay(scene, urls, new Set());
+  const { differences } = await replay(scene, urls);
   const wrong = differences.filter(
     ({ step, what }) => !(allowed[name] ?? []).some((one) => one.step === step.n && one.what.includes(what)),
   );

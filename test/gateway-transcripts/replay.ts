@@ -1,9 +1,10 @@
 /**
  * Replays a scene against a server and returns the responses that differ from the recording. Values that depend on the
- * run (terms, sizes, remaining TTLs, order) are removed on both sides, as the fixtures' normalize.json describes.
+ * run (terms, sizes, remaining TTLs, order) are removed on both sides.
  */
 import { request, type ClientRequest, type IncomingMessage } from "node:http";
 import { createHash } from "node:crypto";
+import { shapesOf } from "./metric-shapes.ts";
 import type { Scene, Step } from "./transcript.ts";
 import { WebSocketClient } from "./web-socket.ts";
 
@@ -33,23 +34,25 @@ interface HttpResult {
 const volatileFields = new Set(["raft_term", "raftTerm", "raftIndex", "raftAppliedIndex", "dbSize", "dbSizeInUse"]);
 const volatileHeaders = new Set(["content-length", "date"]);
 
-/** @param skipped - the numbers of the steps to skip. */
-export async function replay(
-  scene: Scene,
-  urls: Urls,
-  skipped: ReadonlySet<number> = new Set(),
-): Promise<Difference[]> {
+export interface Played {
+  readonly differences: Difference[];
+  /** Step number → the response fields of this run, in the format of the transcripts. */
+  readonly observed: ReadonlyMap<number, object>;
+}
+
+export async function replay(scene: Scene, urls: Urls): Promise<Played> {
   const run = new Replay(urls);
   try {
-    for (const step of scene.steps) if (!skipped.has(step.n)) await run.step(step);
+    for (const step of scene.steps) await run.step(step);
   } finally {
     run.close();
   }
-  return run.differences;
+  return run;
 }
 
 class Replay {
   readonly differences: Difference[] = [];
+  readonly observed = new Map<number, object>();
   readonly #urls: Urls;
   readonly #variables = new Map<string, string>();
   readonly #streams = new Map<string, HttpStream>();
@@ -67,12 +70,14 @@ class Replay {
         return this.#open(step);
       case "http-recv": {
         const lines = await this.#stream(step).take(step.count ?? 1);
+        this.#observe(step, { lines });
         if (step.norm?.includes("lines") !== true) this.#compareTexts(step, step.lines ?? [], lines);
         return;
       }
       case "http-quiet": {
         const stream = this.#stream(step);
         await new Promise((resolve) => setTimeout(resolve, step.ms));
+        this.#observe(step, { ended: stream.ended });
         this.#compare(
           step,
           "body",
@@ -84,6 +89,7 @@ class Replay {
       case "http-end": {
         const stream = this.#stream(step);
         await stream.end();
+        this.#observe(step, { ended: true, status: stream.response?.statusCode, left: stream.lines });
         this.#compare(step, "status", step.status, stream.response?.statusCode);
         this.#compareTexts(step, step.left ?? [], stream.lines);
         return;
@@ -94,6 +100,7 @@ class Replay {
         const socket = await WebSocketClient.open(this.#urls.client, step.path ?? "/", this.#filledHeaders(step));
         this.#sockets.set(step.stream ?? "", socket);
         const [statusLine, ...headers] = socket.head.split("\r\n");
+        this.#observe(step, { status_line: statusLine, res_headers: headerLines(headers) });
         this.#compare(step, "status", "HTTP/1.1 101 Switching Protocols", statusLine);
         this.#compare(step, "headers", lowered(step.res_headers ?? {}), lowered(headerLines(headers)));
         return;
@@ -107,6 +114,7 @@ class Replay {
           if (frame === undefined) break;
           if (frame.opcode === 1) texts.push(frame.payload.toString());
         }
+        this.#observe(step, { texts });
         return this.#compareTexts(step, step.texts ?? [], texts);
       }
       case "ws-close":
@@ -129,10 +137,18 @@ class Replay {
         .reduce((at: unknown, key) => (at as Record<string, unknown>)[key], parsed(result.body));
       this.#variables.set(name, String(value));
     }
+    this.#observe(step, { status: result.status, res_headers: result.headers, ...viewOf(step, result.body) });
     this.#compare(step, "status", step.status, result.status);
     if (step.norm?.includes("res_headers") !== true && step.view !== "metrics")
       this.#compareHeaders(step, result.headers);
     this.#compareBody(step, result.body);
+  }
+
+  /** Keeps response fields for the recorder, with the names of the saved variables in place of their values. */
+  #observe(step: Step, fields: object): void {
+    let text = JSON.stringify(fields);
+    for (const [name, value] of this.#variables) text = text.replaceAll(value, () => `\${${name}}`);
+    this.observed.set(step.n, JSON.parse(text) as object);
   }
 
   #compareHeaders(step: Step, headers: Record<string, string>): void {
@@ -184,6 +200,7 @@ class Replay {
     this.#streams.set(step.stream ?? "", stream);
     if (step.no_wait === true) return;
     await stream.opened();
+    this.#observe(step, { status: stream.response?.statusCode, res_headers: plainHeaders(stream.response) });
     this.#compare(step, "status", step.status, stream.response?.statusCode);
     this.#compareHeaders(step, plainHeaders(stream.response));
   }
@@ -290,6 +307,22 @@ class HttpStream {
 
   async #until(reached: () => boolean): Promise<void> {
     while (!reached() && !this.ended) await new Promise<void>((resolve) => (this.#wake = resolve));
+  }
+}
+
+/** The part of a response body that the transcript stores. */
+function viewOf({ view, chars = 0 }: Step, body: string): object {
+  switch (view) {
+    case "metrics":
+      return { metrics: Object.fromEntries(shapesOf(body)) };
+    case "keys":
+      return { res_keys: Object.keys(parsed(body) as object).sort() };
+    case "head":
+      return { res_body_starts: chars === 0 ? body : body.slice(0, chars) };
+    case "snapshot":
+      return { trailing_sha256_ok: hasValidDigest(body) };
+    default:
+      return { res_body: body };
   }
 }
 

@@ -48,6 +48,8 @@ export interface Step {
   readonly res_headers?: Readonly<Record<string, string>>;
   readonly res_body?: string;
   readonly res_body_starts?: string;
+  /** The length of `res_body_starts`; 0 for the whole body. */
+  readonly chars?: number;
   readonly res_keys?: readonly string[];
   readonly metrics?: Readonly<Record<string, MetricShape>>;
   readonly view?: "metrics" | "keys" | "head" | "snapshot";
@@ -73,8 +75,8 @@ export interface Scene {
   readonly steps: readonly Step[];
 }
 
-export function readScene(name: string): Scene {
-  const text = gunzipSync(readFileSync(join(folder, `${name}.jsonl.gz`))).toString();
+export function readScene(name: string, from = folder): Scene {
+  const text = gunzipSync(readFileSync(join(from, `${name}.jsonl.gz`))).toString();
   const [head, ...steps] = text
     .trimEnd()
     .split("\n")

@@ -116,6 +116,12 @@ export function expandVariables(json: Json, variables: ReadonlyMap<string, strin
   );
 }
 
+/** The inverse of {@link expandVariables}, for strings that consist of one value. */
+export function contractVariables(json: Json, variables: ReadonlyMap<string, string>): Json {
+  const names = new Map([...variables].map(([name, value]) => [value, `\${${name}}`]));
+  return mapStrings(json, (text) => names.get(text) ?? text);
+}
+
 /** The longest base64 value that the transcripts store in full. */
 const shownBase64Max = 512;
 

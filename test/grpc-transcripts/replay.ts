@@ -6,11 +6,12 @@ import { isDeepStrictEqual } from "node:util";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { GrpcError } from "../../src/grpc/status.ts";
 import { MoveLeaderRequest, SnapshotResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import type { Upstream } from "../recorders/upstream.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { bareRequest } from "./bare-http2.ts";
 import { comparable } from "./compare.ts";
 import { translate } from "./differences.ts";
-import { decodeResponse, encodeRequest, expandVariables } from "./messages.ts";
+import { contractVariables, decodeResponse, encodeRequest, expandVariables } from "./messages.ts";
 import { pause, withTimeout } from "./timeout.ts";
 import { SceneServer } from "./server.ts";
 import { StreamInbox } from "./stream-inbox.ts";
@@ -34,6 +35,8 @@ import type {
 /** etcd's databases grow by pages of this size. */
 const pageBytes = 4096;
 const digestBytes = 32;
+/** The transcripts store longer responses as a digest. */
+const storedBytesMax = 4096;
 
 /** A response that differs from the recording. */
 export interface Mismatch {
@@ -47,13 +50,25 @@ export interface Mismatch {
  * @throws if the scene cannot continue, because a call times out or a server does not start.
  */
 export async function replay({ scene, steps }: Transcript): Promise<Mismatch[]> {
+  const { mismatches } = await play({ scene, steps: steps.map((step) => translate(scene.transcript, step)) });
+  return mismatches;
+}
+
+export interface Played {
+  readonly mismatches: Mismatch[];
+  /** Step number → the response fields of this run, in the format of the transcripts. */
+  readonly observed: ReadonlyMap<number, object>;
+}
+
+/** Like {@link replay}, but without the table of differences. @param upstream - replaces the server under test. */
+export async function play({ scene, steps }: Transcript, upstream?: Upstream): Promise<Played> {
   const mismatches: Mismatch[] = [];
-  const player = new Player(scene, mismatches);
+  const player = new Player(scene, mismatches, upstream);
   try {
     await player.start();
     for (const step of steps) {
       try {
-        await player.play(translate(scene.transcript, step));
+        await player.play(step);
       } catch (error) {
         throw new Error(`${labelOf(step)}; before: ${JSON.stringify(mismatches)}`, { cause: error });
       }
@@ -61,7 +76,7 @@ export async function replay({ scene, steps }: Transcript): Promise<Mismatch[]> 
   } finally {
     await player.close();
   }
-  return mismatches;
+  return { mismatches, observed: player.observed };
 }
 
 function labelOf(step: Step): string {
@@ -70,19 +85,23 @@ function labelOf(step: Step): string {
 }
 
 class Player {
+  readonly observed = new Map<number, object>();
   readonly #folder = temporaryFolder();
   readonly #servers = new Map<string, SceneServer>();
   readonly #streams = new Map<string, StreamInbox>();
   readonly #variables: Map<string, string>;
+  /** The variables from `save`, whose values differ in every run. */
+  readonly #saved = new Map<string, string>();
   readonly #mismatches: Mismatch[];
   readonly #leader: string | undefined;
 
-  constructor(scene: Scene, mismatches: Mismatch[]) {
+  constructor(scene: Scene, mismatches: Mismatch[], upstream: Upstream | undefined) {
     this.#mismatches = mismatches;
     this.#leader = scene.leader;
     const platform = createNodePlatform({ log: createStderrLogger("fatal") });
     for (const [name, text] of Object.entries(scene.files ?? {})) writeFileSync(join(this.#folder, name), text);
-    for (const plan of scene.servers) this.#servers.set(plan.id, new SceneServer(plan, this.#folder, platform));
+    for (const plan of scene.servers)
+      this.#servers.set(plan.id, new SceneServer(plan, this.#folder, platform, upstream));
     this.#variables = new Map(Object.entries(scene.member_ids));
   }
 
@@ -126,7 +145,9 @@ class Player {
       case "h2": {
         const { headers, trailers, rst_code, body_b64, timeout } = step;
         const recorded = withoutUndefined({ headers, trailers, rst_code, body_b64, timeout });
-        return this.#compare(step, await bareRequest(this.#server(step.on).endpoint, step), recorded);
+        const actual = await bareRequest(this.#server(step.on).endpoint, step);
+        this.observed.set(step.n, actual);
+        return this.#compare(step, actual, recorded);
       }
     }
   }
@@ -165,20 +186,24 @@ class Player {
 
   async #unary(step: UnaryStep): Promise<void> {
     const { client } = this.#server(step.on);
-    const response = await this.#call(step, () => client.unary(step.method, this.#request(step), this.#options(step)));
+    const { bytes, ...response } = await this.#call(step, () =>
+      client.unary(step.method, this.#request(step), this.#options(step)),
+    );
     for (const [name, path] of Object.entries(step.save ?? {})) {
-      this.#variables.set(name, valueAt(response.res, path) as string);
+      for (const variables of [this.#variables, this.#saved])
+        variables.set(name, valueAt(response.res, path) as string);
     }
+    this.observed.set(step.n, this.#stored(response, bytes));
     const norm = step.norm ?? [];
     this.#compare(step, comparable(step.method, response, norm), comparable(step.method, this.#recorded(step), norm));
   }
 
   /** Returns the response in the format of the transcripts. */
-  async #call(step: UnaryStep, call: () => Promise<Uint8Array>): Promise<CallResult> {
+  async #call(step: UnaryStep, call: () => Promise<Uint8Array>): Promise<CallResult & { bytes?: Uint8Array }> {
     try {
       const bytes = await withTimeout(call(), () => "the call got no response");
       if (step.raw === true) return { res_b64: Buffer.from(bytes).toString("base64") };
-      return { res: decodeResponse(step.method, bytes) };
+      return { res: decodeResponse(step.method, bytes), bytes };
     } catch (error) {
       if (!(error instanceof GrpcError)) throw error;
       return { status: { code: error.code, message: error.message } };
@@ -193,6 +218,7 @@ class Player {
   async #receive(step: ReceiveStep): Promise<void> {
     const messages = await this.#stream(step.stream).take(step.count);
     const responses = messages.map((bytes) => ({ res: decodeResponse(step.method, bytes) }));
+    this.observed.set(step.n, { messages: responses.map((response, at) => this.#stored(response, messages[at])) });
     const actual = responses.map((response) => comparable(step.method, response, []));
     const expected = step.messages.map((recorded) => comparable(step.method, this.#recorded(recorded), []));
     if (step.unordered === true) for (const list of [actual, expected]) list.sort(byText);
@@ -202,6 +228,7 @@ class Player {
   async #quiet(step: QuietStep): Promise<void> {
     await pause(step.ms);
     const inbox = this.#stream(step.stream);
+    this.observed.set(step.n, { ended: inbox.hasEnded });
     this.#compare(step, { unread: inbox.unread, ended: inbox.hasEnded }, { unread: 0, ended: step.ended });
   }
 
@@ -211,9 +238,11 @@ class Player {
     const actual = await inbox.ended();
     // The message of a cancellation comes from the client library, not from the server.
     const isClientCancel = status.message === "Cancelled on client";
+    const ended = { code: actual.code, message: isClientCancel ? status.message : actual.message };
+    this.observed.set(step.n, { status: ended, left_unread: inbox.unread });
     this.#compare(
       step,
-      { code: actual.code, message: isClientCancel ? status.message : actual.message, unread: inbox.unread },
+      { ...ended, unread: inbox.unread },
       { code: status.code, message: status.message, unread: step.left_unread },
     );
   }
@@ -233,11 +262,15 @@ class Player {
       total_is_pages_plus_32: total % pageBytes === digestBytes,
       trailing_sha256_ok: hash.digest().equals(digest),
       remaining_goes_down_to_zero: decreases,
-      code: status.code,
     };
+    this.observed.set(step.n, { ...actual, status });
     const { total_is_pages_plus_32, trailing_sha256_ok, remaining_goes_down_to_zero } = step;
     const { code } = step.status;
-    this.#compare(step, actual, { total_is_pages_plus_32, trailing_sha256_ok, remaining_goes_down_to_zero, code });
+    this.#compare(
+      step,
+      { ...actual, code: status.code },
+      { total_is_pages_plus_32, trailing_sha256_ok, remaining_goes_down_to_zero, code },
+    );
   }
 
   async #await(step: AwaitStep): Promise<void> {
@@ -255,6 +288,14 @@ class Player {
 
   #compare(step: Step, actual: unknown, recorded: unknown): void {
     if (!isDeepStrictEqual(actual, recorded)) this.#mismatches.push({ step: labelOf(step), actual, recorded });
+  }
+
+  /** A response as a transcript stores it: with the names of the saved variables, and with its exact bytes. */
+  #stored(response: CallResult, bytes: Uint8Array | undefined): object {
+    if (response.res === undefined || bytes === undefined) return response;
+    const res = contractVariables(response.res, this.#saved);
+    if (bytes.length <= storedBytesMax) return { res, res_b64: Buffer.from(bytes).toString("base64") };
+    return { res, res_sha256: createHash("sha256").update(bytes).digest("hex"), res_len: bytes.length };
   }
 
   /** The recorded response, with this run's variables. */

@@ -5,6 +5,7 @@ import type { Platform } from "../../src/platform/platform.ts";
 import { StatusResponse } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { pause, withTimeout } from "./timeout.ts";
 import { freePorts, ServerProcess, type ServerOptions } from "../support/process.ts";
+import { clusterVersionIsSet, type Upstream } from "../recorders/upstream.ts";
 import type { ServerPlan } from "./transcript.ts";
 
 /** Flags of 3.5 that were renamed in 3.6. */
@@ -13,7 +14,7 @@ const renamedFlags: Readonly<Record<string, string>> = {
 };
 
 /** Another server to replay the scenes against, such as upstream etcd 3.6, to validate the table of differences. */
-const command = process.env["QUORATE_TEST_ETCD"];
+const testedCommand = process.env["QUORATE_TEST_ETCD"];
 
 /** The storage version of a new member. */
 const storageVersion = "3.6.0";
@@ -22,12 +23,17 @@ export class SceneServer {
   readonly plan: ServerPlan;
   readonly #options: ServerOptions;
   readonly #platform: Platform;
+  readonly #upstream: Upstream | undefined;
   #process: ServerProcess | undefined;
   #client: GrpcClient | undefined;
 
-  constructor(plan: ServerPlan, folder: string, platform: Platform) {
+  /** @param upstream - the server to record from; by default the server under test. */
+  constructor(plan: ServerPlan, folder: string, platform: Platform, upstream?: Upstream) {
     this.plan = plan;
     this.#platform = platform;
+    this.#upstream = upstream;
+    const command = upstream?.etcd ?? testedCommand;
+    const renamed = upstream?.version.startsWith("3.5.") === true ? {} : renamedFlags;
     this.#options = {
       ...(command === undefined ? {} : { command }),
       dataDir: join(folder, plan.id),
@@ -39,7 +45,7 @@ export class SceneServer {
         ...(plan.state === undefined ? [] : [`--initial-cluster-state=${plan.state}`]),
         `--initial-cluster-token=${plan.token}`,
         `--advertise-client-urls=${plan.client}`,
-        ...(plan.flags ?? []).map((flag) => renamedFlags[flag] ?? flag.replace("${WORK}", folder)),
+        ...(plan.flags ?? []).map((flag) => renamed[flag] ?? flag.replace("${WORK}", folder)),
       ],
     };
   }
@@ -106,6 +112,7 @@ export class SceneServer {
 
   /** The cluster and storage versions are set shortly after the member is ready. The recordings start after that. */
   async #settled(): Promise<void> {
+    if (this.#upstream?.version.startsWith("3.5.") === true) return clusterVersionIsSet(this.endpoint, this.#upstream);
     for (;;) {
       if ((await this.status()).storageVersion === storageVersion) return;
       await pause(10);
