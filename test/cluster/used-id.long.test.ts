@@ -3,6 +3,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { FirstPublication } from "../../src/server/cluster/first-publication.ts";
 import { SnapshotVerifier } from "../../src/server/cluster/snapshot-verifier.ts";
+import { writeUsedIdMarker } from "../../src/server/cluster/used-id-marker.ts";
 import { UsedIdError } from "../../src/server/contract/start-error.ts";
 import {
   grownCluster,
@@ -151,6 +152,26 @@ describe("a member with an empty volume is rejected", () => {
     await fleet.run(fleet.start("m4", join));
     await fleet.advance(20_000);
     expect(await read(fleet, "m4")).toBe("acknowledged");
+  });
+
+  test("until it is replaced, even if only its WAL and database were deleted", async () => {
+    fleet = await grownCluster();
+    fleet.wipe("m1");
+    launch(fleet, "m1");
+    await fleet.advance(6_000);
+    expect(fleet.diskOf("m1").exists("/etcd/member/used-id")).toBe(true);
+    await replaceInPlace("m1", "m2");
+    fleet.wipe("m1");
+    const disk = fleet.diskOf("m1");
+    for (const directory of ["/etcd", "/etcd/member"])
+      if (!disk.exists(directory)) disk.makeDirectory(directory, 0o700);
+    writeUsedIdMarker(disk, "/etcd/member");
+    const join = ["--join=http://10.0.0.2:2380"];
+    await fleet.run(fleet.start("m1", join));
+    await fleet.advance(20_000);
+    fleet.kill("m1");
+    await fleet.run(fleet.start("m1", join));
+    expect(await read(fleet, "m1")).toBe("acknowledged");
   });
 
   test("until --force-new-cluster adopts the directory", async () => {

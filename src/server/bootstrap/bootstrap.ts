@@ -99,6 +99,8 @@ async function startNew(context: Context): Promise<Bootstrapped> {
     await defragmentAboveThreshold(backend, config.bootstrapDefragThresholdMegabytes, log);
     const { memberId, clusterId, hardState, entries } = cluster;
     const metadata = Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
+    // A marker from an earlier WAL does not apply to this one, whose ID is checked again.
+    await removeUsedIdMarker(platform.disk, dirs.memberDir);
     const wal = await Wal.create(platform.disk, dirs.walDir, metadata, walOptions(context));
     if (entries.length > 0) await save(wal, hardState, entries);
     log.info("starting local member", idFields(cluster));

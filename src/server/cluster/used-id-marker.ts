@@ -17,7 +17,7 @@ export function writeUsedIdMarker(disk: Disk, memberDir: string): void {
   disk.syncDirectorySync(memberDir);
 }
 
-/** A forced new cluster has no peer that could know another directory. */
+/** For a new WAL, and for a forced new cluster, which has no peer that could know another directory. */
 export async function removeUsedIdMarker(disk: Disk, memberDir: string): Promise<void> {
   if (!hasUsedIdMarker(disk, memberDir)) return;
   disk.remove(join(memberDir, name));
