@@ -16,6 +16,12 @@ interface Difference {
 }
 
 const differences: readonly Difference[] = [
+  {
+    why: "a compaction caches its hash only if the previous one has finished, which the recording left to timing",
+    method: "/etcdserverpb.KV/Compact",
+    steps: { "kv-compact": [17] },
+    change: ({ req_b64: _exact, ...step }) => ({ ...step, req: { revision: 1, physical: true } }),
+  },
   ...["/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put", "/etcdserverpb.Cluster/MemberList"].map((method) => ({
     why: "a learner rejects unsupported RPCs with FailedPrecondition in 3.6, and with Unavailable in 3.5",
     method,

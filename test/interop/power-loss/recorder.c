@@ -131,3 +131,11 @@ static int recorded_sync(int fd) {
 int fsync(int fd) { return still_tracked(fd) ? recorded_sync(fd) : REAL(fsync)(fd); }
 
 int fdatasync(int fd) { return still_tracked(fd) ? recorded_sync(fd) : REAL(fdatasync)(fd); }
+
+/* Builds of libuv without _FILE_OFFSET_BITS=64 call these names, which are the same functions on a 64-bit system. */
+#define ALIAS(name, target) __asm__(".globl " #name "\n.type " #name ", %function\n.set " #name ", " #target)
+ALIAS(open, open64);
+ALIAS(__open_2, open64);
+ALIAS(pwrite, pwrite64);
+ALIAS(pwritev, pwritev64);
+ALIAS(ftruncate, ftruncate64);

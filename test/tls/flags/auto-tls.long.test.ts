@@ -31,7 +31,7 @@ describe.skipIf(certificatesMissing !== undefined)(
 
       const openssl = (...args: string[]) => spawnSync("openssl", args, { encoding: "utf8" });
       const { stdout: text } = openssl("x509", "-in", cert, "-noout", "-text");
-      expect(text).toContain("Subject: O = etcd");
+      expect(text).toMatch(/Subject: O ?= ?etcd/);
       expect(text).toContain("IP Address:127.0.0.1");
       expect(openssl("verify", "-CAfile", cert, cert).status).toBe(0);
       const almostTwoYears = String(700 * 86_400);
