@@ -12,6 +12,10 @@ jobs:
   test:
     name: ${{ matrix.steps }}
     runs-on: ubuntu-24.04
+    # Debian provides etcd 3.5. The tests create namespaces and mounts.
+    container:
+      image: golang:1-bookworm
+      options: --privileged --init
     timeout-minutes: 300
     strategy:
       fail-fast: false
@@ -22,7 +26,7 @@ jobs:
           - simulator-full mutations-full
           - interop-full upgrade
           - long-full
-          - installation-full node-24
+          - installation-full node-24 node-newest
           - s3 control-plane console
           - fuzz-full torture-full
           - soak

@@ -16,6 +16,10 @@ jobs:
   test:
     name: ${{ matrix.steps }} (Node.js ${{ matrix.node }})
     runs-on: ubuntu-24.04
+    # Debian provides etcd 3.5. The tests create namespaces and mounts.
+    container:
+      image: golang:1-bookworm
+      options: --privileged --init
     timeout-minutes: 30
     strategy:
       fail-fast: false

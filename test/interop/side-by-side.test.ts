@@ -17,7 +17,7 @@ import {
 } from "../support/process.ts";
 import { spawn } from "node:child_process";
 import { newerHelp } from "../etcdctl-transcripts/normalize.ts";
-import { upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
+import { releasesOr, upstreamEtcd, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const formats = ["simple", "json", "fields", "table", "protobuf", "unknown"];
 
@@ -266,7 +266,7 @@ const concurrency = 4;
 /** The member reports the release under test, because the table layout follows the server version. */
 const serverFlags = { "3.6": [], "3.7": ["--quorate-etcd-version=3.7"] };
 
-describe.each(["3.6", "3.7"] as const)("%s", (release) => {
+describe.each(releasesOr("3.7").filter((release) => release !== "3.5"))("%s", (release) => {
   const suite = titleFor(release, "etcdctl compared with quorate's");
   describe.skipIf(upstreamEtcd(release) === undefined)(suite, { timeout: 4 * defaultTimeoutMs }, () =>
     compareWith(release),

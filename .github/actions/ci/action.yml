@@ -1,5 +1,5 @@
 name: Run CI steps
-description: Installs Node.js, Go and micromamba, then runs steps of .ci/run.
+description: Installs Node.js and micromamba in a Debian container with Go, then runs steps of .ci/run.
 inputs:
   steps:
     description: Step names, separated by spaces. `.ci/run --list` prints them.
@@ -13,17 +13,13 @@ runs:
     - uses: actions/setup-node@v4
       with:
         node-version: ${{ inputs.node-version }}
-    - uses: actions/setup-go@v5
-      with:
-        go-version: stable
-        cache: false
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
-    # As root, because the steps install Debian packages and create namespaces and mounts.
     - shell: bash
       env:
         STEPS: ${{ inputs.steps }}
       run: |
         read -ra steps <<<"$STEPS"
-        sudo env "PATH=$PATH" bash .ci/run "${steps[@]}"
+        git config --system --add safe.directory "*"
+        bash .ci/run "${steps[@]}"
