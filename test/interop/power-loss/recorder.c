@@ -116,6 +116,9 @@ int mkdir(const char *path, mode_t mode) {
 
 int unlink(const char *path) { RECORDED(below(path), REAL(unlink)(path), record(NULL, 0, "remove\t%s\n", below(path))); }
 
+/* Newer versions of Node.js implement rmSync with std::filesystem, which calls this. */
+int remove(const char *path) { RECORDED(below(path), REAL(remove)(path), record(NULL, 0, "remove\t%s\n", below(path))); }
+
 int rmdir(const char *path) { RECORDED(below(path), REAL(rmdir)(path), record(NULL, 0, "remove\t%s\n", below(path))); }
 
 /* The images are built from the trace, so the real disk need not sync. */
