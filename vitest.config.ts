@@ -39,6 +39,8 @@ const suites = [
   {
     ...common,
     name: "long",
+    // Some files measure CPU starvation and elections, which a third worker on two cores distorts.
+    maxWorkers: availableParallelism(),
     include: ["{src,sim,test}/**/*.long.test.ts", "test/etcdctl-transcripts/replay.test.ts"],
     isolate: false,
     // Replays each command of the transcripts in its own process.
