@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { BackupHost } from "../../src/backup/continuous/context.ts";
 import { listTimelines } from "../../src/backup/repository/timeline.ts";
 import { recordVerification } from "../../src/backup/repository/verification.ts";
-import { MissingObjectError, type ObjectStore } from "../../src/backup/store/object-store.ts";
+import { MissingObjectError, type ObjectStore, StoreError } from "../../src/backup/store/object-store.ts";
 import { gzip } from "../../src/platform/gzip.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
@@ -72,7 +72,7 @@ export class BackupStore {
       const { min, max } = this.#faults.includes("slow") ? latencyMs.slow : latencyMs.usual;
       await sleep(isHung ? timeoutMs : min + this.#random.below(max - min));
       signal?.throwIfAborted();
-      if (isHung || this.#faults.includes("down")) throw new Error("the store is unreachable");
+      if (isHung || this.#faults.includes("down")) throw new StoreError("the store is unreachable", true);
     };
     const listed = (folder: string): string[] =>
       [...this.objects.keys()].filter((key) => key.startsWith(folder) && !this.#unlisted.has(key)).sort();
@@ -87,7 +87,7 @@ export class BackupStore {
         objects.set(key, bytes);
         this.puts++;
         await networkDelay(signal);
-        if (this.#faults.includes("lostResponses")) throw new Error("the response was lost");
+        if (this.#faults.includes("lostResponses")) throw new StoreError("the response was lost", true);
       },
       async *get(key, signal) {
         await networkDelay(signal);
@@ -106,6 +106,10 @@ export class BackupStore {
       async remove(key, signal) {
         await networkDelay(signal);
         objects.delete(key);
+      },
+      async removeAll(keys, signal) {
+        await networkDelay(signal);
+        for (const key of keys) objects.delete(key);
       },
       close: () => undefined,
     };

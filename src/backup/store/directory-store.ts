@@ -90,6 +90,10 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
+  async removeAll(keys: readonly string[]): Promise<void> {
+    for (const key of keys) await this.remove(key);
+  }
+
   close(): void {
     this.#durableFolder = "";
   }

@@ -13,6 +13,8 @@ export interface ObjectStore {
   children(folder: string, signal?: AbortSignal): Promise<string[]>;
   /** Succeeds if the object does not exist. */
   remove(key: string, signal?: AbortSignal): Promise<void>;
+  /** Deletes the objects in any order, in as few requests as possible. After a failure, some may remain. */
+  removeAll(keys: readonly string[], signal?: AbortSignal): Promise<void>;
   close(): void;
 }
 
@@ -38,5 +40,17 @@ export class MissingObjectError extends Error {
 
   constructor(url: string, key: string) {
     super(`${url}/${key} is missing`);
+  }
+}
+
+/** A request failed. Unlike {@link MissingObjectError}, this says nothing about the object. */
+export class StoreError extends Error {
+  override readonly name = "StoreError";
+  /** Whether the same request may succeed later: throttling, a server error, a timeout or a lost connection. */
+  readonly isTransient: boolean;
+
+  constructor(message: string, isTransient: boolean) {
+    super(message);
+    this.isTransient = isTransient;
   }
 }

@@ -167,6 +167,10 @@ class S3Store implements ObjectStore {
     }
   }
 
+  async removeAll(keys: readonly string[], signal?: AbortSignal): Promise<void> {
+    for (const key of keys) await this.remove(key, signal);
+  }
+
   close(): void {
     this.#client.destroy();
   }
