@@ -50,6 +50,24 @@ export function clusterOfBackup(name: string): string | undefined {
   return namePattern.exec(name)?.[1];
 }
 
+/** What the name of a backup states. */
+export interface BackupName {
+  /** Hex. */
+  readonly clusterId: string;
+  /** Milliseconds since 1970, by the clock of the machine that took the backup; whole seconds. */
+  readonly timeMs: number;
+  readonly revision: number;
+  readonly isEncrypted: boolean;
+}
+
+/** The inverse of {@link backupName}; undefined for any other name. */
+export function parseBackupName(name: string): BackupName | undefined {
+  const [, clusterId, time = "", revision, extension] = namePattern.exec(name) ?? [];
+  const timeMs = Date.parse(time.replace(/^(....)(..)(..)T(..)(..)/, "$1-$2-$3T$4:$5:"));
+  if (clusterId === undefined || Number.isNaN(timeMs)) return undefined;
+  return { clusterId, timeMs, revision: Number(revision), isEncrypted: extension !== undefined };
+}
+
 function nameStem(clusterId: string, createdAt: string): string {
   return `etcd-${clusterId}-${createdAt.slice(0, 19).replace(/[-:]/g, "")}Z`;
 }
