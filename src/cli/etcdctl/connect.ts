@@ -16,8 +16,16 @@ import type { FlagSet } from "../shared/flags.ts";
 import { askPassword } from "../shared/password.ts";
 import type { Sink } from "../shared/terminal.ts";
 import { ToolLogger } from "../shared/tool-logger.ts";
-import { applyEnvironment, variableOf } from "./global-flags.ts";
+import { applyEnvironment, connectionFlagNames, variableOf } from "./global-flags.ts";
 import { createPrinter, type Printer } from "./printer.ts";
+
+export interface ConnectionFlag {
+  /** Without dashes. The values of `user`, `password` and `auth-jwt-token` are secret. */
+  readonly name: string;
+  readonly value: string;
+  /** etcdctl and quorate reject a flag whose variable is also set. `detected`: from this node's Kubernetes files. */
+  readonly source: "flag" | "variable" | "detected";
+}
 
 /** The settings and the client factory of a command that connects to a cluster. */
 export interface Context {
@@ -26,6 +34,10 @@ export interface Context {
   readonly endpoints: readonly string[];
   /** The TLS flags. */
   readonly security: ClientSecurity | undefined;
+  /** The flags that select the cluster and identify the user, if set, for commands that the user is asked to run. */
+  readonly connectionFlags: readonly ConnectionFlag[];
+  /** The Kubernetes distribution whose files supplied the connection flags, if any. */
+  readonly distribution: string | undefined;
   /** `--command-timeout`. */
   readonly timeoutMs: number;
   /**
@@ -64,7 +76,13 @@ export interface ContextOptions {
 /** @throws {CommandFailure} for options that contradict each other or are not supported. */
 export async function openContext(invocation: Invocation, options: ContextOptions = {}): Promise<Context> {
   const { flags, terminal, inheritedFlags } = invocation;
+  const sources = new Map<string, ConnectionFlag["source"]>();
+  const recordSource = (source: ConnectionFlag["source"]): void => {
+    for (const name of connectionFlagNames) if (flags.changed(name) && !sources.has(name)) sources.set(name, source);
+  };
+  recordSource("flag");
   applyEnvironment(flags, inheritedFlags, terminal, options.isWatch === true);
+  recordSource("variable");
   if (flags.bool("debug")) printFlags(invocation);
   const endpoints = await endpointsOf(invocation);
   const security = await securityOf(invocation);
@@ -85,6 +103,12 @@ export async function openContext(invocation: Invocation, options: ContextOption
     printer,
     endpoints: flags.bool("cluster") ? await clusterEndpoints(connect, timeoutMs) : endpoints,
     security,
+    connectionFlags: [...sources].map(([name, source]) => ({
+      name,
+      value: name === "endpoints" ? flags.list(name).join(",") : flags.format(name),
+      source,
+    })),
+    distribution: undefined,
     timeoutMs,
     connect,
   };

@@ -97,6 +97,22 @@ export const globalFlags: readonly FlagSpec[] = [
   },
 ];
 
+/** The flags that select a cluster or identify the user. */
+export const connectionFlagNames: readonly string[] = [
+  "endpoints",
+  "discovery-srv",
+  "discovery-srv-name",
+  "insecure-discovery",
+  "cacert",
+  "cert",
+  "key",
+  "insecure-transport",
+  "insecure-skip-tls-verify",
+  "user",
+  "password",
+  "auth-jwt-token",
+];
+
 const prefix = "ETCDCTL_";
 
 /** Variables without a flag: the key range of `watch`, and the API version that etcdctl read up to 3.5. */

@@ -12,7 +12,18 @@ export interface Command {
   readonly synopsis?: string;
   readonly summary: string;
   readonly description?: string;
+  /** One command line per line. */
   readonly example?: string;
+  /** `quorate` only: what each exit code means. The help adds 0 and the codes for invalid usage unless they are listed. */
+  readonly exitCodes?: Readonly<Record<number, string>>;
+  /** `quorate` only: the values of `--write-out`, checked before `run`. Default: `simple` and `json`. */
+  readonly formats?: readonly string[];
+  /** `quorate` only: etcdctl's other formats select `simple` instead of failing, because scripts may pass them. */
+  readonly ignoresOtherFormats?: boolean;
+  /** `quorate` only: the command never connects to a cluster, so help and completion omit the connection flags. */
+  readonly isOffline?: boolean;
+  /** `quorate` only: what the shell completes as positional arguments. Default: nothing. */
+  readonly completes?: "file" | "command" | readonly string[];
   /** Flags of this command alone. */
   readonly flags?: readonly FlagSpec[];
   /** Flags of this command and all below it. */

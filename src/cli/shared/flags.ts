@@ -20,6 +20,8 @@ interface FlagBase<Type extends string, Value extends FlagValue> {
   readonly kindName?: string;
   /** The values offered by shell completion. */
   readonly choices?: readonly string[];
+  /** `quorate` only: the value is a path, which the shell completes. */
+  readonly completes?: "file" | "directory";
   /** Omitted from the help, which must match upstream's. */
   readonly isHidden?: boolean;
 }
