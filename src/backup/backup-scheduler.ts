@@ -147,6 +147,8 @@ export class BackupScheduler implements ScheduledBackupCounters {
       this.lastSuccessAt = clock.now();
       this.lastDurationMs = clock.monotonic() - startedMs;
       this.lastSize = facts.size;
+      const summary = `Saved the scheduled backup ${name} at revision ${facts.revision}`;
+      this.#member.events.record({ kind: "backup", level: "routine", summary });
       this.#log.info("saved a backup; a restored copy of it has the member's HashKV", {
         name,
         directory,
@@ -161,6 +163,8 @@ export class BackupScheduler implements ScheduledBackupCounters {
       if (error instanceof InvariantError) throw error;
       if (this.#stopping.signal.aborted) return;
       this.failures++;
+      const summary = `The scheduled backup failed: ${asError(error).message}`;
+      this.#member.events.record({ kind: "backup", level: "problem", summary });
       this.#log.error("failed to take the scheduled backup; earlier backups are untouched", {
         directory,
         error: asError(error),

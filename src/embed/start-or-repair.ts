@@ -1,7 +1,7 @@
 /** Starts a member. If its files are corrupt, repairs them from its peers first. */
 import { AlarmType } from "../alarm/alarm-store.ts";
 import { CorruptionError } from "../base/corruption.ts";
-import { asError } from "../base/errors.ts";
+import { asError, messageOf } from "../base/errors.ts";
 import { Client } from "../client/tools/client.ts";
 import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -49,6 +49,8 @@ async function startOrRepairLocked(
     const repaired = await repairSelf({ config, platform, log, peerUrls, connect, mayRejoin }, error);
     if (repaired === undefined) throw error;
     const member = await startLockedMember(repaired.config, platform, lock);
+    const action = repaired.what === "database" ? "Replaced its database with a peer's" : "Rejoined as a learner";
+    member.events.record({ kind: "repair", level: "problem", summary: `${action}, because: ${messageOf(error)}` });
     // A member that stops before it is ready has nothing to disarm.
     if (repaired.what === "database")
       member.whenReady().then(

@@ -44,6 +44,7 @@ import { ReadyScheduler } from "./consensus/ready-scheduler.ts";
 import type { Bootstrapped } from "./contract/bootstrapped.ts";
 import type { CompactionMetrics } from "./contract/compaction-metrics.ts";
 import { type MemberConfig, requestTimeoutMs } from "./contract/config.ts";
+import { EventLog } from "./contract/event-log.ts";
 import { MemberLifecycle } from "./contract/lifecycle.ts";
 import { DifferentDataError } from "./contract/start-error.ts";
 import type {
@@ -65,6 +66,7 @@ import { SpaceAlarm } from "./background/space-alarm.ts";
 import type { SpaceCounters, SpaceGate } from "./contract/space.ts";
 import type { RequestDurations } from "./contract/request-durations.ts";
 import { SpaceComponents } from "./space/space-components.ts";
+import { ClusterRecorder } from "./statistics/cluster-recorder.ts";
 
 /** Maximum number of requests that wait for the index in their auth token, which may be arbitrary. */
 const APPLIED_WAITERS_MAX = 1_000;
@@ -87,6 +89,7 @@ export class EtcdMember implements Member {
   readonly raft: RaftState;
   readonly walMetrics: WalMetrics;
   readonly lifecycle: MemberLifecycle;
+  readonly events: EventLog;
   readonly integrity: Member["integrity"];
   /** Called when {@link stop} has closed the WAL and the database. */
   onClosed: (() => void) | undefined = undefined;
@@ -124,6 +127,7 @@ export class EtcdMember implements Member {
     this.quota = quota;
     this.requestTimeoutMs = requestTimeoutMs(config);
     this.walMetrics = bootstrapped.walMetrics;
+    this.events = new EventLog(clock);
 
     const lifecycle = new MemberLifecycle(clock, log);
     const applied = new Applied(clock, storage.snapshot().metadata);
@@ -139,7 +143,7 @@ export class EtcdMember implements Member {
       lifecycle,
       scheduler,
     });
-    const base = { config, platform, log, bootstrapped, lifecycle, applied, scheduler, consensus };
+    const base = { config, platform, log, events: this.events, bootstrapped, lifecycle, applied, scheduler, consensus };
     const cluster = new ClusterComponents({ base, state });
     const { peers, ownVersion, versions, leaseRequests, snapshots: snapshotSource } = cluster;
     const background = new Background({ base, state, leaseRequests, snapshotSource });
@@ -182,6 +186,10 @@ export class EtcdMember implements Member {
     this.#entries = entries;
     this.#install = install;
     this.#publication = publication;
+    const recorder = new ClusterRecorder(this);
+    leadership.onChange(() => recorder.noteLeader());
+    entries.onClusterChange = () => recorder.noteEntry();
+    install.onInstalled = () => recorder.skipChanges();
     lifecycle.onEnd = () => this.#cancelPendingWork();
     versions.isLogReady = () => !snapshotter.isDue;
     snapshotter.onSaved = () => versions.check();

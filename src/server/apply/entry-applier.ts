@@ -59,6 +59,8 @@ export class EntryApplier {
   readonly durations = new ApplyDurations();
   /** Counter of entries that took longer than `--warning-apply-duration`. */
   slow = 0;
+  /** Called after an entry that may have changed the membership, the alarms or the compact revision. */
+  onClusterChange: (() => void) | undefined = undefined;
   readonly #parts: EntryApplierParts;
   readonly #applied: Applied;
   readonly #consensus: Consensus;
@@ -101,7 +103,9 @@ export class EntryApplier {
       throw new InvariantError("an entry in the log has a type that etcd does not write");
     }
     this.#applied.moveTo(entry.index, entry.term);
-    if (isNew) this.#parts.committedLog.onApplied?.(entry);
+    if (!isNew) return;
+    this.#parts.committedLog.onApplied?.(entry);
+    if (entry.type === EntryType.ConfChange || changesCluster(this.lastRequest)) this.onClusterChange?.();
   }
 
   /** Records the apply duration of the last entry, and logs it if it failed or was slow. */
@@ -196,6 +200,10 @@ export class EntryApplier {
     const [from, end] = [base.applied.index + 2, Math.min(consistentIndex.index, storage.lastIndex()) + 1];
     return from < end && storage.entries(from, end, Infinity)!.some(({ type }) => type === EntryType.ConfChange);
   }
+}
+
+function changesCluster({ request }: LastRequest): boolean {
+  return request?.kind === "alarm" || request?.kind === "compaction";
 }
 
 function releasePin(result: ApplyResult | undefined): void {

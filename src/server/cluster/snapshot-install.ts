@@ -52,6 +52,7 @@ interface Prepared {
 
 export class SnapshotInstall {
   isInstalling = false;
+  onInstalled: (() => void) | undefined = undefined;
   readonly #parts: SnapshotInstallParts;
 
   constructor(parts: SnapshotInstallParts) {
@@ -107,12 +108,15 @@ export class SnapshotInstall {
         state.membership.reload();
         for (const part of restoredParts) log.info(part);
         applied.resetToSnapshot(metadata);
+        this.onInstalled?.();
         this.#notify(metadata.index, revisionBefore);
       },
     );
     wal.releaseTo(metadata.index);
     await failpoints.raftAfterWALRelease?.pass();
     log.info("applied snapshot", fields);
+    const summary = `Installed the leader's snapshot at index ${metadata.index}`;
+    base.events.record({ kind: "repair", level: "notable", summary });
   }
 
   /**

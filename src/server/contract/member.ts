@@ -26,6 +26,7 @@ import type { ApplyResult } from "./apply-result.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { MemberConfig } from "./config.ts";
 import type { CompactionMetrics } from "./compaction-metrics.ts";
+import type { EventLog } from "./event-log.ts";
 import type { SpaceCounters, SpaceGate } from "./space.ts";
 import type { MemberLifecycle } from "./lifecycle.ts";
 import type { RequestDurations } from "./request-durations.ts";
@@ -175,6 +176,7 @@ export interface Member {
   readonly applyDurations: ReadonlyMap<string, Histogram>;
   readonly requestDurations: RequestDurations;
   readonly writeTimeline: WriteTimeline;
+  readonly events: EventLog;
 
   /** A copy of the full Raft status, for reports. */
   raftStatus(): RaftStatus;

@@ -1,6 +1,7 @@
 /** `etcdserverpb.Maintenance`: alarms, status, hashes, defragmentation, snapshots. */
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { formatDuration } from "../../base/duration.ts";
+import { messageOf } from "../../base/errors.ts";
 import { humanSize } from "../../base/human-size.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { Steps } from "../../base/steps.ts";
@@ -103,17 +104,22 @@ export class MaintenanceService {
   }
 
   async #defragment(): Promise<void> {
+    const { backend, events } = this.#context.member;
+    const sizeBefore = backend.size;
     this.#log.info("starting defragment");
     this.#onDefragment?.(true);
     try {
-      await this.#context.member.backend.defragment();
+      await backend.defragment();
     } catch (error) {
       this.#log.warn("failed to defragment", { error });
+      events.record({ kind: "compaction", level: "problem", summary: `Failed to defragment: ${messageOf(error)}` });
       throw error;
     } finally {
       this.#onDefragment?.(false);
     }
     this.#log.info("finished defragment");
+    const summary = `Defragmented the database from ${humanSize(sizeBefore)} to ${humanSize(backend.size)}`;
+    events.record({ kind: "compaction", level: "notable", summary });
   }
 
   async #alarm(request: AlarmRequest, reply: (response: AlarmResponse) => void, call: UnaryCall): Promise<void> {
@@ -222,6 +228,11 @@ export class MaintenanceService {
       member.backend.metrics.snapshotSeconds.observe(tookMs / 1000);
       log.info("sending database sha256 checksum to client", { ...size, "checksum-size": 32 });
       log.info("successfully sent database snapshot to client", { ...size, took: formatDuration(tookMs), ...version });
+      member.events.record({
+        kind: "backup",
+        level: "routine",
+        summary: `Sent a snapshot of ${size.size} to a client`,
+      });
     } finally {
       untrack();
       image.close();

@@ -24,6 +24,7 @@ import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberConfig } from "../contract/config.ts";
+import type { EventLog } from "../contract/event-log.ts";
 import type { SpaceUsage } from "../contract/member.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { revisionToCompact } from "./compaction-rule.ts";
@@ -46,6 +47,7 @@ export interface QuotaControllerParts {
   readonly config: MemberConfig;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly events: EventLog;
   readonly alarms: AlarmStore;
   readonly store: Store;
   readonly consensus: Pick<Consensus, "propose" | "proposeAsLeader" | "node">;
@@ -126,6 +128,8 @@ export class QuotaController {
     const from = store.compactRevision;
     const fields = { revision, "compact-revision": from, ...this.#fullest(members), ...describe() };
     log.warn("compacting old revisions to free space", fields);
+    const summary = `Requested a compaction to revision ${revision}, because space is short`;
+    this.#parts.events.record({ kind: "compaction", level: "notable", summary });
     const error = await this.#proposeCompaction(propose, revision);
     if (error === undefined) this.compactions++;
     else if (error.reason !== "compacted") log.warn("failed to compact old revisions", { revision, error });

@@ -106,6 +106,7 @@ export class SpaceComponents {
       config,
       clock,
       log,
+      events: base.events,
       alarms,
       store,
       consensus,
