@@ -106,7 +106,7 @@ export class SpaceComponents {
       config,
       clock,
       log,
-      events: base.events,
+      events: parts.base.events,
       alarms,
       store,
       consensus,
