@@ -30,6 +30,8 @@ export interface Disk {
   /** Removes a file, or with `recursive` a directory tree. */
   remove(path: string, options?: { recursive?: boolean }): void;
   removeAsync(path: string, options?: { recursive?: boolean }): Promise<void>;
+  /** rmdir(2). @throws {DiskError} `ENOTEMPTY` if the directory has an entry. */
+  removeEmptyDirectory(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
   syncDirectorySync(path: string): void;
   /** Space on the file system that holds `path`; undefined if it is not reported. */

@@ -112,6 +112,10 @@ export class RecordedDisk implements Disk {
     return Promise.resolve(this.rename(from, to));
   }
 
+  removeEmptyDirectory(path: string): Promise<void> {
+    return this.removeAsync(path);
+  }
+
   removeAsync(path: string): Promise<void> {
     this.remove(path);
     return Promise.resolve();

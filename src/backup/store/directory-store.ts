@@ -1,6 +1,6 @@
 /** An object store in a directory. An object is written under a temporary name, fsynced and renamed. */
 import { dirname, join } from "node:path";
-import { type Disk, DiskError } from "../../platform/disk.ts";
+import { type Disk, DiskError, type DiskFile, type FileStatus } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import { removeStaleTempFiles } from "../catalog.ts";
@@ -10,6 +10,7 @@ import {
   type ObjectBody,
   type ObjectInfo,
   type ObjectStore,
+  StoreError,
 } from "./object-store.ts";
 
 export type DirectoryHost = Pick<Platform, "disk" | "random" | "clock" | "log">;
@@ -17,48 +18,60 @@ export type DirectoryHost = Pick<Platform, "disk" | "random" | "clock" | "log">;
 const chunkBytes = 1 << 20;
 /** Bounds how long an fsync of the WAL on the same device waits for this file. */
 const unsyncedBytesMax = 8 << 20;
+const renameAttemptsMax = 5;
+/** What a network file system reports while its server is away, and exhausted resources of this process. */
+const transientCodes =
+  /^E(IO|STALE|TIMEDOUT|AGAIN|INTR|BUSY|NOTCONN|CONN[A-Z]+|HOST[A-Z]+|NET[A-Z]+|REMOTEIO|[MN]FILE|NOMEM)$/;
 
 export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #host: DirectoryHost;
   readonly #disk: Disk;
+  readonly #mustExist: boolean;
   /** The directory of the last write. Its name and those of its parents are durable. */
   #durableFolder = "";
 
-  constructor(host: DirectoryHost, directory: string) {
+  /** @param mustExist - a missing directory is an unavailable store, such as an unmounted one, and not an empty one. */
+  constructor(host: DirectoryHost, directory: string, mustExist = false) {
     this.url = directory.replace(/(?<=.)\/+$/, "");
     this.#host = host;
     this.#disk = host.disk;
+    this.#mustExist = mustExist;
   }
 
   async put(key: string, body: ObjectBody, signal?: AbortSignal): Promise<void> {
-    const path = join(this.url, key);
-    await this.#makeFolder(dirname(key));
-    if (body.size > unsyncedBytesMax) await removeStaleTempFiles(this.#host, this.url, this.#host.clock.now());
     const part = join(this.url, `.saving-${Buffer.from(this.#host.random.bytes(8)).toString("hex")}.part`);
     try {
+      if ((await this.#disk.statAsync(this.url)) === undefined) await this.#makeRoot();
+      if (body.size > unsyncedBytesMax) await removeStaleTempFiles(this.#host, this.url, this.#host.clock.now());
       await this.#write(part, body, signal);
-      await this.#disk.renameAsync(part, path);
+      await this.#rename(part, key);
+      await this.#disk.syncDirectory(dirname(join(this.url, key)));
     } catch (error) {
       await tryRemoveAsync(this.#disk, part);
-      throw error;
+      throw this.#failure("write", key, error);
     }
-    await this.#disk.syncDirectory(dirname(path));
   }
 
-  async *get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
-    const file = await this.#disk.openAsync(join(this.url, key), "read").catch((error: unknown) => {
-      throw isMissing(error) ? new MissingObjectError(this.url, key) : error;
-    });
+  get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.getFrom(key, 0, signal);
+  }
+
+  async *getFrom(key: string, start: number, signal?: AbortSignal): AsyncIterable<Uint8Array> {
+    let file: DiskFile | undefined;
     try {
+      file = await this.#disk.openAsync(join(this.url, key), "read").catch((error) => this.#unlessMissing(error));
+      if (file === undefined) throw new MissingObjectError(this.url, key);
       const size = file.size();
-      for (let position = 0; position < size; position += chunkBytes) {
+      for (let position = start; position < size; position += chunkBytes) {
         signal?.throwIfAborted();
         const chunk = new Uint8Array(Math.min(chunkBytes, size - position));
         yield chunk.subarray(0, await file.read(chunk, position));
       }
+    } catch (error) {
+      throw this.#failure("read", key, error);
     } finally {
-      await file.closeAsync();
+      await file?.closeAsync();
     }
   }
 
@@ -67,7 +80,7 @@ export class DirectoryStore implements ObjectStore {
       const key = folder + name;
       if (key <= after && !after.startsWith(`${key}/`)) continue;
       signal?.throwIfAborted();
-      const status = await this.#disk.statAsync(join(this.url, key));
+      const status = await this.#status(key);
       if (status?.isDirectory === true) yield* this.list(`${key}/`, { after, signal });
       else if (status !== undefined) yield { key, size: status.size };
     }
@@ -76,22 +89,28 @@ export class DirectoryStore implements ObjectStore {
   async children(folder: string): Promise<string[]> {
     const children: string[] = [];
     for (const name of await this.#names(folder)) {
-      const status = await this.#disk.statAsync(join(this.url, folder, name));
+      const status = await this.#status(folder + name);
       if (status !== undefined) children.push(status.isDirectory ? `${name}/` : name);
     }
     return children;
   }
 
   async remove(key: string): Promise<void> {
-    await this.#disk.removeAsync(join(this.url, key)).catch(unlessMissing);
-    for (let folder = dirname(key); folder !== "."; folder = dirname(folder)) {
-      if ((await this.#names(folder)).length > 0) return;
-      await this.#disk.removeAsync(join(this.url, folder), { recursive: true }).catch(unlessMissing);
+    try {
+      await this.#disk.removeAsync(join(this.url, key)).catch((error) => this.#unlessMissing(error));
+      for (let folder = dirname(key); folder !== "."; folder = dirname(folder))
+        await this.#disk.removeEmptyDirectory(join(this.url, folder)).catch((error) => this.#unlessMissing(error));
+    } catch (error) {
+      // POSIX allows both codes for a directory that is not empty.
+      if (!hasCode(error, "ENOTEMPTY") && !hasCode(error, "EEXIST")) throw this.#failure("delete", key, error);
     }
   }
 
-  async removeAll(keys: readonly string[]): Promise<void> {
-    for (const key of keys) await this.remove(key);
+  async removeAll(keys: readonly string[], signal?: AbortSignal): Promise<void> {
+    for (const key of keys) {
+      signal?.throwIfAborted();
+      await this.remove(key);
+    }
   }
 
   close(): void {
@@ -99,17 +118,63 @@ export class DirectoryStore implements ObjectStore {
   }
 
   async #names(folder: string): Promise<string[]> {
-    return (await this.#disk.listAsync(join(this.url, folder)).catch(unlessMissing)) ?? [];
+    try {
+      return (await this.#disk.listAsync(join(this.url, folder)).catch((error) => this.#unlessMissing(error))) ?? [];
+    } catch (error) {
+      throw this.#failure("list", folder, error);
+    }
+  }
+
+  async #status(key: string): Promise<FileStatus | undefined> {
+    try {
+      const status = await this.#disk.statAsync(join(this.url, key));
+      if (status === undefined) await this.#checkRoot();
+      return status;
+    } catch (error) {
+      throw this.#failure("list", key, error);
+    }
+  }
+
+  async #unlessMissing(error: unknown): Promise<undefined> {
+    if (!hasCode(error, "ENOENT")) throw error;
+    await this.#checkRoot();
+    return undefined;
+  }
+
+  async #checkRoot(): Promise<void> {
+    if (this.#mustExist && (await this.#disk.statAsync(this.url)) === undefined)
+      throw new StoreError(`the directory ${this.url} has disappeared`, true);
+  }
+
+  #failure(action: string, key: string, error: unknown): unknown {
+    if (!(error instanceof DiskError)) return error;
+    return new StoreError(`cannot ${action} ${this.url}/${key}: ${error.message}`, transientCodes.test(error.code));
+  }
+
+  /** Another member's retention may remove the folder while it is empty. */
+  async #rename(part: string, key: string): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        await this.#makeFolder(dirname(key));
+        return await this.#disk.renameAsync(part, join(this.url, key));
+      } catch (error) {
+        if (!hasCode(error, "ENOENT") || attempt === renameAttemptsMax) throw error;
+      }
+    }
+  }
+
+  async #makeRoot(): Promise<void> {
+    await this.#checkRoot();
+    await this.#disk.makeDirectoryAsync(this.url);
+    await this.#disk.syncDirectory(dirname(this.url));
   }
 
   async #makeFolder(folder: string): Promise<void> {
     const path = join(this.url, folder);
     const existed = (await this.#disk.statAsync(path)) !== undefined;
     if (existed && folder === this.#durableFolder) return;
-    const isRootNew = (await this.#disk.statAsync(this.url)) === undefined;
     await this.#disk.makeDirectoryAsync(path);
     for (let at = folder; at !== "."; at = dirname(at)) await this.#disk.syncDirectory(join(this.url, dirname(at)));
-    if (isRootNew) await this.#disk.syncDirectory(dirname(this.url));
     this.#durableFolder = folder;
   }
 
@@ -128,11 +193,6 @@ export class DirectoryStore implements ObjectStore {
   }
 }
 
-function isMissing(error: unknown): boolean {
-  return error instanceof DiskError && error.code === "ENOENT";
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (!isMissing(error)) throw error;
-  return undefined;
+function hasCode(error: unknown, code: string): boolean {
+  return error instanceof DiskError && error.code === code;
 }

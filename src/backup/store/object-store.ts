@@ -3,10 +3,16 @@
 export interface ObjectStore {
   /** For messages: a path or an `s3://` URL, without a trailing slash. */
   readonly url: string;
-  /** Durable when the promise resolves. An interrupted write leaves no object. */
-  put(key: string, body: ObjectBody, signal?: AbortSignal): Promise<void>;
+  /**
+   * Durable when the promise resolves. An interrupted write leaves no object.
+   *
+   * @param retry - repeats a single request of an upload that takes several.
+   */
+  put(key: string, body: ObjectBody, signal?: AbortSignal, retry?: Retry): Promise<void>;
   /** @throws {MissingObjectError} from the iteration. */
   get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
+  /** As {@link get}, without the first `position` bytes. Absent if the store gains nothing by skipping them. */
+  getFrom?(key: string, position: number, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   /** The objects below `folder` in key order, with bounded memory. `folder` is empty or ends in `/`. */
   list(folder: string, options?: ListOptions): AsyncIterable<ObjectInfo>;
   /** The sorted names directly below `folder`. Folder names end in `/`. */
@@ -17,6 +23,8 @@ export interface ObjectStore {
   removeAll(keys: readonly string[], signal?: AbortSignal): Promise<void>;
   close(): void;
 }
+
+export type Retry = <Result>(request: () => Promise<Result>) => Promise<Result>;
 
 export interface ListOptions {
   /** Only keys that sort after this one. */
@@ -48,9 +56,12 @@ export class StoreError extends Error {
   override readonly name = "StoreError";
   /** Whether the same request may succeed later: throttling, a server error, a timeout or a lost connection. */
   readonly isTransient: boolean;
+  /** False if the store may not have been reached, as with a mistyped endpoint. */
+  readonly hasResponse: boolean;
 
-  constructor(message: string, isTransient: boolean) {
+  constructor(message: string, isTransient: boolean, hasResponse = true) {
     super(message);
+    this.hasResponse = hasResponse;
     this.isTransient = isTransient;
   }
 }

@@ -8,7 +8,7 @@ import { pemText } from "../../base/user-text.ts";
 import { readUserBytes } from "../../platform/node/user-file.ts";
 import { type DirectoryHost, DirectoryStore } from "./directory-store.ts";
 import { formatLocation, type RepositoryLocation } from "./location.ts";
-import { MissingObjectError, type ObjectStore } from "./object-store.ts";
+import { MissingObjectError, type ObjectStore, StoreError } from "./object-store.ts";
 import type * as s3 from "./s3-store.ts";
 
 /** Defined by the build of dist/, which then omits the import of s3-store.ts. */
@@ -18,9 +18,18 @@ const bundleName = "s3.cjs";
 const caBytesMax = 16 << 20;
 let loaded: typeof s3 | undefined;
 
-/** Sends no request. @throws {Error} when the CA file or the SDK cannot be read. */
-export async function openStore(host: DirectoryHost, location: RepositoryLocation): Promise<ObjectStore> {
-  if (location.kind === "directory") return new DirectoryStore(host, location.path);
+/**
+ * Sends no request.
+ *
+ * @param isCommand - the caller retries failed requests, serves no clients, and has checked that a directory exists.
+ * @throws {Error} when the CA file or the SDK cannot be read.
+ */
+export async function openStore(
+  host: DirectoryHost,
+  location: RepositoryLocation,
+  isCommand = false,
+): Promise<ObjectStore> {
+  if (location.kind === "directory") return new DirectoryStore(host, location.path, isCommand);
   const caFile = location.caFile || process.env["AWS_CA_BUNDLE"] || undefined;
   const ca = caFile === undefined ? undefined : pemText(readUserBytes(caFile, caBytesMax));
   if (ca?.includes("-----BEGIN CERTIFICATE-----") === false) throw new Error(`${caFile} holds no PEM certificate`);
@@ -28,7 +37,14 @@ export async function openStore(host: DirectoryHost, location: RepositoryLocatio
   process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
   loaded ??= typeof hasS3Bundle === "undefined" ? await import("./s3-store.ts") : loadBundle();
   const url = formatLocation(location);
-  return loaded.openS3Store({ ...location, url, ca, missing: (key) => new MissingObjectError(url, key) });
+  return loaded.openS3Store({
+    ...location,
+    url,
+    ca,
+    isCommand,
+    missing: (key) => new MissingObjectError(url, key),
+    failure: (...args) => new StoreError(...args),
+  });
 }
 
 function loadBundle(): typeof s3 {

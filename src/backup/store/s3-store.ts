@@ -17,13 +17,17 @@ import {
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import type { S3Location } from "./location.ts";
-import type { ListOptions, ObjectBody, ObjectInfo, ObjectStore } from "./object-store.ts";
+import type { ListOptions, ObjectBody, ObjectInfo, ObjectStore, Retry } from "./object-store.ts";
+import { describeFailure, InvalidResponseError } from "./s3-errors.ts";
 
 export interface S3StoreOptions extends S3Location {
   readonly url: string;
   /** PEM certificates that replace the system's roots. */
   readonly ca: string | undefined;
+  /** A command retries by itself and lists large pages. */
+  readonly isCommand: boolean;
   readonly missing: (key: string) => Error;
+  readonly failure: (message: string, isTransient: boolean, hasResponse: boolean) => Error;
 }
 
 const partBytesMin = 8 << 20;
@@ -31,10 +35,9 @@ const partsMax = 10_000;
 /** Hashed in one event loop iteration: about a millisecond. */
 const hashedBytesMax = 256 << 10;
 /** A page is parsed in one event loop iteration. */
-const pageKeysMax = 250;
+const pageKeysMax = { member: 250, command: 1_000 };
 const connectTimeoutMs = 5_000;
 const idleTimeoutMs = 20_000;
-const downloadAttemptsMax = 3;
 const silent = { trace() {}, debug() {}, info() {}, warn() {}, error() {} };
 
 export async function openS3Store(options: S3StoreOptions): Promise<ObjectStore> {
@@ -44,6 +47,7 @@ export async function openS3Store(options: S3StoreOptions): Promise<ObjectStore>
     ...(endpoint === "" ? {} : { endpoint }),
     forcePathStyle: addressing === "auto" ? hasEndpoint : addressing === "path",
     followRegionRedirects: true,
+    ...(options.isCommand ? { maxAttempts: 1 } : {}),
     // Several S3 servers mishandle the SDK's default checksums. Content-MD5 works with all of them.
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
@@ -93,40 +97,36 @@ class S3Store implements ObjectStore {
     );
   }
 
-  async put(key: string, body: ObjectBody, signal?: AbortSignal): Promise<void> {
-    try {
-      if (body.size > partBytesMin) return await this.#putInParts(key, body, signal);
-      const payload = await this.#payload(await body.read(0, body.size));
-      await this.#client.send(new PutObjectCommand({ ...this.#object(key), ...payload }), abortOptions(signal));
-    } catch (error) {
-      throw await this.#failure("write", key, error);
-    }
+  async put(key: string, body: ObjectBody, signal?: AbortSignal, retry: Retry = (request) => request()): Promise<void> {
+    if (body.size > partBytesMin) return this.#putInParts(key, body, signal, retry);
+    const input = { ...this.#object(key), ...(await this.#payload(await body.read(0, body.size))) };
+    await this.#request("write", key, (client) => client.send(new PutObjectCommand(input), abortOptions(signal)));
   }
 
-  /** Resumes an interrupted download. */
-  async *get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
-    let position = 0;
-    for (let attempt = 1; ; attempt++) {
-      let hasResponse = false;
-      try {
-        const range = position === 0 ? {} : { Range: `bytes=${position}-` };
-        const response = await this.#client.send(
-          new GetObjectCommand({ ...this.#object(key), ...range }),
-          abortOptions(signal),
-        );
-        hasResponse = true;
-        const start = position;
-        for await (const chunk of response.Body as AsyncIterable<Uint8Array>) {
-          position += chunk.length;
-          if (position - start > partBytesMin) attempt = 1;
-          yield chunk;
-        }
-        return;
-      } catch (error) {
-        if ((error as Error).name === "NoSuchKey") throw this.#options.missing(key);
-        if (!hasResponse || attempt === downloadAttemptsMax || signal?.aborted === true)
-          throw await this.#failure("read", key, error);
+  get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.getFrom(key, 0, signal);
+  }
+
+  async *getFrom(key: string, position: number, signal?: AbortSignal): AsyncIterable<Uint8Array> {
+    const input = { ...this.#object(key), ...(position === 0 ? {} : { Range: `bytes=${position}-` }) };
+    let hasResponse = false;
+    try {
+      const { Body, ContentRange } = await this.#client.send(new GetObjectCommand(input), abortOptions(signal));
+      hasResponse = true;
+      // A server or proxy may ignore the range.
+      let unwanted = ContentRange === undefined ? position : 0;
+      for await (const chunk of Body as AsyncIterable<Uint8Array>) {
+        if (unwanted < chunk.length) yield chunk.subarray(unwanted);
+        unwanted = Math.max(0, unwanted - chunk.length);
       }
+    } catch (error) {
+      const { name } = error as Error;
+      if (name === "NoSuchKey") throw this.#options.missing(key);
+      if (name === "InvalidRange" && position > 0) return;
+      const cause = hasResponse
+        ? new InvalidResponseError(`the download broke off: ${(error as Error).message}`)
+        : error;
+      throw await this.#failure("read", key, cause);
     }
   }
 
@@ -142,7 +142,7 @@ class S3Store implements ObjectStore {
       for (const object of objects.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)))) {
         if (object.key <= after) continue;
         if (Buffer.compare(Buffer.from(object.key), Buffer.from(last)) < 0)
-          throw new Error(`cannot list ${this.url}/${folder}: the server does not return keys in order`);
+          throw await this.#failure("list", folder, new Error("the server does not return keys in order"));
         last = object.key;
         yield object;
       }
@@ -191,9 +191,13 @@ class S3Store implements ObjectStore {
     return { Body: bytes, ContentMD5: md5.digest("base64") };
   }
 
-  async #putInParts(key: string, body: ObjectBody, signal: AbortSignal | undefined): Promise<void> {
-    const client = this.#client;
-    const { UploadId } = await client.send(new CreateMultipartUploadCommand(this.#object(key)), abortOptions(signal));
+  async #putInParts(key: string, body: ObjectBody, signal: AbortSignal | undefined, retry: Retry): Promise<void> {
+    const options = abortOptions(signal);
+    const send = <Output>(request: (client: S3Client) => Promise<Output>): Promise<Output> =>
+      retry(() => this.#request("write", key, request));
+    const { UploadId } = await send((client) =>
+      client.send(new CreateMultipartUploadCommand(this.#object(key)), options),
+    );
     const upload = { ...this.#object(key), UploadId };
     const partBytes = Math.max(partBytesMin, Math.ceil(body.size / partsMax));
     try {
@@ -201,20 +205,18 @@ class S3Store implements ObjectStore {
       for (let position = 0; position < body.size; position += partBytes) {
         const PartNumber = Parts.length + 1;
         const payload = await this.#payload(await body.read(position, Math.min(partBytes, body.size - position)));
-        const { ETag } = await client.send(
-          new UploadPartCommand({ ...upload, ...payload, PartNumber }),
-          abortOptions(signal),
+        const { ETag } = await send((client) =>
+          client.send(new UploadPartCommand({ ...upload, ...payload, PartNumber }), options),
         );
         Parts.push({ ETag, PartNumber });
       }
-      await client.send(
-        new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }),
-        abortOptions(signal),
+      await send((client) =>
+        client.send(new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }), options),
       );
     } catch (error) {
       // The first error is the one to report. Parts that remain are left to the bucket's lifecycle rule.
       const abort = new AbortMultipartUploadCommand(upload);
-      await client.send(abort, abortOptions(AbortSignal.timeout(connectTimeoutMs))).catch(() => undefined);
+      await this.#client.send(abort, abortOptions(AbortSignal.timeout(connectTimeoutMs))).catch(() => undefined);
       throw error;
     }
   }
@@ -225,26 +227,31 @@ class S3Store implements ObjectStore {
     signal: AbortSignal | undefined,
   ): AsyncIterable<ListObjectsV2CommandOutput> {
     const { Bucket, Key: Prefix } = this.#object(folder);
+    const MaxKeys = pageKeysMax[this.#options.isCommand ? "command" : "member"];
     let ContinuationToken: string | undefined;
     do {
-      const command = new ListObjectsV2Command({ ...input, Bucket, Prefix, MaxKeys: pageKeysMax, ContinuationToken });
-      const page = await this.#client.send(command, abortOptions(signal)).catch(async (error: unknown) => {
-        throw await this.#failure("list", folder, error);
-      });
+      const command = new ListObjectsV2Command({ ...input, Bucket, Prefix, MaxKeys, ContinuationToken });
+      const page = await this.#request("list", folder, async (client) =>
+        checkPage(await client.send(command, abortOptions(signal))),
+      );
       yield page;
       ContinuationToken = page.IsTruncated === true ? page.NextContinuationToken : undefined;
     } while (ContinuationToken !== undefined);
   }
 
+  async #request<Output>(action: string, key: string, request: (client: S3Client) => Promise<Output>): Promise<Output> {
+    try {
+      return await request(this.#client);
+    } catch (error) {
+      throw await this.#failure(action, key, error);
+    }
+  }
+
   /** Servers repeat credentials in their errors, so the result is redacted and has no `cause`. */
   async #failure(action: string, key: string, error: unknown): Promise<Error> {
-    const { name, message, code, $metadata } = error as Error & {
-      code?: string;
-      $metadata?: { httpStatusCode?: number };
-    };
-    const status = $metadata?.httpStatusCode;
-    let reason = status === undefined ? message || (code ?? name) : `${name} (HTTP ${status}): ${message}`;
-    if (name === "CredentialsProviderError") {
+    const failure = describeFailure(error);
+    let { reason } = failure;
+    if ((error as Error).name === "CredentialsProviderError") {
       // The message of a credential process or file may quote its output.
       reason =
         "no AWS credentials could be loaded: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or check the profile or role";
@@ -253,8 +260,18 @@ class S3Store implements ObjectStore {
       for (const secret of [credentials?.sessionToken, credentials?.secretAccessKey, credentials?.accessKeyId])
         if (secret) reason = reason.replaceAll(secret.trim(), "xxxxx");
     }
-    return new Error(`cannot ${action} ${this.url}/${key}: ${reason.replaceAll(/\p{Cc}+/gu, " ").slice(0, 500)}`);
+    const message = `cannot ${action} ${this.url}/${key}: ${reason.replaceAll(/\p{Cc}+/gu, " ").slice(0, 500)}`;
+    return this.#options.failure(message, failure.isTransient, failure.hasResponse);
   }
+}
+
+/** The SDK reads an empty body or a web page as a listing without objects. */
+function checkPage(page: ListObjectsV2CommandOutput): ListObjectsV2CommandOutput {
+  if ((page.IsTruncated ?? page.Name ?? page.Contents ?? page.CommonPrefixes) === undefined)
+    throw new InvalidResponseError("the response is not an S3 listing", false);
+  if (page.IsTruncated === true && !page.NextContinuationToken)
+    throw new InvalidResponseError("the listing is truncated and has no continuation token");
+  return page;
 }
 
 function abortOptions(signal: AbortSignal | undefined): { abortSignal?: AbortSignal } {

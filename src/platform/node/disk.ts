@@ -175,6 +175,10 @@ export class NodeDisk implements Disk {
     return inPool(path, () => fs.promises.rm(path, { recursive: true, force: true }));
   }
 
+  removeEmptyDirectory(path: string): Promise<void> {
+    return inPool(path, () => fs.promises.rmdir(path));
+  }
+
   async syncDirectory(path: string): Promise<void> {
     if (!canSyncDirectories()) return;
     const directory = await this.openAsync(path, "read");

@@ -188,6 +188,13 @@ export class VirtualDisk implements Disk {
     return this.after(0, () => this.remove(path, options));
   }
 
+  removeEmptyDirectory(path: string): Promise<void> {
+    return this.after(0, () => {
+      if (this.list(path).length > 0) throw new DiskError("ENOTEMPTY", path, `rmdir ${path}: directory not empty`);
+      this.remove(path, { recursive: true });
+    });
+  }
+
   syncDirectory(path: string): Promise<void> {
     return attempt(() => {
       const { directory, end } = this.#beginDirectorySync(path);

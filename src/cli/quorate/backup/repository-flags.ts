@@ -2,14 +2,20 @@
 import type { Repository } from "../../../backup/repository/repository.ts";
 import { parseLocation, type RepositoryLocation } from "../../../backup/store/location.ts";
 import { openStore } from "../../../backup/store/open-store.ts";
+import { retryingStore, type RetryNotice } from "../../../backup/store/retrying-store.ts";
 import { messageOf } from "../../../base/errors.ts";
+import { terminalText } from "../../../base/terminal-text.ts";
+import type { Clock } from "../../../platform/clock.ts";
 import type { Disk } from "../../../platform/disk.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeRandom } from "../../../platform/node/random.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
+import { writeStandard } from "../../shared/standard-streams.ts";
 import { readLines } from "./recipients.ts";
+
+const retryLineIntervalMs = 5_000;
 
 export const s3Flags: readonly FlagSpec[] = [
   {
@@ -77,8 +83,20 @@ export async function openRepository(
   }
   const given = (name: string): string => (flags.changed(name) ? flags.text(name) : "");
   const identities = given("identity-file") === "" ? [] : readLines(given("identity-file"), "identity");
-  const store = await openStore({ disk, clock: new NodeClock(), random: new NodeRandom(), log: mute }, location);
+  const [clock, random] = [new NodeClock(), new NodeRandom()];
+  const opened = await openStore({ disk, clock, random, log: mute }, location, true);
+  const store = retryingStore(opened, { clock, random, onRetry: retryPrinter(clock) });
   return { store, identities, timeline: given("timeline") || undefined };
+}
+
+/** Prints the first retry, and then one every few seconds, however many requests fail. */
+function retryPrinter(clock: Clock): (retry: RetryNotice) => void {
+  let printedMs = -Infinity;
+  return ({ error, remainingMs }) => {
+    if (clock.monotonic() - printedMs < retryLineIntervalMs) return;
+    printedMs = clock.monotonic();
+    writeStandard(2, `Retrying for up to ${Math.ceil(remainingMs / 1_000)} s: ${terminalText(error.message)}\n`);
+  };
 }
 
 export async function withRepository<Result>(

@@ -1,0 +1,52 @@
+/** Classifies the errors of the AWS SDK. */
+
+export interface Failure {
+  readonly reason: string;
+  readonly isTransient: boolean;
+  readonly hasResponse: boolean;
+}
+
+interface SdkError extends Error {
+  readonly code?: string;
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean };
+}
+
+/** A response with a successful status is incomplete, or does not come from an S3 server. */
+export class InvalidResponseError extends Error {
+  override readonly name = "InvalidResponseError";
+  readonly isFromStore: boolean;
+
+  constructor(message: string, isFromStore = true) {
+    super(message);
+    this.isFromStore = isFromStore;
+  }
+}
+
+/** Codes whose HTTP status does not show that they are transient, or that come without one, as in a batched delete. */
+const transientNames =
+  /^(SlowDown|InternalError|ServiceUnavailable|RequestTimeout|RequestLimitExceeded|OperationAborted|IncompleteBody|BadDigest|IDPCommunicationError(Exception)?|(KMS\.)?Throttling(Exception)?|TimeoutError)$/;
+const networkCodes =
+  /^E(CONN[A-Z]+|HOST[A-Z]+|NET[A-Z]+|PIPE|TIMEDOUT|NOTFOUND|AI_[A-Z]+|ADDRNOTAVAIL|[MN]FILE|NOBUFS)$/;
+
+export function describeFailure(error: unknown): Failure {
+  if (error instanceof InvalidResponseError)
+    return { reason: error.message, isTransient: true, hasResponse: error.isFromStore };
+  const { name, message, code = "", $metadata } = error as SdkError;
+  const status = $metadata?.httpStatusCode;
+  if (status === undefined) {
+    const isTransient = transientNames.test(name) || networkCodes.test(code);
+    const reason = message.replace("@smithy/node-http-handler - ", "") || code || name;
+    return { reason, isTransient, hasResponse: false };
+  }
+  // With a status below 300, the body was cut short or could not be parsed.
+  const isTransient =
+    status < 300 ||
+    status === 408 ||
+    status === 429 ||
+    (status >= 500 && status !== 501 && status !== 505) ||
+    transientNames.test(name) ||
+    networkCodes.test(code) ||
+    (name === "RequestTimeTooSkewed" && $metadata?.clockSkewCorrected === true);
+  const reason = `${name} (HTTP ${status}): ${message.replace(/\s*Deserialization error:.*/s, "")}`;
+  return { reason, isTransient, hasResponse: status >= 300 || networkCodes.test(code) };
+}
