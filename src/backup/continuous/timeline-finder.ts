@@ -113,7 +113,7 @@ export class TimelineFinder {
 
   async #parent(): Promise<TimelineParent | null> {
     const { platform, config } = this.#context.member;
-    const origin = await readOrigin(platform.disk, join(config.dataDir, "member"));
+    const { parent: origin } = await readOrigin(platform.disk, join(config.dataDir, "member"));
     if (this.#unreachable === undefined) return origin ?? null;
     const { timeline, head } = this.#unreachable;
     // After a restore that kept the cluster ID, the old timeline's last entry is unknown as well.

@@ -48,10 +48,9 @@ export async function restorePoint(
 ): Promise<RestoredPoint> {
   const { cluster, point } = await createMember(platform, options, async ({ memberDir, databasePath: path }) => {
     const point = await materialize(platform, repository, plan, { ...options, path });
-    if (plan.timeline !== undefined) {
-      const { index, revision } = point;
-      await writeOrigin(platform.disk, memberDir, { timeline: plan.timeline.id, index, revision, reason: "restore" });
-    }
+    const { index, revision } = point;
+    const parent = plan.timeline && ({ timeline: plan.timeline.id, index, revision, reason: "restore" } as const);
+    await writeOrigin(platform.disk, memberDir, parent === undefined ? { clusterId: plan.clusterId } : { parent });
     return {
       cluster: await replaceCluster(platform, path, { ...options, point, source: plan.timeline?.id ?? plan.base.key }),
       point,
