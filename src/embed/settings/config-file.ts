@@ -8,7 +8,7 @@ import { oddCharacterProblem } from "../../base/odd-characters.ts";
 import { decodeSetting } from "./config-value.ts";
 import { flagNames, flags, type Flag, type FlagName } from "./flags.ts";
 import { YamlSyntaxError } from "./yaml-syntax-error.ts";
-import { parseYaml, type YamlNode } from "./yaml-tree.ts";
+import { parseYaml, type YamlFile, type YamlNode } from "./yaml-tree.ts";
 
 export interface ConfigFile {
   /** The values that the file sets, by flag name. */
@@ -34,17 +34,17 @@ for (const name of flagNames) {
 /**
  * Reads a configuration file.
  *
- * @param text - the file's contents, decoded.
+ * @param source - the file's contents, decoded; or one parsed document.
  * @param path - for messages.
  * @throws {FileUrlError} for a URL list.
  * @throws {Error} that names file, line and key for anything else.
  */
-export function parseConfigFile(text: string, path: string): ConfigFile {
+export function parseConfigFile(source: string | YamlFile, path: string): ConfigFile {
   const given = new Map<FlagName, unknown>();
   const warnings: string[] = [];
   let anchorLines: ReadonlySet<number> = new Set();
   try {
-    const { root, secondDocumentLine, ...tree } = parseYaml(text);
+    const { root, secondDocumentLine, ...tree } = typeof source === "string" ? parseYaml(source) : source;
     ({ anchorLines } = tree);
     if (root.kind === "scalar" && root.value === null) {
       warnings.push(`${path} sets nothing: every setting has its default`);

@@ -1,6 +1,6 @@
 /**
- * Parses YAML into a tree of sections, lists and scalars with line numbers. As in upstream etcd, only the first
- * document is used, the last duplicate key wins, and a `<<` merge overrides the keys before it.
+ * Parses YAML into a tree of sections, lists and scalars with line numbers. As in upstream etcd, the last
+ * duplicate key wins, and a `<<` merge overrides the keys before it.
  */
 import {
   Composer,
@@ -53,38 +53,53 @@ export interface YamlFile {
   readonly secondDocumentLine: number | undefined;
 }
 
-/** @throws {YamlSyntaxError} */
+/** Reads only the first document, as etcd does. @throws {YamlSyntaxError} */
 export function parseYaml(file: string): YamlFile {
-  const text = file.replace(/[\u0085\u2028\u2029]/g, "\n"); // line breaks in YAML 1.1
-  rejectControlCharacters(text);
-  const { lines, first, second } = composeWithContinuations(text);
-  const builder = new TreeBuilder(first, lines);
-  const root = builder.build(first.contents);
-  const hasSecond = second !== undefined && second.contents !== null && second.range !== undefined;
+  const { lines, documents, next } = composeWithContinuations(file, 1);
+  const hasSecond = next !== undefined && next.contents !== null && next.range !== undefined;
   return {
-    root,
-    anchorLines: builder.anchorLines,
-    secondDocumentLine: hasSecond ? lines.linePos(second.range[0]).line : undefined,
+    ...treeOf(documents[0], lines),
+    secondDocumentLine: hasSecond ? lines.linePos(next.range[0]).line : undefined,
   };
+}
+
+/** Reads every document, including empty ones. @throws {YamlSyntaxError} */
+export function parseYamlDocuments(file: string): YamlFile[] {
+  const { lines, documents } = composeWithContinuations(file, Infinity);
+  return documents.map((document) => treeOf(document, lines));
+}
+
+function treeOf(document: Document.Parsed, lines: LineCounter): YamlFile {
+  const builder = new TreeBuilder(document, lines);
+  return { root: builder.build(document.contents), anchorLines: builder.anchorLines, secondDocumentLine: undefined };
 }
 
 interface Composed {
   readonly lines: LineCounter;
-  readonly first: Document.Parsed;
-  readonly second: Document.Parsed | undefined;
+  /** At least one. */
+  readonly documents: readonly Document.Parsed[];
+  /** The document after them, whose errors are ignored. */
+  readonly next: Document.Parsed | undefined;
   readonly failure: YAMLParseError | undefined;
 }
 
-function compose(text: string): Composed {
+function compose(text: string, documentsMax: number): Composed {
   const lines = new LineCounter();
   const tokens = withoutBareStars(parseWithinLimits(text, lines));
   // Keep every scalar as a string; yaml-scalar.ts resolves its type.
   const composer = new Composer({ version: "1.1", schema: "failsafe", uniqueKeys: false, merge: false });
-  const documents = composer.compose(tokens, true, text.length);
-  const first = documents.next().value as Document.Parsed;
-  const second = documents.next().value as Document.Parsed | undefined;
-  if (!text.endsWith("\n")) trimFinalBlock(first, text.length);
-  return { lines, first, second, failure: first.errors.find((error) => !isHarmless(error, text)) };
+  const documents: Document.Parsed[] = [];
+  let next: Document.Parsed | undefined;
+  for (const document of composer.compose(tokens, true, text.length)) {
+    if (documents.length === documentsMax) {
+      next = document;
+      break;
+    }
+    if (!text.endsWith("\n")) trimFinalBlock(document, text.length);
+    documents.push(document);
+  }
+  const failure = documents.flatMap(({ errors }) => errors).find((error) => !isHarmless(error, text));
+  return { lines, documents, next, failure };
 }
 
 /** Removes the newline that the library appends to a block scalar at the end of a file without a final newline. */
@@ -105,8 +120,10 @@ const continuedLinesMax = 100;
  * Go's parser lets a quote or bracket continue on an unindented line, and a long `initial-cluster` is often wrapped
  * that way. The library requires indentation, so this indents such lines and parses again.
  */
-function composeWithContinuations(text: string): Composed {
-  const original = compose(text);
+function composeWithContinuations(file: string, documentsMax: number): Composed {
+  const text = file.replace(/[\u0085\u2028\u2029]/g, "\n"); // line breaks in YAML 1.1
+  rejectControlCharacters(text);
+  const original = compose(text, documentsMax);
   let [indented, composed] = [text, original];
   for (let count = 0; composed.failure !== undefined; count++) {
     const start = continuedLineAt(composed.failure, indented);
@@ -114,7 +131,7 @@ function composeWithContinuations(text: string): Composed {
       throw syntaxErrorOf(original.failure ?? composed.failure, text, original.lines);
     }
     indented = indented.slice(0, start) + indentation + indented.slice(start);
-    composed = compose(indented);
+    composed = compose(indented, documentsMax);
   }
   return composed;
 }

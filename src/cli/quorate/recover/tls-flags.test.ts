@@ -79,3 +79,37 @@ test.each([
 ])("%j is rejected with the cause", (text, cause) => {
   expect(() => flagsOf(text)).toThrow(`settings: ${cause}`);
 });
+
+const pod = (name: string, cert: string): string =>
+  `kind: Pod\nmetadata: {name: ${name}}\nspec:\n  containers:\n  - {name: etcd, command: [etcd, --cert-file=${cert}]}\n`;
+const service = "kind: Service\nmetadata: {name: etcd}\nspec: {ports: [{port: 2379}]}\n";
+const otherProgram =
+  "kind: Deployment\nspec: {template: {spec: {containers: [{args: [--cert-file=$(X), --key-file=/x]}]}}}\n";
+const backupJob =
+  "kind: Job\nspec: {template: {spec: {containers: [{name: etcd, command: [sh, -c, etcdctl --cert /c snapshot save /s]}]}}}\n";
+const configurationWith = (cert: string): string => `client-transport-security: {cert-file: ${cert}}\n`;
+const item = (text: string): string => `- ${text.trimEnd().replaceAll("\n", "\n  ")}\n`;
+
+test.each(
+  Object.entries({
+    "a leading marker": `# comment\n---\n${pod("a", "/a")}`,
+    "empty documents": `---\n---\n# Source: chart\n---\n${pod("a", "/a")}---\n`,
+    "other objects first": [service, otherProgram, backupJob, pod("a", "/a")].join("---\n"),
+    "end markers and CRLF": `${service}...\n---\n${pod("a", "/a")}...\n`.replaceAll("\n", "\r\n"),
+    "a List": `${service}---\nkind: List\nitems:\n${item(otherProgram)}${item(pod("a", "/a"))}`,
+    "a sequence of objects": item(service) + item(pod("a", "/a")),
+    "members that agree": `${pod("a", "/a")}---\n${pod("b", "/a")}`,
+    "a configuration in a later document": `---\n---\n${service}---\n${configurationWith("/a")}`,
+    "two configurations, of which etcd reads the first": `${configurationWith("/a")}---\n${configurationWith("/b")}`,
+  }),
+)("the member is found in YAML with %s", (_name, text) => {
+  expect(flagsOf(text)).toEqual(["--cert-file=/a"]);
+});
+
+test("members that differ, and a syntax error in a later document, are rejected with their lines", () => {
+  expect(() => flagsOf(`${pod("a", "/a")}---\n${pod("b", "/b")}`)).toThrow(
+    'several members have different settings: Pod "a" (line 1), Pod "b" (line 7)',
+  );
+  expect(() => flagsOf(`items:\n${item(pod("a", "/a"))}${item(pod("b", "/b"))}`)).toThrow('Pod "b" (line 7)');
+  expect(() => flagsOf(`${service}---\nkind: Pod\n\tspec: 1\n`)).toThrow("settings: yaml: line 6: ");
+});

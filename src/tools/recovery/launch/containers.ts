@@ -5,22 +5,42 @@ import { parseShellScript } from "./shell-script.ts";
 
 type Node = YamlNode | undefined;
 
-/** Empty for any other document. */
-export function parseContainers(root: YamlNode): Launch[] {
-  const spec = child(root, "spec");
-  const containers = child(child(child(spec, "template"), "spec") ?? spec, "containers");
-  return [
-    ...withoutSidecars(containers).map(podContainer),
-    ...withoutSidecars(child(root, "services")).map(composeService),
-  ];
+/** A Kubernetes object with containers, or a Compose file. */
+export interface Workload {
+  /** For messages, such as `Pod "etcd" (line 12)`. */
+  readonly label: string;
+  /** Whether the name or image of a container is etcd. */
+  readonly namesEtcd: boolean;
+  readonly launches: readonly Launch[];
+}
+
+/** The workloads of one document, which may be a list of objects. Empty for any other document. */
+export function parseWorkloads(root: YamlNode): Workload[] {
+  const list = root.kind === "list" ? root : child(root, "items");
+  return (list?.kind === "list" ? list.items : [root]).map(parseWorkload).filter(({ launches }) => launches.length > 0);
+}
+
+function parseWorkload(object: YamlNode): Workload {
+  const spec = child(object, "spec");
+  const containers = withoutSidecars(child(child(child(spec, "template"), "spec") ?? spec, "containers"));
+  const services = withoutSidecars(child(object, "services"));
+  const name = scalar(child(child(object, "metadata"), "name"));
+  const words = [scalar(child(object, "kind")) || "document", name && JSON.stringify(name), `(line ${object.line})`];
+  return {
+    label: words.filter((word) => word !== "").join(" "),
+    namesEtcd: [...containers, ...services].some((node) => rank(node) > 0),
+    launches: [...containers.map(podContainer), ...services.map(composeService)],
+  };
 }
 
 /** If the name or image of a container is etcd, the other containers are omitted. */
 function withoutSidecars(list: Node): YamlNode[] {
-  const rank = (node: YamlNode): number =>
-    ["name", "image"].filter((key) => /(^|\/)(etcd|quorate)($|[:@])/.test(scalar(child(node, key)))).length;
   const best = Math.max(...children(list).map(rank));
   return children(list).filter((node) => rank(node) === best);
+}
+
+function rank(container: YamlNode): number {
+  return ["name", "image"].filter((key) => /(^|\/)(etcd|quorate)($|[:@])/.test(scalar(child(container, key)))).length;
 }
 
 function podContainer(container: YamlNode): Launch {
