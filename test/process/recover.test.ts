@@ -1,5 +1,5 @@
 /** `quorate recover` used interactively and from a script, and its effect on clients that keep running. */
-import { cpSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -179,6 +179,8 @@ test("an encrypted backup is used when its identity is given, and no decrypted c
   expect(recovered.code, recovered.stderr).toBe(0);
   expect(recovered.stdout).toMatch(/^1\. .*\.db\.age\n {3}a backup; .* last written \d{5,}h/m);
   expect(readdirSync(join(folder, "new"))).toEqual(["default"]);
+  const origin = readFileSync(join(folder, "new", "default", "member", "restored-from.json"), "utf8");
+  expect(JSON.parse(origin)).toMatchObject({ clusterId });
   server = await ServerProcess.start({ dataDir: join(folder, "new", "default") });
   expect(await withClient(server.endpoint, (client) => get(client, "object"))).toBe("version 2");
 });

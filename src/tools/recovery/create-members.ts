@@ -3,6 +3,7 @@
  * (plan.ts); until then the old directories are unchanged.
  */
 import { basename, join } from "node:path";
+import { writeOrigin } from "../../backup/repository/origin.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { clearCheckpoints } from "../../lease/lease-rows.ts";
@@ -261,6 +262,7 @@ async function writeFiles(
   const walDir = member.walDir === undefined ? join(staged, "wal") : stagedWalDir(member.walDir);
   disk.remove(walDir, { recursive: true });
   await writeWal(platform, clusterOf(plan, member), { walDir, snapDir });
+  await writeOrigin(disk, staged, { clusterId: plan.oldClusterId });
   for (const directory of [snapDir, staged, member.dataDir]) await disk.syncDirectory(directory);
   const replaced = member.isInPlace ? join(member.dataDir, "member") : undefined;
   if (member.walDir !== undefined) adopt?.(walDir, replaced);
