@@ -7,17 +7,20 @@ import type { Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Member } from "../server/contract/member.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
-import { type Backup, listBackups } from "./catalog.ts";
+import { listBackups } from "./catalog.ts";
 import { readUserText } from "../platform/node/user-file.ts";
 import { formatDuration } from "../base/duration.ts";
 import { type BackupSettings, resolveRecipients } from "./backup-settings.ts";
 import type { BackupTool } from "./backup-tool.ts";
-import { listSnapshots, uploadSnapshot } from "./repository/snapshots.ts";
+import { clockToleranceMs, LastBackup, PastTime } from "./last-backup.ts";
+import { publishInBucket } from "./publish-snapshot.ts";
 import type { ObjectStore } from "./store/object-store.ts";
 import { type BackupJob, scratchDirOf, takeBackup, type TakenBackup } from "./take-backup.ts";
 
 /** The wall clock may jump, so the remaining time is recomputed at this interval. */
 const clockRecheckMs = 60_000;
+/** How often the last backup is checked for being present and unchanged. In a bucket, each check is a request. */
+const checkIntervalMs = { directory: 30_000, bucket: 600_000 };
 
 export class BackupScheduler implements ScheduledBackupCounters {
   readonly #settings: BackupSettings;
@@ -29,14 +32,18 @@ export class BackupScheduler implements ScheduledBackupCounters {
   readonly #stopping = new AbortController();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
+  readonly #last: LastBackup;
+  #checking: Promise<void> | undefined;
+  /** Monotonic. */
+  #checkDueMs = 0;
+  /** The time from which {@link nextAt} was computed. */
+  #plannedAt = 0;
+  #drilledAt: PastTime | undefined;
   nextAt = 0;
-  lastSuccessAt = 0;
   lastDurationMs = 0;
-  lastSize = 0;
   successes = 0;
   failures = 0;
   skipped = 0;
-  drillLastSuccessAt = 0;
 
   constructor(settings: BackupSettings, member: Member, tool: BackupTool, bucket?: ObjectStore) {
     this.#bucket = bucket;
@@ -44,6 +51,19 @@ export class BackupScheduler implements ScheduledBackupCounters {
     this.#member = member;
     this.#tool = tool;
     this.#log = member.platform.log.withCaller("backup/backup-scheduler.ts");
+    this.#last = new LastBackup(member.platform, formatId(member.clusterId), bucket ?? settings.directory);
+  }
+
+  get lastSuccessAt(): number {
+    return this.#last.current?.takenAt.ms ?? 0;
+  }
+
+  get lastSize(): number {
+    return this.#last.current?.facts.size ?? 0;
+  }
+
+  get drillLastSuccessAt(): number {
+    return this.#drilledAt?.ms ?? this.lastSuccessAt;
   }
 
   get isRunning(): boolean {
@@ -51,7 +71,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
   }
 
   start(): void {
-    void this.#loadLastBackup();
+    this.#loadLastBackup();
     const { directory, recipientSources } = this.#settings;
     this.#scheduleNext();
     const next = this.nextAt === 0 ? "never" : new Date(this.nextAt).toISOString();
@@ -62,33 +82,48 @@ export class BackupScheduler implements ScheduledBackupCounters {
   async stop(): Promise<void> {
     this.#timer?.cancel();
     this.#stopping.abort(new Error("the member is shutting down"));
-    await this.#running;
+    await Promise.all([this.#running, this.#checking]);
     this.#bucket?.close();
   }
 
   /** Initializes the counters from the newest backup, so that alerts on its age do not fire after a restart. */
-  async #loadLastBackup(): Promise<void> {
-    const { platform, clusterId } = this.#member;
+  #loadLastBackup(): void {
     try {
-      const all: Backup[] =
-        this.#bucket === undefined
-          ? listBackups(platform.disk, this.#settings.directory)
-          : await listSnapshots(this.#bucket, this.#stopping.signal);
-      const own = all.filter((backup) => backup.clusterId === formatId(clusterId) && backup.facts !== undefined);
-      const facts = own.at(-1)?.facts;
-      if (facts === undefined || this.successes > 0) return;
-      this.lastSuccessAt = Date.parse(facts.createdAt);
-      this.drillLastSuccessAt = Date.parse(facts.verifiedAt);
-      this.lastSize = facts.size;
+      if (this.#bucket === undefined)
+        this.#last.assume(listBackups(this.#member.platform.disk, this.#settings.directory));
     } catch (error) {
       this.#log.warn("failed to list the existing backups", { error: asError(error) });
     }
+    this.#checkLastBackup();
+  }
+
+  /** The counters must not describe a backup that has been lost since. Does nothing if a check is not due. */
+  #checkLastBackup(): void {
+    const { signal } = this.#stopping;
+    const nowMs = this.#member.platform.clock.monotonic();
+    if (this.isRunning || this.#checking !== undefined || signal.aborted || nowMs < this.#checkDueMs) return;
+    this.#checkDueMs = nowMs + checkIntervalMs[this.#bucket === undefined ? "directory" : "bucket"];
+    const report = (problems: readonly string[]): void => {
+      if (problems.length === 0) return;
+      const summary = `The newest scheduled backup cannot be restored: ${problems[0]}`;
+      this.#member.events.record({ kind: "backup", level: "problem", summary });
+      this.#log.error("the newest backup is corrupt or missing", { directory: this.#settings.directory, problems });
+    };
+    const fail = (error: unknown): void => {
+      if (error instanceof InvariantError) throw error;
+      if (!signal.aborted) this.#log.warn("failed to list the existing backups", { error: asError(error) });
+    };
+    this.#checking = this.#last
+      .check(signal)
+      .then(report, fail)
+      .finally(() => (this.#checking = undefined));
   }
 
   /** Sets the timer for the next scheduled time. */
   #scheduleNext(): void {
     const { clock } = this.#member.platform;
-    this.nextAt = this.#settings.schedule.next(clock.now()) ?? 0;
+    this.#plannedAt = clock.now();
+    this.nextAt = this.#settings.schedule.next(this.#plannedAt) ?? 0;
     if (this.nextAt !== 0) this.#armTimer();
   }
 
@@ -97,9 +132,12 @@ export class BackupScheduler implements ScheduledBackupCounters {
     const remainingMs = this.nextAt - clock.now();
     this.#timer = clock.setTimer(
       () => {
-        if (clock.now() < this.nextAt) return this.#armTimer();
-        this.#begin();
-        this.#scheduleNext();
+        const isDue = clock.now() >= this.nextAt;
+        if (isDue) this.#begin();
+        else this.#checkLastBackup();
+        // After the clock is set back, the planned time may be days away.
+        if (isDue || clock.now() < this.#plannedAt - clockToleranceMs) this.#scheduleNext();
+        else this.#armTimer();
       },
       Math.min(Math.max(remainingMs, 0), clockRecheckMs),
     );
@@ -111,7 +149,10 @@ export class BackupScheduler implements ScheduledBackupCounters {
       this.#log.warn("skipping a scheduled backup; the previous one is still in progress");
       return;
     }
-    this.#running = this.#runBackup().finally(() => (this.#running = undefined));
+    this.#running = this.#runBackup().finally(() => {
+      this.#running = undefined;
+      this.#checkLastBackup();
+    });
   }
 
   async #save(job: BackupJob): Promise<TakenBackup> {
@@ -120,8 +161,11 @@ export class BackupScheduler implements ScheduledBackupCounters {
     const directory = scratchDirOf(this.#member, "scheduled");
     try {
       await disk.removeAsync(directory, { recursive: true });
-      const taken = await takeBackup({ ...job, directory });
-      return { ...taken, removed: await uploadSnapshot(this.#bucket, { ...job, ...taken, disk, directory }) };
+      const taken = await takeBackup({ ...job, directory, retention: { count: 0, ageMs: 0 } });
+      return {
+        ...taken,
+        ...(await publishInBucket(this.#bucket, { disk, directory }, { ...job, ...taken, log: this.#log })),
+      };
     } finally {
       await tryRemoveAsync(disk, directory, this.#log, { recursive: true });
     }
@@ -130,7 +174,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
   /** Rejects only with an `InvariantError`, which ends the process. */
   async #runBackup(): Promise<void> {
     const { clock } = this.#member.platform;
-    const { directory, retention, recipientSources } = this.#settings;
+    const { directory, retention, schedule, recipientSources } = this.#settings;
     const startedMs = clock.monotonic();
     try {
       const { name, facts, removed } = await this.#save({
@@ -138,15 +182,16 @@ export class BackupScheduler implements ScheduledBackupCounters {
         tool: this.#tool,
         directory,
         retention,
+        schedule,
         // Read each time, so that recipients can be changed without a restart.
         recipients: resolveRecipients(recipientSources, readUserText),
         signal: this.#stopping.signal,
-        onVerified: () => (this.drillLastSuccessAt = clock.now()),
+        onVerified: () => (this.#drilledAt = new PastTime(clock)),
       });
+      await this.#checking;
+      await this.#last.set(name, facts, this.#stopping.signal);
       this.successes++;
-      this.lastSuccessAt = clock.now();
       this.lastDurationMs = clock.monotonic() - startedMs;
-      this.lastSize = facts.size;
       const summary = `Saved the scheduled backup ${name} at revision ${facts.revision}`;
       this.#member.events.record({ kind: "backup", level: "routine", summary });
       this.#log.info("saved a backup; a restored copy of it has the member's HashKV", {

@@ -3,17 +3,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { createNodePlatform, createStderrLogger } from "../platform/node/index.ts";
-import {
-  backupName,
-  type BackupMetadata,
-  listBackups,
-  removeExpired,
-  removeStaleTempFiles,
-  writeMetadata,
-} from "./catalog.ts";
+import { backupName, type BackupMetadata, listBackups, removeStaleTempFiles, writeMetadata } from "./catalog.ts";
 
-const lines: string[] = [];
-const platform = createNodePlatform({ log: createStderrLogger("debug", (line) => lines.push(line)) });
+const platform = createNodePlatform({ log: createStderrLogger("fatal") });
 const { disk } = platform;
 const now = Date.parse("2026-11-25T12:00:00Z");
 let directory: string;
@@ -22,7 +14,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-async function addBackup(clusterId: string, hour: number, isVerified = true): Promise<string> {
+async function addBackup(clusterId: string, hour: number): Promise<string> {
   const createdAt = `2026-11-25T${String(hour).padStart(2, "0")}:00:00.123456Z`;
   const name = backupName(clusterId, createdAt, 100 + hour, hour % 2 === 0);
   writeFileSync(join(directory, name), "data");
@@ -38,7 +30,7 @@ async function addBackup(clusterId: string, hour: number, isVerified = true): Pr
     verifiedAt: createdAt,
     endpoint: "127.0.0.1:2379",
   };
-  if (isVerified) await writeMetadata(disk, join(directory, `${name}.json`), facts);
+  await writeMetadata(disk, join(directory, `${name}.json`), facts);
   return name;
 }
 
@@ -53,52 +45,6 @@ test("backups are listed oldest first with their metadata, and other files are i
   ]);
   expect(first).toBe("etcd-ab-20261125T010000Z-r101.db");
   expect(listBackups(disk, join(directory, "missing"))).toEqual([]);
-});
-
-test("retention removes a cluster's oldest backups, and keeps other clusters' backups and unrelated files", async () => {
-  for (const hour of [1, 2, 3, 4]) await addBackup("ab", hour);
-  const other = await addBackup("cd", 1);
-  writeFileSync(join(directory, "notes.txt"), "");
-  expect(await removeExpired(platform, directory, "ab", { count: 2, ageMs: 0 }, now)).toHaveLength(2);
-  const left = readdirSync(directory).filter((name) => !name.endsWith(".json"));
-  expect(left).toEqual([
-    "etcd-ab-20261125T030000Z-r103.db",
-    "etcd-ab-20261125T040000Z-r104.db.age",
-    other,
-    "notes.txt",
-  ]);
-  expect(readdirSync(directory).filter((name) => name.endsWith(".json"))).toHaveLength(3);
-});
-
-test("a failure to remove an old backup is logged, not thrown", async () => {
-  for (const hour of [1, 2, 3]) await addBackup("ab", hour);
-  const unremovable = "etcd-ab-20261125T010000Z-r101.db";
-  rmSync(join(directory, unremovable));
-  mkdirSync(join(directory, unremovable));
-  lines.length = 0;
-  const removed = await removeExpired(platform, directory, "ab", { count: 1, ageMs: 0 }, now);
-  expect(removed).toEqual(["etcd-ab-20261125T020000Z-r102.db.age"]);
-  expect(lines.join()).toMatch(new RegExp(`failed to remove a file.*${unremovable}`));
-});
-
-test("unverified backups do not count toward the retention limit", async () => {
-  const good = await addBackup("ab", 1);
-  for (const hour of [2, 3, 4]) await addBackup("ab", hour, false);
-  expect(await removeExpired(platform, directory, "ab", { count: 1, ageMs: 0 }, now)).toEqual([]);
-  expect(readdirSync(directory)).toContain(good);
-});
-
-test("backups past the age limit are removed, except the newest verified backup", async () => {
-  for (const hour of [1, 2, 3]) await addBackup("ab", hour);
-  await addBackup("ab", 4, false);
-  const nineHours = { count: 0, ageMs: 9.5 * 3_600_000 };
-  expect(await removeExpired(platform, directory, "ab", nineHours, now)).toEqual([
-    "etcd-ab-20261125T010000Z-r101.db",
-    "etcd-ab-20261125T020000Z-r102.db.age",
-  ]);
-  const oneHour = { count: 5, ageMs: 3_600_000 };
-  expect(await removeExpired(platform, directory, "ab", oneHour, now)).toEqual([]);
-  expect(listBackups(disk, directory).map(({ facts }) => facts?.revision)).toEqual([103, undefined]);
 });
 
 test("temporary files older than a day are removed, while newer ones and backups are kept", async () => {

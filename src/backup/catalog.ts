@@ -4,7 +4,7 @@
  *     etcd-<cluster id>-<time>-r<revision>.db[.age]          the snapshot, encrypted or not
  *     etcd-<cluster id>-<time>-r<revision>.db[.age].json     {@link BackupMetadata}
  *
- * The names of one cluster sort by time. Files with other names are never touched.
+ * Files with other names are never touched.
  */
 import { join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
@@ -28,6 +28,8 @@ export interface BackupMetadata {
   /** When a copy was restored and compared. */
   readonly verifiedAt: string;
   readonly endpoint: string;
+  /** Counts the backups of this cluster in one directory or bucket; see backup-order.ts. Absent in the first. */
+  readonly sequence?: number;
 }
 
 export interface Backup {
@@ -72,7 +74,7 @@ function nameStem(clusterId: string, createdAt: string): string {
   return `etcd-${clusterId}-${createdAt.slice(0, 19).replace(/[-:]/g, "")}Z`;
 }
 
-/** Oldest first within each cluster. */
+/** In the order of their names. */
 export function listBackups(disk: Disk, directory: string): Backup[] {
   if (!disk.exists(directory)) return [];
   const backups: Backup[] = [];
@@ -106,50 +108,6 @@ export interface Retention {
   readonly ageMs: number;
 }
 
-/**
- * Removes a cluster's backups that exceed `retention`. Only verified backups count toward the limit, and the newest
- * verified backup is kept regardless of its age.
- *
- * @param now - milliseconds since 1970.
- * @returns the removed names. A backup that cannot be removed is logged and skipped.
- */
-export async function removeExpired(
-  { disk, log }: Pick<Platform, "disk" | "log">,
-  directory: string,
-  clusterId: string,
-  retention: Retention,
-  now: number,
-): Promise<string[]> {
-  const names = (await disk.listAsync(directory)).filter((name) => namePattern.exec(name)?.[1] === clusterId);
-  const backups: { name: string; isVerified: boolean }[] = [];
-  for (const name of names)
-    backups.push({ name, isVerified: await hasMetadata(disk, join(directory, `${name}.json`)) });
-  const removed: string[] = [];
-  for (const name of expiredBackups(backups, clusterId, retention, now)) {
-    const path = join(directory, name);
-    if ((await tryRemoveAsync(disk, path, log)) && (await tryRemoveAsync(disk, `${path}.json`, log)))
-      removed.push(name);
-  }
-  if (removed.length > 0) await disk.syncDirectory(directory);
-  return removed;
-}
-
-/** The names that {@link removeExpired} removes. @param backups - one cluster's backups, sorted. */
-export function expiredBackups(
-  backups: readonly { readonly name: string; readonly isVerified: boolean }[],
-  clusterId: string,
-  retention: Retention,
-  now: number,
-): string[] {
-  const verified = backups.filter(({ isVerified }) => isVerified).map(({ name }) => name);
-  const newest = verified.at(-1) ?? "";
-  const oldestByCount = retention.count === 0 ? "" : (verified.at(-retention.count) ?? "");
-  const oldestByAge = retention.ageMs === 0 ? "" : nameStem(clusterId, new Date(now - retention.ageMs).toISOString());
-  return backups
-    .map(({ name }) => name)
-    .filter((name) => name < newest && (name < oldestByCount || name < oldestByAge));
-}
-
 /** Longer than any backup or verification takes. */
 const staleAgeMs = 24 * 3_600_000;
 
@@ -180,20 +138,6 @@ export function readMetadata(disk: Disk, path: string): BackupMetadata | undefin
     return parseMetadata(bytes);
   } finally {
     file.close();
-  }
-}
-
-/** Whether {@link readMetadata} would succeed. Asynchronous, so it does not block a serving member. */
-async function hasMetadata(disk: Disk, path: string): Promise<boolean> {
-  const status = await disk.statAsync(path);
-  if (status === undefined) return false;
-  const file = await disk.openAsync(path, "read");
-  try {
-    const bytes = new Uint8Array(Math.min(status.size, metadataBytesMax));
-    await file.read(bytes, 0);
-    return parseMetadata(bytes) !== undefined;
-  } finally {
-    await file.closeAsync();
   }
 }
 

@@ -19,18 +19,13 @@ import type { Member } from "../server/contract/member.ts";
 import type { SnapshotImage } from "../storage/backend/backend.ts";
 import { readConsistentIndex } from "../storage/backend/schema.ts";
 import { EtcdError } from "../wire/errors.ts";
-import {
-  backupName,
-  type BackupMetadata,
-  removeExpired,
-  removeStaleTempFiles,
-  type Retention,
-  writeMetadata,
-} from "./catalog.ts";
+import { backupName, type BackupMetadata, removeStaleTempFiles, type Retention } from "./catalog.ts";
 import type { FileDigest } from "./encrypt.ts";
+import { publishInDirectory } from "./publish-snapshot.ts";
+import type { RetentionJob } from "./snapshot-retention.ts";
 import type { BackupTool } from "./backup-tool.ts";
 
-export interface BackupJob {
+export interface BackupJob extends Pick<RetentionJob, "schedule"> {
   readonly member: Member;
   readonly tool: BackupTool;
   readonly directory: string;
@@ -98,14 +93,11 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
       verifiedAt,
       endpoint: member.config.advertiseClientUrls[0] ?? member.config.name,
     };
-    await disk.renameAsync(recipients.length === 0 ? part : encrypted, join(directory, name));
-    await writeMetadata(disk, join(directory, `${name}.json`), facts);
-    await disk.syncDirectory(directory);
+    const path = recipients.length === 0 ? part : encrypted;
     return {
       name,
-      facts,
       ...position,
-      removed: await removeExpired(member.platform, directory, clusterId, job.retention, now),
+      ...(await publishInDirectory(member.platform, { directory, path }, { ...job, name, facts })),
     };
   } finally {
     for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });

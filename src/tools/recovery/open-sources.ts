@@ -1,6 +1,7 @@
 /** Opens the values of `--from`: data directories, snapshot files, backup directories and disk descriptors. */
 import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
+import { inCreationOrder } from "../../backup/backup-order.ts";
 import { listBackups } from "../../backup/catalog.ts";
 import { parseId } from "../../membership/member.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
@@ -14,7 +15,7 @@ export interface Sources {
   readonly from: readonly string[];
   /** The `--wal-dir` of each source; see {@link walDirsOf}. Default: none. */
   readonly walDirs?: readonly string[] | undefined;
-  /** Local copies of remote or encrypted sources, by their `--from` value. */
+  /** Local copies of remote, encrypted or compressed sources, by their `--from` value. */
   readonly fetched?: ReadonlyMap<string, FetchedSource> | undefined;
 }
 
@@ -26,7 +27,7 @@ export interface FetchedSource {
   readonly prefix: { readonly local: string; readonly original: string };
   /** Taken from the file name of a backup. */
   readonly clusterId?: bigint | undefined;
-  /** For a decrypted copy: the modification time of the encrypted file. */
+  /** For a decrypted or unpacked copy: the modification time of the original. */
   readonly writtenMs?: number;
   /** Set for the disk of a remote member. */
   readonly home?: RemoteLocation;
@@ -98,10 +99,7 @@ export function walDirsOf(
 
 async function openSource(disk: Disk, name: string, walDir: string | undefined): Promise<LockedSource> {
   if (isDiskDescriptor(name)) return { source: parseDiskDescriptor(name), release: () => undefined };
-  if (!disk.stat(name).isDirectory) {
-    if (name.endsWith(".age")) throw new Error(`${name} is encrypted: give --identity-file`);
-    return readSnapshot(disk, name, undefined);
-  }
+  if (!disk.stat(name).isDirectory) return readSnapshot(disk, name, undefined);
   if (disk.exists(join(name, "member"))) return readDataDir(disk, name, walDir);
   const newest = newestBackup(disk, name, { includesEncrypted: false });
   if (newest !== undefined) return readSnapshot(disk, newest.path, newest.clusterId);
@@ -115,9 +113,11 @@ export function newestBackup(
   directory: string,
   { includesEncrypted }: { readonly includesEncrypted: boolean },
 ): { readonly path: string; readonly clusterId: bigint } | undefined {
-  const newest = listBackups(disk, directory)
-    .filter(({ name }) => includesEncrypted || !name.endsWith(".age"))
-    .sort((a, b) => (a.facts?.createdAt ?? a.name).localeCompare(b.facts?.createdAt ?? b.name))
+  const backups = listBackups(disk, directory).filter(({ name }) => includesEncrypted || !name.endsWith(".age"));
+  // Only the time relates the backups of different clusters.
+  const newest = [...new Set(backups.map(({ clusterId }) => clusterId))]
+    .flatMap((id) => inCreationOrder(backups.filter(({ clusterId }) => clusterId === id)).slice(-1))
+    .sort((a, b) => a.timeMs - b.timeMs)
     .at(-1);
   return newest && { path: join(directory, newest.name), clusterId: parseId(newest.clusterId) };
 }

@@ -6,7 +6,7 @@ import { badArguments } from "../../shared/failure.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
-import { uploadSnapshot } from "../../../backup/repository/snapshots.ts";
+import { publishInBucket } from "../../../backup/publish-snapshot.ts";
 import { encryptCommand } from "./encrypt-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
@@ -79,7 +79,10 @@ async function save(invocation: Invocation): Promise<void> {
       return withScratch(flags.text("scratch-dir"), async (directory) => {
         const saved = await saveTo(directory);
         const retention = { count: keep, ageMs: 0 };
-        return { ...saved, removed: await uploadSnapshot(store, { ...saved, disk: host.disk, directory, retention }) };
+        return {
+          ...saved,
+          ...(await publishInBucket(store, { disk: host.disk, directory }, { ...saved, retention, log })),
+        };
       });
     });
   const { name, facts, removed } = await (location.kind === "s3" ? upload() : saveTo(location.path));

@@ -18,14 +18,9 @@ import { downloadSnapshot } from "../../../client/tools/snapshot-download.ts";
 import { withCleanup } from "../../shared/clean-up.ts";
 import { hex } from "../../shared/go-number.ts";
 import type { FileHash } from "../../../offline/inspect/hash-kv.ts";
-import {
-  backupName,
-  type BackupMetadata,
-  listBackups,
-  removeExpired,
-  removeStaleTempFiles,
-  writeMetadata,
-} from "../../../backup/catalog.ts";
+import { backupName, type BackupMetadata, listBackups, removeStaleTempFiles } from "../../../backup/catalog.ts";
+import { publishInDirectory } from "../../../backup/publish-snapshot.ts";
+import { NodeRandom } from "../../../platform/node/random.ts";
 import { drill } from "../../../offline/restore/drill.ts";
 import { createEncrypter, digestFile, encryptFile } from "../../../backup/encrypt.ts";
 
@@ -87,13 +82,9 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
       verifiedAt,
       endpoint,
     };
-    disk.rename(encrypter === undefined ? part : encrypted, join(directory, name));
-    await writeMetadata(disk, join(directory, `${name}.json`), facts);
-    tryRemove(disk, part, host.log);
-    await disk.syncDirectory(directory);
-    const retention = { count: options.keep, ageMs: 0 };
-    const removed = await removeExpired(host, directory, clusterId, retention, host.clock.now());
-    return { name, facts, removed };
+    const file = { directory, path: encrypter === undefined ? part : encrypted };
+    const job = { name, facts, retention: { count: options.keep, ageMs: 0 } };
+    return { name, ...(await publishInDirectory({ ...host, random: new NodeRandom() }, file, job)) };
   }).finally(stopInheriting);
 }
 

@@ -1,0 +1,179 @@
+import { createHash } from "node:crypto";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { removeDirectory, temporaryDirectory } from "../../test/support/fixture.ts";
+import { parseCron } from "../base/cron.ts";
+import { createNodePlatform, createStderrLogger } from "../platform/node/index.ts";
+import { inCreationOrder } from "./backup-order.ts";
+import { backupName, type BackupMetadata, listBackups, parseBackupName, type Retention } from "./catalog.ts";
+import { LastBackup } from "./last-backup.ts";
+import { publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
+import { DirectoryStore } from "./store/directory-store.ts";
+import { StoreError } from "./store/object-store.ts";
+
+const lines: string[] = [];
+const platform = createNodePlatform({ log: createStderrLogger("debug", (line) => lines.push(line)) });
+const { disk, log } = platform;
+const schedule = parseCron("0 0 * * *");
+const week = { count: 0, ageMs: 7 * 86_400_000 };
+const last = (count: number): Retention => ({ count, ageMs: 0 });
+const timeOf = (day: number): number => Date.UTC(2020, 0, day, 0, 0, 5);
+const days = (from: number, to: number): number[] => Array.from({ length: to - from + 1 }, (_, at) => from + at);
+
+let folder: string;
+let directory: string;
+let store: DirectoryStore;
+beforeEach(() => {
+  folder = temporaryDirectory();
+  directory = join(folder, "backups");
+  mkdirSync(directory);
+  store = new DirectoryStore(platform, directory);
+  lines.length = 0;
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  removeDirectory(folder);
+});
+
+function backupOf(day: number, revision: number, clusterId = "ab"): { name: string; facts: BackupMetadata } {
+  const createdAt = new Date(timeOf(day)).toISOString();
+  const digest = { size: 4, sha256: createHash("sha256").update("data").digest("hex") };
+  const rest = { hash: 1, compactRevision: -1, recipients: [], verifiedAt: createdAt, endpoint: "" };
+  return {
+    name: backupName(clusterId, createdAt, revision, false),
+    facts: { clusterId, createdAt, revision, ...digest, ...rest },
+  };
+}
+
+/** Without a sequence number, unless one is given. */
+function writeBackup(day: number, revision: number, changes: Partial<BackupMetadata> = {}): string {
+  const { name, facts } = backupOf(day, revision, changes.clusterId);
+  writeFileSync(join(directory, name), "data");
+  writeFileSync(join(directory, `${name}.json`), JSON.stringify({ ...facts, ...changes }));
+  return join(directory, name);
+}
+
+/** The days in the names, in the order of creation. */
+function kept(): number[] {
+  const own = listBackups(disk, directory).filter(({ clusterId }) => clusterId === "ab");
+  return inCreationOrder(own).map(({ timeMs }) => 1 + (timeMs - timeOf(1)) / 86_400_000);
+}
+
+describe.each(["directory", "bucket"])("in a %s", (kind) => {
+  let nextRevision: number;
+  beforeEach(() => void (nextRevision = 100));
+
+  async function take(day: number, retention: Retention, revision = nextRevision++, data = "data"): Promise<string> {
+    const job = { ...backupOf(day, revision), retention, schedule, log };
+    const path = join(folder, job.name);
+    writeFileSync(path, data);
+    await (kind === "bucket"
+      ? publishInBucket(store, { disk, directory: folder }, job)
+      : publishInDirectory(platform, { directory, path }, job));
+    return join(directory, job.name);
+  }
+
+  async function takeAll(list: readonly number[], retention: Retention): Promise<number[]> {
+    for (const day of list) await take(day, retention);
+    return kept();
+  }
+
+  test("the oldest backups are removed, and other clusters' backups and unrelated files are kept", async () => {
+    writeBackup(1, 1, { clusterId: "cd" });
+    writeFileSync(join(directory, "notes.txt"), "");
+    expect(await takeAll([1, 2, 3, 4], last(2))).toEqual([3, 4]);
+    expect(readdirSync(directory)).toHaveLength(7);
+    expect(await takeAll([5], { count: 5, ageMs: 3_600_000 })).toEqual([5]);
+  });
+
+  test("a clock that jumps eight days costs no more of the window than a day that passes", async () => {
+    expect(await takeAll(days(1, 9), week)).toEqual(days(2, 9));
+    expect(await takeAll([18], week)).toEqual([...days(3, 9), 18]);
+    expect(await takeAll([27, 12], week)).toEqual([...days(5, 9), 18, 27, 12]);
+    expect(await takeAll(days(13, 19), week)).toEqual(days(12, 19));
+  });
+
+  test("the order of creation survives a wrong clock, an idle cluster, and a restore to a lower revision", async () => {
+    for (const day of [10, 900, 11]) await take(day, last(3), 100);
+    await take(2, last(3), 100);
+    expect(kept()).toEqual([900, 11, 2]);
+    await take(3, last(3), 5);
+    await take(4, last(3), 6);
+    expect(kept()).toEqual([2, 3, 4]);
+  });
+
+  test("backups of an earlier release from the future or from before a restore are removed first", async () => {
+    writeBackup(1, 5000);
+    writeBackup(900, 50);
+    writeBackup(2, 50);
+    writeBackup(3, 50);
+    expect(await takeAll([4], last(3))).toEqual([2, 3, 4]);
+  });
+
+  test("corrupt backups and backups without a record do not count, and are removed in their turn", async () => {
+    await take(1, last(2));
+    writeFileSync(await take(2, last(2)), "dat4");
+    rmSync(`${await take(3, last(2))}.json`);
+    expect(await takeAll([4], last(2))).toEqual([1, 2, 3, 4]);
+    expect(lines.join()).toContain("its SHA-256 differs");
+    expect(await takeAll([5, 6], last(2))).toEqual([5, 6]);
+  });
+
+  test("a new backup that is not stored intact fails, and nothing else is removed", async () => {
+    await take(1, last(1));
+    await expect(take(2, last(1), 200, "dat")).rejects.toThrow("was not stored intact");
+    expect(kept()).toEqual([1]);
+  });
+
+  test("a backup that another member stores at the same time is not removed", async () => {
+    await take(1, last(1));
+    const list = DirectoryStore.prototype.children.bind(store);
+    vi.spyOn(DirectoryStore.prototype, "children").mockImplementationOnce((folder) =>
+      list(folder).finally(() => writeBackup(2, 100, { sequence: 1 })),
+    );
+    expect(await takeAll([3], last(1))).toEqual([2, 3]);
+  });
+
+  test("a failure to remove an old backup is logged, not thrown", async () => {
+    await takeAll([1, 2], last(0));
+    vi.spyOn(DirectoryStore.prototype, "remove").mockRejectedValueOnce(new StoreError("AccessDenied", false));
+    expect(await takeAll([3], last(1))).toEqual([1, 3]);
+    expect(lines.join()).toMatch(/failed to remove a file.*20200101T/);
+  });
+});
+
+test("without retention, a bucket that can only be written is enough", async () => {
+  const denied = new StoreError("AccessDenied", false);
+  vi.spyOn(store, "children").mockRejectedValue(denied);
+  vi.spyOn(store, "get").mockImplementation(() => {
+    throw denied;
+  });
+  const job = { ...backupOf(1, 1), retention: last(0), log };
+  writeFileSync(join(folder, job.name), "data");
+  await publishInBucket(store, { disk, directory: folder }, job);
+  expect(kept()).toEqual([1]);
+});
+
+test.each(["directory", "bucket"])("the last backup in a %s is the newest one that is intact", async (kind) => {
+  const { signal } = new AbortController();
+  const paths = [1, 2, 3].map((day) => writeBackup(day, day));
+  writeBackup(100_000, 4);
+  writeFileSync(paths[2], "dat4");
+  const newest = new LastBackup(platform, "ab", kind === "bucket" ? store : directory);
+  expect(await newest.check(signal)).toEqual([expect.stringContaining("-r3.db: its SHA-256 differs")]);
+  expect(newest.current?.takenAt.ms).toBe(timeOf(2));
+  expect(await newest.check(signal)).toEqual([]);
+  rmSync(paths[1]);
+  expect(await newest.check(signal)).toContainEqual(expect.stringContaining("-r2.db: it is missing"));
+  expect(newest.current?.facts.revision).toBe(1);
+  writeFileSync(paths[0], "");
+  await newest.check(signal);
+  expect(newest.current).toBeUndefined();
+});
+
+test("a name is parsed, unless its time is invalid", () => {
+  const parsed = { clusterId: "ab", timeMs: timeOf(1), revision: 7, isEncrypted: true };
+  expect(parseBackupName("etcd-ab-20200101T000005Z-r7.db.age")).toEqual(parsed);
+  expect(parseBackupName("etcd-ab-20201301T000005Z-r7.db")).toBeUndefined();
+});
