@@ -44,6 +44,8 @@ const host = [
   "http-api/server.ts",
   // Hashes passwords on a worker thread.
   "server/auth/passwords.ts",
+  // Uses yauzl on a file that the platform opened.
+  "offline/unpack/zip.ts",
   // Seeds a hash table; the result does not depend on the seed.
   "offline/inspect/live-rows.ts",
   // Loads node:crypto on demand, for SHA-256 only.
@@ -153,12 +155,21 @@ const allowed = {
   backup: [...protocols, ...formats, ...replicated, "server", ...serverModules],
   repair: [...member, "client", "server", ...serverModules],
   "offline/inspect": ["base", "wire", ...formats, "mvcc"],
+  "offline/unpack": ["base", "platform", "storage/bbolt"],
   "tools/kubernetes": ["base", "wire"],
   "tools/history": [...member, "client", "offline/inspect", "backup", "offline/restore", "tools/kubernetes"],
   "tools/undelete": ["base", "platform", "wire", "client", "tools/kubernetes", "tools/history"],
   "offline/migrate": [...member, ...serverModules],
-  "offline/restore": [...member, ...serverModules, "backup", "offline/inspect"],
-  "tools/recovery": [...member, ...serverModules, "backup", "repair", "offline/inspect", "offline/restore"],
+  "offline/restore": [...member, ...serverModules, "backup", "offline/inspect", "offline/unpack"],
+  "tools/recovery": [
+    ...member,
+    ...serverModules,
+    "backup",
+    "repair",
+    "offline/inspect",
+    "offline/restore",
+    "offline/unpack",
+  ],
   "tools/diagnosis": [...member, "client", "server/contract", "server/statistics"],
   "tools/console": ["base", "tools/diagnosis"],
   "tools/console/page": ["base", "tools/diagnosis", "tools/console"],
@@ -185,6 +196,7 @@ const allowed = {
     "offline/inspect",
     "offline/migrate",
     "offline/restore",
+    "offline/unpack",
     "tools/recovery",
     "tools/recovery/launch",
     "tools/kubernetes",

@@ -1,16 +1,21 @@
 import { messageOf } from "../../base/errors.ts";
-import { BoltDb } from "../../storage/bbolt/db.ts";
+import type { BoltDb } from "../../storage/bbolt/db.ts";
 import { NodeDisk } from "../../platform/node/disk.ts";
 import { CommandFailure, ExitCode } from "../shared/failure.ts";
+import { openSnapshotDatabase } from "../shared/snapshot-database.ts";
 import type { Terminal } from "../shared/terminal.ts";
 import { ToolLogger } from "../shared/tool-logger.ts";
 
 /** Opens a database read-only, calls `read` and closes it. @throws {CommandFailure} */
-export function readDatabase<Value>(path: string, terminal: Terminal, read: (db: BoltDb) => Value): Value {
+export async function readDatabase<Value>(
+  path: string,
+  terminal: Terminal,
+  read: (db: BoltDb) => Value,
+): Promise<Value> {
   const disk = new NodeDisk(new ToolLogger(terminal.error, { caller: "etcdutl/database.ts" }));
   try {
     disk.stat(path);
-    const db = BoltDb.open(disk, path, { readOnly: true });
+    const db = await openSnapshotDatabase(disk, path);
     try {
       return read(db);
     } finally {

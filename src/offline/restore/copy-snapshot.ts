@@ -1,11 +1,13 @@
 /**
  * Copies the database out of a snapshot file. `snapshot save` appends the SHA-256 of the database, so the file size is
- * 32 modulo 512. A plain copy of `member/snap/db` has no digest.
+ * 32 modulo 512. A plain copy of `member/snap/db` has no digest. Either may be compressed with zip or gzip.
  */
 import { createHash } from "node:crypto";
+import { dirname } from "node:path";
 import { equalBytes } from "../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { describeFailure, describingFailure } from "../../platform/file-error.ts";
+import { formatOfFile, type GivenFile } from "../unpack/file-format.ts";
 
 export const digestSize = 32;
 /** Smallest sector of a disk; page sizes are multiples of it. */
@@ -17,8 +19,14 @@ export function hasDigest(size: number): boolean {
   return size % sectorSize === digestSize;
 }
 
+export interface CopyOptions {
+  readonly skipHashCheck: boolean;
+  /** The original, if `source` is a downloaded or decrypted copy. */
+  readonly given?: GivenFile | undefined;
+}
+
 /**
- * Writes the database in `source` to the new file `target`, without fsync.
+ * Writes the database in `source` to the new file `target`, without fsync. After a failure the caller removes `target`.
  *
  * @throws {Error} with etcd's text if the digest is missing or wrong (unless `skipHashCheck`), or on a disk error.
  */
@@ -26,23 +34,21 @@ export async function copySnapshot(
   disk: Disk,
   source: string,
   target: string,
-  { skipHashCheck }: { readonly skipHashCheck: boolean },
+  { skipHashCheck, given = { name: source } }: CopyOptions,
 ): Promise<void> {
   const from = describingFailure("open", source, () => disk.open(source, "read"));
   try {
-    const size = from.size();
-    if (size < digestSize) throw new Error(`seek ${source}: invalid argument`);
-    if (isEncrypted(from)) {
+    const format = describingFailure("read", source, () => formatOfFile(from));
+    if (format === undefined && from.size() < digestSize) throw new Error(`seek ${source}: invalid argument`);
+    if (format === "age") {
       throw new Error(
         `${source} is encrypted with age: decrypt it first (age -d -i KEY -o plain.db FILE), or use quorate restore --identity-file`,
       );
     }
-    if (!hasDigest(size) && !skipHashCheck) throw new Error("snapshot missing hash but --skip-hash-check=false");
-    const length = hasDigest(size) ? size - digestSize : size;
-    const to = disk.open(target, "createNew");
+    const to = disk.open(target, "createNew", 0o600);
     try {
-      const digest = await copy(from, to, length);
-      if (hasDigest(size) && !skipHashCheck) checkDigest(from, length, digest);
+      if (format !== undefined) await unpack(disk, from, given, to);
+      await extractDatabase(format === undefined ? from : to, to, skipHashCheck);
     } catch (error) {
       throw describeFailure("write", target, error);
     } finally {
@@ -53,26 +59,41 @@ export async function copySnapshot(
   }
 }
 
-function isEncrypted(file: DiskFile): boolean {
-  const start = Buffer.alloc(digestSize);
-  file.readSync(start, 0);
-  return /^(age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE)/.test(start.toString("latin1"));
+async function unpack(disk: Disk, source: DiskFile, given: GivenFile, file: DiskFile): Promise<void> {
+  const { unpackSnapshot } = await import("../unpack/unpack.ts");
+  const directory = dirname(file.path);
+  const freeBytes = (await disk.volume(directory))?.freeBytes ?? Infinity;
+  await unpackSnapshot(source, given, { file, directory, freeBytes, spaceAdvice: "choose a larger disk" });
 }
 
-/** Copies `[0, length)`, reading each chunk while the previous one is being written. @returns the SHA-256. */
-async function copy(from: DiskFile, to: DiskFile, length: number): Promise<Uint8Array> {
+/** Checks the digest, and leaves the database without it in `to`, which may be `from` itself. */
+async function extractDatabase(from: DiskFile, to: DiskFile, skipHashCheck: boolean): Promise<void> {
+  const size = from.size();
+  if (!hasDigest(size) && !skipHashCheck) throw new Error("snapshot missing hash but --skip-hash-check=false");
+  const length = hasDigest(size) ? size - digestSize : size;
+  const digest = await copy(from, to === from ? undefined : to, length);
+  if (!skipHashCheck) checkDigest(from, length, digest);
+  if (to === from) to.truncate(length);
+}
+
+/**
+ * Copies `[0, length)`, reading each chunk while the previous one is being written.
+ *
+ * @param to - undefined: only hashes. @returns the SHA-256.
+ */
+async function copy(from: DiskFile, to: DiskFile | undefined, length: number): Promise<Uint8Array> {
   const hash = createHash("sha256");
   const buffers = [new Uint8Array(chunkSize), new Uint8Array(chunkSize)];
-  let writing: Promise<void> = Promise.resolve();
+  let writing: Promise<void> | undefined;
   for (let position = 0, bufferIndex = 0; position < length; bufferIndex = 1 - bufferIndex) {
     const chunk = buffers[bufferIndex].subarray(0, Math.min(chunkSize, length - position));
     const count = await from.read(chunk, position);
     if (count < chunk.length) throw new Error(`read ${from.path}: unexpected EOF`);
     hash.update(chunk);
     await writing;
-    writing = to.write(chunk, position);
+    writing = to?.write(chunk, position);
     // Awaited in the next iteration; a failure before then must not count as unhandled.
-    writing.catch(() => undefined);
+    writing?.catch(() => undefined);
     position += count;
   }
   await writing;

@@ -4,20 +4,28 @@ import { tryRemove } from "../../platform/try-remove.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import { inTransaction } from "../inspect/database.ts";
 import { type FileHash, hashKeyValues } from "../inspect/hash-kv.ts";
+import type { GivenFile } from "../unpack/file-format.ts";
 import { quiet } from "../../platform/quiet-logger.ts";
 import { type RestoreHost, restoreSnapshot } from "./restore.ts";
 
 /**
  * @param scratch - a path that does not exist; it is removed afterwards.
+ * @param given - the original, if `snapshotPath` is a downloaded or decrypted copy.
  * @throws {Error} when the snapshot cannot be restored.
  */
-export async function drill(host: RestoreHost, snapshotPath: string, scratch: string): Promise<FileHash> {
+export async function drill(
+  host: RestoreHost,
+  snapshotPath: string,
+  scratch: string,
+  given?: GivenFile,
+): Promise<FileHash> {
   const { disk } = host;
   try {
     await restoreSnapshot(
       { ...host, log: quiet(host.log) },
       {
         snapshotPath,
+        given,
         dataDir: scratch,
         walDir: undefined,
         name: "drill",

@@ -15,7 +15,7 @@ import { checkDatabase } from "../../storage/bbolt/check.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
-import { copySnapshot } from "./copy-snapshot.ts";
+import { type CopyOptions, copySnapshot } from "./copy-snapshot.ts";
 import { createMember } from "./create-member.ts";
 import { type ClusterFlags, type NewCluster, newCluster } from "./new-cluster.ts";
 import { addMembers, bumpRevision, type RestoreHost, trimMembers } from "./new-member.ts";
@@ -23,12 +23,11 @@ import { checkRestorePaths } from "./paths.ts";
 
 export type { RestoreHost } from "./new-member.ts";
 
-export interface RestoreOptions extends ClusterFlags {
+export interface RestoreOptions extends ClusterFlags, CopyOptions {
   readonly snapshotPath: string;
   readonly dataDir: string;
   /** Undefined: inside the data directory. */
   readonly walDir: string | undefined;
-  readonly skipHashCheck: boolean;
   /** Revisions to skip, so that no client sees a revision reused. All earlier revisions count as compacted. 0 skips none. */
   readonly bumpRevision: number;
   /** Only logged: quorate does not use mmap. */

@@ -15,7 +15,7 @@ import { InUseError } from "./read-source.ts";
 import type { SshOptions } from "./ssh-options.ts";
 import { inUse, lockScript } from "./remote-lock.ts";
 import { formatRemotePath, type RemotePath } from "./remote-path.ts";
-import { shellQuote } from "./shell-quote.ts";
+import { shellQuote } from "../../base/shell-quote.ts";
 import { startOnHost, Subprocess } from "./subprocess.ts";
 
 export interface RemoteDisk {

@@ -1,7 +1,8 @@
-/** Makes local, readable copies of remote sources, backup repositories and encrypted backups. */
+/** Makes local, readable copies of remote sources, backup repositories and encrypted or compressed backups. */
 import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import { decryptFile } from "../../backup/encrypt.ts";
+import { formatOfPath, type GivenFile } from "../../offline/unpack/file-format.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { copyRemote, type RemoteDisk } from "./copy-remote.ts";
 import { type FetchedSource, newestBackup } from "./open-sources.ts";
@@ -43,7 +44,7 @@ export async function fetchSources(
     const copy =
       remotePath &&
       (await fetchDisk(context, { remotePath, walDir: walDirs[at] ?? "", sshOptions: context.sshOptions }));
-    const found = (await decryptBackup(context, copy ?? { path: name })) ?? copy;
+    const found = (await decodeBackup(context, copy ?? { path: name })) ?? copy;
     if (found !== undefined) fetched.set(name, found);
   }
   return fetched;
@@ -61,28 +62,61 @@ async function fetchDisk({ workspace, onProgress }: FetchContext, disk: RemoteDi
   };
 }
 
-/** Decrypts a backup, or the newest backup of a directory. Undefined for any other source. */
-async function decryptBackup(
-  { disk, workspace, identities, onProgress }: FetchContext,
+type DecodeContext = Pick<FetchContext, "disk" | "workspace" | "identities" | "onProgress">;
+
+/** Decrypts and unpacks a backup, or the newest backup of a directory. Undefined if neither is needed. */
+export async function decodeBackup(
+  context: DecodeContext,
   { path, prefix }: Pick<FetchedSource, "path"> & Partial<FetchedSource>,
 ): Promise<FetchedSource | undefined> {
-  if (identities.length === 0 || !disk.exists(path)) return undefined;
+  const { disk, identities } = context;
+  if (!disk.exists(path) || disk.exists(join(path, "member"))) return undefined;
   const backup = disk.stat(path).isDirectory
-    ? newestBackup(disk, path, { includesEncrypted: true })
+    ? newestBackup(disk, path, { includesEncrypted: identities.length > 0 })
     : { path, clusterId: undefined };
-  if (backup?.path.endsWith(".age") !== true) return undefined;
-  const shown = prefix === undefined ? backup.path : backup.path.replace(prefix.local, prefix.original);
-  onProgress(`decrypting ${shown}`);
-  const plain = join(await workspace.directory(), "backup.db");
-  try {
-    await decryptFile(disk, identities, backup.path, plain);
-  } catch (cause) {
-    throw new Error(`${shown} cannot be decrypted: ${messageOf(cause)}`, { cause });
-  }
+  const format = backup && formatOfPath(disk, backup.path);
+  if (backup === undefined || format === undefined) return undefined;
+  const name = prefix === undefined ? backup.path : backup.path.replace(prefix.local, prefix.original);
+  const isDecrypted = format === "age";
+  const decrypted = isDecrypted ? await decrypt(context, backup.path, name) : backup.path;
+  const isPlain = formatOfPath(disk, decrypted) === undefined;
+  const plain = isPlain ? decrypted : await unpack(context, decrypted, { name, isDecrypted });
+  if (isDecrypted && !isPlain) disk.remove(decrypted);
   return {
     path: plain,
-    prefix: { local: plain, original: shown },
+    prefix: { local: plain, original: name },
     clusterId: backup.clusterId,
     writtenMs: disk.stat(backup.path).modifiedMs,
   };
+}
+
+async function decrypt(
+  { disk, workspace, identities, onProgress }: DecodeContext,
+  path: string,
+  name: string,
+): Promise<string> {
+  if (identities.length === 0) throw new Error(`${name} is encrypted: give --identity-file`);
+  onProgress(`decrypting ${name}`);
+  const target = join(await workspace.directory(), "backup.db");
+  try {
+    await decryptFile(disk, identities, path, target);
+  } catch (cause) {
+    throw new Error(`${name} cannot be decrypted: ${messageOf(cause)}`, { cause });
+  }
+  return target;
+}
+
+async function unpack({ disk, workspace, onProgress }: DecodeContext, path: string, given: GivenFile): Promise<string> {
+  const { unpackSnapshot } = await import("../../offline/unpack/unpack.ts");
+  onProgress(`unpacking ${given.name}`);
+  const directory = await workspace.directory();
+  const space = { directory, freeBytes: await workspace.freeBytes(), spaceAdvice: "choose a larger disk with --to" };
+  const source = disk.open(path, "read");
+  try {
+    const file = disk.open(join(directory, "backup.db"), "createNew", 0o600);
+    await unpackSnapshot(source, given, { file, ...space }).finally(() => file.close());
+    return file.path;
+  } finally {
+    source.close();
+  }
 }

@@ -1,7 +1,7 @@
 /** Runs ssh and tar as child processes. */
 import { type ChildProcess, spawn } from "node:child_process";
 import type { SshOptions } from "./ssh-options.ts";
-import { shellQuote } from "./shell-quote.ts";
+import { shellQuote } from "../../base/shell-quote.ts";
 
 /** The user's options come first and take precedence. */
 const sshOptions = ["-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15"];

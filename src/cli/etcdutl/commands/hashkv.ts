@@ -12,14 +12,14 @@ export const hashKvCommand: Command = {
   summary: "Prints the KV history hash of a given file",
   flags: [{ name: "rev", type: "integer", initial: 0n, usage: "maximum revision to hash (default: latest revision)" }],
   checkArguments: (args) => (args.length === 1 ? undefined : `accepts 1 arg(s), received ${args.length}`),
-  run({ args, flags, terminal }) {
+  async run({ args, flags, terminal }) {
     const print = createPrinter(flags.text("write-out"), terminal);
     const revision = flags.integer("rev");
     if (revision > BigInt(Number.MAX_SAFE_INTEGER)) {
       throw new CommandFailure(ExitCode.Error, "mvcc: required revision is a future revision");
     }
     const wanted = Math.max(0, Number(revision));
-    const report = readDatabase(args[0], terminal, (db) =>
+    const report = await readDatabase(args[0], terminal, (db) =>
       inTransaction(db, (tx) => hashReport(hashKeyValues(tx, wanted), storageVersion(tx))),
     );
     print(report);

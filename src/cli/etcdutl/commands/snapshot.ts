@@ -115,7 +115,7 @@ The items in the lists are hash, revision, total keys, total size.
       import("../printer.ts"),
       import("../../../offline/inspect/snapshot-status.ts"),
     ]);
-    const status = readDatabase(args[0], terminal, snapshotStatus);
+    const status = await readDatabase(args[0], terminal, snapshotStatus);
     createPrinter(flags.text("write-out"), terminal)(statusReport(status));
   },
 };

@@ -2,6 +2,7 @@
 import { dirname, join } from "node:path";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
+import { describingFailure } from "../../../platform/file-error.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { withCleanup } from "../../shared/clean-up.ts";
@@ -12,6 +13,7 @@ import { readMetadata, writeMetadata } from "../../../backup/catalog.ts";
 import { getMetadata } from "../../../backup/repository/snapshots.ts";
 import { writeChunks } from "../../../backup/store/transfer.ts";
 import { drill } from "../../../offline/restore/drill.ts";
+import { formatOfPath } from "../../../offline/unpack/file-format.ts";
 import { decryptFile } from "../../../backup/encrypt.ts";
 import { directoryFlag } from "./list-command.ts";
 import { readLines } from "./recipients.ts";
@@ -51,7 +53,7 @@ async function verify(invocation: Invocation): Promise<void> {
   const disk = new NodeDisk(new ConsoleLogger(terminal.error, "backup/verify-command.ts"));
   const isFile =
     location.kind === "s3"
-      ? /\.(db|age)$/.test(url)
+      ? /\.(db|age|gz|zip|tgz|tar|zst|xz|bz2)$/.test(url)
       : !(disk.exists(location.path) && disk.stat(location.path).isDirectory);
   if (flags.changed("dir") || !isFile)
     return (await import("./verify-repository.ts")).verifyRepository(url, invocation);
@@ -71,7 +73,7 @@ async function verify(invocation: Invocation): Promise<void> {
 async function verifyFile(path: string, shown: string, { flags, terminal }: Invocation): Promise<void> {
   const log = new ConsoleLogger(terminal.error, "backup/verify-command.ts");
   const disk = new NodeDisk(log);
-  const isEncrypted = path.endsWith(".age");
+  const isEncrypted = describingFailure("open", path, () => formatOfPath(disk, path)) === "age";
   const identityFile = flags.text("identity-file");
   if (isEncrypted && identityFile === "") throw badArguments(`${shown} is encrypted: give --identity-file`);
   const scratch = join(flags.text("scratch-dir") || dirname(path), `.verifying-${process.pid}`);
@@ -82,8 +84,10 @@ async function verifyFile(path: string, shown: string, { flags, terminal }: Invo
   };
   const output = await withCleanup(cleanUp, async (): Promise<VerifyOutput> => {
     if (isEncrypted) await decryptFile(disk, readLines(identityFile, "identity"), path, plain);
-    const hash = await drill({ disk, clock: new NodeClock(), log }, plain, `${scratch}.drill`);
-    const facts = readMetadata(disk, `${path}.json`);
+    const given = { name: shown, isDecrypted: isEncrypted };
+    const hash = await drill({ disk, clock: new NodeClock(), log }, plain, `${scratch}.drill`, given);
+    // A backup that was compressed later still has its record.
+    const facts = readMetadata(disk, `${path}.json`) ?? readMetadata(disk, `${path.replace(/\.(gz|zip)$/, "")}.json`);
     const asNoted = facts && facts.hash === hash.hash && facts.revision === hash.hashRevision;
     return asNoted === undefined ? hash : { ...hash, asNoted };
   });

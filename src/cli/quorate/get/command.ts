@@ -10,6 +10,12 @@ export const getCommand: Command = {
   quorate get --prefix --keys-only /registry/deployments/ --snapshot backup.db`,
   flags: [
     { name: "snapshot", type: "string", initial: "", usage: "read this snapshot or database file, not a cluster" },
+    {
+      name: "identity-file",
+      type: "string",
+      initial: "",
+      usage: "file with age identities, for an encrypted snapshot",
+    },
     { name: "rev", type: "unsigned", initial: 0n, usage: "revision to read (default: the latest)" },
     { name: "prefix", type: "bool", initial: false, usage: "show every key that starts with <key>" },
     { name: "keys-only", type: "bool", initial: false, usage: "show keys without values" },

@@ -23,9 +23,10 @@ export async function runGet(invocation: Invocation): Promise<void> {
   const key = bytesOf(args[0]);
   const range = isPrefix ? prefixRange(key) : { key, rangeEnd: emptyBytes };
   if (flags.changed("snapshot")) {
-    const file = openSnapshotFile(flags.text("snapshot"), terminal);
+    const file = await openSnapshotFile(flags.text("snapshot"), terminal, flags.text("identity-file"));
     return print(file.history, range, invocation).finally(() => file.close());
   }
+  if (flags.changed("identity-file")) throw badArguments("--identity-file needs --snapshot");
   const { connect, timeoutMs } = await openContext(invocation, { isQuiet: true });
   await print(await ClusterHistory.open(await connect(), range.key, timeoutMs), range, invocation);
 }

@@ -1,52 +1,47 @@
 /** Opens a snapshot or database file as a history. */
-import { closeSync, openSync, readSync } from "node:fs";
+import { decryptChunks } from "../../../backup/encrypt.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { FileHistory } from "../../../tools/history/file-history.ts";
 import type { History } from "../../../tools/history/history.ts";
+import { readRange } from "../../../offline/unpack/chunks.ts";
+import { UnpackError } from "../../../offline/unpack/file-format.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
-import { BoltDb } from "../../../storage/bbolt/db.ts";
+import type { BoltDb } from "../../../storage/bbolt/db.ts";
+import { type Decrypt, openSnapshotDatabase } from "../../shared/snapshot-database.ts";
 import type { Terminal } from "../../shared/terminal.ts";
 import { ToolLogger } from "../../shared/tool-logger.ts";
+import { readLines } from "../backup/recipients.ts";
 
 export interface SnapshotFile {
   readonly history: History;
   close(): void;
 }
 
-const otherFormats: readonly (readonly [signature: string, advice: string])[] = [
-  ["age-encryption.org/", 'it is encrypted; decrypt it with "age --decrypt" first'],
-  ["-----BEGIN AGE", 'it is encrypted; decrypt it with "age --decrypt" first'],
-  ["\x1f\x8b", "it is compressed; decompress it with gunzip first"],
-  ["PK\x03\x04", "it is a ZIP archive; extract the snapshot first"],
-];
-
-/** @param newestMax - later revisions are ignored. @throws {Error} naming the file and the cause. */
-export function openSnapshotFile(path: string, terminal: Terminal, newestMax?: bigint): SnapshotFile {
+/** @param identityFile - empty: none. @throws {Error} naming the file and the cause. */
+export async function openSnapshotFile(path: string, terminal: Terminal, identityFile: string): Promise<SnapshotFile> {
+  const identities = identityFile === "" ? [] : readLines(identityFile, "identity");
+  const decrypt: Decrypt = async (source, target) => {
+    if (identities.length === 0) throw new Error("it is encrypted with age: give --identity-file");
+    let position = 0;
+    for await (const chunk of decryptChunks(identities, readRange(source, 0, source.size()))) {
+      await target.write(chunk, position);
+      position += chunk.length;
+    }
+  };
   let db: BoltDb | undefined;
   try {
-    const start = firstBytes(path);
-    const other = otherFormats.find(([signature]) => start.startsWith(signature));
-    if (other !== undefined || start === "") throw new Error(other?.[1] ?? "it is empty");
     const disk = new NodeDisk(new ToolLogger(terminal.error, { caller: "quorate/get/snapshot-file.ts" }));
-    db = BoltDb.open(disk, path, { readOnly: true });
+    if (disk.stat(path).size === 0) throw new Error("it is empty");
+    db = await openSnapshotDatabase(disk, path, decrypt);
     const tx = db.begin(false);
     const close = (): void => {
       tx.rollback();
       db?.close();
     };
-    return { history: new FileHistory(tx, newestMax), close };
+    return { history: new FileHistory(tx), close };
   } catch (error) {
     db?.close();
+    if (error instanceof UnpackError) throw error;
     throw new Error(`cannot read ${path} as a snapshot: ${messageOf(error)}`, { cause: error });
-  }
-}
-
-function firstBytes(path: string): string {
-  const start = Buffer.alloc(32);
-  const descriptor = openSync(path, "r");
-  try {
-    return start.toString("latin1", 0, readSync(descriptor, start));
-  } finally {
-    closeSync(descriptor);
   }
 }

@@ -10,7 +10,7 @@ import { createNodePlatform } from "../../../platform/node/index.ts";
 import type { Disk } from "../../../platform/disk.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
-import type { Sink, Terminal } from "../../shared/terminal.ts";
+import type { Terminal } from "../../shared/terminal.ts";
 import { withCleanup } from "../../shared/clean-up.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
@@ -21,7 +21,7 @@ import { openRepository, s3Flags, timelineFlag } from "../backup/repository-flag
 import { fetchRepository, isRepository } from "../../../tools/recovery/fetch-repository.ts";
 import { copyOwner, copyPermissions } from "../../../tools/recovery/file-owner.ts";
 import { type Adopt, resumeRecovery } from "../../../tools/recovery/create-members.ts";
-import { fetchSources } from "../../../tools/recovery/fetch-sources.ts";
+import { decodeBackup, fetchSources } from "../../../tools/recovery/fetch-sources.ts";
 import { describeNext } from "./next-commands.ts";
 import { type FetchedSource, openSources, type Sources, walDirsOf } from "../../../tools/recovery/open-sources.ts";
 import { formatDiskDescriptor, isDiskDescriptor } from "../../../tools/recovery/disk-descriptor.ts";
@@ -41,9 +41,27 @@ import { Workspace } from "../../../tools/recovery/workspace.ts";
 export const recoverCommand: Command = {
   name: "recover",
   summary: "Creates a new cluster from the surviving disks or backups after permanent quorum loss",
+  description: `Reads every source, compares them, and prints a plan for a new cluster with the newest state that they allow. It refuses while a quorum of the old cluster responds. Nothing is changed until you type the old cluster's ID, or give it with --yes.
+
+The old files are renamed and kept, unless the plan says that the disk is too full for that. The command ends by printing how to start each new member. After an interruption, run it again.
+
+A snapshot file may be compressed with zip or gzip, and encrypted with age.`,
+  example: `  # From this member's disk and another machine's
+  quorate recover --from /var/lib/etcd --from root@10.0.0.2:/var/lib/etcd
+  # From a compressed snapshot, with the TLS flags of a manifest
+  quorate recover --from snapshot.zip --to /srv/recovered --config-file /etc/kubernetes/manifests/etcd.yaml
+  # In a script: print the plan, then execute it
+  quorate recover --from /var/lib/etcd -w json
+  quorate recover --from /var/lib/etcd -w json --yes cdf818194e3a8c32`,
+  exitCodes: {
+    0: "The new cluster was created, or the plan was not confirmed and nothing was changed.",
+    1: "A source cannot be read, a recovery is impossible or unsafe, the ID is wrong, or a write failed.",
+  },
+  ignoresOtherFormats: true,
   flags: [
     {
       name: "from",
+      completes: "file",
       type: "list",
       initial: [],
       usage:
@@ -52,6 +70,7 @@ export const recoverCommand: Command = {
     },
     {
       name: "wal-dir",
+      completes: "directory",
       type: "list",
       initial: [],
       usage: "the members' WAL directory, if not in the data directory: once for all machines, or once for each --from",
@@ -61,16 +80,24 @@ export const recoverCommand: Command = {
     ...s3Flags,
     {
       name: "config-file",
+      completes: "file",
       type: "string",
       initial: "",
       usage:
         "a member's configuration file, environment file, systemd unit or manifest, from which the printed start " +
         "commands take their TLS flags",
     },
-    { name: "identity-file", type: "string", initial: "", usage: "file with age identities, for encrypted backups" },
+    {
+      name: "identity-file",
+      completes: "file",
+      type: "string",
+      initial: "",
+      usage: "file with age identities, for encrypted backups",
+    },
     { name: "yes", type: "string", initial: "", usage: "id of the old cluster, for scripts: skips the confirmation" },
     {
       name: "to",
+      completes: "directory",
       type: "string",
       initial: "",
       usage: "directory for the new data directories; default: next to each old one",
@@ -84,6 +111,7 @@ export const recoverCommand: Command = {
     },
     {
       name: "use",
+      completes: "file",
       type: "string",
       initial: "",
       usage: "use only this --from source, even if other sources are newer or differ from it",
@@ -121,8 +149,14 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
   const walDirs = walDirsOf(disk, from, flags.list("wal-dir"), isRemote).map((path, at) =>
     path === "" || isRemote(from[at]) ? path : resolve(path),
   );
-  if (flags.bool("describe")) return describe(disk, { from, walDirs }, terminal.output);
   const to = flags.text("to") && resolve(flags.text("to"));
+  const localDisk = from.find((name) => disk.exists(join(name, "member")));
+  const workspace = new Workspace(platform, to || join(localDisk ?? ".", outputDirName));
+  if (flags.bool("describe"))
+    return withCleanup(
+      () => workspace.remove(),
+      () => describe({ disk, workspace, flags, terminal }, { from, walDirs }),
+    );
   const configFile = flags.text("config-file");
   const session = {
     terminal,
@@ -131,13 +165,10 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
     tlsFlags: configFile === "" ? undefined : readTlsFlags(configFile),
   };
   if (await resumeInterrupted(platform, { from, to }, session)) return;
-  const localDisk = from.find((name) => disk.exists(join(name, "member")));
-  const workspace = new Workspace(platform, to || join(localDisk ?? ".", outputDirName));
   await withCleanup(
     () => workspace.remove(),
     async () => {
-      const identityFile = flags.text("identity-file");
-      const identities = identityFile === "" ? [] : readLines(identityFile, "identity");
+      const identities = identitiesOf(flags);
       const onProgress = (step: string): void => print(session, `${step}\n`);
       const fetchLatest = async (url: string, directory: string): Promise<FetchedSource> =>
         fetchRepository(platform, await openRepository(url, flags, platform), { directory, onProgress });
@@ -159,14 +190,30 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
   );
 }
 
+function identitiesOf(flags: FlagSet): readonly string[] {
+  const path = flags.text("identity-file");
+  return path === "" ? [] : readLines(path, "identity");
+}
+
 /** `--describe`: prints a descriptor for each disk, which includes this machine's host name. */
-async function describe(disk: Disk, sources: Sources, output: Sink): Promise<void> {
-  for (const { source, release } of await openSources(disk, sources)) {
-    const host = hostname();
-    const home = { host, reach: defaultSshOptions, dataDir: source.name, walDir: dedicatedWalOf(source) };
-    output.write(`${formatDiskDescriptor({ ...source, name: `${host}:${source.name}`, home })}\n`);
-    release();
+async function describe(
+  { disk, workspace, flags, terminal }: { disk: Disk; workspace: Workspace } & Pick<Invocation, "flags" | "terminal">,
+  sources: Sources,
+): Promise<void> {
+  const context = { disk, workspace, identities: identitiesOf(flags), onProgress: () => undefined };
+  const fetched = new Map<string, FetchedSource>();
+  for (const path of sources.from.filter((name) => !isDiskDescriptor(name))) {
+    const copy = await decodeBackup(context, { path });
+    if (copy !== undefined) fetched.set(path, copy);
   }
+  const host = hostname();
+  const descriptors = (await openSources(disk, { ...sources, fetched })).map(({ source, release }) => {
+    release();
+    const home = { host, reach: defaultSshOptions, dataDir: source.name, walDir: dedicatedWalOf(source) };
+    return formatDiskDescriptor({ ...source, name: `${host}:${source.name}`, home });
+  });
+  const lines = flags.text("write-out") === "json" ? [JSON.stringify({ descriptors })] : descriptors;
+  terminal.output.write(`${lines.join("\n")}\n`);
 }
 
 /** Resumes an interrupted recovery. @returns false if there is none. */

@@ -6,7 +6,7 @@ import { previousWalName, previousMemberName, type NewMember, type Plan } from "
 import { defaultSshOptions } from "../../../tools/recovery/ssh-options.ts";
 import { formatSshFlags } from "./ssh-flags.ts";
 import { formatRemotePath } from "../../../tools/recovery/remote-path.ts";
-import { shellQuote } from "../../../tools/recovery/shell-quote.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import type { RemoteLocation } from "../../../tools/recovery/source.ts";
 import { tlsPlaceholders } from "./tls-flags.ts";
 

@@ -16,6 +16,13 @@ export const sendCommand: Command = {
   name: "send",
   synopsis: "<new data directory> <[user@]host:/path>",
   summary: "Copies a data directory created by recover to its machine; existing data there is renamed",
+  description:
+    "Transfers the directory over ssh, and installs it when it is complete. The member on that machine must be stopped. Its old files are renamed and kept. After an interruption, run the command again.",
+  example: "  quorate recover send /var/lib/etcd/recovered/m2 root@10.0.0.2:/var/lib/etcd",
+  exitCodes: { 1: "The directory is corrupt or in use, the machine is unreachable, or it already has the new member." },
+  ignoresOtherFormats: true,
+  isOffline: true,
+  completes: "file",
   flags: [
     ...sshFlags,
     {
@@ -41,7 +48,8 @@ async function send({ args, flags, terminal }: Invocation): Promise<void> {
     try {
       if (source.clusterId === undefined) throw new Error(`${dataDir} is corrupt: ${source.damage.join("; ")}`);
       const names = { newClusterId: formatId(source.clusterId) };
-      terminal.output.write(`copying ${dataDir} to ${formatRemotePath(to)}\n`);
+      const isJson = flags.text("write-out") === "json";
+      (isJson ? terminal.error : terminal.output).write(`copying ${dataDir} to ${formatRemotePath(to)}\n`);
       terminal.flush();
       await sendRemote({
         member: join(dataDir, "member"),
@@ -51,7 +59,10 @@ async function send({ args, flags, terminal }: Invocation): Promise<void> {
         previousWalName: previousWalName(names),
         sshOptions: sshOptionsOf(flags),
       });
-      terminal.output.write(`Done. The previous data is now in ${previousMemberName(names)}.\n`);
+      const result = { destination: formatRemotePath(to), previousMember: previousMemberName(names) };
+      terminal.output.write(
+        isJson ? `${JSON.stringify(result)}\n` : `Done. The previous data is now in ${result.previousMember}.\n`,
+      );
     } finally {
       release();
     }

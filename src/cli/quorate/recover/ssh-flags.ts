@@ -1,7 +1,7 @@
 /** The SSH flags for reaching other machines. */
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
 import type { SshOptions } from "../../../tools/recovery/ssh-options.ts";
-import { shellQuote } from "../../../tools/recovery/shell-quote.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 
 export const sshFlags: readonly FlagSpec[] = [
   {

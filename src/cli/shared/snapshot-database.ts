@@ -1,0 +1,57 @@
+/** Opens a snapshot or database file for reading, also a compressed one. */
+import { randomUUID } from "node:crypto";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { runToCompletion } from "../../base/steps.ts";
+import { formatOfFile, type GivenFile } from "../../offline/unpack/file-format.ts";
+import { type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
+import { BoltDb } from "../../storage/bbolt/db.ts";
+
+/** Writes the plain content of an age file to an empty file. */
+export type Decrypt = (source: DiskFile, target: DiskFile) => Promise<void>;
+
+/** @param decrypt - without it, an encrypted file is rejected. */
+export async function openSnapshotDatabase(disk: Disk, path: string, decrypt?: Decrypt): Promise<BoltDb> {
+  let file = disk.open(path, "read");
+  const convert = async (write: (source: DiskFile, target: DiskFile) => Promise<void>): Promise<void> => {
+    const source = file;
+    file = createUnlinkedFile(disk, dirname(path));
+    await write(source, file).finally(() => source.close());
+  };
+  try {
+    const isDecrypted = decrypt !== undefined && formatOfFile(file) === "age";
+    if (isDecrypted) await convert(decrypt);
+    if (formatOfFile(file) !== undefined)
+      await convert((source, target) => unpack(disk, source, { name: path, isDecrypted }, target));
+  } catch (error) {
+    file.close();
+    throw error;
+  }
+  return runToCompletion(BoltDb.load(file, file.size(), path, { readOnly: true }));
+}
+
+async function unpack(disk: Disk, source: DiskFile, given: GivenFile, file: DiskFile): Promise<void> {
+  const { unpackSnapshot } = await import("../../offline/unpack/unpack.ts");
+  const directory = dirname(file.path);
+  const freeBytes = (await disk.volume(directory))?.freeBytes ?? Infinity;
+  await unpackSnapshot(source, given, { file, directory, freeBytes, spaceAdvice: "set TMPDIR to a larger disk" });
+}
+
+/**
+ * The name is removed before anything is written, so no copy of the data remains, however the process ends.
+ *
+ * @param fallback - used in a container without a writable temporary directory.
+ */
+function createUnlinkedFile(disk: Disk, fallback: string): DiskFile {
+  for (const directory of [tmpdir(), fallback]) {
+    const path = join(directory, `.quorate-${randomUUID()}`);
+    try {
+      const file = disk.open(path, "createNew", 0o600);
+      disk.remove(path);
+      return file;
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+    }
+  }
+  throw new Error(`cannot create a file in ${tmpdir()} to unpack the snapshot: set TMPDIR to a writable directory`);
+}
