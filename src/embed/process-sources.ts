@@ -15,7 +15,7 @@ const certificateFlags = [
   "peer-trusted-ca-file",
 ] as const;
 
-export function processSources(values: FlagValues, metricsText: () => string): ProcessSources {
+export function processSources(values: FlagValues, metricsText: ProcessSources["metricsText"]): ProcessSources {
   return { usage: processUsage, certificates: () => certificateFiles(values), metricsText };
 }
 

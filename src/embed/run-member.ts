@@ -120,7 +120,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
       onDefragment: onDefragment(settings, health, log),
       requestLog,
       streamTracer: tracer,
-      process: processSources(values, () => routes.metricsText()),
+      process: processSources(values, (prefixes) => routes.metricsText(prefixes)),
     });
     ({ statistics } = services);
     statistics.start();

@@ -109,6 +109,9 @@ test("the page follows a killed leader, the loss of quorum, an outage and the re
   await region(page, "Findings").getByRole("heading", { name: leader.name }).first().waitFor();
   const next = await cluster.leader();
   await shows(memberRow(page, next), "leader");
+  await shows(memberRow(page, next), /quorate \d/);
+  await shows(region(page, "Timeline"), `${next.name} became leader`);
+  await shows(region(page, "Timeline"), `${leader.name}: Became unreachable`);
   await expectAccessible(page);
   await navigate(page, "keys?prefix=/shared/");
   await shows(page, "motd");
@@ -154,6 +157,8 @@ test("every screen works against upstream etcd, and reports what is unavailable"
   const [page] = await openConsole(client);
   await shows(memberRow(page, await cluster.leader()), "leader");
   await shows(page, "Sampled while this screen is open");
+  await shows(memberRow(page, cluster.members[0]), /etcd 3\.6\.\d+/);
+  await shows(region(page, "Timeline"), "Started etcd");
   await navigate(page, "keys?prefix=/shared/&key=/shared/motd");
   await press(page, "History");
   await shows(page.locator(".removed"), "first message");
@@ -161,7 +166,15 @@ test("every screen works against upstream etcd, and reports what is unavailable"
   await shows(page, "2 keys");
   await navigate(page, "load");
   await shows(page, /upstream/);
-  await shows(region(page, "Methods"), "Status");
+  await eventually(
+    "a sample has a put",
+    async () => {
+      await put(client, "/shared/live", "");
+      return (await region(page, "Methods").getByText("Put").count()) > 0;
+    },
+    { pauseMs: 500 },
+  );
+  expect(await region(page, "Methods").textContent()).not.toMatch(/\d ms/);
   expect(await region(page, "Top clients").count()).toBe(0);
   await navigate(page, "space");
   await shows(page, "Key counts are shown instead");

@@ -6,11 +6,13 @@ import { parseTar } from "nanotar";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { program } from "../../src/cli/quorate/program.ts";
 import { httpGet } from "../../src/cli/shared/http-get.ts";
+import { program as etcdctl } from "../../src/cli/etcdctl/program.ts";
 import { methods } from "../../src/client/methods.ts";
 import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
 import { NodeClock } from "../../src/platform/node/clock.ts";
 import { bytes, connect, put, withClient } from "../support/client.ts";
 import { program as programPath, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { runInProcess } from "../support/command-line.ts";
 import { doctor, NamedClient, quorate, top } from "./support.ts";
 
 const hostileAgent = "evil\x9b2J\xff";
@@ -152,6 +154,7 @@ test("with authentication only root reads the statistics, and the bundle has no 
     await client.call(methods.userGrantRole, { user: "root", role: "root" });
     await client.call(methods.authEnable, {});
   });
+  await runInProcess(etcdctl, [`--endpoints=${endpoint}`, "--user=guest:guest-password", "lease", "list"]);
   const asGuest = await doctor(endpoint, "--user=guest:guest-password");
   expect(asGuest).toMatchObject({ hasQuorum: true, members: [{ statistics: "not-permitted", role: "leader" }] });
   expect(asGuest.limitations).toEqual([expect.stringContaining("Only root may read")]);

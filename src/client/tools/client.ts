@@ -6,6 +6,7 @@ import { quorumSize } from "../../base/quorum.ts";
 import type { Metadata } from "../../grpc/client.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import type { Timer } from "../../platform/clock.ts";
+import { diagnosticHeader } from "../../wire/diagnostic-header.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import { Channel, type ChannelOptions } from "../channel.ts";
 import { ClientError, clientError, statusText } from "../client-error.ts";
@@ -50,6 +51,8 @@ export interface CallOptions {
   readonly requireLeader?: boolean;
   /** Unimplemented is an expected result and is not logged. */
   readonly mayBeMissing?: boolean;
+  /** Asks the member to omit the call from its load statistics. */
+  readonly isDiagnostic?: boolean;
 }
 
 function isUnimplemented(error: unknown): boolean {
@@ -227,6 +230,7 @@ export class Client {
     return {
       "client-api-version": apiVersion,
       ...(options.requireLeader === true ? { hasleader: "true" } : {}),
+      ...(options.isDiagnostic === true ? { [diagnosticHeader]: "true" } : {}),
       ...(this.#token === undefined || !includesToken ? {} : { token: this.#token }),
     };
   }

@@ -25,6 +25,7 @@ import type { Platform } from "../../platform/platform.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { Services } from "../../server/services/register.ts";
 import { gatesForMetrics } from "../settings/feature-gates.ts";
+import { quorateVersion } from "../version.ts";
 import type { Settings } from "../settings/settings.ts";
 import { etcdVersion } from "../../membership/version.ts";
 
@@ -53,6 +54,7 @@ export class HttpRoutes {
       features: this.#features,
       health: this.#health,
       startedAt: this.#startedAt,
+      quorateVersion,
       disk,
     });
     const handlers = this.#statusHandlers(healthBeforeStart);
@@ -91,9 +93,9 @@ export class HttpRoutes {
     });
   }
 
-  /** The current body of `/metrics`. */
-  metricsText(): string {
-    return this.#metricsHandler.registry().text();
+  /** The current body of `/metrics`, or the part that `prefixes` select. */
+  metricsText(prefixes?: readonly string[]): string {
+    return this.#metricsHandler.registry().text(prefixes);
   }
 
   #statusHandlers(source: HealthSource): Map<string, Handler> {

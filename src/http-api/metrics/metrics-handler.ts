@@ -33,17 +33,22 @@ export interface MetricsSources extends MemberMetricsSources {
 }
 
 /** The sources that are available before the member starts. */
-export type EarlyMetricsSources = Pick<MetricsSources, "features" | "health" | "startedAt"> & { readonly disk: Disk };
+export type EarlyMetricsSources = Pick<MetricsSources, "features" | "health" | "startedAt"> & {
+  readonly disk: Disk;
+  readonly quorateVersion: string;
+};
 
 /** Registers the metrics lazily, at the first scrape, so that they do not delay startup. */
 export class MetricsHandler {
+  readonly #quorateVersion: string;
   #register: (registry: MetricsRegistry) => void;
   #registry: MetricsRegistry | undefined;
   #requests = 0;
   #inFlight = 0;
 
   /** Until the member starts, exports the process metrics and reports that there is no leader. */
-  constructor({ disk, startedAt, ...sources }: EarlyMetricsSources) {
+  constructor({ disk, startedAt, quorateVersion, ...sources }: EarlyMetricsSources) {
+    this.#quorateVersion = quorateVersion;
     this.#register = (registry) => {
       registerEarlyMetrics(registry, sources);
       registerRuntimeMetrics(registry, disk, startedAt);
@@ -95,6 +100,9 @@ export class MetricsHandler {
   #createRegistry(): MetricsRegistry {
     const registry = new MetricsRegistry();
     this.#register(registry);
+    registry.gauge("quorate_build_info", "Always 1. The labels hold the versions of quorate and Node.js.", () => [
+      { labels: { version: this.#quorateVersion, node_version: process.versions.node }, value: 1 },
+    ]);
     registry.gauge(
       "promhttp_metric_handler_requests_in_flight",
       "Current number of scrapes being served.",

@@ -72,14 +72,15 @@ export class MetricsRegistry {
     });
   }
 
-  /** Renders all metrics. */
-  text(): string {
+  /** Renders all metrics, or only the samples of those whose names start with one of `prefixes`. */
+  text(prefixes?: readonly string[]): string {
     if (!this.#isSorted) this.#metrics.sort((one, other) => (one.name < other.name ? -1 : 1));
     this.#isSorted = true;
     let text = "";
-    for (const { head, lines } of this.#metrics) {
+    for (const { name, head, lines } of this.#metrics) {
+      if (prefixes?.some((prefix) => name.startsWith(prefix)) === false) continue;
       const body = lines();
-      if (body !== "") text += head + body;
+      if (body !== "") text += prefixes === undefined ? head + body : body;
     }
     return text;
   }

@@ -18,6 +18,7 @@ import { identityOf } from "../statistics/clients.ts";
 import { type Label, noLabel } from "../statistics/label.ts";
 import type { Row } from "../statistics/load-table.ts";
 import { minuteOf } from "../statistics/load-window.ts";
+import { pointsCovering } from "../statistics/metric-history.ts";
 import type { SlowCall } from "../statistics/request-statistics.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
@@ -25,6 +26,8 @@ import type { MethodRegistry } from "./token-gate.ts";
 const defaultWindowSeconds = 60;
 const defaultLimit = 20;
 const limitMax = 300;
+const metricPrefixesMax = 100;
+const minuteMs = 60_000;
 const hourMs = 3_600_000;
 const operation = "statistics report";
 
@@ -39,12 +42,15 @@ export function registerStatisticsService(server: MethodRegistry, context: Servi
   );
   server.unary(
     "/quoratepb.Statistics/Health",
-    context.unary(HealthRequest, HealthResponse, async (request, reply) => reply(await health(context, request))),
+    context.unary(HealthRequest, HealthResponse, async (request, reply, call) => {
+      if (request.metrics.length <= metricPrefixesMax) reply(await health(context, request));
+      else call.fail(Code.InvalidArgument, `at most ${metricPrefixesMax} metrics can be selected`);
+    }),
   );
   server.unary(
     "/quoratepb.Statistics/Heat",
-    context.unary(HeatRequest, HeatResponse, (_request, _reply, call) =>
-      context.respondInSlices(call, operation, heat(context)),
+    context.unary(HeatRequest, HeatResponse, (request, _reply, call) =>
+      context.respondInSlices(call, operation, heat(context, request)),
     ),
   );
 }
@@ -74,7 +80,7 @@ function* load(context: ServiceContext, request: LoadRequest, order: keyof typeo
   }).finish();
 }
 
-async function health(context: ServiceContext, { historySeconds }: HealthRequest): Promise<HealthResponse> {
+async function health(context: ServiceContext, request: HealthRequest): Promise<HealthResponse> {
   const { member, statistics } = context;
   const certificates = (await statistics.process?.certificates()) ?? [];
   const { clock } = member.platform;
@@ -85,9 +91,7 @@ async function health(context: ServiceContext, { historySeconds }: HealthRequest
     now: clock.now(),
     heartbeatIntervalMs: member.config.heartbeatIntervalMs,
     hasAutoCompaction: member.config.autoCompaction.mode !== "off",
-    history: statistics.history.points(historySeconds),
-    leaderChanges: statistics.leaderChanges.list(),
-    stalls: statistics.stalls.list(),
+    ...recentLists(context, request),
     links: peers.map(({ id }) => {
       const { active, recentRoundTripsMs } = member.peerMetrics.of(id);
       return { peer: formatId(id), isActive: active > 0, roundTripsMs: recentRoundTripsMs };
@@ -97,14 +101,37 @@ async function health(context: ServiceContext, { historySeconds }: HealthRequest
     spaceSummary: space === undefined ? "" : describeUsage(space),
     minutesUntilFull: space?.minutesLeft,
     shortage: member.spaceGate.shortage(),
-    metrics: statistics.process?.metricsText() ?? "",
+    metrics: statistics.process?.metricsText(request.metrics.length === 0 ? undefined : request.metrics) ?? "",
+  };
+}
+
+function recentLists(
+  { member: { events }, statistics: { run, history, leaderChanges, stalls } }: ServiceContext,
+  request: HealthRequest,
+): Pick<HealthResponse, "history" | "leaderChanges" | "stalls" | "events" | "cursor" | "isIncremental"> {
+  const after = request.after?.run === run ? request.after : undefined;
+  return {
+    history: after ? history.points(after.points) : pointsCovering(history.points(), request.historySeconds),
+    leaderChanges: leaderChanges.after(after?.leaderChanges ?? 0),
+    stalls: stalls.after(after?.stalls ?? 0),
+    events: events.after(after?.events ?? 0),
+    cursor: {
+      run,
+      points: history.count,
+      leaderChanges: leaderChanges.count,
+      stalls: stalls.count,
+      events: events.count,
+    },
+    isIncremental: after !== undefined,
   };
 }
 
 /** Encodes one minute per step: concatenated protobuf messages decode as one. */
-function* heat(context: ServiceContext): Steps<Uint8Array> {
+function* heat(context: ServiceContext, request: HeatRequest): Steps<Uint8Array> {
   const parts = [HeatResponse.encode({ header: context.coldHeader(), minutes: [] }).finish()];
-  for (const bucket of context.statistics.requests.window.minutes()) {
+  const buckets = context.statistics.requests.window.minutes();
+  const first = request.minutes === 0 ? -Infinity : minuteOf(buckets[buckets.length - 1]) - request.minutes * minuteMs;
+  for (const bucket of buckets.filter((one) => minuteOf(one) >= first)) {
     const minute = { start: minuteOf(bucket), total: bucket.total, prefixes: bucket.prefixes.map(rowMessage) };
     parts.push(HeatResponse.encode({ header: undefined, minutes: [minute] }).finish());
     if (context.meter.spend(2 * minute.prefixes.length)) yield;

@@ -11,14 +11,17 @@ import { Recent } from "./recent.ts";
 import { RequestStatistics } from "./request-statistics.ts";
 import { WatchLag } from "./watch-lag.ts";
 
-const leaderChangesMax = 64;
-const stallsMax = 256;
+export const leaderChangesMax = 64;
+export const stallsMax = 256;
+/** Longer than an election. */
+const leaderlessTicksMin = 2;
 
 /** Data that only the embedding process can provide. */
 export interface ProcessSources {
   readonly usage: () => ProcessUsage;
   readonly certificates: () => Promise<CertificateFile[]>;
-  readonly metricsText: () => string;
+  /** @param prefixes - see `MetricsRegistry.text`. */
+  readonly metricsText: (prefixes?: readonly string[]) => string;
 }
 
 export class MemberStatistics {
@@ -28,9 +31,12 @@ export class MemberStatistics {
   readonly leaderChanges = new Recent<LeaderChange>(leaderChangesMax);
   readonly stalls = new Recent<Stall>(stallsMax);
   readonly process: ProcessSources | undefined;
+  /** Distinguishes this run of the member from earlier ones. */
+  readonly run: number;
   readonly #member: Member;
   #ticker: Timer | undefined;
   #ticks = 0;
+  #leaderlessTicks = 0;
   #isSampling = false;
   /** The last known leader; 0n before the first. */
   #leaderId: bigint;
@@ -39,6 +45,7 @@ export class MemberStatistics {
   constructor(member: Member, watcherCount: () => number, process?: ProcessSources) {
     this.#member = member;
     this.process = process;
+    this.run = member.platform.clock.now();
     this.requests = new RequestStatistics(member);
     this.watchLag = new WatchLag(member, this.requests);
     this.history = new MetricHistory({ member, requests: this.requests, watcherCount, processUsage: process?.usage });
@@ -50,6 +57,7 @@ export class MemberStatistics {
   start(): void {
     const { clock } = this.#member.platform;
     this.#ticker = clock.setTicker(() => {
+      this.#noteLeaderless();
       if (this.#isSampling) return;
       this.#isSampling = true;
       slicerOf(clock).start("request statistics", this.#sample(), () => (this.#isSampling = false));
@@ -71,6 +79,13 @@ export class MemberStatistics {
     if (this.#ticker === undefined) return;
     this.requests.window.closeInterval();
     if (++this.#ticks % (historyIntervalMs / intervalMs) === 0) this.history.sample();
+  }
+
+  #noteLeaderless(): void {
+    const { raft, events } = this.#member;
+    this.#leaderlessTicks = raft.leaderId === 0n ? this.#leaderlessTicks + 1 : 0;
+    if (this.#leaderlessTicks !== leaderlessTicksMin) return;
+    events.record({ kind: "election", level: "problem", summary: "Has had no leader for several seconds" });
   }
 
   /** A leader that is elected again counts too: the cluster had no leader in between. */

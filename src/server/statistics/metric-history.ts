@@ -13,7 +13,7 @@ import { Recent } from "./recent.ts";
 import type { RequestStatistics } from "./request-statistics.ts";
 
 export const historyIntervalMs = 10_000;
-const pointsMax = 360;
+export const pointsMax = 360;
 /** A bucket bound of the fsync histogram, close to the 0.5 s of upstream's alert. */
 export const slowFsyncSeconds = 0.512;
 
@@ -60,12 +60,14 @@ export class MetricHistory {
     this.#last = counters;
   }
 
-  /** Oldest first, as many as it takes to cover `seconds`. The last point ends now. */
-  points(seconds: number): HistoryPoint[] {
-    const all = [...this.#points.list(), this.#pointUntil(this.#read())];
-    let first = all.length;
-    for (let covered = 0; first > 0 && covered < seconds; covered += all[first].seconds) first--;
-    return all.slice(first);
+  /** How many points were ever sampled. */
+  get count(): number {
+    return this.#points.count;
+  }
+
+  /** Oldest first. The last point ends now. @param after - omits this many of the points that were ever sampled. */
+  points(after = 0): HistoryPoint[] {
+    return [...this.#points.after(after), this.#pointUntil(this.#read())];
   }
 
   #read(): Counters {
@@ -112,6 +114,16 @@ export class MetricHistory {
       watchers: watcherCount(),
     };
   }
+}
+
+/** The newest points, as many as it takes to cover `seconds`. */
+export function pointsCovering<Point extends { readonly seconds: number }>(
+  points: readonly Point[],
+  seconds: number,
+): Point[] {
+  let first = points.length;
+  for (let covered = 0; first > 0 && covered < seconds; covered += points[first].seconds) first--;
+  return points.slice(first);
 }
 
 function increase(now: number | undefined, before: number | undefined): number | undefined {

@@ -12,6 +12,17 @@ export class Recent<T> {
     this.#items[this.#count++ % this.#capacity] = item;
   }
 
+  /** How many items were ever added. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** The items that were added after the first `count`, oldest first. */
+  after(count: number): T[] {
+    const items = this.list();
+    return items.slice(Math.max(0, items.length - (this.#count - count)));
+  }
+
   /** Oldest first. */
   list(): T[] {
     const oldest = this.#count % this.#capacity;

@@ -11,6 +11,7 @@ import { Code } from "../../wire/errors.ts";
 import type { RangeRequest, TxnRequest } from "../../wire/hot/types.ts";
 import type { Member } from "../contract/member.ts";
 import { Clients } from "./clients.ts";
+import { DiagnosticCalls } from "./diagnostic-calls.ts";
 import { KeyPrefixes } from "./key-prefixes.ts";
 import { type Label, noLabel } from "./label.ts";
 import { Load } from "./load-table.ts";
@@ -63,6 +64,7 @@ export class RequestStatistics {
   writes = 0;
   readonly #member: Member;
   readonly #clients: Clients;
+  readonly #diagnostic: DiagnosticCalls;
   readonly #meter: WorkMeter;
   readonly #slowMs: number;
   readonly #operations = new Map<MethodStats, Operation>();
@@ -76,6 +78,7 @@ export class RequestStatistics {
     this.#slowMs = member.config.warningApplyDurationMs;
     this.window = new LoadWindow(clock, this.#meter);
     this.#clients = new Clients(member.auth);
+    this.#diagnostic = new DiagnosticCalls(clock);
   }
 
   /** @param key - borrowed. */
@@ -138,6 +141,7 @@ export class RequestStatistics {
 
   /** For `GrpcServerOptions.onHandled`. */
   onHandled(call: HandledCall, code: number, tookMs: number): void {
+    if (this.#diagnostic.omits(call, tookMs)) return;
     const profile = call.profile as CallProfile | undefined;
     const operation = profile?.operation ?? this.#operationOf(call.method);
     const load = this.#uncounted(call, profile);

@@ -1,11 +1,19 @@
 /** The JSON API between the console's page and its server. It is private to them, and changes with both. */
-import type { Diagnosis, History as MetricHistory, LoadOrder, LoadReport } from "../diagnosis/types.ts";
+import type {
+  Diagnosis,
+  LoadOrder,
+  LoadReport,
+  MetricsHistory,
+  PrefixHeatMap,
+  TimelineEvent,
+} from "../diagnosis/types.ts";
 
 /** `POST /api/METHOD`: the request and the response of each method. */
 export interface Api {
   session: [object, Session];
-  diagnosis: [object, Diagnosis];
-  metrics: [object, MetricHistory];
+  diagnosis: [object, Diagnosis & { timeline: readonly TimelineEvent[] }];
+  metrics: [{ seconds: number }, MetricsHistory];
+  heat: [object, PrefixHeatMap];
   backups: [object, BackupStatus];
   load: [{ windowSeconds: number; order: LoadOrder }, LoadReport];
   space: [object, { members: readonly Space[] }];

@@ -3,9 +3,11 @@
  * permits it, and `/metrics` elsewhere. Nothing here needs a quorum or writes to the cluster.
  */
 import { methods } from "../../client/methods.ts";
-import { type ClusterAccess, Connections, isDenied } from "./connections.ts";
+import { probeKey } from "../../wire/diagnostic-header.ts";
+import { type ClusterAccess, isDenied } from "./connections.ts";
 import { compareMembers, type Consistency } from "./consistency.ts";
 import { type CheckOptions, diagnose } from "./diagnose.ts";
+import { DiagnosticConnections } from "./diagnostic-connections.ts";
 import { mergeHeat } from "./heat-map.ts";
 import { type LoadSelection, type MemberLoad, mergeLoad } from "./load.ts";
 import { differingMemberLists } from "./member-lists.ts";
@@ -13,10 +15,20 @@ import { Metrics } from "./metrics.ts";
 import { commitIndexOf, type EarlierState, type Observation, type ObservedMember } from "./observation.ts";
 import { Scraper } from "./scraper.ts";
 import { readMemberSpace, type MemberSpace } from "./space.ts";
+import { type HealthOptions, StatisticsCache } from "./statistics-cache.ts";
 import { accessLimitations, callStatistics, statisticsMethods } from "./statistics-methods.ts";
 import { isTimeout, type SurveyedMember, Surveyor } from "./survey.ts";
 import { printableEndpoint } from "./text.ts";
-import type { Diagnosis, History, LoadReport, MemberHistory } from "./types.ts";
+import { Timeline } from "./timeline.ts";
+import type {
+  Diagnosis,
+  History,
+  LoadReport,
+  MemberHistory,
+  MetricsHistory,
+  PrefixHeatMap,
+  TimelineEvent,
+} from "./types.ts";
 
 export const defaultWindowSeconds = 300;
 const loadWindowSeconds = 60;
@@ -32,7 +44,9 @@ export interface WindowOption {
 
 export class Inspector {
   readonly #access: ClusterAccess;
-  readonly #connections: Connections;
+  readonly #connections: DiagnosticConnections;
+  readonly #cache: StatisticsCache;
+  readonly #timeline = new Timeline();
   readonly #surveyor: Surveyor;
   readonly #scraper: Scraper;
   /** Oldest first. */
@@ -40,9 +54,10 @@ export class Inspector {
 
   constructor(access: ClusterAccess) {
     this.#access = access;
-    this.#connections = new Connections(access);
+    this.#connections = new DiagnosticConnections(access);
+    this.#cache = new StatisticsCache(this.#connections);
     this.#surveyor = new Surveyor(this.#connections);
-    this.#scraper = new Scraper(access);
+    this.#scraper = new Scraper(access, (id) => this.#connections.trafficTo(id));
   }
 
   /** Lag and the rates of upstream members are measured against an earlier call. @throws only for wrong credentials. */
@@ -51,18 +66,31 @@ export class Inspector {
   }
 
   /** The input of {@link diagnose}. */
-  async observe({ windowSeconds = defaultWindowSeconds }: WindowOption = {}): Promise<Observation> {
+  async observe(options: WindowOption & Pick<HealthOptions, "hasAllMetrics"> = {}): Promise<Observation> {
+    const { windowSeconds = defaultWindowSeconds, hasAllMetrics } = options;
     const { clock } = this.#access;
     const startedMs = clock.monotonic();
     const survey = await this.#surveyor.survey();
-    const members = await Promise.all(survey.members.map((member) => this.#observeMember(member, windowSeconds)));
+    this.#cache.retain(survey.members);
+    const wanted = { historySeconds: windowSeconds, hasAllMetrics };
+    const members = await Promise.all(survey.members.map((member) => this.#observeMember(member, wanted)));
     const selection = { limit: 100, order: "bytes" } as const;
     const seconds = Math.min(windowSeconds, loadWindowSeconds);
     const loads = await Promise.all(members.map((member) => this.#loadOf(member, seconds, selection, member)));
     const at = clock.now();
     const earlier = this.#remember(members, startedMs);
     const { loginError } = this.#connections;
-    return { ...survey, at, windowSeconds, members, load: mergeLoad(loads, at, selection), earlier, loginError };
+    const observation = {
+      ...survey,
+      at,
+      windowSeconds,
+      members,
+      load: mergeLoad(loads, at, selection),
+      earlier,
+      loginError,
+    };
+    this.#timeline.note(observation);
+    return observation;
   }
 
   /** Every voter reads its whole database for this, so {@link diagnose} does not include it. */
@@ -82,26 +110,38 @@ export class Inspector {
   }
 
   async history(): Promise<History> {
+    const [metrics, heatMap] = await Promise.all([this.metrics(), this.heatMap()]);
+    return { ...metrics, heatMap };
+  }
+
+  async metrics({ windowSeconds: historySeconds = hourSeconds }: WindowOption = {}): Promise<MetricsHistory> {
     const { members } = await this.#surveyor.survey();
     const results = await Promise.all(
       members.map(async (member) => {
         const { name } = member;
-        const [{ access, response }, heat] = await Promise.all([
-          callStatistics(this.#connections, member, statisticsMethods.health, { historySeconds: hourSeconds }),
-          callStatistics(this.#connections, member, statisticsMethods.heat, {}),
-        ]);
+        const { access, response } = await this.#cache.health(member, { historySeconds });
         if (response === undefined) await this.#scraper.scrape(member);
         const history: MemberHistory = response
           ? { name, source: "member", points: response.history }
-          : { name, source: "sampled", points: this.#scraper.points(member, hourSeconds) };
-        return { name, access, history, minutes: heat.response?.minutes ?? [] };
+          : { name, source: "sampled", points: this.#scraper.points(member, historySeconds) };
+        return { name, access, history };
       }),
     );
     return {
       members: results.map(({ history }) => history),
-      heatMap: mergeHeat(results.flatMap(({ minutes }) => minutes)),
       limitations: accessLimitations(results, "history is sampled from now on, without latency or prefixes"),
     };
+  }
+
+  async heatMap(): Promise<PrefixHeatMap> {
+    const { members } = await this.#surveyor.survey();
+    this.#cache.retain(members);
+    return mergeHeat((await Promise.all(members.map((member) => this.#cache.heat(member)))).flat());
+  }
+
+  /** The events that the observations so far have found, newest first. */
+  timeline(): TimelineEvent[] {
+    return this.#timeline.events();
   }
 
   /** Each member walks its key index for this. @throws the first member's error if none responds. */
@@ -127,11 +167,11 @@ export class Inspector {
     this.#connections.close();
   }
 
-  async #observeMember(member: SurveyedMember, historySeconds: number): Promise<ObservedMember> {
+  async #observeMember(member: SurveyedMember, wanted: HealthOptions): Promise<ObservedMember> {
     const { clock } = this.#access;
     const probe = this.#probeQuorum(member);
     const [sentAt, sentMs] = [clock.now(), clock.monotonic()];
-    const result = await callStatistics(this.#connections, member, statisticsMethods.health, { historySeconds });
+    const result = await this.#cache.health(member, wanted);
     const { access, response: health } = result;
     if (health !== undefined) {
       const errorMs = (clock.monotonic() - sentMs) / 2;
@@ -153,7 +193,7 @@ export class Inspector {
       access,
       health,
       metrics,
-      points: this.#scraper.points(member, historySeconds),
+      points: this.#scraper.points(member, wanted.historySeconds),
       clockOffset: scrape?.clockOffset,
       servedCertificate,
       hasQuorum: member.status === undefined ? metrics?.value("etcd_server_has_leader") === 1 : await probe,
@@ -164,7 +204,7 @@ export class Inspector {
   async #probeQuorum({ endpoint, status }: SurveyedMember): Promise<boolean> {
     if (endpoint === undefined || status === undefined || status.leader === 0n) return false;
     if (status.isLearner) return true;
-    const request = { key: Buffer.from("health"), countOnly: true };
+    const request = { key: Buffer.from(probeKey), countOnly: true };
     return this.#connections.call(endpoint, methods.range, request).then(() => true, isDenied);
   }
 

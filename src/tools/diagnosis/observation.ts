@@ -3,6 +3,7 @@ import { formatId } from "../../membership/member.ts";
 import type { HealthResponse } from "../../wire/gen/quoratepb/statistics.ts";
 import { printableText } from "../../base/printable-text.ts";
 import { type CertificateExpiry, isDenied } from "./connections.ts";
+import { processOf } from "./member-process.ts";
 import type { Metrics } from "./metrics.ts";
 import type { ClockOffset } from "./scraper.ts";
 import type { SurveyedMember } from "./survey.ts";
@@ -102,5 +103,6 @@ export function summarize(member: ObservedMember, { members }: Pick<Observation,
     dbBytesInUse: figure(status?.dbSizeInUse, "etcd_mvcc_db_total_size_in_use_in_bytes"),
     quotaBytes: quotaBytes > 0 ? quotaBytes : undefined,
     startedAt: startedAtOf(member),
+    ...processOf(member),
   };
 }

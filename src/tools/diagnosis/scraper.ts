@@ -4,6 +4,7 @@ import { printableText } from "../../base/printable-text.ts";
 import { slowFsyncSeconds } from "../../server/statistics/metric-history.ts";
 import { operationKind } from "../../server/statistics/operations.ts";
 import type { ClusterAccess } from "./connections.ts";
+import type { MethodCount, Traffic } from "./diagnostic-connections.ts";
 import { Metrics } from "./metrics.ts";
 import { mayServeHttp, type SurveyedMember } from "./survey.ts";
 import type { HistoryPoint } from "./types.ts";
@@ -24,20 +25,12 @@ export interface Scrape {
   readonly clockOffset: ClockOffset | undefined;
 }
 
-export interface MethodCount {
-  readonly requests: number;
-  readonly errors: number;
-}
-
 /** The increase of a member's counters. */
-export interface Increase {
+export interface Increase extends Traffic {
   readonly seconds: number;
-  readonly methods: ReadonlyMap<string, MethodCount>;
-  readonly receivedBytes: number;
-  readonly sentBytes: number;
 }
 
-interface Counters extends Omit<Increase, "seconds"> {
+interface Counters extends Traffic {
   readonly monotonicMs: number;
   readonly startedAt: number | undefined;
   readonly fsyncSeconds: Distribution;
@@ -48,10 +41,13 @@ interface Counters extends Omit<Increase, "seconds"> {
 
 export class Scraper {
   readonly #access: ClusterAccess;
+  readonly #ownTraffic: (memberId: string) => readonly Traffic[];
   /** By {@link sampleKey}, oldest first. */
   readonly #samples = new Map<string, Counters[]>();
 
-  constructor(access: ClusterAccess) {
+  /** @param ownTraffic - this process's requests to a member, which do not count. */
+  constructor(access: ClusterAccess, ownTraffic: (memberId: string) => readonly Traffic[] = () => []) {
+    this.#ownTraffic = ownTraffic;
     this.#access = access;
   }
 
@@ -96,11 +92,12 @@ export class Scraper {
 
   #record(key: string, metrics: Metrics): void {
     const { clock } = this.#access;
-    const now = countersOf(metrics, clock.monotonic());
+    const total = countersOf(metrics, clock.monotonic());
     const samples = (this.#samples.get(key) ?? []).filter(
-      ({ startedAt, monotonicMs }) => startedAt === now.startedAt && now.monotonicMs - monotonicMs < retentionMs,
+      ({ startedAt, monotonicMs }) => startedAt === total.startedAt && total.monotonicMs - monotonicMs < retentionMs,
     );
     const last = samples.at(-1);
+    const now: Counters = { ...total, ...foreignTraffic(total, this.#ownTraffic(key), last) };
     if (last !== undefined && now.monotonicMs - last.monotonicMs < sampleIntervalMinMs) return;
     if (last !== undefined) now.point = pointOf(now, last, metrics, clock.now());
     this.#samples.set(key, [...samples, now]);
@@ -128,6 +125,28 @@ function countersOf(metrics: Metrics, monotonicMs: number): Counters {
     sentBytes: metrics.value("etcd_network_client_grpc_sent_bytes_total") ?? 0,
     fsyncSeconds: metrics.distribution("etcd_disk_wal_fsync_duration_seconds"),
     cpuSeconds: metrics.value("process_cpu_seconds_total") ?? 0,
+  };
+}
+
+/** Never less than `last`: `own` includes requests that the member has not counted yet. */
+function foreignTraffic(total: Traffic, own: readonly Traffic[], last: Traffic | undefined): Traffic {
+  const rest = (figure: (traffic: Traffic) => number): number =>
+    Math.max(
+      own.reduce((left, traffic) => left - figure(traffic), figure(total)),
+      last === undefined ? -Infinity : figure(last),
+    );
+  const names = new Set([total, ...own].flatMap(({ methods }) => [...methods.keys()]));
+  const methods = [...names].map((name): [string, MethodCount] => [
+    name,
+    {
+      requests: rest(({ methods: counts }) => counts.get(name)?.requests ?? 0),
+      errors: rest(({ methods: counts }) => counts.get(name)?.errors ?? 0),
+    },
+  ]);
+  return {
+    methods: new Map(methods),
+    receivedBytes: rest(({ receivedBytes }) => receivedBytes),
+    sentBytes: rest(({ sentBytes }) => sentBytes),
   };
 }
 

@@ -22,6 +22,8 @@ export interface SurveyedMember {
   /** Undefined for a member that has never started. It may contain a password: see `printableEndpoint`. */
   readonly endpoint: string | undefined;
   readonly isLearner: boolean;
+  /** Absent without the member list. */
+  readonly peerUrls?: readonly string[];
   readonly status: StatusResponse | undefined;
   /** Why there is no status. */
   readonly error: unknown;
@@ -109,12 +111,12 @@ export class Surveyor {
 
 /** The user's endpoints count too: an advertised URL may not be reachable from here. */
 async function surveyListedMember(
-  { ID, name, clientURLs, isLearner }: Member,
+  { ID, name, clientURLs, peerURLs, isLearner }: Member,
   given: readonly string[],
   contact: (endpoint: string) => Promise<Contact>,
 ): Promise<SurveyedMember> {
   const id = formatId(ID);
-  const known = { id, name: name === "" ? id : printableText(name), isLearner };
+  const known = { id, name: name === "" ? id : printableText(name), isLearner, peerUrls: peerURLs };
   if (clientURLs.length === 0)
     return { ...known, endpoint: undefined, status: undefined, error: "it has never started" };
   const reach = async (endpoint: string): Promise<Contact> => {

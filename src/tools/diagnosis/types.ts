@@ -54,7 +54,17 @@ export interface Diagnosis {
 /** `available`, or why a member's request statistics are missing. `unsupported`: upstream etcd or an older quorate. */
 export type StatisticsAccess = "available" | "unsupported" | "not-permitted" | "unreachable";
 
-export interface MemberSummary {
+/** Undefined: unknown. */
+export interface MemberProcess {
+  readonly product: "quorate" | "etcd" | undefined;
+  readonly quorateVersion: string | undefined;
+  readonly residentBytes: number | undefined;
+  readonly memoryLimitBytes: number | undefined;
+  /** CPU time per second, over the last half minute. */
+  readonly cpuCores: number | undefined;
+}
+
+export interface MemberSummary extends MemberProcess {
   /** Empty if only the endpoint is known. */
   readonly id: string;
   /** The ID or the endpoint if the member has no name. */
@@ -222,8 +232,24 @@ export interface PrefixHeatMap {
   }[];
 }
 
-export interface History {
+export interface MetricsHistory {
   readonly members: readonly MemberHistory[];
-  readonly heatMap: PrefixHeatMap;
   readonly limitations: readonly string[];
+}
+
+export interface History extends MetricsHistory {
+  readonly heatMap: PrefixHeatMap;
+}
+
+export interface TimelineEvent {
+  /** On the local clock. */
+  readonly at: number;
+  /** Set for an event that no member recorded: it occurred between this observation and the one at `at`. */
+  readonly notBefore?: number | undefined;
+  /** `compaction` includes defragmentation. `member`: a start, or lost contact. */
+  readonly kind: "election" | "membership" | "alarm" | "compaction" | "repair" | "backup" | "member";
+  readonly level: "routine" | "notable" | "problem";
+  /** Undefined for an event of the whole cluster. */
+  readonly member: string | undefined;
+  readonly summary: string;
 }

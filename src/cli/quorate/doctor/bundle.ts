@@ -17,9 +17,10 @@ export async function createBundle(
   observation: Observation,
   diagnosis: Diagnosis,
 ): Promise<Uint8Array> {
-  const [lastHour, history] = await Promise.all([
+  const [lastHour, history, { members }] = await Promise.all([
     inspector.load({ windowSeconds: hourSeconds, limit: rowsMax }),
     inspector.history(),
+    inspector.observe({ windowSeconds: observation.windowSeconds, hasAllMetrics: true }),
   ]);
   const files: [string, string][] = [
     ["doctor.txt", `quorate ${quorateVersion}\n\n${diagnosisText(diagnosis)}`],
@@ -27,7 +28,8 @@ export async function createBundle(
     ["load-last-minute.json", json(observation.load)],
     ["load-last-hour.json", json(lastHour)],
     ["history.json", json(history)],
-    ...observation.members.flatMap(memberFiles),
+    ["timeline.json", json(inspector.timeline())],
+    ...members.flatMap(memberFiles),
   ];
   const attrs = { mode: "600", mtime: observation.at };
   return gzipSync(

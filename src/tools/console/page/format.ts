@@ -2,7 +2,7 @@
 import { humanSize } from "../../../base/human-size.ts";
 import type { ByteString } from "../api.ts";
 
-const unknown = "–";
+export const unknown = "–";
 const wholeNumber = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const roundedNumber = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
 
@@ -47,6 +47,10 @@ export function duration(totalSeconds: number): string {
 
 export function percent(share: number): string {
   return share > 0 && share < 0.005 ? "<1%" : `${Math.round(share * 100)}%`;
+}
+
+export function cores(value: number | undefined): string {
+  return value === undefined ? unknown : percent(value);
 }
 
 export function clockTime(at: number, style: "short" | "medium" = "medium"): string {

@@ -36,8 +36,9 @@ export function createHandlers({ connection, inspector, allowsWrites }: Backend)
   const writing: typeof reading = (use) => (allowsWrites ? reading(use) : rejectWrite);
   const handlers: Handlers = {
     session: async () => ({ endpoints, user, allowsWrites }),
-    diagnosis: () => inspector.diagnose(),
-    metrics: () => inspector.history(),
+    diagnosis: async () => ({ ...(await inspector.diagnose()), timeline: inspector.timeline() }),
+    metrics: (p) => inspector.metrics({ windowSeconds: clamp(p.count("seconds", windowSecondsMax), windowSecondsMax) }),
+    heat: () => inspector.heatMap(),
     backups: async () => {
       const { at, members } = await inspector.observe();
       return backupStatus(

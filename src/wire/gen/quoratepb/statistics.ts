@@ -97,6 +97,22 @@ export interface SlowRequest {
 export interface HealthRequest {
   /** How much history to return; 0 returns none. */
   historySeconds: number;
+  /** The cursor of an earlier response. Unless the member has restarted, the response then has only what is newer. */
+  after:
+    | HealthCursor
+    | undefined;
+  /** Selects metrics by the start of their names, and omits comments. Empty: all of /metrics. */
+  metrics: string[];
+}
+
+/** How many items of each list a member has produced. */
+export interface HealthCursor {
+  /** Differs after a restart. */
+  run: number;
+  points: number;
+  leaderChanges: number;
+  stalls: number;
+  events: number;
 }
 
 export interface HealthResponse {
@@ -121,6 +137,28 @@ export interface HealthResponse {
     | undefined;
   /** The text of /metrics, which may be served on another port. */
   metrics: string;
+  /** Oldest first. */
+  events: MemberEvent[];
+  cursor:
+    | HealthCursor
+    | undefined;
+  /**
+   * Whether history, leader_changes, stalls and events continue those of the response that had the requested cursor.
+   * The last history point of that response is replaced.
+   */
+  isIncremental: boolean;
+}
+
+export interface MemberEvent {
+  sequence: number;
+  at: number;
+  /** election, membership, alarm, compaction, repair, backup or member. */
+  kind: string;
+  /** routine, notable or problem. */
+  level: string;
+  summary: string;
+  /** Equal on all members for an event of the whole cluster. Empty for an event of this member. */
+  key: string;
 }
 
 export interface HistoryPoint {
@@ -178,6 +216,8 @@ export interface CertificateFile {
 }
 
 export interface HeatRequest {
+  /** How many minutes before the current one to return; 0 returns all. */
+  minutes: number;
 }
 
 export interface HeatResponse {
@@ -1334,13 +1374,19 @@ export const SlowRequest: MessageFns<SlowRequest> = {
 };
 
 function createBaseHealthRequest(): HealthRequest {
-  return { historySeconds: 0 };
+  return { historySeconds: 0, after: undefined, metrics: [] };
 }
 
 export const HealthRequest: MessageFns<HealthRequest> = {
   encode(message: HealthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.historySeconds !== 0) {
       writer.uint32(8).uint32(message.historySeconds);
+    }
+    if (message.after !== undefined) {
+      HealthCursor.encode(message.after, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.metrics) {
+      writer.uint32(26).string(v!);
     }
     return writer;
   },
@@ -1366,6 +1412,22 @@ export const HealthRequest: MessageFns<HealthRequest> = {
             message.historySeconds = reader.uint32();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.after = HealthCursor.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.metrics.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1379,13 +1441,23 @@ export const HealthRequest: MessageFns<HealthRequest> = {
   },
 
   fromJSON(object: any): HealthRequest {
-    return { historySeconds: isSet(object.history_seconds) ? globalThis.Number(object.history_seconds) : 0 };
+    return {
+      historySeconds: isSet(object.history_seconds) ? globalThis.Number(object.history_seconds) : 0,
+      after: isSet(object.after) ? HealthCursor.fromJSON(object.after) : undefined,
+      metrics: globalThis.Array.isArray(object?.metrics) ? object.metrics.map((e: any) => globalThis.String(e)) : [],
+    };
   },
 
   toJSON(message: HealthRequest): unknown {
     const obj: any = {};
     if (message.historySeconds !== 0) {
       obj.history_seconds = Math.round(message.historySeconds);
+    }
+    if (message.after !== undefined) {
+      obj.after = HealthCursor.toJSON(message.after);
+    }
+    if (message.metrics?.length) {
+      obj.metrics = message.metrics;
     }
     return obj;
   },
@@ -1396,6 +1468,143 @@ export const HealthRequest: MessageFns<HealthRequest> = {
   fromPartial<I extends Exact<DeepPartial<HealthRequest>, I>>(object: I): HealthRequest {
     const message = createBaseHealthRequest();
     message.historySeconds = object.historySeconds ?? 0;
+    message.after = (object.after !== undefined && object.after !== null)
+      ? HealthCursor.fromPartial(object.after)
+      : undefined;
+    message.metrics = object.metrics?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseHealthCursor(): HealthCursor {
+  return { run: 0, points: 0, leaderChanges: 0, stalls: 0, events: 0 };
+}
+
+export const HealthCursor: MessageFns<HealthCursor> = {
+  encode(message: HealthCursor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.run !== 0) {
+      writer.uint32(9).double(message.run);
+    }
+    if (message.points !== 0) {
+      writer.uint32(17).double(message.points);
+    }
+    if (message.leaderChanges !== 0) {
+      writer.uint32(25).double(message.leaderChanges);
+    }
+    if (message.stalls !== 0) {
+      writer.uint32(33).double(message.stalls);
+    }
+    if (message.events !== 0) {
+      writer.uint32(41).double(message.events);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HealthCursor {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHealthCursor();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.run = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.points = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.leaderChanges = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.stalls = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.events = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): HealthCursor {
+    return {
+      run: isSet(object.run) ? globalThis.Number(object.run) : 0,
+      points: isSet(object.points) ? globalThis.Number(object.points) : 0,
+      leaderChanges: isSet(object.leader_changes) ? globalThis.Number(object.leader_changes) : 0,
+      stalls: isSet(object.stalls) ? globalThis.Number(object.stalls) : 0,
+      events: isSet(object.events) ? globalThis.Number(object.events) : 0,
+    };
+  },
+
+  toJSON(message: HealthCursor): unknown {
+    const obj: any = {};
+    if (message.run !== 0) {
+      obj.run = floatToJson(message.run);
+    }
+    if (message.points !== 0) {
+      obj.points = floatToJson(message.points);
+    }
+    if (message.leaderChanges !== 0) {
+      obj.leader_changes = floatToJson(message.leaderChanges);
+    }
+    if (message.stalls !== 0) {
+      obj.stalls = floatToJson(message.stalls);
+    }
+    if (message.events !== 0) {
+      obj.events = floatToJson(message.events);
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<HealthCursor>, I>>(base?: I): HealthCursor {
+    return HealthCursor.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<HealthCursor>, I>>(object: I): HealthCursor {
+    const message = createBaseHealthCursor();
+    message.run = object.run ?? 0;
+    message.points = object.points ?? 0;
+    message.leaderChanges = object.leaderChanges ?? 0;
+    message.stalls = object.stalls ?? 0;
+    message.events = object.events ?? 0;
     return message;
   },
 };
@@ -1416,6 +1625,9 @@ function createBaseHealthResponse(): HealthResponse {
     minutesUntilFull: undefined,
     shortage: undefined,
     metrics: "",
+    events: [],
+    cursor: undefined,
+    isIncremental: false,
   };
 }
 
@@ -1462,6 +1674,15 @@ export const HealthResponse: MessageFns<HealthResponse> = {
     }
     if (message.metrics !== "") {
       writer.uint32(114).string(message.metrics);
+    }
+    for (const v of message.events) {
+      MemberEvent.encode(v!, writer.uint32(122).fork()).join();
+    }
+    if (message.cursor !== undefined) {
+      HealthCursor.encode(message.cursor, writer.uint32(130).fork()).join();
+    }
+    if (message.isIncremental !== false) {
+      writer.uint32(136).bool(message.isIncremental);
     }
     return writer;
   },
@@ -1591,6 +1812,30 @@ export const HealthResponse: MessageFns<HealthResponse> = {
             message.metrics = reader.string();
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.events.push(MemberEvent.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.cursor = HealthCursor.decode(reader, reader.uint32());
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.isIncremental = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1625,6 +1870,9 @@ export const HealthResponse: MessageFns<HealthResponse> = {
       minutesUntilFull: isSet(object.minutes_until_full) ? globalThis.Number(object.minutes_until_full) : undefined,
       shortage: isSet(object.shortage) ? Shortage.fromJSON(object.shortage) : undefined,
       metrics: isSet(object.metrics) ? globalThis.String(object.metrics) : "",
+      events: globalThis.Array.isArray(object?.events) ? object.events.map((e: any) => MemberEvent.fromJSON(e)) : [],
+      cursor: isSet(object.cursor) ? HealthCursor.fromJSON(object.cursor) : undefined,
+      isIncremental: isSet(object.is_incremental) ? globalThis.Boolean(object.is_incremental) : false,
     };
   },
 
@@ -1672,6 +1920,15 @@ export const HealthResponse: MessageFns<HealthResponse> = {
     if (message.metrics !== "") {
       obj.metrics = message.metrics;
     }
+    if (message.events?.length) {
+      obj.events = message.events.map((e) => MemberEvent.toJSON(e));
+    }
+    if (message.cursor !== undefined) {
+      obj.cursor = HealthCursor.toJSON(message.cursor);
+    }
+    if (message.isIncremental !== false) {
+      obj.is_incremental = message.isIncremental;
+    }
     return obj;
   },
 
@@ -1698,6 +1955,160 @@ export const HealthResponse: MessageFns<HealthResponse> = {
       ? Shortage.fromPartial(object.shortage)
       : undefined;
     message.metrics = object.metrics ?? "";
+    message.events = object.events?.map((e) => MemberEvent.fromPartial(e)) || [];
+    message.cursor = (object.cursor !== undefined && object.cursor !== null)
+      ? HealthCursor.fromPartial(object.cursor)
+      : undefined;
+    message.isIncremental = object.isIncremental ?? false;
+    return message;
+  },
+};
+
+function createBaseMemberEvent(): MemberEvent {
+  return { sequence: 0, at: 0, kind: "", level: "", summary: "", key: "" };
+}
+
+export const MemberEvent: MessageFns<MemberEvent> = {
+  encode(message: MemberEvent, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sequence !== 0) {
+      writer.uint32(9).double(message.sequence);
+    }
+    if (message.at !== 0) {
+      writer.uint32(17).double(message.at);
+    }
+    if (message.kind !== "") {
+      writer.uint32(26).string(message.kind);
+    }
+    if (message.level !== "") {
+      writer.uint32(34).string(message.level);
+    }
+    if (message.summary !== "") {
+      writer.uint32(42).string(message.summary);
+    }
+    if (message.key !== "") {
+      writer.uint32(50).string(message.key);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MemberEvent {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMemberEvent();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.sequence = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.at = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.level = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.summary = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): MemberEvent {
+    return {
+      sequence: isSet(object.sequence) ? globalThis.Number(object.sequence) : 0,
+      at: isSet(object.at) ? globalThis.Number(object.at) : 0,
+      kind: isSet(object.kind) ? globalThis.String(object.kind) : "",
+      level: isSet(object.level) ? globalThis.String(object.level) : "",
+      summary: isSet(object.summary) ? globalThis.String(object.summary) : "",
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+    };
+  },
+
+  toJSON(message: MemberEvent): unknown {
+    const obj: any = {};
+    if (message.sequence !== 0) {
+      obj.sequence = floatToJson(message.sequence);
+    }
+    if (message.at !== 0) {
+      obj.at = floatToJson(message.at);
+    }
+    if (message.kind !== "") {
+      obj.kind = message.kind;
+    }
+    if (message.level !== "") {
+      obj.level = message.level;
+    }
+    if (message.summary !== "") {
+      obj.summary = message.summary;
+    }
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<MemberEvent>, I>>(base?: I): MemberEvent {
+    return MemberEvent.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<MemberEvent>, I>>(object: I): MemberEvent {
+    const message = createBaseMemberEvent();
+    message.sequence = object.sequence ?? 0;
+    message.at = object.at ?? 0;
+    message.kind = object.kind ?? "";
+    message.level = object.level ?? "";
+    message.summary = object.summary ?? "";
+    message.key = object.key ?? "";
     return message;
   },
 };
@@ -2549,11 +2960,14 @@ export const CertificateFile: MessageFns<CertificateFile> = {
 };
 
 function createBaseHeatRequest(): HeatRequest {
-  return {};
+  return { minutes: 0 };
 }
 
 export const HeatRequest: MessageFns<HeatRequest> = {
-  encode(_: HeatRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: HeatRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.minutes !== 0) {
+      writer.uint32(8).uint32(message.minutes);
+    }
     return writer;
   },
 
@@ -2570,6 +2984,14 @@ export const HeatRequest: MessageFns<HeatRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.minutes = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2582,20 +3004,24 @@ export const HeatRequest: MessageFns<HeatRequest> = {
     }
   },
 
-  fromJSON(_: any): HeatRequest {
-    return {};
+  fromJSON(object: any): HeatRequest {
+    return { minutes: isSet(object.minutes) ? globalThis.Number(object.minutes) : 0 };
   },
 
-  toJSON(_: HeatRequest): unknown {
+  toJSON(message: HeatRequest): unknown {
     const obj: any = {};
+    if (message.minutes !== 0) {
+      obj.minutes = Math.round(message.minutes);
+    }
     return obj;
   },
 
   create<I extends Exact<DeepPartial<HeatRequest>, I>>(base?: I): HeatRequest {
     return HeatRequest.fromPartial(base ?? ({} as any));
   },
-  fromPartial<I extends Exact<DeepPartial<HeatRequest>, I>>(_: I): HeatRequest {
+  fromPartial<I extends Exact<DeepPartial<HeatRequest>, I>>(object: I): HeatRequest {
     const message = createBaseHeatRequest();
+    message.minutes = object.minutes ?? 0;
     return message;
   },
 };

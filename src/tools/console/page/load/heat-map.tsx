@@ -22,7 +22,7 @@ const measures = [
 type Measure = (typeof measures)[number][0];
 
 export function HeatMap() {
-  const query = useQuery("metrics", (signal) => call("metrics", {}, signal), { refresh: refreshMs });
+  const query = useQuery("heat", (signal) => call("heat", {}, signal), { refresh: refreshMs });
   const [measure, setMeasure] = useState<Measure>("requests");
   return (
     <Card
@@ -31,7 +31,7 @@ export function HeatMap() {
       actions={<Choice label="Heat map measure" options={measures} value={measure} onChange={setMeasure} />}
     >
       <Loaded query={query}>
-        {({ heatMap }) =>
+        {(heatMap) =>
           heatMap.rows.length === 0 ? (
             <p class="empty">No requests recorded yet.</p>
           ) : (

@@ -5,13 +5,15 @@ import { call } from "../client.ts";
 import { Badge, Bar, Card, Choice, Figures, Legend } from "../components/controls.tsx";
 import { Limitations, Loaded, State } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
-import { clockTime, count, counted, duration, latency, percent, rate, size } from "../format.ts";
+import { clockTime, count, counted, duration, latency, percent, rate, size, unknown } from "../format.ts";
 import { useQuery } from "../query.ts";
 import { ClientName, PrefixName } from "./cells.tsx";
 import { HeatMap } from "./heat-map.tsx";
 
 const refreshMs = 3_000;
 const slowRequestsShown = 20;
+/** A smaller remainder is a rounding error. */
+const timeMinMs = 1e-6;
 const windows = [
   [60, "1 min"],
   [300, "5 min"],
@@ -63,7 +65,7 @@ export function LoadScreen() {
 }
 
 function Report(report: LoadReport & { order: LoadOrder }) {
-  const { members, total, seconds, watchers, limitations } = report;
+  const { members, seconds, watchers, limitations } = report;
   const has = (access: string): boolean => members.some(({ statistics }) => statistics === access);
   if (!has("available") && !has("unsupported")) {
     return has("not-permitted") ? (
@@ -76,7 +78,6 @@ function Report(report: LoadReport & { order: LoadOrder }) {
       </State>
     );
   }
-  const perSecond = (value: number): number => (seconds > 0 ? value / seconds : 0);
   const empty = seconds > 0 ? "No requests in this period." : "Waiting for the next sample.";
   const top = (title: string, rows: readonly LoadRow[], name: Column<LoadRow>) => (
     <Card title={title}>
@@ -89,10 +90,7 @@ function Report(report: LoadReport & { order: LoadOrder }) {
       <Limitations sentences={limitations} />
       <Figures
         items={[
-          ["Requests", `${rate(perSecond(total.requests))}/s`, `${count(total.requests)} in ${duration(seconds)}`],
-          ["Errors", count(total.errors), `${percent(total.errors / (total.requests || 1))} of requests`],
-          ["Sent", `${size(perSecond(total.sentBytes))}/s`, `${size(total.sentBytes)} in total`],
-          ["Received", `${size(perSecond(total.receivedBytes))}/s`, `${size(total.receivedBytes)} in total`],
+          ...totalFigures(report),
           [
             "Slow watchers",
             count(slowWatchers),
@@ -130,10 +128,22 @@ function Report(report: LoadReport & { order: LoadOrder }) {
   );
 }
 
-function loadColumns(
-  { seconds, total, order }: LoadReport & { order: LoadOrder },
-  name: Column<LoadRow>,
-): Column<LoadRow>[] {
+function totalFigures({ total, seconds }: LoadReport): (readonly [string, string, string])[] {
+  const figures = [
+    ["Requests", `${rate(total.requests / seconds)}/s`, `${count(total.requests)} in ${duration(seconds)}`],
+    ["Errors", count(total.errors), `${percent(total.errors / (total.requests || 1))} of requests`],
+    ["Sent", `${size(total.sentBytes / (seconds || 1))}/s`, `${size(total.sentBytes)} in total`],
+    ["Received", `${size(total.receivedBytes / (seconds || 1))}/s`, `${size(total.receivedBytes)} in total`],
+  ] as const;
+  return figures.map((figure) => (seconds > 0 ? figure : [figure[0], unknown, "waiting for the next sample"]));
+}
+
+/** Upstream members report no times, and no bytes by method. Streams have no latency. Such a total is 0, and unknown. */
+function loadColumns(report: LoadReport & { order: LoadOrder }, name: Column<LoadRow>): Column<LoadRow>[] {
+  const { seconds, total, members } = report;
+  const hasDetails = members.some(({ statistics }) => statistics === "available");
+  const order = hasDetails || report.order === "errors" ? report.order : "requests";
+  const bytes = (value: number): string => size(hasDetails ? value / seconds : undefined);
   const share = (row: LoadRow): number => weights[order](row) / (weights[order](total) || 1);
   return [
     { ...name, kind: "wide", cell: (row) => (row.isOther ? <span class="muted">Other</span> : name.cell(row)) },
@@ -148,10 +158,10 @@ function loadColumns(
       ),
     },
     { title: "Requests/s", kind: "number", cell: (row) => rate(row.requests / seconds) },
-    { title: "Total time", kind: "number", cell: (row) => latency(row.timeMs) },
+    { title: "Total time", kind: "number", cell: (row) => latency(row.timeMs < timeMinMs ? undefined : row.timeMs) },
     { title: "Slowest", kind: "number", cell: (row) => latency(row.maxMs || undefined) },
-    { title: "Sent/s", kind: "number", cell: (row) => size(row.sentBytes / seconds) },
-    { title: "Received/s", kind: "number", cell: (row) => size(row.receivedBytes / seconds) },
+    { title: "Sent/s", kind: "number", cell: (row) => bytes(row.sentBytes) },
+    { title: "Received/s", kind: "number", cell: (row) => bytes(row.receivedBytes) },
     { title: "Errors", kind: "number", cell: (row) => count(row.errors) },
   ];
 }

@@ -2,15 +2,13 @@
 import { useContext, useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 import type { HistoryPoint, MemberHistory } from "../../../diagnosis/types.ts";
-import { call } from "../client.ts";
 import { Card, Legend } from "../components/controls.tsx";
 import { Loaded } from "../components/states.tsx";
 import { useWidth } from "../components/width.ts";
-import { clockTime, latency, rate, size } from "../format.ts";
-import { useQuery } from "../query.ts";
+import { clockTime, latency, percent, rate, size } from "../format.ts";
 import { ThemeContext } from "../theme.ts";
+import { useMetricHistory } from "./metric-history.ts";
 
-const refreshMs = 10_000;
 const height = 132;
 const colours = 7;
 const intervalMinSeconds = 3;
@@ -28,10 +26,17 @@ const metrics: readonly Metric[] = [
   { title: "Request latency, p99", value: (point) => point.latencyP99Ms, format: latency },
   { title: "WAL fsync, p99", value: (point) => point.fsyncP99Ms, format: latency },
   { title: "Database size", value: (point) => point.dbBytes, format: size },
+  { title: "Memory, resident", value: (point) => point.residentBytes, format: size },
+  { title: "CPU, share of one core", value: cpuShare, format: percent },
+  { title: "Errors per second", value: (point) => point.errors / point.seconds, format: rate },
 ];
 
+function cpuShare({ cpuMs, seconds }: HistoryPoint): number | undefined {
+  return cpuMs === undefined ? undefined : cpuMs / 1000 / seconds;
+}
+
 export function Charts() {
-  const query = useQuery("metrics", (signal) => call("metrics", {}, signal), { refresh: refreshMs });
+  const query = useMetricHistory();
   const members = query.data?.members ?? [];
   const isSampled = members.some(({ source }) => source === "sampled");
   return (
@@ -44,9 +49,16 @@ export function Charts() {
         {({ limitations }) =>
           members.some(({ points }) => points.length > 0) ? (
             <div class="charts">
-              {metrics.map((metric) => (
-                <Chart key={metric.title} metric={metric} members={members} />
-              ))}
+              {metrics.map((metric) =>
+                members.some(({ points }) => points.some((point) => metric.value(point) !== undefined)) ? (
+                  <Chart key={metric.title} metric={metric} members={members} />
+                ) : (
+                  <div key={metric.title} class="chart">
+                    <h3>{metric.title}</h3>
+                    <p class="plot unmeasured">Not measured</p>
+                  </div>
+                ),
+              )}
             </div>
           ) : (
             <p class="empty">
@@ -162,7 +174,7 @@ function optionsOf(
         size: 58,
         space: 28,
         grid: { stroke: colour("border"), width: 1 },
-        values: (_, ticks) => ticks.map(metric.format),
+        values: (_, ticks) => ticks.map((tick) => (tick === 0 ? "0" : metric.format(tick))),
       },
     ],
     series: [

@@ -1,14 +1,15 @@
-/** The Overview screen: findings first, then members, charts and backups. */
+/** The Overview screen: findings first, then members, the timeline, charts and backups. */
 import type { Diagnosis, Finding, MemberSummary } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
 import { Badge, Bar, Card, Command } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Limitations, Loaded, toneIcons } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
-import { clockTime, count, counted, duration, size } from "../format.ts";
+import { clockTime, cores, count, counted, duration, size, unknown } from "../format.ts";
 import { useQuery } from "../query.ts";
 import { Backups } from "./backups.tsx";
 import { Charts } from "./charts.tsx";
+import { Timeline } from "./timeline.tsx";
 
 const refreshMs = 5_000;
 
@@ -28,6 +29,11 @@ export function OverviewScreen() {
           <Card title="Members" hint={diagnosis.clusterId && `Cluster ${diagnosis.clusterId}`}>
             <Table label="Members" columns={memberColumns(diagnosis.at)} rows={diagnosis.members} empty="No members." />
           </Card>
+          <Timeline
+            events={diagnosis.timeline}
+            now={diagnosis.at}
+            hasEventLog={diagnosis.members.some(({ statistics }) => statistics === "available")}
+          />
           <Charts />
           <Backups />
         </>
@@ -92,11 +98,13 @@ function memberColumns(now: number): Column<MemberSummary>[] {
     { title: "Name", cell: ({ name, id }) => <strong title={id}>{name}</strong> },
     { title: "Role", cell: Role },
     { title: "Endpoint", kind: "wide", cell: ({ endpoint }) => <span class="mono">{endpoint ?? "not started"}</span> },
-    { title: "Version", cell: ({ version }) => version ?? "–" },
+    { title: "Server", cell: Server },
     { title: "Term", kind: "number", cell: ({ term }) => count(term) },
     { title: "Revision", kind: "number", cell: ({ revision }) => revision ?? "–" },
     { title: "Lag (entries)", kind: "number", cell: ({ lagEntries }) => count(lagEntries) },
     { title: "Database", kind: "number", cell: Database },
+    { title: "Memory", kind: "number", cell: Memory },
+    { title: "CPU", kind: "number", cell: ({ cpuCores }) => <span title="Share of one core">{cores(cpuCores)}</span> },
     {
       title: "Uptime",
       kind: "number",
@@ -113,6 +121,24 @@ function Role({ role, isReachable, error }: MemberSummary) {
       ) : (
         <Badge tone="critical">unreachable</Badge>
       )}
+    </span>
+  );
+}
+
+function Server({ product, quorateVersion, version = "" }: MemberSummary) {
+  if (product !== "quorate") return `${product ?? ""} ${version}`.trim() || unknown;
+  return (
+    <span>
+      quorate {quorateVersion} {version && <span class="muted">API {version}</span>}
+    </span>
+  );
+}
+
+function Memory({ residentBytes, memoryLimitBytes }: MemberSummary) {
+  if (residentBytes === undefined || memoryLimitBytes === undefined) return size(residentBytes);
+  return (
+    <span>
+      {size(residentBytes)} <span class="muted">of {size(memoryLimitBytes)}</span>
     </span>
   );
 }
