@@ -61,11 +61,11 @@ test("backup and preflight time out on an unresponsive member and leave no files
   try {
     const saved = runAgainstSilent("backup", "save");
     expect(saved.code).toBe(1);
-    expect(saved.stderr).toMatch(/^Error: context deadline exceeded$/m);
+    expect(saved.stderr).toMatch(/^Error: cannot connect to .*no response/m);
     expect(readdirSync(join(folder, "silent"))).toEqual([]);
     const checked = runAgainstSilent("preflight");
     expect(checked.code).toBe(1);
-    expect(checked.stdout).toContain("context deadline exceeded");
+    expect(checked.stdout).toContain("no response");
   } finally {
     silent.close();
   }

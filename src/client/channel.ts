@@ -56,6 +56,21 @@ export interface ChannelOptions {
   readonly maxReceiveBytes: number;
 }
 
+export interface LinkStatus {
+  readonly endpoint: Endpoint;
+  readonly isSecure: boolean;
+  readonly isReady: boolean;
+  /** The last failed attempt since the link was last ready. */
+  readonly failure: LinkFailure | undefined;
+}
+
+interface LinkFailure {
+  /** The dial and the TLS handshake succeeded, but the server sent no HTTP/2 preface. */
+  readonly isConnected: boolean;
+  /** Undefined if the connection was closed without an error. */
+  readonly error: unknown;
+}
+
 /** The state of one endpoint's connection. `greeting` waits for the server's preface; only `ready` serves calls. */
 type LinkState =
   | { readonly kind: "connecting"; readonly dial: AbortController }
@@ -68,6 +83,7 @@ export class Channel {
   readonly #options: ChannelOptions;
   readonly #links: Link[];
   #waiters: ((usable: boolean) => void)[] = [];
+  readonly #attemptWaiters = new Set<() => void>();
   #nextIndex = 0;
   #lastError: string | undefined;
   /** The current outage has been logged. */
@@ -85,6 +101,7 @@ export class Channel {
         },
         failed: (message) => {
           this.#lastError = message;
+          this.#onAttempt();
         },
       });
     });
@@ -96,6 +113,10 @@ export class Channel {
 
   get clock(): Clock {
     return this.#options.clock;
+  }
+
+  get links(): LinkStatus[] {
+    return this.#links.map((link) => link.status);
   }
 
   /** The error of the most recent failed connection attempt. */
@@ -121,6 +142,24 @@ export class Channel {
         throw new GrpcError(Code.DeadlineExceeded, detail);
       }
     }
+  }
+
+  /** Waits until an endpoint is connected or each has failed once, but no longer than `timeoutMs`. */
+  async firstAttempts(timeoutMs: number): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const finish = (): void => {
+        timer.cancel();
+        this.#attemptWaiters.delete(check);
+        resolve();
+      };
+      const check = (): void => {
+        const isConnected = this.#links.some(({ client }) => client !== undefined);
+        if (isConnected || this.#links.every((link) => link.isClosed || link.status.failure !== undefined)) finish();
+      };
+      const timer = this.clock.setTimer(finish, timeoutMs);
+      this.#attemptWaiters.add(check);
+      check();
+    });
   }
 
   /** Reconnects immediately to every endpoint that is in backoff. For callers that know that a server has restarted. */
@@ -170,6 +209,11 @@ export class Channel {
 
   #wake(usable: boolean): void {
     for (const waiter of this.#waiters.slice()) waiter(usable);
+    this.#onAttempt();
+  }
+
+  #onAttempt(): void {
+    for (const check of this.#attemptWaiters) check();
   }
 }
 
@@ -199,6 +243,7 @@ class Link {
   #dialMs: number;
   /** The last failure that was logged. */
   #lastLoggedFailure = "";
+  #failure: LinkFailure | undefined;
 
   constructor(options: ChannelOptions, endpoint: Endpoint, tls: ClientTls | undefined, events: LinkEvents) {
     this.#options = options;
@@ -211,6 +256,11 @@ class Link {
 
   get isClosed(): boolean {
     return this.#state.kind === "closed";
+  }
+
+  get status(): LinkStatus {
+    const isReady = this.client !== undefined;
+    return { endpoint: this.#endpoint, isSecure: this.#tls !== undefined, isReady, failure: this.#failure };
   }
 
   /** The connection, if it can accept a call. */
@@ -283,6 +333,7 @@ class Link {
       if (this.isClosed) return;
       if (this.#state.kind === "greeting") {
         timer?.cancel();
+        this.#failure = { isConnected: true, error: isTimedOut ? new NetworkError("ETIMEDOUT", "i/o timeout") : error };
         this.#reportFailure(`error reading server preface: ${isTimedOut ? "i/o timeout" : closeReason(error)}`);
       }
       this.#retryLater();
@@ -300,11 +351,13 @@ class Link {
     this.#backoffMs = backoffMsMin;
     this.#dialMs = this.#options.dialTimeoutMs;
     this.#lastLoggedFailure = "";
+    this.#failure = undefined;
     this.#events.ready();
   }
 
   #failed(error: unknown): void {
     if (this.isClosed) return;
+    this.#failure = { isConnected: false, error };
     const isHandshake = error instanceof NetworkError && error.code === "ETLS";
     this.#reportFailure(
       isHandshake

@@ -13,17 +13,46 @@ const knownMessages: ReadonlySet<string> = new Set(
     .filter((message) => message.startsWith("etcdserver: ")),
 );
 
+/** Why an endpoint could not be used. */
+export interface ConnectionCause {
+  /** Without a password. */
+  readonly endpoint: string;
+  readonly kind:
+    | "refused"
+    | "dns"
+    | "unreachable"
+    | "no-response"
+    | "tls-required"
+    | "not-tls"
+    | "unknown-ca"
+    | "wrong-name"
+    | "server-certificate"
+    | "client-certificate-missing"
+    | "client-certificate-rejected"
+    | "not-grpc"
+    | "other";
+  /** The cause and the likely fix. */
+  readonly text: string;
+}
+
+interface ClientErrorOptions extends ErrorOptions {
+  readonly connectionCauses?: readonly ConnectionCause[];
+}
+
 export class ClientError extends Error {
   override readonly name = "ClientError";
   readonly code: number;
   /** The server's message, without the `rpc error` prefix. */
   readonly description: string;
+  /** Empty unless the client explains its failures; `description` and `message` are then the explanation. */
+  readonly connectionCauses: readonly ConnectionCause[];
 
   /** @param message - the error as clientv3 prints it. */
-  constructor(code: number, description: string, message: string, options?: ErrorOptions) {
+  constructor(code: number, description: string, message: string, options?: ClientErrorOptions) {
     super(message, options);
     this.code = code;
     this.description = description;
+    this.connectionCauses = options?.connectionCauses ?? [];
   }
 }
 

@@ -21,9 +21,9 @@ test.each(["--help", "--members=1 -h"])("local-cluster %s prints its flags and e
 test.each([
   ["--bogus", "unknown flag: --bogus"],
   ["--members=4", "--members must be 1, 3 or 5"],
-])("local-cluster %s exits with 2", (flag, message) => {
+])("local-cluster %s exits with 128", (flag, message) => {
   const { code, stderr } = quorate("local-cluster", flag);
-  expect(code).toBe(2);
+  expect(code).toBe(128);
   expect(stderr).toContain(message);
 });
 

@@ -75,7 +75,7 @@ export interface ContextOptions {
 
 /** @throws {CommandFailure} for options that contradict each other or are not supported. */
 export async function openContext(invocation: Invocation, options: ContextOptions = {}): Promise<Context> {
-  const { flags, terminal, inheritedFlags } = invocation;
+  const { flags, terminal, inheritedFlags, connectionSupport } = invocation;
   const sources = new Map<string, ConnectionFlag["source"]>();
   const recordSource = (source: ConnectionFlag["source"]): void => {
     for (const name of connectionFlagNames) if (flags.changed(name) && !sources.has(name)) sources.set(name, source);
@@ -83,12 +83,16 @@ export async function openContext(invocation: Invocation, options: ContextOption
   recordSource("flag");
   applyEnvironment(flags, inheritedFlags, terminal, options.isWatch === true);
   recordSource("variable");
+  const distribution = sources.size === 0 ? await connectionSupport?.detect(invocation) : undefined;
+  recordSource("detected");
   if (flags.bool("debug")) printFlags(invocation);
   const endpoints = await endpointsOf(invocation);
   const security = await securityOf(invocation);
   const token = flags.text("auth-jwt-token") || undefined;
   const credentials = token === undefined ? await credentialsOf(invocation, "") : undefined;
-  const printer = createPrinter(terminal, { format: flags.text("write-out"), hex: flags.bool("hex") });
+  // quorate's commands have their own formats and print without the printer.
+  const format = connectionSupport === undefined ? flags.text("write-out") : "simple";
+  const printer = createPrinter(terminal, { format, hex: flags.bool("hex") });
   const timeoutMs = flags.duration("command-timeout");
   const failoverTimeoutMs = options.retriesForever === true || timeoutMs <= 0 ? undefined : timeoutMs;
   const connect: Context["connect"] = (targets = endpoints, logger, other) => {
@@ -108,7 +112,7 @@ export async function openContext(invocation: Invocation, options: ContextOption
       value: name === "endpoints" ? flags.list(name).join(",") : flags.format(name),
       source,
     })),
-    distribution: undefined,
+    distribution,
     timeoutMs,
     connect,
   };
@@ -150,12 +154,13 @@ export async function connectDestination(invocation: Invocation, endpoint: strin
 }
 
 async function openClient(
-  { flags }: Invocation,
+  { flags, connectionSupport }: Invocation,
   options: Pick<ClientOptions, "endpoints" | "security" | "credentials" | "token" | "failoverTimeoutMs" | "log">,
 ): Promise<Client> {
   try {
     const client = new Client({
       ...options,
+      explain: connectionSupport?.explainer(options.security),
       network: new NodeNetwork(),
       clock: new NodeClock(),
       random: jitterRandom,

@@ -1,5 +1,15 @@
 import { expect, test } from "vitest";
-import { memberFlags, parseLocalCluster, planMembers } from "./local-cluster.ts";
+import { runInProcess } from "../../../test/support/command-line.ts";
+import { findCommand } from "../shared/command.ts";
+import { FlagSet } from "../shared/flags.ts";
+import { memberFlags, optionsOf, type Options, planMembers } from "./local-cluster.ts";
+import { program } from "./program.ts";
+
+function parseLocalCluster(args: readonly string[]): Options {
+  const flags = new FlagSet(findCommand(program.root, ["local-cluster"]).path[1].flags ?? []);
+  flags.parse(args);
+  return optionsOf(flags);
+}
 
 test("the default is three members, and every flag is parsed", () => {
   expect(parseLocalCluster([])).toEqual({ members: 3 });
@@ -21,8 +31,10 @@ test.each([
   ["--data-dir", "flag needs an argument: --data-dir"],
   ["--allow-writes", "--allow-writes requires --console"],
   ["3", 'local-cluster takes no arguments, but got "3"'],
-])("%s is rejected", (argument, message) => {
-  expect(() => parseLocalCluster([argument])).toThrow(message);
+])("%s is rejected", async (argument, message) => {
+  const { exit, stderr } = await runInProcess(program, ["local-cluster", argument]);
+  expect(exit).toBe(128);
+  expect(stderr.toString()).toContain(message);
 });
 
 test("every member gets the full initial cluster, and no port is used twice", () => {

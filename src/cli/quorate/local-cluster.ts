@@ -10,14 +10,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { commandOf } from "../../platform/node/own-program.ts";
-import { closeClients } from "../etcdctl/connect.ts";
-import { FlagSet, type FlagSpec } from "../shared/flags.ts";
+import { type Command, type Invocation, type Program, takesNoArguments } from "../shared/command.ts";
+import { badArguments, CommandFailure, ExitCode } from "../shared/failure.ts";
+import type { FlagSet, FlagSpec } from "../shared/flags.ts";
 import { httpGet } from "../shared/http-get.ts";
 import { runCommandLine } from "../shared/run-program.ts";
-import { processTerminal } from "../shared/terminal.ts";
-import { plainFlags } from "../shared/usage.ts";
 import { firstPortInUse, freePortOffset } from "./free-ports.ts";
-import { program as quorateProgram } from "./program.ts";
+import { wantsJson } from "./output-format.ts";
 
 const portStep = 10;
 const defaultBasePort = 2379;
@@ -46,42 +45,46 @@ interface LocalMember {
 }
 
 const flagSpecs: readonly FlagSpec[] = [
-  { name: "members", type: "unsigned", initial: 3n, usage: "number of members: 1, 3 or 5" },
+  { name: "members", type: "unsigned", initial: 3n, usage: "number of members: 1, 3 or 5", choices: ["1", "3", "5"] },
   { name: "base-port", type: "unsigned", initial: 0n, usage: "client port of the first member" },
   {
     name: "data-dir",
     type: "string",
     initial: "",
     usage: "directory in which to retain the data; by default the data is removed on exit",
+    completes: "directory",
   },
   { name: "console", type: "bool", initial: false, usage: "also serve the web console, and print its URL" },
   { name: "allow-writes", type: "bool", initial: false, usage: "allow the console to change keys" },
 ];
 
-export const localClusterHelp = `quorate local-cluster: run a cluster of real processes on this machine until Ctrl-C.
+/** @param program - a getter, because this command is itself part of the program whose console it runs. */
+export function createLocalClusterCommand(program: () => Program): Command {
+  return {
+    name: "local-cluster",
+    summary: "Runs a test cluster on this machine",
+    description:
+      "Runs each member as a process until Ctrl-C. The members' client ports start at --base-port, in steps of " +
+      `${portStep}. The default is ${defaultBasePort}, or 12379, 22379 and so on if those ports are in use.\n\n` +
+      "With -w json, one line describes the cluster when it is ready, and with --console a second line has its URL.",
+    example: "quorate local-cluster --console\nquorate local-cluster --members 1 --data-dir ./cluster -w json",
+    exitCodes: { 1: "A port is in use, or the cluster did not start." },
+    isOffline: true,
+    flags: flagSpecs,
+    checkArguments: takesNoArguments,
+    run: (invocation) => runLocalCluster(optionsOf(invocation.flags), invocation, program()),
+  };
+}
 
-The members' client ports start at --base-port, in steps of ${portStep}. The default is ${defaultBasePort}, or 12379, 22379
-and so on if those ports are in use.
-
-Usage:
-  quorate local-cluster [flags]
-
-Flags:
-${plainFlags(flagSpecs)}`;
-
-/** @throws {HelpRequested} for `--help` or `-h`. @throws {Error} that names the invalid argument. */
-export function parseLocalCluster(args: readonly string[]): Options {
-  const flags = new FlagSet(flagSpecs);
-  flags.parse(args);
-  if (flags.arguments.length > 0)
-    throw new Error(`local-cluster takes no arguments, but got ${JSON.stringify(flags.arguments[0])}`);
+/** @throws {CommandFailure} that names the invalid flag. */
+export function optionsOf(flags: FlagSet): Options {
   const members = Number(flags.integer("members"));
-  if (![1, 3, 5].includes(members)) throw new Error(`--members must be 1, 3 or 5, not ${members}`);
+  if (![1, 3, 5].includes(members)) throw badArguments(`--members must be 1, 3 or 5, not ${members}`);
   const basePort = Number(flags.integer("base-port"));
   if (flags.changed("base-port") && (basePort < 1 || basePort > basePortMax))
-    throw new Error(`--base-port must be a port up to ${basePortMax}, not ${basePort}`);
+    throw badArguments(`--base-port must be a port up to ${basePortMax}, not ${basePort}`);
   const allowsWrites = flags.bool("allow-writes");
-  if (allowsWrites && !flags.bool("console")) throw new Error("--allow-writes requires --console");
+  if (allowsWrites && !flags.bool("console")) throw badArguments("--allow-writes requires --console");
   return {
     members,
     ...(flags.changed("base-port") && { basePort }),
@@ -132,11 +135,8 @@ async function findBasePort(count: number, requested: number | undefined): Promi
   throw new Error(`port ${taken} is in use; choose another with --base-port, or omit it to use free ports`);
 }
 
-/**
- * Resolves when the cluster is up or has failed to start. The process keeps running as long as its members do.
- * @throws {Error} before any member is started, if the ports are in use.
- */
-export async function runLocalCluster(options: Options): Promise<void> {
+/** Resolves when all members have exited. @throws {Error} if the ports are in use or the cluster does not start. */
+async function runLocalCluster(options: Options, { flags, terminal }: Invocation, program: Program): Promise<void> {
   const { members: count, basePort: requested, dataDir } = options;
   const basePort = await findBasePort(count, requested);
   // Ignore a closed stdout or stderr: this process must stay alive to stop the members.
@@ -144,45 +144,56 @@ export async function runLocalCluster(options: Options): Promise<void> {
   const folder = dataDir ?? mkdtempSync(join(tmpdir(), "quorate-local-"));
   const members = planMembers(count, basePort, folder);
   const running = new Map<LocalMember, ChildProcess>();
+  const exits: Promise<unknown>[] = [];
   let isStopping = false;
-  const stop = async (): Promise<void> => {
+  const stop = (): void => {
     if (isStopping) return;
     isStopping = true;
-    await Promise.all([...running.values()].map((child) => stopChild(child)));
-    if (dataDir === undefined) rmSync(folder, { recursive: true, force: true });
+    for (const child of running.values()) child.kill("SIGTERM");
   };
-  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => void stop());
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, stop);
   for (const member of members) {
     const child = start(member, members);
     running.set(member, child);
+    exits.push(new Promise((resolve) => child.once("exit", resolve)));
     child.once("exit", (code) => {
       if (isStopping) return;
       process.stderr.write(`quorate: ${member.name} exited with code ${code}; its log is ${member.logPath}\n`);
     });
   }
-  if (!(await waitUntilReady(members, running, () => isStopping))) {
-    if (isStopping) return;
-    process.stderr.write(`quorate: the cluster did not start; the server logs are in ${folder}\n`);
-    for (const child of running.values()) child.kill("SIGTERM");
-    process.exitCode = 1;
-    isStopping = true;
-    return;
+  const isReady = await waitUntilReady(members, running, () => isStopping);
+  if (!isReady && !isStopping) {
+    stop();
+    await Promise.all(exits);
+    throw new Error(`the cluster did not start; the server logs are in ${folder}`);
   }
-  const endpoints = members.map(({ endpoint }) => endpoint).join(",");
-  process.stdout.write(`${members.map(describe).join("\n")}\n\n`);
-  process.stdout.write(`export ETCDCTL_ENDPOINTS=${endpoints}\n\nCtrl-C stops all members.\n`);
-  if (options.console === undefined || isStopping) return;
-  process.exitCode = await serveConsole(endpoints, options.console.allowsWrites);
-  await stop();
+  let exitCode: number = ExitCode.Success;
+  if (isReady) process.stdout.write(wantsJson(flags) ? clusterJson(members) : clusterText(members));
+  if (options.console !== undefined && !isStopping) {
+    const args = [`--endpoints=${endpointsOf(members)}`, `--allow-writes=${options.console.allowsWrites}`];
+    const format = `--write-out=${flags.text("write-out")}`;
+    // Runs until a signal stops it. The ETCDCTL_* variables describe another cluster.
+    exitCode = await runCommandLine(program, ["console", ...args, format], { ...terminal, environment: {} });
+    stop();
+  }
+  await Promise.all(exits);
+  // If the members exited by themselves, their logs are needed.
+  if (isStopping && dataDir === undefined) rmSync(folder, { recursive: true, force: true });
+  if (exitCode !== ExitCode.Success) throw new CommandFailure(exitCode, undefined);
 }
 
-/** Runs `quorate console` in this process until a signal stops it. @returns its exit code. */
-async function serveConsole(endpoints: string, allowsWrites: boolean): Promise<number> {
-  const args = ["console", `--endpoints=${endpoints}`, `--allow-writes=${allowsWrites}`];
-  // The ETCDCTL_* variables describe another cluster.
-  const exitCode = await runCommandLine(quorateProgram, args, { ...processTerminal(), environment: {} });
-  closeClients();
-  return exitCode;
+function endpointsOf(members: readonly LocalMember[]): string {
+  return members.map(({ endpoint }) => endpoint).join(",");
+}
+
+function clusterText(members: readonly LocalMember[]): string {
+  const variable = `export ETCDCTL_ENDPOINTS=${endpointsOf(members)}`;
+  return `${members.map(describe).join("\n")}\n\n${variable}\n\nCtrl-C stops all members.\n`;
+}
+
+function clusterJson(all: readonly LocalMember[]): string {
+  const members = all.map(({ name, endpoint, peerUrl, logPath }) => ({ name, endpoint, peerUrl, logPath }));
+  return `${JSON.stringify({ endpoints: all.map(({ endpoint }) => endpoint), members })}\n`;
 }
 
 function describe({ name, endpoint, logPath }: LocalMember): string {
@@ -203,14 +214,6 @@ function start(member: LocalMember, all: readonly LocalMember[]): ChildProcess {
   } finally {
     closeSync(log);
   }
-}
-
-function stopChild(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve();
-  return new Promise((resolve) => {
-    child.once("exit", () => resolve());
-    child.kill("SIGTERM");
-  });
 }
 
 /** Polls until all members are healthy. False if a member exits, the timeout expires, or the cluster is being stopped. */

@@ -1,10 +1,6 @@
-/** `--write-out` for commands that print text or JSON. */
-import { CommandFailure, ExitCode } from "../shared/failure.ts";
+/** `--write-out` for commands that print text or JSON. The command line has been checked against their `formats`. */
 import type { FlagSet } from "../shared/flags.ts";
 
-/** @throws {CommandFailure} for any other format. */
 export function wantsJson(flags: FlagSet): boolean {
-  const format = flags.text("write-out");
-  if (format === "simple" || format === "json") return format === "json";
-  throw new CommandFailure(ExitCode.BadFeature, `${format} not supported as output format; use simple or json`);
+  return flags.text("write-out") === "json";
 }

@@ -2,6 +2,8 @@
  * The command tree and command lookup, modelled on Go's cobra as etcd's tools use it. Any unambiguous prefix selects a
  * command, and flags may come before or after its name.
  */
+import type { ClientSecurity } from "../../client/channel.ts";
+import type { Explainer } from "../../client/tools/client.ts";
 import type { FlagSet, FlagSpec } from "./flags.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -52,6 +54,14 @@ export interface Invocation {
   readonly terminal: Terminal;
   /** The shared flags of the parent commands, which environment variables can also set. */
   readonly inheritedFlags: readonly FlagSpec[];
+  readonly connectionSupport?: ConnectionSupport | undefined;
+}
+
+/** What `quorate` adds to etcdctl's way of connecting. */
+export interface ConnectionSupport {
+  /** Called if no connection flag or variable is set. It may set the flags. @returns the name of their origin. */
+  detect(invocation: Invocation): Promise<string | undefined>;
+  explainer(security: ClientSecurity | undefined): Explainer;
 }
 
 /** A program: its command tree and the versions that its help shows. */
@@ -64,6 +74,9 @@ export interface Program {
    * twice. `summarized`: like `plain`, with the command's summary above the help.
    */
   readonly style: "sections" | "plain" | "summarized";
+  /** Replaces cobra's help, errors and completion, which only etcd's programs must reproduce. */
+  readonly execute?: (program: Program, args: readonly string[], terminal: Terminal) => Promise<void>;
+  readonly connectionSupport?: ConnectionSupport;
 }
 
 /** A command and its ancestors, starting at the root. */
@@ -88,6 +101,12 @@ function childNamed(command: Command, word: string): Command | undefined {
   if (exact !== undefined) return exact;
   const matches = children.filter((child) => child.name.startsWith(word) && child.isHidden !== true);
   return matches.length === 1 ? matches[0] : undefined;
+}
+
+/** A {@link Command.checkArguments}. */
+export function takesNoArguments(args: readonly string[], path: string): string | undefined {
+  const name = path.slice(path.indexOf(" ") + 1);
+  return args.length === 0 ? undefined : `${name} takes no arguments, but got ${JSON.stringify(args[0])}`;
 }
 
 /** The visible subcommands, sorted by name. */

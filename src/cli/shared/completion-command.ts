@@ -66,7 +66,7 @@ function completionOf(program: Program, words: readonly string[], partial: strin
 }
 
 /** The flag whose value is being completed: `--name=va`, or `va` after `--name` or `-n`. */
-function flagAwaitingValue(flags: readonly FlagSpec[], previous: string, partial: string): FlagSpec | undefined {
+export function flagAwaitingValue(flags: readonly FlagSpec[], previous: string, partial: string): FlagSpec | undefined {
   if (partial.startsWith("-")) {
     return partial.includes("=") ? flags.find(({ name }) => partial.startsWith(`--${name}=`)) : undefined;
   }

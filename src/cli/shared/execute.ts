@@ -69,14 +69,14 @@ export async function execute(program: Program, args: readonly string[], termina
   }
 }
 
-function missingFlags(command: Command, flags: FlagSet): string | undefined {
+export function missingFlags(command: Command, flags: FlagSet): string | undefined {
   const missing = (command.requiredFlags ?? []).filter((name) => !flags.changed(name));
   if (missing.length === 0) return undefined;
   return `required flag(s) ${missing.map((name) => `"${name}"`).join(", ")} not set`;
 }
 
 /** Suggests the commands within an edit distance of 2, and those that start with `word`. */
-function suggestionText(command: Command, word: string): string {
+export function suggestionText(command: Command, word: string): string {
   const names = (command.commands ?? [])
     .map((child) => child.name)
     .filter((name) => editDistance(word.toLowerCase(), name.toLowerCase()) <= 2 || name.startsWith(word.toLowerCase()));

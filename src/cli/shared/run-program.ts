@@ -29,6 +29,10 @@ export async function runProgram(program: Program, cleanUp: () => void): Promise
 /** Prints any error to the terminal. @returns the exit code. */
 export async function runCommandLine(program: Program, args: readonly string[], terminal: Terminal): Promise<number> {
   try {
+    if (program.execute !== undefined) {
+      await program.execute(program, args, terminal);
+      return ExitCode.Success;
+    }
     const describes = args[0] === "__complete";
     if (!describes && args[0] !== "__completeNoDesc") return await execute(program, args, terminal);
     complete(program, { args: args.slice(args[1] === "--" ? 2 : 1), terminal }, describes);

@@ -81,7 +81,7 @@ function alignRight(text: string, width: number): string {
 }
 
 /** Terminal columns: East Asian wide characters take two, combining marks none. */
-function displayWidth(text: string): number {
+export function displayWidth(text: string): number {
   let width = 0;
   for (const character of text) {
     if (/\p{M}/u.test(character)) continue;

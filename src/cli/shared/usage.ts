@@ -116,15 +116,20 @@ const kindNames = {
 /** One line for each flag, as Go's cobra prints them. */
 export function plainFlags(specs: readonly FlagSpec[]): string {
   const sorted = [...specs].sort((a, b) => (a.name < b.name ? -1 : 1));
-  const rows = sorted.map((spec): [string, string] => {
-    const name = spec.shorthand === undefined ? `      --${spec.name}` : `  -${spec.shorthand}, --${spec.name}`;
-    return [
-      name + (spec.kindName === undefined ? kindNames[spec.type] : ` ${spec.kindName}`),
-      spec.usage + defaultText(spec),
-    ];
-  });
+  const rows = sorted.map((spec) => [flagLabel(spec), flagText(spec)]);
   const width = Math.max(...rows.map(([name]) => name.length));
   return rows.map(([name, text]) => `${name.padEnd(width)}   ${text}\n`).join("");
+}
+
+/** `  -w, --write-out string`. */
+export function flagLabel(spec: FlagSpec): string {
+  const name = spec.shorthand === undefined ? `      --${spec.name}` : `  -${spec.shorthand}, --${spec.name}`;
+  return name + (spec.kindName === undefined ? kindNames[spec.type] : ` ${spec.kindName}`);
+}
+
+/** The flag's description and its default. */
+export function flagText(spec: FlagSpec): string {
+  return spec.usage + defaultText(spec);
 }
 
 /** pflag shows a default unless it is the type's zero value. */

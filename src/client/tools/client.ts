@@ -9,7 +9,7 @@ import type { Timer } from "../../platform/clock.ts";
 import { diagnosticHeader } from "../../wire/diagnostic-header.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import { Channel, type ChannelOptions } from "../channel.ts";
-import { ClientError, clientError, statusText } from "../client-error.ts";
+import { ClientError, clientError, type ConnectionCause, statusText } from "../client-error.ts";
 import { parseEndpoint } from "../endpoint.ts";
 import { encodeFields, type Fields, type MessageStream, messageStream } from "../message-stream.ts";
 import { methods, type Method } from "../methods.ts";
@@ -33,7 +33,12 @@ export interface Credentials {
   readonly password: string;
 }
 
+/** Returns `error`, or a replacement that names the cause of a connection failure or timeout. */
+export type Explainer = (error: ClientError, channel: Channel) => Promise<ClientError>;
+
 export interface ClientOptions extends ChannelOptions {
+  /** Replaces clientv3's messages for unreachable endpoints, and its log line for each failed attempt. */
+  readonly explain?: Explainer | undefined;
   readonly credentials?: Credentials | undefined;
   /** An externally obtained token, which is never refreshed. Use it instead of {@link credentials}. */
   readonly token?: string | undefined;
@@ -127,18 +132,18 @@ export class Client {
       try {
         return method.response.decode(await this.#attempt(method.path, bytes, limits, options));
       } catch (error) {
-        if (!(options.mayBeMissing === true && isUnimplemented(error))) {
+        if (this.#options.explain === undefined && !(options.mayBeMissing === true && isUnimplemented(error))) {
           this.#reportFailure(method.path, attempt, error);
         }
         const now = clock.monotonic();
         const isPastDeadline = now >= failoverDeadline - timerSlackMs;
         if (isPastDeadline || attempt + 1 >= attemptsMax || options.signal?.aborted === true) {
-          throw clientError(error, isPastDeadline);
+          throw await this.#explained(clientError(error, isPastDeadline));
         }
         if (timedOutBeforeStart(error, (now - start) / ((deadline ?? Infinity) - start))) continue;
         if (method !== methods.authenticate && (await this.#refreshStaleToken(error, token, deadline))) continue;
         const isRepeatable = method.repeatable || options.isRepeatable === true;
-        if (!mayRetry(isRepeatable, error, this.endpoints.length)) throw clientError(error);
+        if (!mayRetry(isRepeatable, error, this.endpoints.length)) throw await this.#explained(clientError(error));
       }
     }
   }
@@ -169,7 +174,7 @@ export class Client {
       });
       return messageStream(method, stream, deadline !== undefined);
     } catch (error) {
-      throw clientError(error, failoverDeadline !== undefined);
+      throw await this.#explained(clientError(error, failoverDeadline !== undefined));
     }
   }
 
@@ -185,8 +190,18 @@ export class Client {
     await this.#renewal;
   }
 
+  /** Why no endpoint is connected, without waiting for a call to time out. Empty if one is, or without `explain`. */
+  async connectionCauses(): Promise<readonly ConnectionCause[]> {
+    const text = "there is no connection available";
+    return (await this.#explained(new ClientError(Code.Unavailable, text, text))).connectionCauses;
+  }
+
   close(): void {
     this.channel.close();
+  }
+
+  async #explained(error: ClientError): Promise<ClientError> {
+    return this.#options.explain?.(error, this.channel) ?? error;
   }
 
   #limitsOf({ timeoutMs }: CallOptions): TimeLimits {
@@ -290,6 +305,8 @@ export class Client {
     });
     try {
       await Promise.race([token, deadlineExceeded]);
+    } catch (error) {
+      throw await this.#explained(clientError(error));
     } finally {
       timer?.cancel();
     }

@@ -121,5 +121,6 @@ async function* readResponses<Response>(
 }
 
 function statusOf(error: unknown): string {
-  return error instanceof ClientError ? statusText(error.code, error.description) : messageOf(error);
+  const isStatus = error instanceof ClientError && error.connectionCauses.length === 0;
+  return isStatus ? statusText(error.code, error.description) : messageOf(error);
 }

@@ -76,6 +76,12 @@ export class Connections {
     }
   }
 
+  /** The cause and the likely fix, if the endpoint is not connected and the client can tell why. */
+  async connectionProblem(endpoint: string): Promise<string | undefined> {
+    const client = await this.#clients.get(endpoint)?.catch(() => undefined);
+    return (await client?.connectionCauses())?.at(0)?.text;
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#closeClients();

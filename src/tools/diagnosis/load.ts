@@ -15,6 +15,8 @@ export interface MemberLoad {
   readonly access: StatisticsAccess;
   readonly response: pb.LoadResponse | undefined;
   /** `increase` and `metrics` are the fallback when there is no response. */
+  /** Why there is no response. */
+  readonly error?: unknown;
   readonly increase: Increase | undefined;
   readonly metrics: Metrics | undefined;
 }

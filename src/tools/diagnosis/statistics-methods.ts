@@ -4,7 +4,7 @@ import type { Method } from "../../client/methods.ts";
 import * as pb from "../../wire/gen/quoratepb/statistics.ts";
 import { type Connections, isDenied, isUnimplemented } from "./connections.ts";
 import type { SurveyedMember } from "./survey.ts";
-import { listNames } from "./text.ts";
+import { listNames, printableError } from "./text.ts";
 import type { StatisticsAccess } from "./types.ts";
 
 const service = "/quoratepb.Statistics";
@@ -18,6 +18,8 @@ export const statisticsMethods = {
 export interface StatisticsResult<Response> {
   readonly access: StatisticsAccess;
   readonly response: Response | undefined;
+  /** Why there is no response. */
+  readonly error?: unknown;
 }
 
 export async function callStatistics<Request, Response>(
@@ -29,6 +31,7 @@ export async function callStatistics<Request, Response>(
   const missing = (error: unknown): StatisticsResult<Response> => ({
     access: isUnimplemented(error) ? "unsupported" : isDenied(error) ? "not-permitted" : "unreachable",
     response: undefined,
+    error,
   });
   if (endpoint === undefined || status === undefined) return missing(statusError);
   try {
@@ -40,19 +43,25 @@ export async function callStatistics<Request, Response>(
 
 /** One sentence for each reason why members provide no statistics. @param loss - what the report lacks for them. */
 export function accessLimitations(
-  members: readonly { readonly name: string; readonly access: StatisticsAccess }[],
+  members: readonly { readonly name: string; readonly access: StatisticsAccess; readonly error?: unknown }[],
   loss: string,
 ): string[] {
   const sentence = (wanted: StatisticsAccess, text: (names: string) => string): string[] => {
     const names = members.filter(({ access }) => access === wanted).map(({ name }) => name);
     return names.length === 0 ? [] : [text(listNames(names))];
   };
+  const unreachable = members
+    .filter(({ access }) => access === "unreachable")
+    .map(({ name, error }) => ({ name, cause: error === undefined ? "" : `: ${printableError(error)}` }));
   return [
     ...sentence(
       "unsupported",
       (names) => `No request statistics on ${names} (upstream etcd or an older quorate): ${loss}.`,
     ),
     ...sentence("not-permitted", (names) => `Only root may read the request statistics of ${names}: ${loss}.`),
-    ...sentence("unreachable", (names) => `No response from ${names}.`),
+    ...[...new Set(unreachable.map(({ cause }) => cause))].map((cause) => {
+      const names = unreachable.filter((member) => member.cause === cause).map(({ name }) => name);
+      return `No response from ${listNames(names)}${cause}.`;
+    }),
   ];
 }

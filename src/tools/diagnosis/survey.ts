@@ -90,8 +90,11 @@ export class Surveyor {
     const timer = access.clock.setTimer(() => {
       httpError = access.httpGet(endpoint, "/version").then(
         () => undefined,
-        (error: unknown) => {
-          if (error instanceof NetworkError && definiteErrors.has(error.code)) fail(error);
+        async (error: unknown) => {
+          if (error instanceof NetworkError && definiteErrors.has(error.code)) {
+            const problem = await this.#connections.connectionProblem(endpoint);
+            fail(new NetworkError(error.code, problem ?? error.message, { cause: error }));
+          }
           return error;
         },
       );
@@ -100,7 +103,7 @@ export class Surveyor {
       return { endpoint, status: await Promise.race([this.#connections.call(endpoint, methods.status, {}), failed]) };
     } catch (error) {
       // A member that ignores HTTP too is hanging or cut off. Later requests need not wait for it again.
-      const isLate = error instanceof ClientError && error.code === Code.DeadlineExceeded;
+      const isLate = error instanceof ClientError && error.code === Code.DeadlineExceeded && !hasOtherCause(error);
       if (!isLate || !isTimeout(await httpError)) throw error;
       throw new NetworkError("ETIMEDOUT", `no response within ${duration(access.timeoutMs)}`, { cause: error });
     } finally {
@@ -141,6 +144,10 @@ async function surveyEndpoint(endpoint: string, contact: Promise<Contact>): Prom
   } catch (error) {
     return { id: "", name, endpoint, isLearner: false, status: undefined, error };
   }
+}
+
+function hasOtherCause({ connectionCauses }: ClientError): boolean {
+  return connectionCauses.some(({ kind }) => kind !== "no-response");
 }
 
 class WrongMember extends Error {

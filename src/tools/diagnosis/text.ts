@@ -30,6 +30,8 @@ export function printableEndpoint(endpoint: string): string {
 }
 
 export function printableError(error: unknown): string {
+  // The caller names the member.
+  if (error instanceof ClientError && error.connectionCauses.length === 1) return error.connectionCauses[0].text;
   return printableText(redactUrls(error instanceof ClientError ? error.description : messageOf(error)));
 }
 

@@ -7,6 +7,11 @@ export const consoleCommand: Command = {
   description:
     "Serves a web console until it is interrupted. The console acts with the credentials of the connection flags, " +
     "so the printed URL contains a random access token. It is read-only unless --allow-writes is given.",
+  exitCodes: {
+    0: "The console was interrupted.",
+    1: "The --listen address cannot be used.",
+    2: "Authentication failed, or this node's certificates cannot be read.",
+  },
   example: "  quorate console --endpoints=127.0.0.1:2379",
   flags: [
     {
@@ -21,8 +26,14 @@ export const consoleCommand: Command = {
       initial: "127.0.0.1:0",
       usage: "HOST:PORT to serve on; port 0 picks a free port, and an address other than loopback requires TLS",
     },
-    { name: "listen-cert", type: "string", initial: "", usage: "serve HTTPS with this certificate file" },
-    { name: "listen-key", type: "string", initial: "", usage: "key file of --listen-cert" },
+    {
+      name: "listen-cert",
+      type: "string",
+      initial: "",
+      usage: "serve HTTPS with this certificate file",
+      completes: "file",
+    },
+    { name: "listen-key", type: "string", initial: "", usage: "key file of --listen-cert", completes: "file" },
   ],
   run: async (invocation) => (await import("./run.ts")).runConsole(invocation),
 };

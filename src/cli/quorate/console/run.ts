@@ -14,6 +14,7 @@ import type { Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 import { openInspector } from "../inspector.ts";
+import { wantsJson } from "../output-format.ts";
 import { listenOptions } from "./listen-options.ts";
 
 export async function runConsole(invocation: Invocation): Promise<void> {
@@ -21,10 +22,6 @@ export async function runConsole(invocation: Invocation): Promise<void> {
   if (args.length > 0) throw badArguments("console takes no arguments");
   const address = listenOptions(flags);
   const context = await openContext(invocation, { isQuiet: true });
-  const format = flags.text("write-out");
-  if (format !== "simple" && format !== "json") {
-    throw new CommandFailure(ExitCode.BadFeature, `--write-out must be simple or json, not ${format}`);
-  }
   if (context.timeoutMs <= 0) throw badArguments("the console needs a positive --command-timeout");
   const connection = connectionOf(context, flags);
   // Wrong credentials are fatal. An unreachable cluster is not, because the console helps to diagnose it.
@@ -41,7 +38,7 @@ export async function runConsole(invocation: Invocation): Promise<void> {
   const { url } = server;
   const mode = allowsWrites ? "writes allowed" : "read-only";
   terminal.output.write(
-    format === "json" ? `${JSON.stringify({ url, allowsWrites })}\n` : `Console (${mode}): ${url}\n`,
+    wantsJson(flags) ? `${JSON.stringify({ url, allowsWrites })}\n` : `Console (${mode}): ${url}\n`,
   );
   terminal.flush();
   await aborted(stop);

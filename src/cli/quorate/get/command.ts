@@ -6,15 +6,30 @@ export const getCommand: Command = {
   name: "get",
   synopsis: "<key>",
   summary: "Shows a value from a cluster or a snapshot file, with Kubernetes objects decoded to YAML",
+  description:
+    "Prints the value of a key, or of all keys with a prefix. Kubernetes objects are decoded to YAML, and Secrets " +
+    "are masked. With --snapshot, no cluster is needed. The formats simple and yaml are the same.",
+  formats: ["simple", "yaml", "json"],
+  exitCodes: {
+    1: "The key or revision does not exist, or the cluster or file cannot be read.",
+    2: "Authentication failed, or this node's certificates cannot be read.",
+  },
   example: `  quorate get /registry/pods/default/web
   quorate get --prefix --keys-only /registry/deployments/ --snapshot backup.db`,
   flags: [
-    { name: "snapshot", type: "string", initial: "", usage: "read this snapshot or database file, not a cluster" },
+    {
+      name: "snapshot",
+      type: "string",
+      initial: "",
+      usage: "read this snapshot or database file, not a cluster",
+      completes: "file",
+    },
     {
       name: "identity-file",
       type: "string",
       initial: "",
       usage: "file with age identities, for an encrypted snapshot",
+      completes: "file",
     },
     { name: "rev", type: "unsigned", initial: 0n, usage: "revision to read (default: the latest)" },
     { name: "prefix", type: "bool", initial: false, usage: "show every key that starts with <key>" },

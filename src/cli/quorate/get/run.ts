@@ -14,8 +14,6 @@ import { openSnapshotFile } from "./snapshot-file.ts";
 import { keyFields, shownKey, viewOptions, wantsJson } from "./value-flags.ts";
 import { valueFields } from "./value-json.ts";
 
-const textFormats = ["simple", "yaml"];
-
 export async function runGet(invocation: Invocation): Promise<void> {
   const { args, flags, terminal } = invocation;
   const isPrefix = flags.bool("prefix");
@@ -32,7 +30,7 @@ export async function runGet(invocation: Invocation): Promise<void> {
 }
 
 async function print(history: History, range: KeyRange, { args, flags, terminal }: Invocation): Promise<void> {
-  const isJson = wantsJson(flags, textFormats);
+  const isJson = wantsJson(flags);
   const revision = flags.integer("rev") || history.newest;
   if (revision < history.oldest || revision > history.newest) {
     throw new Error(`revision ${revision} is not available; the history has ${history.oldest} to ${history.newest}`);

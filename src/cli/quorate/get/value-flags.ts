@@ -2,7 +2,6 @@
 import { asBuffer } from "../../../base/bytes.ts";
 import { printableKey } from "../../../base/printable-key.ts";
 import type { ViewOptions } from "../../../tools/kubernetes/view.ts";
-import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet, FlagSpec } from "../../shared/flags.ts";
 
 export const valueFlags: readonly FlagSpec[] = [
@@ -14,13 +13,7 @@ export function viewOptions(flags: FlagSet): ViewOptions {
   return { revealSecrets: flags.bool("show-secrets"), showManagedFields: flags.bool("show-managed-fields") };
 }
 
-/** @param textFormats - the values of `--write-out` that select text. @throws {CommandFailure} for other formats. */
-export function wantsJson(flags: FlagSet, textFormats: readonly string[] = ["simple"]): boolean {
-  const format = flags.text("write-out");
-  if (format === "json" || textFormats.includes(format)) return format === "json";
-  const message = `${format} is not supported as output format; use ${textFormats.join(", ")} or json`;
-  throw new CommandFailure(ExitCode.BadFeature, message);
-}
+export { wantsJson } from "../output-format.ts";
 
 const keyCharactersMax = 1000;
 

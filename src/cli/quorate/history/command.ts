@@ -7,6 +7,13 @@ export const historyCommand: Command = {
   name: "history",
   synopsis: "<key>",
   summary: "Lists the versions of a key, newest first, with the changes between them",
+  description:
+    "Lists the versions of a key that the cluster has not compacted, each with its difference from the previous one. " +
+    "With --from, older versions come from a backup repository.",
+  exitCodes: {
+    1: "The key has no history, or the cluster or repository cannot be read.",
+    2: "Authentication failed, or this node's certificates cannot be read.",
+  },
   example: "  quorate history /registry/deployments/shop/web",
   flags: [
     { name: "limit", type: "unsigned", initial: 20n, usage: "maximum number of versions, 1 to 1000" },

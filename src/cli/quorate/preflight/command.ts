@@ -20,12 +20,13 @@ import {
   type StatusResponse,
 } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
-import type { Command, Invocation } from "../../shared/command.ts";
+import { type Command, type Invocation, takesNoArguments } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { hex } from "../../shared/go-number.ts";
 import { observeTwice, ownCertificates, readBackupDirectory } from "../doctor/examine.ts";
 import { openInspector } from "../inspector.ts";
+import { wantsJson } from "../output-format.ts";
 
 type Verdict = "ok" | "warn" | "FAIL";
 
@@ -45,8 +46,19 @@ const ownChecks = new Set<CheckName>(["quorum", "unreachable-member", "alarm", "
 export const preflightCommand: Command = {
   name: "preflight",
   summary: "Checks the cluster and its backup before an upgrade, a downgrade or other maintenance",
+  description:
+    "Checks that every member serves, follows the same leader and has caught up, that no alarm is raised, and that " +
+    "--dir holds a recent verified backup. Prints one line for each check, then the other findings of doctor as warnings.",
+  example: "quorate preflight --dir /var/backups/etcd\nquorate preflight --dir /var/backups/etcd --downgrade-to 3.5",
+  exitCodes: {
+    0: "No check failed; there may be warnings.",
+    1: "A check failed: do not proceed.",
+    2: "Authentication failed, or this node's certificates cannot be read.",
+  },
+  ignoresOtherFormats: true,
+  checkArguments: takesNoArguments,
   flags: [
-    { name: "dir", type: "string", initial: "", usage: "backup directory" },
+    { name: "dir", type: "string", initial: "", usage: "backup directory", completes: "directory" },
     {
       name: "max-backup-age",
       type: "duration",
@@ -65,9 +77,8 @@ export const preflightCommand: Command = {
 
 async function run(invocation: Invocation): Promise<void> {
   const { flags, terminal } = invocation;
-  // Any other format prints text, so that scripts that set ETCDCTL_WRITE_OUT for etcdctl keep working.
-  const isJson = flags.text("write-out") === "json";
   const context = await openContext(invocation);
+  const isJson = wantsJson(flags);
   const findings: Finding[] = [];
   const { endpoints, found: membership } = await checkMembership(context);
   findings.push(...membership);

@@ -74,7 +74,7 @@ function Report(report: LoadReport & { order: LoadOrder }) {
       </State>
     ) : (
       <State icon="offline" title="The cluster is unreachable">
-        Retrying.
+        {limitations.join(" ")} Retrying.
       </State>
     );
   }
