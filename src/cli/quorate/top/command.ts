@@ -4,9 +4,10 @@ import { isatty } from "node:tty";
 import type { LoadOrder, LoadReport } from "../../../tools/diagnosis/types.ts";
 import { isLoadOrder, loadOrders } from "../../../server/contract/load-order.ts";
 import { openContext } from "../../etcdctl/connect.ts";
-import type { Command, Invocation } from "../../shared/command.ts";
+import { type Command, type Invocation, takesNoArguments } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
+import type { Terminal } from "../../shared/terminal.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
 import { windowSecondsOf } from "../window-flag.ts";
@@ -14,6 +15,8 @@ import { showLive } from "./live.ts";
 import { reportText, type View, views } from "./text.ts";
 
 const limitMax = 100;
+const defaultWidth = 80;
+const widthMax = 10_000;
 /** The library ignores a second sample of `/metrics` within a second. */
 const intervalMinMs = 1_000;
 const samplingSlackMs = 100;
@@ -22,11 +25,24 @@ const orderNames = Object.keys(loadOrders).join(", ");
 export const topCommand: Command = {
   name: "top",
   summary: "Shows the load by client, method and key prefix, watchers and slow requests",
-  description: "Refreshes on a terminal. Prints one report when piped, with --once, or with -w json.\n",
-  example: "quorate top --by requests --sort bytes --window 15m",
+  description:
+    "Refreshes on a terminal, where columns are omitted and names are shortened to fit. Prints one report with whole " +
+    "names when piped, with --once, or with -w json. A piped report is 80 columns wide unless COLUMNS is set.",
+  example: "quorate top\nquorate top --by requests --sort bytes --window 15m",
+  exitCodes: {
+    1: "No member provided statistics or metrics.",
+    2: "Authentication failed, or this node's certificates cannot be read.",
+  },
+  checkArguments: takesNoArguments,
   flags: [
-    { name: "by", type: "string", initial: "", usage: `show one table: ${views.join(", ")}` },
-    { name: "sort", type: "string", initial: "time", usage: `rank rows by: ${orderNames}` },
+    { name: "by", type: "string", initial: "", usage: `show one table: ${views.join(", ")}`, choices: views },
+    {
+      name: "sort",
+      type: "string",
+      initial: "time",
+      usage: `rank rows by: ${orderNames}`,
+      choices: Object.keys(loadOrders),
+    },
     { name: "window", type: "duration", initial: 60_000, usage: "period that the figures cover, up to 1h" },
     {
       name: "limit",
@@ -46,8 +62,7 @@ export const topCommand: Command = {
 };
 
 async function run(invocation: Invocation): Promise<void> {
-  const { args, flags, terminal } = invocation;
-  if (args.length > 0) throw badArguments("top takes no arguments");
+  const { flags, terminal } = invocation;
   const { view, order, limit, intervalMs, windowSeconds } = settingsOf(flags);
   const context = await openContext(invocation, { isQuiet: true });
   const isJson = wantsJson(flags);
@@ -62,13 +77,18 @@ async function run(invocation: Invocation): Promise<void> {
       await sleep(intervalMs + samplingSlackMs);
       report = await load(order);
     }
-    terminal.output.write(
-      isJson ? `${JSON.stringify(report)}\n` : reportText(report, view === undefined ? views : [view]),
-    );
+    const selection = { views: view === undefined ? views : [view], order };
+    terminal.output.write(isJson ? `${JSON.stringify(report)}\n` : reportText(report, selection, widthOf(terminal)));
     if (report.seconds === 0) throw new CommandFailure(ExitCode.Error, "no member provided statistics or metrics");
   } finally {
     inspector.close();
   }
+}
+
+function widthOf({ environment }: Terminal): number {
+  const requested = Number(environment["COLUMNS"]);
+  if (Number.isSafeInteger(requested) && requested > 0) return Math.min(requested, widthMax);
+  return (isatty(1) && process.stdout.columns) || defaultWidth;
 }
 
 interface Settings {

@@ -34,7 +34,7 @@ export async function showLive(report: LoadReport, options: LiveOptions): Promis
   const draw = (): void => {
     const footer = `q:quit  s:sort(${order})  a:all tables  1-${views.length}:one table${view === undefined ? "" : ` (${view})`}`;
     const size = { columns: stdout.columns || 80, rows: stdout.rows || 24 };
-    const lines = screenLines(report, view === undefined ? overview : [view], footer, size);
+    const lines = screenLines(report, { views: view === undefined ? overview : [view], order }, footer, size);
     terminal.output.write(`${home}${lines.map((line) => clearLine + line).join("\r\n")}${clearBelow}`);
     terminal.flush();
   };

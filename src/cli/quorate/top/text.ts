@@ -1,25 +1,40 @@
 /** A load report as tables. */
 import { counted, describeClient, duration, percent, size, utcTime } from "../../../tools/diagnosis/text.ts";
-import type { LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../tools/diagnosis/types.ts";
-import { columns } from "../columns.ts";
+import type { LoadOrder, LoadReport, LoadRow, SlowRequest, WatcherGroup } from "../../../tools/diagnosis/types.ts";
+import { wrap } from "../text-width.ts";
+import { type Table, wrappedLines } from "./layout.ts";
 
 export const views = ["clients", "methods", "prefixes", "requests", "watchers", "slow"] as const;
 export type View = (typeof views)[number];
 
-export interface Table {
-  /** The first row is the header. */
-  readonly rows: readonly (readonly string[])[];
-  /** How many columns, from the left, hold text. */
-  readonly textColumns: number;
-}
-
 const none = "-";
 const loadHeader = ["REQ/S", "ERR/S", "IN/S", "OUT/S", "TIME", "MEAN", "MAX"];
+/** Least important first. The columns by which the rows are ranked always stay. */
+const optionalLoadColumns = ["IN/S", "MAX", "MEAN", "ERR/S", "OUT/S", "TIME"];
+const rankColumns: Readonly<Record<LoadOrder, readonly string[]>> = {
+  time: ["TIME"],
+  requests: ["REQ/S"],
+  bytes: ["IN/S", "OUT/S"],
+  errors: ["ERR/S"],
+};
+const phaseHeader = ["QUEUE", "FSYNC", "REPLICATION", "APPLY", "SEND"];
 
-export function reportText(report: LoadReport, shown: readonly View[]): string {
-  const tables = shown.map((view) => tableOf(report, view)).map(({ rows, textColumns }) => columns(rows, textColumns));
-  const notes = report.limitations.map((line) => `${line}\n`).join("");
-  return [`${headline(report)}\n`, ...tables, notes].filter((part) => part !== "").join("\n");
+/** What to show of a report. */
+export interface Selection {
+  readonly views: readonly View[];
+  readonly order: LoadOrder;
+}
+
+export function reportText(report: LoadReport, selection: Selection, width: number): string {
+  const tables = tablesOf(report, selection).map((table) => wrappedLines(table, width));
+  const notes = report.limitations.flatMap((line) => wrap(line, width));
+  const parts = [wrap(headline(report), width), ...tables, notes].filter((lines) => lines.length > 0);
+  return parts.map((lines) => `${lines.join("\n")}\n`).join("\n");
+}
+
+/** Without the empty ones. */
+export function tablesOf(report: LoadReport, { views: shown, order }: Selection): Table[] {
+  return shown.map((view) => tableOf(report, view, order)).filter(({ rows }) => rows.length > 1);
 }
 
 export function headline({ total, seconds, members }: LoadReport): string {
@@ -31,11 +46,12 @@ export function headline({ total, seconds, members }: LoadReport): string {
   return `${who}, last ${duration(seconds * 1000)}: ${requests}, ${traffic}`;
 }
 
-export function tableOf(report: LoadReport, view: View): Table {
+function tableOf(report: LoadReport, view: View, order: LoadOrder): Table {
   const load = (rows: readonly LoadRow[], header: readonly string[], names: (row: LoadRow) => string[]): Table => {
     const other = header.map((_, column) => (column === 0 ? "(other)" : ""));
     const body = rows.map((row) => [...(row.isOther === true ? other : names(row)), ...loadCells(row, report)]);
-    return { rows: [[...header, ...loadHeader], ...body], textColumns: header.length };
+    const optional = optionalLoadColumns.filter((name) => !rankColumns[order].includes(name));
+    return { rows: [[...header, ...loadHeader], ...body], textColumns: header.length, optional };
   };
   switch (view) {
     case "clients":
@@ -48,14 +64,32 @@ export function tableOf(report: LoadReport, view: View): Table {
       return load(report.requests, ["CLIENT", "METHOD", "PREFIX"], requestCells);
     case "watchers": {
       const header = ["WATCHING CLIENT", "MEMBER", "PREFIX", "STREAMS", "WATCHERS", "SLOW", "LAG", "FOR", "UNSENT"];
-      return { rows: [header, ...report.watchers.map(watcherCells)], textColumns: 3 };
+      const optional = ["STREAMS", "FOR", "UNSENT", "LAG", "MEMBER"];
+      return { rows: [header, ...report.watchers.map(watcherCells)], textColumns: 3, optional };
     }
-    case "slow": {
-      const names = ["SLOW (UTC)", "MEMBER", "CLIENT", "METHOD", "PREFIX", "STATUS"];
-      const header = [...names, "TOTAL", "QUEUE", "FSYNC", "REPLICATION", "APPLY", "SEND"];
-      return { rows: [header, ...report.slowRequests.map(slowCells)], textColumns: names.length };
-    }
+    case "slow":
+      return slowTable(report.slowRequests);
   }
+}
+
+function slowTable(requests: readonly SlowRequest[]): Table {
+  const names = ["SLOW (UTC)", "MEMBER", "CLIENT", "METHOD", "PREFIX", "STATUS"];
+  const textColumns = names.length;
+  const rows = requests.map(slowCells);
+  const compactRows = requests.map((slow, index) => {
+    const times = phaseTimes(slow);
+    return [...rows[index].slice(0, textColumns + 1), phaseHeader[times.indexOf(Math.max(...times))].toLowerCase()];
+  });
+  return {
+    rows: [[...names, "TOTAL", ...phaseHeader], ...rows],
+    textColumns,
+    optional: ["SEND", "QUEUE", "APPLY", "REPLICATION", "FSYNC"],
+    compact: { rows: [[...names, "TOTAL", "MOSTLY"], ...compactRows], textColumns, optional: ["STATUS", "MEMBER"] },
+  };
+}
+
+function phaseTimes({ phases }: SlowRequest): number[] {
+  return [phases.queueMs, phases.fsyncMs, phases.replicationMs, phases.applyMs, phases.sendMs];
 }
 
 function loadCells(row: LoadRow, { seconds, total }: LoadReport): string[] {
@@ -80,10 +114,7 @@ function watcherCells(group: WatcherGroup): string[] {
 }
 
 function slowCells(slow: SlowRequest): string[] {
-  const { queueMs, fsyncMs, replicationMs, applyMs, sendMs } = slow.phases;
-  const times = [slow.totalMs, queueMs, fsyncMs, replicationMs, applyMs, sendMs].map((ms) =>
-    ms < 0.5 ? none : duration(ms),
-  );
+  const times = [slow.totalMs, ...phaseTimes(slow)].map((ms) => (ms < 0.5 ? none : duration(ms)));
   return [utcTime(slow.at).slice(11, 19), slow.member, ...requestCells(slow), slow.code, ...times];
 }
 
