@@ -29,7 +29,10 @@ const host = [
   "backup/prepare-backups.ts",
   "backup/take-backup.ts",
   // Loads and uses the AWS SDK.
+  "backup/store/aws-settings.ts",
   "backup/store/open-store.ts",
+  "backup/store/proxy-agents.ts",
+  "backup/store/s3-connection.ts",
   "backup/store/s3-store.ts",
   // Runs SSH and changes file owners.
   "tools/recovery/copy-remote.ts",

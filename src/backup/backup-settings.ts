@@ -35,10 +35,14 @@ export interface BackupFlags {
   readonly "quorate-backup-s3-region": string;
   readonly "quorate-backup-s3-addressing": string;
   readonly "quorate-backup-s3-ca-file": string;
+  readonly "quorate-backup-s3-sse": string;
+  readonly "quorate-backup-s3-sse-kms-key-id": string;
+  readonly "quorate-backup-s3-storage-class": string;
   readonly "quorate-backup-retention": string;
   readonly "quorate-backup-age-recipients": readonly string[];
 }
 
+const s3FlagNames = ["endpoint", "region", "ca-file", "addressing", "sse", "sse-kms-key-id", "storage-class"] as const;
 const dayMs = 86_400_000;
 
 export const defaultIntervalMs = 1_000;
@@ -80,7 +84,7 @@ export function continuousSettings(values: BackupFlags): ContinuousSettings | un
   const baseIntervalMs = values["quorate-backup-base-interval"];
   const location = values["quorate-backup-url"] === "" ? undefined : locationOf(values, "url");
   if (location?.kind !== "s3" && !/^s3:/i.test(values["quorate-backup-dir"])) {
-    const ineffective = (["endpoint", "region", "ca-file", "addressing"] as const).find(
+    const ineffective = s3FlagNames.find(
       (name) => values[`quorate-backup-s3-${name}`] !== (name === "addressing" ? "auto" : ""),
     );
     if (ineffective !== undefined)
@@ -110,6 +114,9 @@ function locationOf(values: BackupFlags, flag: "dir" | "url"): RepositoryLocatio
       region: values["quorate-backup-s3-region"],
       addressing: values["quorate-backup-s3-addressing"],
       caFile: values["quorate-backup-s3-ca-file"],
+      sse: values["quorate-backup-s3-sse"],
+      sseKmsKeyId: values["quorate-backup-s3-sse-kms-key-id"],
+      storageClass: values["quorate-backup-s3-storage-class"],
     }),
   );
   if (location.kind === "directory" && isInside(location.path, values["data-dir"]))

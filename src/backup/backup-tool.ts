@@ -44,11 +44,10 @@ export function createBackupTool(program: ProgramCommand = commandOf("quorate"))
   };
 }
 
-/** Runs `quorate backup verify --newest` on a timeline. The child needs the member's AWS variables. */
+/** Runs `quorate backup verify --newest` on a timeline. The child needs the member's AWS and proxy variables. */
 export function createVerifier(location: RepositoryLocation): TimelineVerifier {
   const program = commandOf("quorate");
-  const isNeeded = (name: string): boolean => /^(AWS_|HOME$|NODE_EXTRA_CA_CERTS$)/.test(name);
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => isNeeded(name)));
+  const isNeeded = (name: string): boolean => /^(AWS_|HOME$|NODE_EXTRA_CA_CERTS$|(https?|no)_proxy$)/i.test(name);
   const s3 =
     location.kind === "directory"
       ? []
@@ -57,9 +56,13 @@ export function createVerifier(location: RepositoryLocation): TimelineVerifier {
           `--s3-region=${location.region}`,
           `--s3-addressing=${location.addressing}`,
           `--s3-ca-file=${location.caFile}`,
+          `--s3-sse=${location.sse ?? ""}`,
+          `--s3-sse-kms-key-id=${location.sseKmsKeyId ?? ""}`,
+          `--s3-storage-class=${location.storageClass ?? ""}`,
         ];
   return async (timeline, scratch, signal) => {
     const args = [`--dir=${formatLocation(location)}`, `--timeline=${timeline}`, `--scratch-dir=${scratch}`, ...s3];
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => isNeeded(name)));
     await run(program, ["verify", "--newest", ...args], signal, env);
   };
 }

@@ -23,6 +23,10 @@ test.each([
   ["s3://bucket", { endpoint: "https://key:hunter2@store" }, "must not hold credentials"],
   ["s3://bucket", { endpoint: "store:9000" }, "is not an http:// or https:// URL"],
   ["s3://bucket", { addressing: "dns" }, "auto, path or virtual"],
+  ["s3://bucket", { region: "eu west" }, "is not a name such as eu-west-2"],
+  ["s3://bucket", { sse: "kms" }, "AES256, aws:kms or aws:kms:dsse"],
+  ["s3://bucket", { sse: "aes256", sseKmsKeyId: "a" }, "needs the encryption aws:kms"],
+  ["s3://bucket", { storageClass: "glacier" }, "cannot be read immediately"],
 ])("%s with %j is rejected without its secret", (text, changes, message) => {
   const parse = () => parseLocation(text, { ...options, ...changes });
   expect(parse).toThrow(message);

@@ -5,7 +5,7 @@ import { getAsset, isSea } from "node:sea";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { pemText } from "../../base/user-text.ts";
-import { readUserBytes } from "../../platform/node/user-file.ts";
+import { loadUserBytes } from "../../platform/node/user-file.ts";
 import { type DirectoryHost, DirectoryStore } from "./directory-store.ts";
 import { formatLocation, type RepositoryLocation } from "./location.ts";
 import { MissingObjectError, type ObjectStore, StoreError } from "./object-store.ts";
@@ -19,7 +19,7 @@ const caBytesMax = 16 << 20;
 let loaded: typeof s3 | undefined;
 
 /**
- * Sends no request.
+ * Sends no request, and reads no AWS file: a sidecar may write it later.
  *
  * @param isCommand - the caller retries failed requests, serves no clients, and has checked that a directory exists.
  * @throws {Error} when the CA file or the SDK cannot be read.
@@ -30,21 +30,26 @@ export async function openStore(
   isCommand = false,
 ): Promise<ObjectStore> {
   if (location.kind === "directory") return new DirectoryStore(host, location.path, isCommand);
-  const caFile = location.caFile || process.env["AWS_CA_BUNDLE"] || undefined;
-  const ca = caFile === undefined ? undefined : pemText(readUserBytes(caFile, caBytesMax));
-  if (ca?.includes("-----BEGIN CERTIFICATE-----") === false) throw new Error(`${caFile} holds no PEM certificate`);
+  if (location.caFile !== "") await loadCa(location.caFile);
   // The SDK is pinned to a release that supports Node.js 20; its warning would break the JSON log.
   process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
   loaded ??= typeof hasS3Bundle === "undefined" ? await import("./s3-store.ts") : loadBundle();
+  const { createAgents } = await import("./proxy-agents.ts");
   const url = formatLocation(location);
   return loaded.openS3Store({
     ...location,
     url,
-    ca,
     isCommand,
+    createAgents: async (caFile) => createAgents(caFile === "" ? undefined : await loadCa(caFile)),
     missing: (key) => new MissingObjectError(url, key),
     failure: (...args) => new StoreError(...args),
   });
+}
+
+async function loadCa(path: string): Promise<string> {
+  const text = pemText(await loadUserBytes(path, caBytesMax));
+  if (!text.includes("-----BEGIN CERTIFICATE-----")) throw new Error(`${path} holds no PEM certificate`);
+  return text;
 }
 
 function loadBundle(): typeof s3 {

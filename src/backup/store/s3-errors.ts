@@ -11,14 +11,14 @@ interface SdkError extends Error {
   readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean };
 }
 
-/** A response with a successful status is incomplete, or does not come from an S3 server. */
-export class InvalidResponseError extends Error {
-  override readonly name = "InvalidResponseError";
-  readonly isFromStore: boolean;
+/** An error that quorate itself has described. Its message holds no credentials. */
+export class ClassifiedError extends Error {
+  override readonly name = "ClassifiedError";
+  readonly failure: Failure;
 
-  constructor(message: string, isFromStore = true) {
-    super(message);
-    this.isFromStore = isFromStore;
+  constructor(reason: string, kind: Omit<Failure, "reason">) {
+    super(reason);
+    this.failure = { reason, ...kind };
   }
 }
 
@@ -26,11 +26,10 @@ export class InvalidResponseError extends Error {
 const transientNames =
   /^(SlowDown|InternalError|ServiceUnavailable|RequestTimeout|RequestLimitExceeded|OperationAborted|IncompleteBody|BadDigest|IDPCommunicationError(Exception)?|(KMS\.)?Throttling(Exception)?|TimeoutError)$/;
 const networkCodes =
-  /^E(CONN[A-Z]+|HOST[A-Z]+|NET[A-Z]+|PIPE|TIMEDOUT|NOTFOUND|AI_[A-Z]+|ADDRNOTAVAIL|[MN]FILE|NOBUFS)$/;
+  /^E(CONN[A-Z]+|HOST[A-Z]+|NET[A-Z]+|PIPE|PROXY|TIMEDOUT|NOTFOUND|AI_[A-Z]+|ADDRNOTAVAIL|[MN]FILE|NOBUFS)$/;
 
 export function describeFailure(error: unknown): Failure {
-  if (error instanceof InvalidResponseError)
-    return { reason: error.message, isTransient: true, hasResponse: error.isFromStore };
+  if (error instanceof ClassifiedError) return error.failure;
   const { name, message, code = "", $metadata } = error as SdkError;
   const status = $metadata?.httpStatusCode;
   if (status === undefined) {
@@ -49,4 +48,11 @@ export function describeFailure(error: unknown): Failure {
     (name === "RequestTimeTooSkewed" && $metadata?.clockSkewCorrected === true);
   const reason = `${name} (HTTP ${status}): ${message.replace(/\s*Deserialization error:.*/s, "")}`;
   return { reason, isTransient, hasResponse: status >= 300 || networkCodes.test(code) };
+}
+
+/** Whether other credentials might be accepted. */
+export function isRejectedCredential(error: unknown): boolean {
+  const { name, $metadata } = error as SdkError;
+  const status = $metadata?.httpStatusCode;
+  return status === 401 || status === 403 || /^(ExpiredToken|InvalidToken|TokenRefreshRequired)$/.test(name);
 }

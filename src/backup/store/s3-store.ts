@@ -1,4 +1,7 @@
-/** An object store in an S3 bucket. This file is the entry point of its own bundle, so it imports only types from quorate. */
+/**
+ * An object store in an S3 bucket. This file is the entry point of its own bundle, which holds copies of the modules that
+ * it imports from quorate.
+ */
 import { createHash } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
 import {
@@ -7,100 +10,58 @@ import {
   type CompletedPart,
   CreateMultipartUploadCommand,
   DeleteObjectCommand,
+  DeleteObjectsCommand,
   GetObjectCommand,
-  ListObjectsV2Command,
-  type ListObjectsV2CommandInput,
-  type ListObjectsV2CommandOutput,
   PutObjectCommand,
-  S3Client,
-  type S3ClientConfig,
+  type PutObjectCommandInput,
+  type ServerSideEncryption,
+  type StorageClass,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
-import type { S3Location } from "./location.ts";
 import type { ListOptions, ObjectBody, ObjectInfo, ObjectStore, Retry } from "./object-store.ts";
-import { describeFailure, InvalidResponseError } from "./s3-errors.ts";
-
-export interface S3StoreOptions extends S3Location {
-  readonly url: string;
-  /** PEM certificates that replace the system's roots. */
-  readonly ca: string | undefined;
-  /** A command retries by itself and lists large pages. */
-  readonly isCommand: boolean;
-  readonly missing: (key: string) => Error;
-  readonly failure: (message: string, isTransient: boolean, hasResponse: boolean) => Error;
-}
+import {
+  abortOptions,
+  connectTimeoutMs,
+  type Request,
+  S3Connection,
+  type S3ConnectionOptions,
+} from "./s3-connection.ts";
+import { ClassifiedError, describeFailure } from "./s3-errors.ts";
+import { compareKeys, currentPages, keysPerRequest, type ListRequest, type Page, pagesAsOf } from "./s3-listing.ts";
 
 const partBytesMin = 8 << 20;
 const partsMax = 10_000;
 /** Hashed in one event loop iteration: about a millisecond. */
 const hashedBytesMax = 256 << 10;
-/** A page is parsed in one event loop iteration. */
-const pageKeysMax = { member: 250, command: 1_000 };
-const connectTimeoutMs = 5_000;
-const idleTimeoutMs = 20_000;
-const silent = { trace() {}, debug() {}, info() {}, warn() {}, error() {} };
+/** Amazon bills a smaller object in these storage classes as if it had this size. */
+const minimumBilled = { bytes: 128 << 10, classes: ["STANDARD_IA", "ONEZONE_IA", "GLACIER_IR"] };
+const rememberedVersionsMax = 30_000;
 
-export async function openS3Store(options: S3StoreOptions): Promise<ObjectStore> {
-  const { endpoint, region, addressing, ca } = options;
-  const hasEndpoint = Boolean(endpoint || process.env["AWS_ENDPOINT_URL_S3"] || process.env["AWS_ENDPOINT_URL"]);
-  const config: S3ClientConfig = {
-    ...(endpoint === "" ? {} : { endpoint }),
-    forcePathStyle: addressing === "auto" ? hasEndpoint : addressing === "path",
-    followRegionRedirects: true,
-    ...(options.isCommand ? { maxAttempts: 1 } : {}),
-    // Several S3 servers mishandle the SDK's default checksums. Content-MD5 works with all of them.
-    requestChecksumCalculation: "WHEN_REQUIRED",
-    responseChecksumValidation: "WHEN_REQUIRED",
-    expectContinueHeader: false,
-    logger: silent,
-    requestHandler: {
-      connectionTimeout: connectTimeoutMs,
-      socketTimeout: idleTimeoutMs,
-      logger: silent,
-      ...(ca === undefined ? {} : { httpsAgent: { ca, keepAlive: true } }),
-    },
-  };
-  return new S3Store(new S3Client({ ...config, region: region || (await defaultRegion(config)) }), options);
-}
-
-/** The region of the variables or the profile. Servers other than Amazon's usually accept us-east-1. */
-async function defaultRegion(config: S3ClientConfig): Promise<string> {
-  const client = new S3Client(config);
-  try {
-    return await client.config.region();
-  } catch {
-    return "us-east-1";
-  } finally {
-    client.destroy();
-  }
+export function openS3Store(options: S3ConnectionOptions): ObjectStore {
+  return new S3Store(options);
 }
 
 class S3Store implements ObjectStore {
   readonly url: string;
-  readonly #client: S3Client;
-  readonly #options: S3StoreOptions;
-  /** SHA-256 of request bodies, computed in slices. The SDK would hash each body in one blocking call to sign it. */
-  readonly #payloadHashes = new WeakMap<object, string>();
+  readonly #options: S3ConnectionOptions;
+  readonly #connection: S3Connection;
+  /** With `asOfMs`, the versions of recently listed keys. Each saves a request when the object is read. */
+  readonly #versions = new Map<string, string>();
+  #hasBatchedDelete = true;
 
-  constructor(client: S3Client, options: S3StoreOptions) {
+  constructor(options: S3ConnectionOptions) {
     this.url = options.url;
-    this.#client = client;
     this.#options = options;
-    client.middlewareStack.add(
-      (next) => (args) => {
-        const { body, headers } = args.request as { body?: object; headers: Record<string, string> };
-        const hash = body && this.#payloadHashes.get(body);
-        if (hash !== undefined) headers["x-amz-content-sha256"] = hash;
-        return next(args);
-      },
-      { step: "build" },
-    );
+    this.#connection = new S3Connection(options);
   }
 
   async put(key: string, body: ObjectBody, signal?: AbortSignal, retry: Retry = (request) => request()): Promise<void> {
+    this.#checkWritable("write", key);
     if (body.size > partBytesMin) return this.#putInParts(key, body, signal, retry);
-    const input = { ...this.#object(key), ...(await this.#payload(await body.read(0, body.size))) };
-    await this.#request("write", key, (client) => client.send(new PutObjectCommand(input), abortOptions(signal)));
+    const input = { ...this.#newObject(key, body), ...(await this.#payload(await body.read(0, body.size))) };
+    await this.#connection.request("write", key, (client) =>
+      client.send(new PutObjectCommand(input), abortOptions(signal)),
+    );
   }
 
   get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
@@ -108,10 +69,13 @@ class S3Store implements ObjectStore {
   }
 
   async *getFrom(key: string, position: number, signal?: AbortSignal): AsyncIterable<Uint8Array> {
-    const input = { ...this.#object(key), ...(position === 0 ? {} : { Range: `bytes=${position}-` }) };
+    const VersionId = this.#options.asOfMs === undefined ? undefined : await this.#versionOf(key, signal);
+    const input = { ...this.#object(key), VersionId, Range: position === 0 ? undefined : `bytes=${position}-` };
     let hasResponse = false;
     try {
-      const { Body, ContentRange } = await this.#client.send(new GetObjectCommand(input), abortOptions(signal));
+      const { Body, ContentRange } = await this.#connection.send((client) =>
+        client.send(new GetObjectCommand(input), abortOptions(signal)),
+      );
       hasResponse = true;
       // A server or proxy may ignore the range.
       let unwanted = ContentRange === undefined ? position : 0;
@@ -120,63 +84,80 @@ class S3Store implements ObjectStore {
         unwanted = Math.max(0, unwanted - chunk.length);
       }
     } catch (error) {
-      const { name } = error as Error;
-      if (name === "NoSuchKey") throw this.#options.missing(key);
+      const { name, message } = error as Error;
+      if (name === "NoSuchKey" || name === "NoSuchVersion") throw this.#options.missing(key);
       if (name === "InvalidRange" && position > 0) return;
-      const cause = hasResponse
-        ? new InvalidResponseError(`the download broke off: ${(error as Error).message}`)
-        : error;
-      throw await this.#failure("read", key, cause);
+      const cut = new ClassifiedError(`the download was cut short: ${message}`, { isTransient: true, hasResponse });
+      throw this.#connection.failure("read", key, hasResponse ? cut : error);
     }
   }
 
   async *list(folder: string, { after = "", signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
-    const { prefix } = this.#options;
     let last = after;
-    for await (const { Contents = [] } of this.#pages(
-      folder,
-      after === "" ? {} : { StartAfter: prefix + after },
-      signal,
-    )) {
-      const objects = Contents.map(({ Key = "", Size = 0 }) => ({ key: Key.slice(prefix.length), size: Size }));
-      for (const object of objects.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)))) {
-        if (object.key <= after) continue;
-        if (Buffer.compare(Buffer.from(object.key), Buffer.from(last)) < 0)
-          throw await this.#failure("list", folder, new Error("the server does not return keys in order"));
-        last = object.key;
-        yield object;
+    for await (const { objects } of this.#pages({ prefix: folder, after, signal })) {
+      for (const { key, size } of objects) {
+        if (key <= after) continue;
+        if (compareKeys(key, last) < 0)
+          throw this.#connection.failure("list", folder, new Error("the server does not return keys in order"));
+        last = key;
+        yield { key, size };
       }
     }
   }
 
   async children(folder: string, signal?: AbortSignal): Promise<string[]> {
-    const start = (this.#options.prefix + folder).length;
-    const names = new Set<string>();
-    for await (const { Contents = [], CommonPrefixes = [] } of this.#pages(folder, { Delimiter: "/" }, signal)) {
-      for (const { Key = "" } of Contents) names.add(Key.slice(start));
-      for (const { Prefix = "" } of CommonPrefixes) names.add(Prefix.slice(start));
+    const keys = new Set<string>();
+    for await (const { objects, folders } of this.#pages({ prefix: folder, isShallow: true, signal })) {
+      for (const { key } of objects) keys.add(key);
+      for (const key of folders) if (await this.#existed(key, signal)) keys.add(key);
     }
-    return [...names].sort();
+    return [...keys].map((key) => key.slice(folder.length)).sort();
   }
 
   async remove(key: string, signal?: AbortSignal): Promise<void> {
+    this.#checkWritable("delete", key);
     try {
-      await this.#client.send(new DeleteObjectCommand(this.#object(key)), abortOptions(signal));
+      await this.#connection.send((client) =>
+        client.send(new DeleteObjectCommand(this.#object(key)), abortOptions(signal)),
+      );
     } catch (error) {
-      if ((error as Error).name !== "NoSuchKey") throw await this.#failure("delete", key, error);
+      if ((error as Error).name !== "NoSuchKey") throw this.#connection.failure("delete", key, error);
     }
   }
 
   async removeAll(keys: readonly string[], signal?: AbortSignal): Promise<void> {
-    for (const key of keys) await this.remove(key, signal);
+    const count = keysPerRequest(this.#connection);
+    for (let start = 0; start < keys.length; start += count) {
+      const batch = keys.slice(start, start + count);
+      const isBatched = this.#hasBatchedDelete && batch.length > 1;
+      const remaining = isBatched ? await this.#removeBatch(batch, signal) : batch;
+      for (const key of remaining) await this.remove(key, signal);
+      if (isBatched && remaining === batch) this.#hasBatchedDelete = false;
+    }
   }
 
   close(): void {
-    this.#client.destroy();
+    this.#connection.close();
   }
 
   #object(key: string): { Bucket: string; Key: string } {
     return { Bucket: this.#options.bucket, Key: this.#options.prefix + key };
+  }
+
+  #newObject(key: string, { size }: ObjectBody): Omit<PutObjectCommandInput, "Body"> {
+    const { sse, sseKmsKeyId, storageClass = "" } = this.#options;
+    const isTooSmall = size < minimumBilled.bytes && minimumBilled.classes.includes(storageClass);
+    return {
+      ...this.#object(key),
+      ServerSideEncryption: (sse || undefined) as ServerSideEncryption | undefined,
+      SSEKMSKeyId: sseKmsKeyId || undefined,
+      StorageClass: storageClass === "" || isTooSmall ? undefined : (storageClass as StorageClass),
+    };
+  }
+
+  #checkWritable(action: string, key: string): void {
+    if (this.#options.asOfMs !== undefined)
+      throw this.#connection.failure(action, key, new Error("--s3-as-of only reads"));
   }
 
   async #payload(bytes: Uint8Array): Promise<{ Body: Uint8Array; ContentMD5: string }> {
@@ -187,16 +168,16 @@ class S3Store implements ObjectStore {
       md5.update(slice);
       sha256.update(slice);
     }
-    this.#payloadHashes.set(bytes, sha256.digest("hex"));
+    this.#connection.payloadHashes.set(bytes, sha256.digest("hex"));
     return { Body: bytes, ContentMD5: md5.digest("base64") };
   }
 
   async #putInParts(key: string, body: ObjectBody, signal: AbortSignal | undefined, retry: Retry): Promise<void> {
     const options = abortOptions(signal);
-    const send = <Output>(request: (client: S3Client) => Promise<Output>): Promise<Output> =>
-      retry(() => this.#request("write", key, request));
+    const send = <Output>(request: Request<Output>): Promise<Output> =>
+      retry(() => this.#connection.request("write", key, request));
     const { UploadId } = await send((client) =>
-      client.send(new CreateMultipartUploadCommand(this.#object(key)), options),
+      client.send(new CreateMultipartUploadCommand(this.#newObject(key, body)), options),
     );
     const upload = { ...this.#object(key), UploadId };
     const partBytes = Math.max(partBytesMin, Math.ceil(body.size / partsMax));
@@ -205,75 +186,83 @@ class S3Store implements ObjectStore {
       for (let position = 0; position < body.size; position += partBytes) {
         const PartNumber = Parts.length + 1;
         const payload = await this.#payload(await body.read(position, Math.min(partBytes, body.size - position)));
-        const { ETag } = await send((client) =>
-          client.send(new UploadPartCommand({ ...upload, ...payload, PartNumber }), options),
-        );
+        const part = { ...upload, ...payload, PartNumber };
+        const { ETag } = await send((client) => client.send(new UploadPartCommand(part), options));
         Parts.push({ ETag, PartNumber });
       }
-      await send((client) =>
-        client.send(new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }), options),
-      );
+      const whole = { ...upload, MultipartUpload: { Parts } };
+      await send((client) => client.send(new CompleteMultipartUploadCommand(whole), options));
     } catch (error) {
       // The first error is the one to report. Parts that remain are left to the bucket's lifecycle rule.
-      const abort = new AbortMultipartUploadCommand(upload);
-      await this.#client.send(abort, abortOptions(AbortSignal.timeout(connectTimeoutMs))).catch(() => undefined);
+      const limited = abortOptions(AbortSignal.timeout(connectTimeoutMs));
+      await this.#connection
+        .send((client) => client.send(new AbortMultipartUploadCommand(upload), limited))
+        .catch(() => undefined);
       throw error;
     }
   }
 
-  async *#pages(
-    folder: string,
-    input: Partial<ListObjectsV2CommandInput>,
-    signal: AbortSignal | undefined,
-  ): AsyncIterable<ListObjectsV2CommandOutput> {
-    const { Bucket, Key: Prefix } = this.#object(folder);
-    const MaxKeys = pageKeysMax[this.#options.isCommand ? "command" : "member"];
-    let ContinuationToken: string | undefined;
-    do {
-      const command = new ListObjectsV2Command({ ...input, Bucket, Prefix, MaxKeys, ContinuationToken });
-      const page = await this.#request("list", folder, async (client) =>
-        checkPage(await client.send(command, abortOptions(signal))),
-      );
+  /** @returns the keys whose deletion the server did not confirm, or `keys` itself if it lacks DeleteObjects. */
+  async #removeBatch(keys: readonly string[], signal: AbortSignal | undefined): Promise<readonly string[]> {
+    this.#checkWritable("delete", keys[0]);
+    const { bucket: Bucket, prefix } = this.#options;
+    const input = { Bucket, Delete: { Objects: keys.map((key) => ({ Key: prefix + key })) } };
+    const output = await this.#connection
+      .send((client) => client.send(withContentMd5(new DeleteObjectsCommand(input)), abortOptions(signal)))
+      .catch((error: unknown) => {
+        const { isTransient, hasResponse } = describeFailure(error);
+        if (isTransient || !hasResponse) throw this.#connection.failure("delete", keys[0], error);
+      });
+    if (output === undefined || (output.Deleted ?? output.Errors) === undefined) return keys;
+    const { Deleted = [], Errors = [] } = output;
+    const failed = Errors.find(({ Code }) => Code !== "NoSuchKey");
+    if (failed !== undefined) {
+      const error = Object.assign(new Error(`${failed.Code}: ${failed.Message}`), { name: failed.Code });
+      throw this.#connection.failure("delete", (failed.Key ?? "").slice(prefix.length), error);
+    }
+    const confirmed = new Set([...Deleted, ...Errors].map(({ Key }) => Key));
+    return keys.filter((key) => !confirmed.has(prefix + key));
+  }
+
+  async *#pages(request: ListRequest): AsyncIterable<Page> {
+    const { asOfMs } = this.#options;
+    if (asOfMs === undefined) return yield* currentPages(this.#connection, request);
+    for await (const page of pagesAsOf(this.#connection, request, asOfMs)) {
+      if (this.#versions.size > rememberedVersionsMax) this.#versions.clear();
+      for (const { key, versionId = "null" } of page.objects) this.#versions.set(key, versionId);
       yield page;
-      ContinuationToken = page.IsTruncated === true ? page.NextContinuationToken : undefined;
-    } while (ContinuationToken !== undefined);
-  }
-
-  async #request<Output>(action: string, key: string, request: (client: S3Client) => Promise<Output>): Promise<Output> {
-    try {
-      return await request(this.#client);
-    } catch (error) {
-      throw await this.#failure(action, key, error);
     }
   }
 
-  /** Servers repeat credentials in their errors, so the result is redacted and has no `cause`. */
-  async #failure(action: string, key: string, error: unknown): Promise<Error> {
-    const failure = describeFailure(error);
-    let { reason } = failure;
-    if ((error as Error).name === "CredentialsProviderError") {
-      // The message of a credential process or file may quote its output.
-      reason =
-        "no AWS credentials could be loaded: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or check the profile or role";
-    } else {
-      const credentials = await this.#client.config.credentials().catch(() => undefined);
-      for (const secret of [credentials?.sessionToken, credentials?.secretAccessKey, credentials?.accessKeyId])
-        if (secret) reason = reason.replaceAll(secret.trim(), "xxxxx");
+  /** Whether a listed folder held an object at `asOfMs`. */
+  async #existed(folder: string, signal: AbortSignal | undefined): Promise<boolean> {
+    if (this.#options.asOfMs === undefined) return true;
+    for await (const { objects } of this.#pages({ prefix: folder, signal })) if (objects.length > 0) return true;
+    return false;
+  }
+
+  async #versionOf(key: string, signal: AbortSignal | undefined): Promise<string> {
+    const known = this.#versions.get(key);
+    if (known !== undefined) return known;
+    for await (const { objects } of this.#pages({ prefix: key, signal })) {
+      const found = objects.find((object) => object.key === key);
+      if (found !== undefined) return found.versionId ?? "null";
     }
-    const message = `cannot ${action} ${this.url}/${key}: ${reason.replaceAll(/\p{Cc}+/gu, " ").slice(0, 500)}`;
-    return this.#options.failure(message, failure.isTransient, failure.hasResponse);
+    throw this.#options.missing(key);
   }
 }
 
-/** The SDK reads an empty body or a web page as a listing without objects. */
-function checkPage(page: ListObjectsV2CommandOutput): ListObjectsV2CommandOutput {
-  if ((page.IsTruncated ?? page.Name ?? page.Contents ?? page.CommonPrefixes) === undefined)
-    throw new InvalidResponseError("the response is not an S3 listing", false);
-  if (page.IsTruncated === true && !page.NextContinuationToken)
-    throw new InvalidResponseError("the listing is truncated and has no continuation token");
-  return page;
-}
-
-function abortOptions(signal: AbortSignal | undefined): { abortSignal?: AbortSignal } {
-  return signal === undefined ? {} : { abortSignal: signal };
+/** DeleteObjects needs a checksum. The SDK sends CRC32, which older servers reject; all accept Content-MD5. */
+function withContentMd5(command: DeleteObjectsCommand): DeleteObjectsCommand {
+  command.middlewareStack.add(
+    (next) => (args) => {
+      const { body, headers } = args.request as { body: string; headers: Record<string, string> };
+      delete headers["x-amz-checksum-crc32"];
+      delete headers["x-amz-sdk-checksum-algorithm"];
+      headers["content-md5"] = createHash("md5").update(body).digest("base64");
+      return next(args);
+    },
+    { step: "build", priority: "low" },
+  );
+  return command;
 }

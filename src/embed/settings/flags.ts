@@ -678,7 +678,7 @@ export const flags = {
     "Backups (quorate only)",
     text,
     "",
-    "URL of an S3-compatible server. Empty uses AWS_ENDPOINT_URL, or Amazon S3.",
+    "URL of an S3-compatible server. Empty uses AWS_ENDPOINT_URL, the AWS profile, or Amazon S3.",
   ),
   "quorate-backup-s3-region": flag(
     "Backups (quorate only)",
@@ -696,7 +696,25 @@ export const flags = {
     "Backups (quorate only)",
     text,
     "",
-    "CA certificates of the S3 server. Empty uses AWS_CA_BUNDLE, or the public CAs.",
+    "CA certificates of the S3 server. Empty uses AWS_CA_BUNDLE, the AWS profile, or the public CAs.",
+  ),
+  "quorate-backup-s3-sse": flag(
+    "Backups (quorate only)",
+    text,
+    "",
+    "Server-side encryption of uploads: AES256, aws:kms or aws:kms:dsse. Empty uses the bucket's default.",
+  ),
+  "quorate-backup-s3-sse-kms-key-id": flag(
+    "Backups (quorate only)",
+    text,
+    "",
+    "ID, alias or ARN of the KMS key for server-side encryption. Implies aws:kms.",
+  ),
+  "quorate-backup-s3-storage-class": flag(
+    "Backups (quorate only)",
+    text,
+    "",
+    "S3 storage class of uploads, such as STANDARD_IA. Objects below its minimum billable size stay in STANDARD.",
   ),
   "quorate-backup-schedule": flag(
     "Backups (quorate only)",

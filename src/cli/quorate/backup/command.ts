@@ -10,7 +10,7 @@ import { publishInBucket } from "../../../backup/publish-snapshot.ts";
 import { encryptCommand } from "./encrypt-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
-import { locationOf, s3Flags, withRepository } from "./repository-flags.ts";
+import { locationOf, s3WriteFlags, withRepository } from "./repository-flags.ts";
 import { saveBackup, type Saved } from "./save.ts";
 import { withScratch } from "./scratch.ts";
 import { verifyCommand } from "./verify-command.ts";
@@ -25,7 +25,7 @@ export const backupCommand: Command = {
       flags: [
         directoryFlag,
         ...recipientFlags,
-        ...s3Flags,
+        ...s3WriteFlags,
         {
           name: "scratch-dir",
           type: "string",

@@ -14,14 +14,14 @@ import { humanSize } from "../../../base/human-size.ts";
 import { createEncrypter, encryptFile, type FileDigest } from "../../../backup/encrypt.ts";
 import { pathExists } from "../../shared/new-file.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
-import { s3Flags, splitObjectUrl, withRepository } from "./repository-flags.ts";
+import { s3WriteFlags, splitObjectUrl, withRepository } from "./repository-flags.ts";
 import { withScratch } from "./scratch.ts";
 
 export const encryptCommand: Command = {
   name: "encrypt",
   synopsis: "<file> <new file>",
   summary: "Encrypts a snapshot file to age recipients; either file may be s3://bucket/key",
-  flags: [...recipientFlags, ...s3Flags],
+  flags: [...recipientFlags, ...s3WriteFlags],
   run: encrypt,
 };
 

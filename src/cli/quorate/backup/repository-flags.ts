@@ -5,6 +5,7 @@ import { openStore } from "../../../backup/store/open-store.ts";
 import { retryingStore, type RetryNotice } from "../../../backup/store/retrying-store.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
+import { parseUserTime } from "../../../base/user-time.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import type { Disk } from "../../../platform/disk.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
@@ -17,12 +18,13 @@ import { readLines } from "./recipients.ts";
 
 const retryLineIntervalMs = 5_000;
 
-export const s3Flags: readonly FlagSpec[] = [
+/** For a command whose purpose is to write. */
+export const s3WriteFlags: readonly FlagSpec[] = [
   {
     name: "s3-endpoint",
     type: "string",
     initial: "",
-    usage: "URL of an S3-compatible server; default: AWS_ENDPOINT_URL, or Amazon S3",
+    usage: "URL of an S3-compatible server; default: AWS_ENDPOINT_URL, the AWS profile, or Amazon S3",
   },
   {
     name: "s3-region",
@@ -41,7 +43,30 @@ export const s3Flags: readonly FlagSpec[] = [
     name: "s3-ca-file",
     type: "string",
     initial: "",
-    usage: "CA certificates of the S3 server; default: AWS_CA_BUNDLE, or the public CAs",
+    usage: "CA certificates of the S3 server; default: AWS_CA_BUNDLE, the AWS profile, or the public CAs",
+  },
+  {
+    name: "s3-sse",
+    type: "string",
+    initial: "",
+    usage: "server-side encryption of any uploads: AES256, aws:kms or aws:kms:dsse; default: the bucket's",
+  },
+  {
+    name: "s3-sse-kms-key-id",
+    type: "string",
+    initial: "",
+    usage: "KMS key for any uploads; implies --s3-sse=aws:kms",
+  },
+  { name: "s3-storage-class", type: "string", initial: "", usage: "storage class of any uploads, such as STANDARD_IA" },
+];
+
+export const s3Flags: readonly FlagSpec[] = [
+  ...s3WriteFlags,
+  {
+    name: "s3-as-of",
+    type: "string",
+    initial: "",
+    usage: "read a versioned bucket as it was at this time, before objects were deleted or overwritten",
   },
 ];
 
@@ -58,11 +83,26 @@ export const repositoryFlags: readonly FlagSpec[] = [
   ...s3Flags,
 ];
 
-/** Needs {@link s3Flags}. @throws {CommandFailure} */
+/** Needs {@link s3WriteFlags} or {@link s3Flags}. @throws {CommandFailure} */
 export function locationOf(url: string, flags: FlagSet): RepositoryLocation {
-  const [endpoint, region, addressing, caFile] = s3Flags.map(({ name }) => flags.text(name));
+  const [endpoint, region, addressing, caFile, sse, sseKmsKeyId, storageClass] = s3WriteFlags.map(({ name }) =>
+    flags.text(name),
+  );
   try {
-    return parseLocation(url, { endpoint, region, addressing, caFile });
+    const asOfMs = flags.changed("s3-as-of") ? parseUserTime(flags.text("s3-as-of"), Date.now()).ms : undefined;
+    const location = parseLocation(url, {
+      endpoint,
+      region,
+      addressing,
+      caFile,
+      sse,
+      sseKmsKeyId,
+      storageClass,
+      asOfMs,
+    });
+    const stray = ["s3-as-of", "s3-sse", "s3-sse-kms-key-id", "s3-storage-class"].find((name) => flags.changed(name));
+    if (location.kind !== "s3" && stray !== undefined) throw new Error(`--${stray} needs an s3:// repository`);
+    return location;
   } catch (error) {
     throw badArguments(messageOf(error));
   }
@@ -83,6 +123,8 @@ export async function openRepository(
   }
   const given = (name: string): string => (flags.changed(name) ? flags.text(name) : "");
   const identities = given("identity-file") === "" ? [] : readLines(given("identity-file"), "identity");
+  if (location.kind === "s3" && location.asOfMs !== undefined)
+    writeStandard(2, `Reading the bucket as it was at ${new Date(location.asOfMs).toISOString()}\n`);
   const [clock, random] = [new NodeClock(), new NodeRandom()];
   const opened = await openStore({ disk, clock, random, log: mute }, location, true);
   const store = retryingStore(opened, { clock, random, onRetry: retryPrinter(clock) });
