@@ -74,7 +74,7 @@ describe.each(serverNames)("%s", (name) => {
       expect(await store.children("")).toEqual(["large"]);
     });
 
-    test("a listing of several pages is ordered, and can start in any folder", async () => {
+    test("a listing of several pages is ordered, can start in any folder, and is deleted in batches", async () => {
       const keys = Array.from({ length: 270 }, (_, at) => `c/${Math.floor(at / 100)}/0/${String(at).padStart(3, "0")}`);
       for (let at = 0; at < keys.length; at += 10)
         await Promise.all(keys.slice(at, at + 10).map((key) => scenario.replace(key, Buffer.from("x"))));
@@ -84,6 +84,10 @@ describe.each(serverNames)("%s", (name) => {
         expect(listed, after).toEqual(keys.filter((key) => key > after));
       }
       expect(await scenario.store.children("c/")).toEqual(["0/", "1/", "2/"]);
+      await scenario.store.removeAll([...keys.slice(1), "c/absent"]);
+      const left: string[] = [];
+      for await (const { key } of scenario.store.list("c/")) left.push(key);
+      expect(left).toEqual([keys[0]]);
     });
 
     test("a custom CA is trusted only when it is given, and no error shows credentials", async () => {

@@ -31,11 +31,32 @@ export interface S3Server {
   stop(): Promise<void>;
 }
 
-type Launch = (folder: string) => Promise<{ readonly process: ServerProcess; readonly prepare?: () => Promise<void> }>;
+/** A further access key, with {@link secretAccessKey} as its secret, and its IAM policy as JSON. SeaweedFS only. */
+export interface User {
+  readonly name: string;
+  readonly policy: string;
+}
+
+type Launch = (
+  folder: string,
+  users: readonly User[],
+) => Promise<{ readonly process: ServerProcess; readonly prepare?: () => Promise<void> }>;
 
 const tool = (name: string, program: string): string => resolve("node_modules/.cache/tools", name, "bin", program);
 
-const launchSeaweedFs: Launch = async (folder) => {
+const launchSeaweedFs: Launch = async (folder, users) => {
+  const credentialsOf = (accessKey: string) => [{ accessKey, secretKey: secretAccessKey }];
+  const identities = [
+    { name: "admin", credentials: credentialsOf(accessKeyId), actions: ["Admin"] },
+    ...users.map(({ name }) => ({ name, credentials: credentialsOf(name), policyNames: [name] })),
+  ];
+  const policies = users.map(({ name, policy }) => ({ name, document: JSON.parse(policy) as unknown }));
+  const sts = { tokenDuration: "1h", maxSessionLength: "1h", issuer: "test", signingKey: secretAccessKey };
+  writeFileSync(join(folder, "users.json"), JSON.stringify({ identities }));
+  writeFileSync(
+    join(folder, "iam.json"),
+    JSON.stringify({ sts, policy: { defaultEffect: "Deny", storeType: "memory" }, policies }),
+  );
   const ports = await freePorts(8);
   const flags = [
     "server",
@@ -47,6 +68,8 @@ const launchSeaweedFs: Launch = async (folder) => {
     "-volume.max=100",
     "-volume.preStopSeconds=0",
     "-s3",
+    `-s3.config=${folder}/users.json`,
+    ...(users.length === 0 ? [] : [`-s3.iam.config=${folder}/iam.json`]),
     "-s3.port.iceberg=0",
     `-s3.localSocket=${folder}/s3.sock`,
     `-filer.localSocket=${folder}/filer.sock`,
@@ -100,22 +123,21 @@ api_bind_addr = "127.0.0.1:${port}"
 const launchers = { SeaweedFS: launchSeaweedFs, Garage: launchGarage };
 export const serverNames = ["SeaweedFS", "Garage"] as const;
 
+export function sdkClient(endpoint: string, user = accessKeyId): S3Client {
+  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
+  return new S3Client({ endpoint, region, forcePathStyle: true, credentials: { accessKeyId: user, secretAccessKey } });
+}
+
 /** Resolves when {@link bucket} accepts writes. */
-export async function startS3Server(name: keyof typeof launchers): Promise<S3Server> {
+export async function startS3Server(name: keyof typeof launchers, users: readonly User[] = []): Promise<S3Server> {
   const folder = temporaryFolder();
-  const { process: server, prepare } = await launchers[name](folder);
+  const { process: server, prepare } = await launchers[name](folder, users);
   const { endpoint, port } = server;
   const stop = async (): Promise<void> => {
     await server.kill();
     removeFolder(folder);
   };
-  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
-  const client = new S3Client({
-    endpoint,
-    region,
-    forcePathStyle: true,
-    credentials: { accessKeyId, secretAccessKey },
-  });
+  const client = sdkClient(endpoint);
   try {
     await prepare?.();
     const retryOptions = { pauseMs: 200, limitMs: 100_000 };
