@@ -155,7 +155,7 @@ const allowed = {
   client: protocols,
   discovery: ["base", "platform", "wire", "http1", "membership", "peer", "client"],
   proxy: [...protocols, "http1", "client", "discovery", "http-api"],
-  backup: [...protocols, ...formats, ...replicated, "server", ...serverModules],
+  backup: [...protocols, "http1", "peer", ...formats, ...replicated, "server", ...serverModules],
   repair: [...member, "client", "server", ...serverModules],
   "offline/inspect": ["base", "wire", ...formats, "mvcc"],
   "offline/unpack": ["base", "platform", "storage/bbolt"],

@@ -1,6 +1,6 @@
 /** Continuous backup of three members in virtual time: which member uploads, and what happens during a store outage. */
 import { expect, test } from "vitest";
-import { listStartedTimelines } from "../../src/backup/repository/timeline.ts";
+import { summarizeTimelines } from "../../src/backup/repository/timeline-summary.ts";
 import { methods } from "../../src/client/methods.ts";
 import type { RestoreTarget } from "../../src/offline/restore/restore-plan.ts";
 import { runPlan } from "../cli/run-seed.ts";
@@ -36,7 +36,7 @@ async function startCluster(flags: readonly string[] = [], { seed = 1, boot = bo
     world,
     machines,
     uploaders: () => running().filter(({ backup }) => backup?.isUploader),
-    timelines: () => scheduler.run(listStartedTimelines(store)),
+    timelines: async () => (await scheduler.run(summarizeTimelines(store))).summaries.map(({ timeline }) => timeline),
     async write(count: number, pauseMs = 0): Promise<void> {
       const { client } = world.connect([running()[0].clientUrl]);
       for (const end = written + count; written < end; written++) {

@@ -1,7 +1,7 @@
 /** Checks the continuous backup of a run: every timeline verifies, and restores hold states that the cluster had. */
 import type { Repository } from "../../src/backup/repository/repository.ts";
-import { listTimelines } from "../../src/backup/repository/timeline.ts";
-import { listWindows } from "../../src/backup/repository/windows.ts";
+import { summarizeTimelines } from "../../src/backup/repository/timeline-summary.ts";
+import { scanWindows } from "../../src/backup/repository/windows.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import {
   createVirtualPlatform,
@@ -43,9 +43,13 @@ export async function checkRepository(
     return restored.result.revision;
   };
   try {
-    for (const timeline of await listTimelines(store))
-      problems.push(...(await verifyTimeline(platform, { store, identities: [] }, timeline, { path: "/db" })).problems);
-    for (const { timeline, from, to } of await listWindows(store)) {
+    const { summaries } = await summarizeTimelines(store);
+    const windows = [];
+    for (const summary of summaries) {
+      problems.push(...(await verifyTimeline(platform, { store, identities: [] }, summary, { path: "/db" })).problems);
+      windows.push(...(await scanWindows(store, summary)).windows);
+    }
+    for (const { timeline, from, to } of windows) {
       for (let count = 0; count < revisionsPerWindow; count++) {
         const revision = from.revision + random.below(to.revision - from.revision + 1);
         const reached = await restore({ kind: "revision", revision }, timeline);

@@ -1,7 +1,8 @@
 /** The object store of continuous backup in the simulator, with its faults. */
 import { join } from "node:path";
 import type { BackupHost } from "../../src/backup/continuous/context.ts";
-import { listTimelines } from "../../src/backup/repository/timeline.ts";
+import { createEncrypter, encryptFile } from "../../src/backup/encrypt.ts";
+import { summarizeTimelines } from "../../src/backup/repository/timeline-summary.ts";
 import { recordVerification } from "../../src/backup/repository/verification.ts";
 import { MissingObjectError, type ObjectStore, StoreError } from "../../src/backup/store/object-store.ts";
 import { gzip } from "../../src/platform/gzip.ts";
@@ -26,6 +27,14 @@ export class BackupStore {
   readonly objects = new Map<string, Uint8Array>();
   /** Writes since the start. */
   puts = 0;
+  /** Listings since the start. */
+  lists = 0;
+  /** The age recipients of all members. */
+  recipients: readonly string[] = [];
+  /** Returns what is stored instead of `bytes`. */
+  onPut: (key: string, bytes: Uint8Array) => Uint8Array = (_, bytes) => bytes;
+  /** Called before a client deletes an object. */
+  onRemove: (key: string) => void = () => undefined;
   readonly #faults: StoreFault[] = [];
   readonly #unlisted = new Set<string>();
   readonly #random: SeededRandom;
@@ -49,16 +58,19 @@ export class BackupStore {
     return {
       store,
       compress: (bytes) => Promise.resolve(gzip(bytes)),
-      recipients: () => [],
+      recipients: () => Promise.resolve(this.recipients),
       tool: {
         verify: (path, scratch) => drill(platform, path, join(scratch, "drill")),
-        encrypt: () => Promise.reject(new Error("age needs the host's randomness")),
+        // age draws on the host's randomness, so the stored bytes differ between two runs of a seed.
+        encrypt: ({ source, target }, recipients) =>
+          encryptFile(platform.disk, createEncrypter(recipients), source, target),
       },
       async verifyNewest(id, scratch) {
-        const [timeline] = await listTimelines(store, id);
+        const [timeline] = (await summarizeTimelines(store, id)).summaries;
         const options = { path: join(scratch, "verified.db"), isNewestOnly: true };
         const { problems } = await verifyTimeline(platform, { store, identities: [] }, timeline, options);
         await recordVerification(store, id, { nowMs: platform.clock.now(), error: problems[0] });
+        if (problems.length > 0) throw new Error(problems[0]);
       },
     };
   }
@@ -74,8 +86,14 @@ export class BackupStore {
       signal?.throwIfAborted();
       if (isHung || this.#faults.includes("down")) throw new StoreError("the store is unreachable", true);
     };
-    const listed = (folder: string): string[] =>
-      [...this.objects.keys()].filter((key) => key.startsWith(folder) && !this.#unlisted.has(key)).sort();
+    const listed = (folder: string): string[] => {
+      this.lists++;
+      return [...this.objects.keys()].filter((key) => key.startsWith(folder) && !this.#unlisted.has(key)).sort();
+    };
+    const remove = (key: string): void => {
+      if (this.objects.has(key)) this.onRemove(key);
+      this.objects.delete(key);
+    };
     const { objects } = this;
     return {
       url,
@@ -84,7 +102,7 @@ export class BackupStore {
         await networkDelay(signal);
         if (this.#faults.includes("staleListing") && key.includes("/changes/") && !objects.has(key))
           this.#unlisted.add(key);
-        objects.set(key, bytes);
+        objects.set(key, this.onPut(key, bytes));
         this.puts++;
         await networkDelay(signal);
         if (this.#faults.includes("lostResponses")) throw new StoreError("the response was lost", true);
@@ -105,11 +123,11 @@ export class BackupStore {
       },
       async remove(key, signal) {
         await networkDelay(signal);
-        objects.delete(key);
+        remove(key);
       },
       async removeAll(keys, signal) {
         await networkDelay(signal);
-        for (const key of keys) objects.delete(key);
+        for (const key of keys) remove(key);
       },
       close: () => undefined,
     };

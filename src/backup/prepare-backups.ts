@@ -3,7 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
-import { readUserText } from "../platform/node/user-file.ts";
+import { loadUserText, readUserText } from "../platform/node/user-file.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { BackupCounters } from "../server/contract/backup-counters.ts";
 import type { Member } from "../server/contract/member.ts";
@@ -86,9 +86,15 @@ async function createHost({ location, recipientSources }: ContinuousSettings, pl
     tool: createBackupTool(),
     // Large chunks mean few round trips to the thread pool.
     compress: (bytes) => promisify(gzip)(bytes, { level: 1, chunkSize: 256 << 10 }),
-    recipients: () => resolveRecipients(recipientSources, readUserText),
+    recipients: () => loadRecipients(recipientSources),
     verifyNewest: createVerifier(location),
   };
+}
+
+async function loadRecipients(sources: readonly string[]): Promise<string[]> {
+  const texts = new Map<string, string>();
+  for (const source of sources) if (!source.startsWith("age1")) texts.set(source, await loadUserText(source));
+  return resolveRecipients(sources, (path) => texts.get(path) ?? "");
 }
 
 async function checkRecipients(sources: readonly string[]): Promise<void> {

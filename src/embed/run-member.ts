@@ -120,6 +120,8 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
       onDefragment: onDefragment(settings, health, log),
       requestLog,
       streamTracer: tracer,
+      // Clients are admitted only after the backups have started.
+      takeBase: () => backups?.continuous?.takeBase(),
       process: processSources(values, (prefixes) => routes.metricsText(prefixes)),
     });
     ({ statistics } = services);
@@ -141,7 +143,8 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     log.info("ready to serve client requests");
     if (values["quorate-auto-promote"] || values["quorate-repair"]) promoteWhenReady(member);
     if (values["quorate-repair"]) monitorCorruptAlarm(member, options.onOutvoted ?? onFatal);
-    const backups = startBackups?.(member);
+    const backups: RunningBackups | undefined = startBackups?.(member);
+    backups?.continuous?.registerPeerEndpoint(servers.peerServer);
     routes.complete({ member, services, grpc, backups });
     logServing(log);
     servers.openClients(routes, grpc, log);

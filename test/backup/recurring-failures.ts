@@ -3,9 +3,7 @@ import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type Segment, segmentKey } from "../../src/backup/repository/keys.ts";
 import { downloadSegment, openSegment } from "../../src/backup/repository/read-segment.ts";
-import { prune } from "../../src/backup/repository/retention.ts";
 import { encodeSegment, fingerprintOf, type SegmentContents } from "../../src/backup/repository/segment.ts";
-import { listTimelines } from "../../src/backup/repository/timeline.ts";
 import { gzip } from "../../src/platform/gzip.ts";
 import { LeaseRevokeRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { eventually } from "../support/eventually.ts";
@@ -133,7 +131,7 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     const restarted = await scenario.write("new");
     await scenario.stop();
     expect(restarted).toBe(a + 1_000_000_001);
-    const timelines = await listTimelines(scenario.store);
+    const timelines = await scenario.timelines();
     expect(timelines.map(({ parent }) => parent)).toEqual([
       null,
       expect.objectContaining({ timeline: old, revision: a, reason: "restore" }),
@@ -172,9 +170,10 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     const [{ key: expired }] = await scenario.segments();
     const foreign = ["notes.txt", `${oldest.key}.bak`, `${expired}.bak`];
     for (const key of foreign) await scenario.replace(key, Buffer.from(key));
-    const timelines = await listTimelines(scenario.store);
-    const retention = { count: 1, ageMs: 1000 };
-    await prune({ store: scenario.store, timelines, current: timelines[0], retention, nowMs: inside.timeMs + 1000 });
+    await scenario.prune({
+      retention: { count: 1, ageMs: 1000 },
+      agesMs: (bases) => bases.map(({ timeMs }) => inside.timeMs + 1000 - timeMs),
+    });
     expect(await scenario.bases()).toEqual(kept);
     await expect(scenario.read(expired)).rejects.toThrow("is missing");
     for (const key of foreign) expect((await scenario.read(key)).toString()).toBe(key);
@@ -184,7 +183,7 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     );
   });
 
-  test("a missing segment is reported by every command and by the member, which then takes a new base", async () => {
+  test("a missing segment is reported by every command and by the member, which then uploads it again", async () => {
     const a = await scenario.write("a");
     const lost = await scenario.segmentOf(await scenario.write("b"));
     await scenario.write("c");
@@ -202,6 +201,8 @@ export function testRecurringFailures(targetIn?: (folder: string) => Target): vo
     expect(scenario.backup.totals.gaps).toBe(1);
     expect(scenario.lines.join()).toContain("changes are missing from the backup repository");
     expect(await scenario.restoredKeys()).toEqual(["a", "b", "c"]);
-    expect(await scenario.restoredKeys(`--to-revision=${a}`)).toEqual(["a"]);
+    await eventually("the gap is closed", () => scenario.lines.join().includes("uploaded missing changes"));
+    expect(await scenario.restoredKeys(`--to-revision=${a + 1}`)).toEqual(["a", "b"]);
+    await scenario.succeed("backup", "verify", scenario.target.url);
   });
 }

@@ -5,7 +5,11 @@ import type { Retention } from "../../src/backup/catalog.ts";
 import { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
 import { createEncrypter, encryptFile } from "../../src/backup/encrypt.ts";
 import type { Base, Segment } from "../../src/backup/repository/keys.ts";
-import { listBases, listSegments, listTimelineIds } from "../../src/backup/repository/timeline.ts";
+import { listBasesFolder } from "../../src/backup/repository/bases.ts";
+import { prune, type Pruning } from "../../src/backup/repository/retention.ts";
+import { listSegments } from "../../src/backup/repository/segment-listing.ts";
+import { summarizeTimelines } from "../../src/backup/repository/timeline-summary.ts";
+import { listTimelineIds, type Timeline } from "../../src/backup/repository/timeline.ts";
 import type { RepositoryLocation } from "../../src/backup/store/location.ts";
 import type { ObjectStore } from "../../src/backup/store/object-store.ts";
 import { openStore } from "../../src/backup/store/open-store.ts";
@@ -82,7 +86,7 @@ export class Scenario {
       {
         store: await openStore(platform, location),
         compress: (bytes) => Promise.resolve(gzip(bytes)),
-        recipients: () => recipients,
+        recipients: () => Promise.resolve(recipients),
         tool: {
           verify: (path, scratch) => drill(platform, path, join(scratch, "drill")),
           encrypt: ({ source, target }) => encryptFile(platform.disk, createEncrypter(recipients), source, target),
@@ -113,12 +117,7 @@ export class Scenario {
 
   /** Takes one more base, after the last write. */
   async takeBase(): Promise<void> {
-    const count = (await this.bases()).length;
-    await this.backup.stop();
-    await this.startBackup({ baseIntervalMs: 1 });
-    await eventually("there is a new base", async () => (await this.bases()).length > count);
-    await this.backup.stop();
-    await this.startBackup();
+    await this.backup.takeBase();
   }
 
   async stop(): Promise<void> {
@@ -187,8 +186,20 @@ export class Scenario {
     return (await listTimelineIds(this.store)).at(-1) ?? "";
   }
 
-  async bases(): Promise<Base[]> {
-    return listBases(this.store, await this.timeline(), undefined);
+  async timelines(): Promise<Timeline[]> {
+    return (await summarizeTimelines(this.store)).summaries.map(({ timeline }) => timeline);
+  }
+
+  async bases(): Promise<readonly Base[]> {
+    return (await listBasesFolder(this.store, await this.timeline())).bases;
+  }
+
+  /** Applies a retention to the newest timeline. */
+  async prune(options: Pick<Pruning, "retention"> & Partial<Pruning>): Promise<void> {
+    const { store } = this;
+    const { summaries: timelines } = await summarizeTimelines(store);
+    const current = await this.timeline();
+    await prune({ store, timelines, current, agesMs: () => [], includesAncestors: true, ...options });
   }
 
   async segments(timeline?: string): Promise<Segment[]> {

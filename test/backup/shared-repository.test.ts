@@ -2,10 +2,10 @@
 import { renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { prune } from "../../src/backup/repository/retention.ts";
-import { listTimelineIds, listTimelines, writeTimeline } from "../../src/backup/repository/timeline.ts";
+import { listTimelineIds, writeTimeline } from "../../src/backup/repository/timeline.ts";
 import { putJson } from "../../src/backup/store/transfer.ts";
 import { planRestore } from "../../src/offline/restore/restore-plan.ts";
+import { eventually } from "../support/eventually.ts";
 import { put } from "../support/member.ts";
 import { Scenario } from "./scenario.ts";
 
@@ -45,14 +45,10 @@ async function backUpOneHistoryTwice(): Promise<string> {
   return newer;
 }
 
-/** Keeps one base, `laterMs` after the newest timeline began. @returns the number of timelines that remain. */
-async function pruneAfter(laterMs: number): Promise<number> {
-  const { store } = scenario;
-  const timelines = await listTimelines(store);
-  const current = timelines[timelines.length - 1];
-  const nowMs = Date.parse(current.createdAt) + laterMs;
-  await prune({ store, timelines, current, retention: { count: 1, ageMs: 0 }, nowMs });
-  return (await listTimelineIds(store)).length;
+/** @returns the number of timelines that remain. */
+async function keepOneBase(includesAncestors = true): Promise<number> {
+  await scenario.prune({ retention: { count: 1, ageMs: 0 }, includesAncestors });
+  return (await listTimelineIds(scenario.store)).length;
 }
 
 /** Each snapshot is `[cluster ID, revision]`, a minute after the one before. Planning reads only their records. */
@@ -72,14 +68,14 @@ const planLatest = (): ReturnType<typeof planRestore> =>
 
 test("members that restart on empty disks do not delete the backup of their data", async () => {
   await backUpTwo(() => Promise.resolve(`${scenario.folder}/empty`));
-  expect(await pruneAfter(3_600_000)).toBe(2);
+  expect(await keepOneBase()).toBe(2);
   expect(await scenario.restoredKeys("--timeline=1")).toEqual(["a"]);
 });
 
 test("a restored cluster deletes its parent's backup only once the parent is known to have stopped", async () => {
   await backUpTwo(() => scenario.restore());
-  expect(await pruneAfter(1_000)).toBe(2);
-  expect(await pruneAfter(3_600_000)).toBe(1);
+  expect(await keepOneBase(false)).toBe(2);
+  expect(await keepOneBase()).toBe(1);
 });
 
 test("a restore uses the longer of two timelines that share a history", async () => {
@@ -112,10 +108,46 @@ test("timelines with one cluster ID and different entries remain ambiguous", asy
   await expect(planLatest()).rejects.toThrow("select one with --timeline");
 });
 
+test("a second cluster reports the first, and is restored by default only after it was adopted", async () => {
+  await scenario.start();
+  await scenario.write("first");
+  await scenario.stop();
+  await scenario.start({ dataDir: `${scenario.folder}/second`, initialClusterToken: "second" });
+  for (const key of ["x", "y", "z"]) await scenario.write(key);
+  expect(scenario.backup.problems).toEqual(["other-cluster"]);
+  expect(scenario.lines.join()).toContain("the backup repository holds another cluster");
+  for (const flags of [[], ["--to-revision=4"], ["--to-time=now"]])
+    expect(await scenario.failToRestore(...flags)).toMatch(
+      /unrelated clusters[^]*last write revision 2 [^]*last write revision 4 /,
+    );
+  const adopt = ["backup", "adopt", `--dir=${scenario.target.url}`];
+  expect(await scenario.fail(...adopt, "--timeline=1")).toContain("only the newest timeline");
+  expect(await scenario.succeed(...adopt, "--timeline=2", "--dry-run")).toContain("would supersede");
+  await scenario.failToRestore();
+  await scenario.succeed(...adopt, "--timeline=2");
+  expect(await scenario.restoredKeys()).toEqual(["x", "y", "z"]);
+  await scenario.takeBase();
+  await eventually("the member has seen the adoption", () => scenario.backup.problems.length === 0);
+  expect(await scenario.succeed("backup", "list", `--dir=${scenario.target.url}`)).toContain("superseded by 000002-");
+  expect(await keepOneBase()).toBe(2);
+});
+
+test("a parent that is written to after a restore makes the latest state ambiguous, and is not pruned", async () => {
+  await backUpTwo(() => scenario.restore());
+  await scenario.start();
+  await scenario.write("b");
+  await eventually("the member reports the copy", () => scenario.backup.problems.includes("other-cluster"));
+  await scenario.stop();
+  expect(await scenario.failToRestore()).toMatch(
+    /both hold the latest state[^]*restored from 000001-\w+ at revision 2:/,
+  );
+  expect(await keepOneBase()).toBe(2);
+});
+
 test("a timeline that was abandoned before its first segment is neither listed nor verified", async () => {
   await scenario.start();
   await scenario.write("a");
-  const [timeline] = await listTimelines(scenario.store);
+  const [timeline] = await scenario.timelines();
   await writeTimeline(scenario.store, { ...timeline, id: "000001-ffffffff" });
   expect(await scenario.succeed("backup", "list", `--dir=${scenario.target.url}`)).not.toContain("ffffffff");
   expect(await scenario.succeed("backup", "verify", scenario.target.url, "--newest")).toContain(timeline.id);

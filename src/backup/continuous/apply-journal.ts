@@ -4,23 +4,39 @@ import type { Point } from "../repository/repository.ts";
 /** During an outage the marks are thinned out to stay below this count, so their times become less precise. */
 const marksMax = 32_768;
 
-export class ApplyJournal {
-  #marks: Point[] = [];
+export interface Mark extends Point {
+  /** The same moment on the monotonic clock. */
+  readonly monotonicMs: number;
+  /** The entries since the previous mark were applied before a restart, or replaced by a snapshot, at unknown times. */
+  readonly isLate: boolean;
+}
 
-  get oldest(): Point | undefined {
+export class ApplyJournal {
+  #marks: Mark[] = [];
+
+  copy(): ApplyJournal {
+    const copy = new ApplyJournal();
+    copy.#marks = this.#marks.slice();
+    return copy;
+  }
+
+  get oldest(): Mark | undefined {
     return this.#marks[0];
   }
 
-  get newest(): Point | undefined {
+  get newest(): Mark | undefined {
     return this.#marks.at(-1);
   }
 
   /** Indexes must ascend. */
-  record(mark: Point): void {
+  record(mark: Mark): void {
     if (this.#marks.push(mark) < marksMax) return;
-    const spanMs = Math.abs(mark.timeMs - this.#marks[0].timeMs);
+    const spanMs = mark.monotonicMs - this.#marks[0].monotonicMs;
+    const [oldest] = this.#marks;
     for (let stepMs = Math.ceil((spanMs + 1) / (marksMax / 2)); this.#marks.length > marksMax / 2; stepMs *= 2)
-      this.#marks = lastOfEachStep(this.#marks, stepMs);
+      this.#marks = lastOfEachStep(this.#marks, ({ monotonicMs }) => Math.floor(monotonicMs / stepMs));
+    // The lag is measured from the oldest mark.
+    if (this.#marks[0] !== oldest) this.#marks.unshift(oldest);
   }
 
   /** Forgets the marks up to `index`. */
@@ -29,15 +45,17 @@ export class ApplyJournal {
   }
 
   /** The marks from `first` to `last`, one for each millisecond. */
-  between(first: number, last: number): Point[] {
-    return lastOfEachStep(this.#marks.slice(this.#countUpTo(first - 1), this.#countUpTo(last)), 1);
+  between(first: number, last: number): Mark[] {
+    return lastOfEachStep(this.#marks.slice(this.#countUpTo(first - 1), this.#countUpTo(last)), ({ timeMs }) =>
+      Math.floor(timeMs),
+    );
   }
 
-  atOrBefore(index: number): Point | undefined {
+  atOrBefore(index: number): Mark | undefined {
     return this.#marks[this.#countUpTo(index) - 1];
   }
 
-  atOrAfter(index: number): Point | undefined {
+  atOrAfter(index: number): Mark | undefined {
     return this.#marks[this.#countUpTo(index - 1)];
   }
 
@@ -47,7 +65,6 @@ export class ApplyJournal {
   }
 }
 
-function lastOfEachStep(marks: readonly Point[], stepMs: number): Point[] {
-  const stepOf = ({ timeMs }: Point): number => Math.floor(timeMs / stepMs);
-  return marks.filter((mark, at) => at === marks.length - 1 || stepOf(mark) !== stepOf(marks[at + 1]));
+function lastOfEachStep(marks: readonly Mark[], stepOf: (mark: Mark) => number): Mark[] {
+  return marks.filter((mark, at) => at === marks.length - 1 || mark.isLate || stepOf(mark) !== stepOf(marks[at + 1]));
 }

@@ -1,70 +1,58 @@
-/** The uploader's background work on one timeline: checks continuity, takes bases, and applies the retention. */
+/** The uploader's background work on one timeline: checks it, takes bases, and applies the retention. */
 import { join } from "node:path";
 import { InvariantError } from "../../base/assert.ts";
 import { formatId } from "../../membership/member.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
+import type { BackupProblem, TakenBase } from "../../server/contract/backup-counters.ts";
+import { isBaseIntact } from "../repository/bases.ts";
 import { type Base, baseKey, type Segment } from "../repository/keys.ts";
-import { prune } from "../repository/retention.ts";
-import { listBases, type Timeline } from "../repository/timeline.ts";
-import { readVerification, type Verification } from "../repository/verification.ts";
-import { reachOf, scanCoverage } from "../repository/windows.ts";
+import { rivalsOf } from "../repository/lineage.ts";
+import { overlapMsMax, prune } from "../repository/retention.ts";
+import { summarizeReadable, type TimelineSummary } from "../repository/timeline-summary.ts";
+import { manifestOf } from "../repository/timeline.ts";
 import { putFile, putJson } from "../store/transfer.ts";
 import { scratchDirOf, takeBackup } from "../take-backup.ts";
-import type { BackupContext } from "./context.ts";
+import { type BackupContext, reportProblem } from "./context.ts";
+import { TimelineChecker } from "./timeline-checker.ts";
+import type { TimelineState } from "./timeline-state.ts";
 
 /** A new base is due when a restore would replay this much. The byte limit grows with the database. */
 const replayMax = { entries: 2_000_000, segments: 25_000, bytes: 256 << 20 };
-/** Each check lists the segments after the newest base; a full check lists the whole timeline. */
 const checkIntervalMs = 600_000;
-const fullCheckIntervalMs = 86_400_000;
 const retryMs = { min: 2_000, max: 600_000 };
 
 export class BaseKeeper {
-  verification: Verification = { attemptedMs: 0, succeededMs: 0 };
+  /** The IDs of the timelines because of which a restore would ask for `--timeline`. */
+  rivals: readonly string[] = [];
   readonly #context: BackupContext;
-  readonly #timeline: Timeline;
-  readonly #timelines: () => readonly Timeline[];
-  readonly #closing = new AbortController();
-  readonly #signal: AbortSignal;
-  #bases: readonly Base[] = [];
-  /** The last entry that a check found missing. Earlier bases do not lead to the present. */
-  #missingIndex = 0;
+  readonly #state: TimelineState;
+  readonly #checker: TimelineChecker;
+  readonly #hasOtherHistory: (timeline: string) => boolean;
+  readonly #sinceMs: number;
   #sinceBase = { segments: 0, bytes: 0 };
-  #isNew = true;
-  #running: Promise<void> | undefined;
+  #isBaseWanted = false;
+  /** The time of the last failed verification that led to a full check. */
+  #examinedFailureMs = 0;
+  #running: Promise<unknown> | undefined;
   #checkDueMs = 0;
-  #fullCheckDueMs: number;
   #notBeforeMs = 0;
   #retryMs = retryMs.min;
 
-  constructor(context: BackupContext, timeline: Timeline, timelines: () => readonly Timeline[]) {
+  /** @param hasOtherHistory - whether a timeline's last entry was found to differ from this member's log. */
+  constructor(context: BackupContext, state: TimelineState, hasOtherHistory: (timeline: string) => boolean) {
     this.#context = context;
-    this.#timeline = timeline;
-    this.#timelines = timelines;
-    this.#signal = AbortSignal.any([context.signal, this.#closing.signal]);
-    this.#fullCheckDueMs = context.member.platform.clock.monotonic() + checkIntervalMs;
+    this.#state = state;
+    this.#checker = new TimelineChecker(context, state);
+    this.#hasOtherHistory = hasOtherHistory;
+    this.#sinceMs = context.member.platform.clock.monotonic();
   }
 
-  /** The oldest base from which the present can be reached. */
-  get windowStart(): Base | undefined {
-    return this.#bases.find(({ index }) => index >= this.#missingIndex);
+  /** The base that the current recipients can restore the present from, or why there is none. */
+  get anchor(): Base | BackupProblem {
+    return this.#state.anchor(this.#context.recipients.last?.digest);
   }
 
-  get newest(): Base | undefined {
-    return this.#bases.at(-1);
-  }
-
-  /** Reads what other members and commands have written. */
-  async refresh(): Promise<void> {
-    const { store, member, log } = this.#context;
-    // A member that was killed while it took a base left an unencrypted copy.
-    if (this.#isNew) await tryRemoveAsync(member.platform.disk, scratchDirOf(member, "base"), log, { recursive: true });
-    this.#isNew = false;
-    this.#bases = await listBases(store, this.#timeline.id, this.#signal);
-    this.verification = await readVerification(store, this.#timeline.id, this.#signal);
-  }
-
-  /** This member has become the uploader. */
+  /** This member has become the uploader, or the set of timelines has changed. */
   checkSoon(): void {
     this.#checkDueMs = 0;
   }
@@ -78,22 +66,45 @@ export class BaseKeeper {
   tick(head: Segment): void {
     const nowMs = this.#context.member.platform.clock.monotonic();
     if (this.#running !== undefined || nowMs < this.#notBeforeMs) return;
-    if (nowMs < this.#checkDueMs && !this.#isBaseDue(head)) return;
+    const { anchor } = this;
+    const isUnread = typeof anchor !== "string" && this.#checker.isUnread(anchor);
+    if (nowMs < this.#checkDueMs && !isUnread && !this.#hasNewFailure && !this.#isBaseDue(head)) return;
     this.#running = this.#maintain(head).finally(() => (this.#running = undefined));
   }
 
-  async close(): Promise<void> {
-    this.#closing.abort(new Error("the timeline has ended"));
+  /** Takes a base after the work in progress, with the recipients that their file has now. */
+  async takeNow(head: () => Segment): Promise<TakenBase> {
+    while (this.#running !== undefined) await this.#running;
+    const taking = this.#context.recipients.reread().then(() => this.#takeBase(head()));
+    this.#running = taking
+      .catch((error: unknown) => this.#failed("base", error))
+      .finally(() => (this.#running = undefined));
+    const base = await taking;
+    this.#notBeforeMs = this.#checkDueMs = 0;
+    return base;
+  }
+
+  async settled(): Promise<void> {
     await this.#running;
+  }
+
+  get #hasNewFailure(): boolean {
+    const { attemptedMs, succeededMs } = this.#state.verification;
+    return attemptedMs > succeededMs && attemptedMs !== this.#examinedFailureMs;
   }
 
   #isBaseDue(head: Segment): boolean {
     const { member, settings } = this.#context;
-    const base = this.newest;
-    if (base === undefined || base.index < this.#missingIndex) return true;
+    const state = this.#state;
+    // A member that lags behind the repository cannot take a base that would become the newest.
+    if (member.raft.appliedIndex < Math.max(state.newest?.index ?? 0, state.notes.at(-1)?.index ?? 0)) return false;
+    const base = this.anchor;
+    if (this.#isBaseWanted || typeof base === "string" || state.recordOf(base) === undefined) return true;
+    if (state.bases.some(({ key, index }) => index >= base.index && state.damaged.has(key) && key > base.key))
+      return true;
     if (head.index <= base.index) return false;
     return (
-      member.platform.clock.now() - base.timeMs >= settings.baseIntervalMs ||
+      state.ages.estimate(base) >= settings.baseIntervalMs ||
       head.index - base.index >= replayMax.entries ||
       this.#sinceBase.segments >= replayMax.segments ||
       this.#sinceBase.bytes >= Math.max(replayMax.bytes, member.backend.size)
@@ -101,115 +112,154 @@ export class BaseKeeper {
   }
 
   async #maintain(head: Segment): Promise<void> {
-    const { member, counters, log } = this.#context;
-    const { clock } = member.platform;
+    const { store, member, recipients } = this.#context;
+    const state = this.#state;
     let operation: "base" | "retention" = "base";
     try {
-      await this.#check(head);
-      if (this.#isBaseDue(head)) await this.#takeBase();
+      await recipients.current();
+      await state.maintainManifest();
+      await state.refresh();
+      if (this.#hasNewFailure) this.#checker.distrust();
+      this.#examinedFailureMs = state.verification.attemptedMs;
+      const anchor = (): Base | undefined => (typeof this.anchor === "string" ? undefined : this.anchor);
+      const { hasNewGap, ...sinceBase } = await this.#checker.check(anchor, head);
+      this.#sinceBase = sinceBase;
+      this.#isBaseWanted ||= hasNewGap;
+      let timelines = await summarizeReadable(store, state.signal);
+      this.#noteRivals(timelines);
+      this.#checkDueMs = member.platform.clock.monotonic() + checkIntervalMs;
+      if (this.#isBaseDue(head)) {
+        await this.#takeBase(head);
+        await this.#verifyNewest();
+        timelines = await summarizeReadable(store, state.signal);
+      }
       operation = "retention";
-      await this.#prune();
-      this.#checkDueMs = clock.monotonic() + checkIntervalMs;
+      if (anchor() !== undefined) await this.#prune(timelines);
       this.#retryMs = retryMs.min;
     } catch (error) {
-      if (error instanceof InvariantError) throw error;
-      if (this.#signal.aborted) return;
-      counters.failures[operation]++;
-      log.error(operation === "base" ? "failed to take a base backup" : "failed to delete expired backups", { error });
-      this.#notBeforeMs = clock.monotonic() + this.#retryMs;
-      this.#retryMs = Math.min(2 * this.#retryMs, retryMs.max);
+      this.#checkDueMs = 0;
+      this.#failed(operation, error);
     }
   }
 
-  async #check(head: Segment): Promise<void> {
-    const { store, member, counters, log } = this.#context;
-    await this.refresh();
-    const { newest, windowStart } = this;
-    if (newest === undefined || windowStart === undefined) return;
-    const { runs, segments, bytes } = await scanCoverage(store, this.#timeline.id, newest.index + 1, this.#signal);
-    this.#sinceBase = { segments, bytes };
-    let checked = { base: newest, runs };
-    if (member.platform.clock.monotonic() >= this.#fullCheckDueMs) {
-      const all = await scanCoverage(store, this.#timeline.id, windowStart.index + 1, this.#signal);
-      checked = { base: windowStart, runs: all.runs };
-      this.#fullCheckDueMs = member.platform.clock.monotonic() + fullCheckIntervalMs;
-    }
-    const reach = reachOf(checked.base, checked.runs);
-    if (reach.index >= head.index) return;
-    // Another member may have deleted the base and its segments as expired.
-    await this.refresh();
-    if (!this.#bases.some(({ key }) => key === checked.base.key)) return;
-    const lastRun = checked.runs.at(-1);
-    this.#missingIndex = lastRun !== undefined && lastRun.end.index >= head.index ? lastRun.first - 1 : head.index;
-    counters.gaps++;
-    log.error("changes are missing from the backup repository", {
-      timeline: this.#timeline.id,
-      "last-restorable-revision": reach.revision,
-      "first-missing-index": reach.index + 1,
-      "last-missing-index": this.#missingIndex,
-    });
+  #failed(operation: "base" | "retention", error: unknown): void {
+    if (error instanceof InvariantError) throw error;
+    if (this.#state.signal.aborted) return;
+    this.#context.counters.failures[operation]++;
+    const message = operation === "base" ? "failed to take a base backup" : "failed to delete expired backups";
+    reportProblem(this.#context, message, { error });
+    this.#notBeforeMs = this.#context.member.platform.clock.monotonic() + this.#retryMs;
+    this.#retryMs = Math.min(2 * this.#retryMs, retryMs.max);
   }
 
-  async #takeBase(): Promise<void> {
+  #noteRivals(timelines: readonly TimelineSummary[]): void {
+    const { timeline } = this.#state;
+    const rivals = rivalsOf(timeline, timelines, this.#hasOtherHistory);
+    for (const { id, clusterId } of rivals.filter((each) => !this.rivals.includes(each.id))) {
+      reportProblem(this.#context, "the backup repository holds another cluster, so a restore needs --timeline", {
+        timeline: timeline.id,
+        "other-timeline": id,
+        "other-cluster-id": clusterId,
+        advice: "give each cluster its own repository; if this cluster replaced the other, run quorate backup adopt",
+      });
+    }
+    this.rivals = rivals.map(({ id }) => id);
+  }
+
+  async #takeBase(head: Segment): Promise<TakenBase> {
     const { store, member, tool, counters, log } = this.#context;
     const { disk } = member.platform;
-    const signal = this.#signal;
+    const { signal, timeline } = this.#state;
     const directory = scratchDirOf(member, "base");
-    const recipients = this.#context.recipients();
+    const { list: recipients } = await this.#context.recipients.current();
     try {
       await disk.removeAsync(directory, { recursive: true });
       const sinceBase = { ...this.#sinceBase };
       const retention = { count: 0, ageMs: 0 };
-      const { name, facts, index, timeMs } = await takeBackup({
-        member,
-        tool,
-        directory,
-        recipients,
-        retention,
-        signal,
-      });
-      const position = { index, timeMs, revision: facts.revision, member: formatId(member.memberId) };
-      const key = baseKey(this.#timeline.id, { ...position, isEncrypted: recipients.length > 0 });
+      const taken = await takeBackup({ member, tool, directory, recipients, retention, signal });
+      const { name, facts, index } = taken;
+      const { revision, size } = facts;
+      // A base must not look older than the writes that it holds, and must sort after another base of the same index.
+      const twins = this.#state.bases.filter((base) => base.index === index).map((base) => base.timeMs + 1);
+      const timeMs = Math.max(taken.timeMs, head.timeMs, ...twins);
+      const isEncrypted = recipients.length > 0;
+      const key = baseKey(timeline.id, { index, timeMs, revision, member: formatId(member.memberId), isEncrypted });
       await putFile(store, key, { disk, path: join(directory, name) }, signal);
-      await putJson(store, `${key}.json`, { ...facts, timeline: this.#timeline.id, index }, signal);
-      await disk.removeAsync(join(directory, name));
-      counters.uploadedBytes += facts.size;
+      counters.uploadedBytes += size;
+      await putJson(
+        store,
+        `${key}.json`,
+        { ...facts, timeline: timeline.id, index, manifest: manifestOf(timeline) },
+        signal,
+      );
+      if (!(await isBaseIntact(store, key, facts, signal))) await this.#discard(key);
+      this.#checker.markIntact({ key, size });
+      this.#isBaseWanted = false;
       this.#sinceBase.segments -= sinceBase.segments;
       this.#sinceBase.bytes -= sinceBase.bytes;
-      await this.refresh();
-      log.info("uploaded a base backup", { key, revision: facts.revision, size: facts.size, hash: facts.hash });
-      await this.#verifyNewest(directory);
+      await this.#state.refresh();
+      log.info("uploaded a base backup", { key, revision, size, hash: facts.hash });
+      member.events.record({ kind: "backup", level: "routine", summary: `Uploaded a base at revision ${revision}` });
+      return { url: `${store.url}/${key}`, timeline: timeline.id, revision, size, recipients };
     } finally {
       await tryRemoveAsync(disk, directory, log, { recursive: true });
     }
   }
 
-  /** A member has no age identity, so it can replay only an unencrypted repository. */
-  async #verifyNewest(scratch: string): Promise<void> {
-    const { verifyNewest, log } = this.#context;
-    const bases = this.#bases.filter(({ index }) => index >= this.#missingIndex).slice(-2);
-    if (bases.length < 2 || bases.some(({ isEncrypted }) => isEncrypted)) return;
-    try {
-      await verifyNewest(this.#timeline.id, scratch, this.#signal);
-    } catch (error) {
-      this.#signal.throwIfAborted();
-      log.error("failed to verify the backup repository", { error });
-    }
-    await this.refresh();
+  /** Removes a base that the store corrupted, so that repeated attempts do not fill it. @throws {Error} always. */
+  async #discard(key: string): Promise<never> {
+    const { store } = this.#context;
+    const error = new Error(`${store.url}/${key} differs from what was uploaded`);
+    this.#state.damaged.add(key);
+    reportProblem(this.#context, "failed to verify the backup repository", { error });
+    // The member may lack the permission to delete. A restore then skips the base.
+    for (const each of [`${key}.json`, key]) await store.remove(each, this.#state.signal).catch(() => undefined);
+    throw error;
   }
 
-  async #prune(): Promise<void> {
+  /** A member has no age identity, so it can replay only an unencrypted repository. */
+  async #verifyNewest(): Promise<void> {
+    const { verifyNewest, member, counters, log } = this.#context;
+    const { disk } = member.platform;
+    const state = this.#state;
+    const bases = state.bases.slice(-2);
+    const from = state.windowStart?.index ?? Infinity;
+    const isReplayable = ({ key, index, isEncrypted }: Base): boolean =>
+      index >= from && !isEncrypted && !state.damaged.has(key);
+    const hasKeyChange = state.notes.some(
+      ({ kind, index }) => kind === "recipients" && index > (bases.at(0)?.index ?? 0),
+    );
+    if (bases.length < 2 || !bases.every(isReplayable) || hasKeyChange) return;
+    const scratch = scratchDirOf(member, "base");
+    try {
+      await disk.makeDirectoryAsync(scratch);
+      await verifyNewest(state.timeline.id, scratch, state.signal);
+    } catch (error) {
+      state.signal.throwIfAborted();
+      counters.failures.base++;
+      reportProblem(this.#context, "failed to verify the backup repository", { error });
+    } finally {
+      await tryRemoveAsync(disk, scratch, log, { recursive: true });
+    }
+    await state.refresh();
+  }
+
+  async #prune(timelines: readonly TimelineSummary[]): Promise<void> {
     const { store, member, settings, log } = this.#context;
+    const state = this.#state;
+    await state.refresh();
     const objects = await prune({
       store,
-      timelines: this.#timelines(),
-      current: this.#timeline,
+      timelines,
+      current: state.timeline.id,
       retention: settings.retention,
-      nowMs: member.platform.clock.now(),
-      signal: this.#signal,
+      agesMs: (bases) => state.ages.lowerBounds(bases),
+      includesAncestors: member.platform.clock.monotonic() - this.#sinceMs >= 2 * overlapMsMax,
+      onDamaged: ({ key }) => this.#checker.reportDamaged(key),
+      signal: state.signal,
     });
     if (objects === 0) return;
-    await this.refresh();
-    log.info("deleted expired backups", { objects, "oldest-revision": this.windowStart?.revision });
+    await state.refresh();
+    log.info("deleted expired backups", { objects, "oldest-revision": state.windowStart?.revision });
   }
 }

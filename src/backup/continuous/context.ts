@@ -1,24 +1,29 @@
 /** The dependencies shared by the components of continuous backup. */
 import type { Logger } from "../../platform/logger.ts";
 import type { Member } from "../../server/contract/member.ts";
+import type { Entry } from "../../wire/raft/types.ts";
 import type { ContinuousSettings } from "../backup-settings.ts";
 import type { BackupTool, TimelineVerifier } from "../backup-tool.ts";
 import type { ObjectStore } from "../store/object-store.ts";
+import { Recipients } from "./recipients.ts";
 
 /** The work that leaves the event loop or the process. The simulator replaces it. */
 export interface BackupHost {
   readonly store: ObjectStore;
   readonly tool: BackupTool;
   readonly compress: (bytes: Uint8Array) => Promise<Uint8Array>;
-  /** The current age recipients. @throws {Error} if their file is unreadable. */
-  readonly recipients: () => readonly string[];
+  /** The current age recipients. Rejects if their file is unreadable. */
+  readonly recipients: () => Promise<readonly string[]>;
   readonly verifyNewest: TimelineVerifier;
 }
 
-export interface BackupContext extends BackupHost {
+export interface BackupContext extends Omit<BackupHost, "recipients"> {
   readonly member: Member;
   readonly settings: ContinuousSettings;
   readonly log: Logger;
+  readonly recipients: Recipients;
+  /** `CommittedLog.read` for concurrent callers. */
+  readonly readLog: (from: number, bytesMax: number) => Promise<readonly Entry[] | undefined>;
   /** Aborted when the member stops. */
   readonly signal: AbortSignal;
   readonly counters: {
@@ -26,4 +31,38 @@ export interface BackupContext extends BackupHost {
     gaps: number;
     uploadedBytes: number;
   };
+}
+
+export function createContext(
+  settings: ContinuousSettings,
+  member: Member,
+  host: BackupHost,
+  signal: AbortSignal,
+): BackupContext {
+  let reading: Promise<unknown> = Promise.resolve();
+  return {
+    ...host,
+    member,
+    settings,
+    signal,
+    log: member.platform.log.withCaller("backup/continuous/continuous-backup.ts"),
+    recipients: new Recipients(host.recipients, member.platform.clock),
+    counters: { failures: { changes: 0, base: 0, retention: 0 }, gaps: 0, uploadedBytes: 0 },
+    readLog(from, bytesMax) {
+      const entries = reading.then(() => member.committedLog.read(from, bytesMax));
+      reading = entries.then(() => undefined).catch(() => undefined);
+      return entries;
+    },
+  };
+}
+
+/** Members wait in the order of their IDs, so that usually only one of them acts. */
+export function rankOf({ membership, memberId }: Member): number {
+  return membership.voters().filter(({ id }) => id < memberId).length;
+}
+
+/** Logs an error, and adds it to the member's event log. */
+export function reportProblem({ log, member }: BackupContext, message: string, fields: Record<string, unknown>): void {
+  log.error(message, fields);
+  member.events.record({ kind: "backup", level: "problem", summary: message[0].toUpperCase() + message.slice(1) });
 }

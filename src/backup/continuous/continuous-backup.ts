@@ -1,28 +1,35 @@
 /**
- * Continuous backup in one member. The members coordinate only through the repository, so neither the Raft leader nor
- * conditional writes matter:
+ * Continuous backup in one member. Neither the Raft leader nor conditional writes elect the uploader:
  *
  *     no timeline ──match or create──► standby ──the repository lags──► uploader
  *          ▲                              ▲───────another member uploads────┤
  *          └────────────the next entry is gone, or the history differs──────┘
  *
- * Two uploaders are harmless: their segments have different keys and hold the same committed entries.
+ * Two uploaders are harmless: their segments have different keys and hold the same committed entries. A standby asks the
+ * uploader for its progress, and lists the repository only if that gives no answer.
  */
 import { InvariantError } from "../../base/assert.ts";
+import { promised } from "../../base/promised.ts";
 import { formatId } from "../../membership/member.ts";
+import type { PeerServer } from "../../peer/server.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
-import type { ContinuousBackupCounters } from "../../server/contract/backup-counters.ts";
+import { tryRemoveAsync } from "../../platform/try-remove.ts";
+import type { BackupProblem, ContinuousBackupCounters, TakenBase } from "../../server/contract/backup-counters.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { ContinuousSettings } from "../backup-settings.ts";
-import type { Segment } from "../repository/keys.ts";
+import type { Base, Segment } from "../repository/keys.ts";
 import type { Point } from "../repository/repository.ts";
-import { isRequest } from "../repository/segment.ts";
-import { listSegments, type Timeline } from "../repository/timeline.ts";
-import { ApplyJournal } from "./apply-journal.ts";
+import { listSegments } from "../repository/segment-listing.ts";
+import { scratchDirOf } from "../take-backup.ts";
+import { Backfill } from "./backfill.ts";
+import { BackupPeers, type BackupReport, type PeerReport } from "./backup-peers.ts";
 import { BaseKeeper } from "./base-keeper.ts";
-import type { BackupContext, BackupHost } from "./context.ts";
+import { type BackupContext, type BackupHost, createContext, rankOf, reportProblem } from "./context.ts";
+import { LagTracker } from "./lag-tracker.ts";
 import { SegmentWriter } from "./segment-writer.ts";
 import { TimelineFinder, type TimelineHead } from "./timeline-finder.ts";
+import { TimelineStarter } from "./timeline-starter.ts";
+import { TimelineState } from "./timeline-state.ts";
 
 const tickMs = 100;
 /**
@@ -32,8 +39,10 @@ const tickMs = 100;
 const surveyMs = { usual: 30_000, unsettled: 2_000, withoutTimeline: 500 };
 /** For this long after a member enters a timeline, another member may still be starting one. */
 const newTimelineMs = 30_000;
-/** How often the uploader checks for another uploader. */
-const rivalCheckMs = 10_000;
+/** A standby that agrees with the uploader reads the repository only this often, to notice its own loss of access. */
+const standbyReadMs = 600_000;
+/** How often the uploader lists the segments to find another uploader that runs an earlier release. */
+const rivalCheckMs = { usual: 120_000, afterTakeover: 5_000 };
 /** A standby takes over if a timeline has had no base for this long. */
 const baselessMsMax = 600_000;
 /** A backlog of this size is uploaded before the interval ends, while its entries are still in memory. */
@@ -44,32 +53,36 @@ const repeatedErrorMs = 60_000;
 const flushMsMax = 3_000;
 
 interface Position {
-  readonly timeline: Timeline;
+  readonly state: TimelineState;
   readonly bases: BaseKeeper;
+  readonly backfill: Backfill;
   readonly sinceMs: number;
   /** The last segment known to be in the repository. */
   head: Segment;
   isUploader: boolean;
+  /** Monotonic times. */
+  tookOverMs: number;
+  refreshedMs: number;
 }
 
 export class ContinuousBackup implements ContinuousBackupCounters {
   readonly #context: BackupContext;
   readonly #member: Member;
+  readonly #ownId: string;
   readonly #clock: Clock;
   readonly #stopping = new AbortController();
-  readonly #journal = new ApplyJournal();
+  readonly #lag: LagTracker;
+  readonly #peers: BackupPeers;
   readonly #finder: TimelineFinder;
   readonly #writer: SegmentWriter;
+  readonly #starter: TimelineStarter;
   #position: Position | undefined;
-  /** A timeline whose manifest is written, and whose first segment is not. */
-  #created: Timeline | undefined;
-  #seenIndex = 0;
   #ticker: Timer | undefined;
   #running: Promise<void> | undefined;
-  #closingBases: Promise<unknown> = Promise.resolve();
+  #closing: Promise<unknown> = Promise.resolve();
   /** Monotonic times. */
-  #searchingSinceMs: number | undefined;
   #surveyedMs = -Infinity;
+  #changedMs = -Infinity;
   #listedMs = -Infinity;
   #uploadedMs = -Infinity;
   #retryAtMs = 0;
@@ -78,13 +91,15 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   #hasBacklog = false;
 
   constructor(settings: ContinuousSettings, member: Member, host: BackupHost) {
-    const log = member.platform.log.withCaller("backup/continuous/continuous-backup.ts");
-    const counters = { failures: { changes: 0, base: 0, retention: 0 }, gaps: 0, uploadedBytes: 0 };
-    this.#context = { ...host, member, settings, log, counters, signal: this.#stopping.signal };
+    this.#context = createContext(settings, member, host, this.#stopping.signal);
     this.#member = member;
+    this.#ownId = formatId(member.memberId);
     this.#clock = member.platform.clock;
+    this.#lag = new LagTracker(member);
+    this.#peers = new BackupPeers(member);
     this.#finder = new TimelineFinder(this.#context);
-    this.#writer = new SegmentWriter(this.#context, this.#journal);
+    this.#writer = new SegmentWriter(this.#context, this.#lag.journal);
+    this.#starter = new TimelineStarter(this.#context, this.#finder, this.#writer);
   }
 
   get totals(): BackupContext["counters"] {
@@ -96,34 +111,57 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   }
 
   get lagMs(): number {
-    const oldest = this.#journal.oldest;
-    return oldest === undefined ? 0 : Math.max(0, this.#clock.now() - oldest.timeMs);
+    return this.#lag.lagMs;
   }
 
   get window(): { readonly from: Point; readonly to: Point } | undefined {
-    if (this.#position === undefined) return undefined;
-    const { head, bases } = this.#position;
-    const { windowStart: from, newest = head } = bases;
-    return from && { from, to: newest.index >= head.index ? newest : head };
+    const [position, anchor] = [this.#position, this.#anchor];
+    if (position === undefined || typeof anchor === "string") return undefined;
+    return {
+      from: position.state.windowStart ?? anchor,
+      to: anchor.index >= position.head.index ? anchor : position.head,
+    };
+  }
+
+  get problems(): BackupProblem[] {
+    const anchor = this.#anchor;
+    const hasRivals = this.#position?.isUploader === true && this.#position.bases.rivals.length > 0;
+    return [...(typeof anchor === "string" ? [anchor] : []), ...(hasRivals ? (["other-cluster"] as const) : [])];
   }
 
   get lastBaseAt(): number {
-    return this.#position?.bases.newest?.timeMs ?? 0;
+    return this.#position?.state.newest?.timeMs ?? 0;
   }
 
   get verification(): ContinuousBackupCounters["verification"] {
-    return this.#position?.bases.verification ?? { attemptedMs: 0, succeededMs: 0 };
+    return this.#position?.state.verification ?? { attemptedMs: 0, succeededMs: 0 };
   }
 
   start(): void {
-    this.#member.committedLog.onApplied = (entry) => {
-      this.#seenIndex = entry.index;
-      if (isRequest(entry)) this.#mark(entry.index);
-    };
-    this.#markUnseen();
+    const { disk } = this.#member.platform;
+    this.#lag.start();
     this.#ticker = this.#clock.setTicker(() => this.#tick(), Math.min(tickMs, this.#context.settings.intervalMs));
     this.#context.log.info("continuous backup is enabled", { url: this.#context.store.url });
-    this.#tick();
+    // A member that was killed while it took a base left an unencrypted copy.
+    this.#run(async () => {
+      await tryRemoveAsync(disk, scratchDirOf(this.#member, "base"), this.#context.log, { recursive: true });
+      await this.#step();
+    });
+  }
+
+  registerPeerEndpoint(server: PeerServer): void {
+    this.#peers.serve(server, { report: () => this.#report(), takeBase: () => this.#takeOwnBase() });
+  }
+
+  /** Has the uploader take a base now, so that it has the recipients of the segments. @throws {Error} */
+  async takeBase(): Promise<TakenBase> {
+    const position = this.#requirePosition();
+    if (!position.isUploader) {
+      const uploader = uploaderIn(await this.#peers.poll());
+      if (uploader !== undefined) return this.#peers.takeBase(uploader.id);
+      this.#takeOver(position);
+    }
+    return this.#takeOwnBase();
   }
 
   /** Uploads the remaining changes, waiting a few seconds at most. */
@@ -132,36 +170,55 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     if (!(await this.#within(flushMsMax, this.#flush())))
       this.#context.log.warn("stopping before the last changes are in the backup repository");
     this.abandon();
-    const settled = [this.#running, this.#position?.bases.close(), this.#closingBases, this.#writer.hashes.settled()];
+    this.#closePosition();
     // A call to a hung file system cannot be aborted.
-    await this.#within(flushMsMax, Promise.all(settled.filter((each) => each !== undefined)));
+    await this.#within(
+      flushMsMax,
+      Promise.all([this.#running, this.#closing, this.#writer.hashes.settled()].filter((each) => each !== undefined)),
+    );
     this.#context.store.close();
   }
 
   abandon(): void {
     this.#ticker?.cancel();
-    this.#member.committedLog.onApplied = undefined;
+    this.#lag.stop();
+    this.#peers.close();
     this.#stopping.abort(new Error("the member is stopping"));
   }
 
-  #mark(index: number): void {
-    if (index <= (this.#position?.head.index ?? 0)) return;
-    this.#journal.record({ index, revision: this.#member.store.currentRevision, timeMs: this.#clock.now() });
+  /** Only the uploader's recipients matter. */
+  get #anchor(): Base | BackupProblem {
+    if (this.#position === undefined) return "no-base";
+    return this.#position.isUploader ? this.#position.bases.anchor : this.#position.state.anchor(undefined);
   }
 
-  /** Covers the entries from before the start, and those that a received snapshot replaced. */
-  #markUnseen(): void {
-    const { appliedIndex } = this.#member.raft;
-    if (appliedIndex <= this.#seenIndex || !this.#member.committedLog.isSettled) return;
-    this.#seenIndex = appliedIndex;
-    this.#mark(appliedIndex);
+  #report(): BackupReport | undefined {
+    if (this.#position === undefined || this.#stopping.signal.aborted) return undefined;
+    const { state, head, isUploader } = this.#position;
+    return { timeline: state.timeline.id, head, isUploader, version: state.version };
+  }
+
+  #requirePosition(): Position {
+    if (this.#position !== undefined) return this.#position;
+    throw new Error(`this member has no timeline in ${this.#context.store.url} yet; its server log has the cause`);
+  }
+
+  async #takeOwnBase(): Promise<TakenBase> {
+    // Without a quorum, the local state is still worth saving.
+    if (this.#member.raft.leaderId !== 0n)
+      await promised((done) => this.#member.readIndex(done)).catch(() => undefined);
+    const position = this.#requirePosition();
+    return position.bases.takeNow(() => position.head);
   }
 
   #tick(): void {
     if (this.#member.lifecycle.isStopping) return this.abandon();
-    this.#markUnseen();
-    if (this.#running !== undefined || this.#clock.monotonic() < this.#retryAtMs) return;
-    this.#running = this.#step()
+    this.#lag.tick();
+    if (this.#running === undefined && this.#clock.monotonic() >= this.#retryAtMs) this.#run(() => this.#step());
+  }
+
+  #run(work: () => Promise<void>): void {
+    this.#running = work()
       .catch((error: unknown) => this.#failed(error))
       .finally(() => (this.#running = undefined));
   }
@@ -171,18 +228,21 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     if (this.#position?.isUploader === false) await this.#standBy(this.#position);
     if (this.#position?.isUploader === true) await this.#upload(this.#position);
     if (this.#position?.isUploader === true) this.#position.bases.tick(this.#position.head);
+    this.#position?.backfill.tick(this.#position.head, this.#position.isUploader);
+  }
+
+  get #isSettled(): boolean {
+    if (this.#position === undefined || this.window === undefined) return false;
+    return this.#isAlone || this.#clock.monotonic() - this.#position.sinceMs >= newTimelineMs;
   }
 
   get #surveyPeriodMs(): number {
     if (this.#position === undefined) return surveyMs.withoutTimeline;
-    const isNew = !this.#isAlone && this.#clock.monotonic() - this.#position.sinceMs < newTimelineMs;
-    return isNew || this.window === undefined ? surveyMs.unsettled : surveyMs.usual;
+    return this.#isSettled ? surveyMs.usual : surveyMs.unsettled;
   }
 
-  /** Members wait in the order of their IDs, so that usually only one of them acts. */
   get #rankMs(): number {
-    const { membership, memberId } = this.#member;
-    return membership.voters().filter(({ id }) => id < memberId).length * this.#context.settings.intervalMs;
+    return rankOf(this.#member) * this.#context.settings.intervalMs;
   }
 
   get #takeoverMs(): number {
@@ -194,48 +254,92 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   }
 
   async #survey(): Promise<void> {
-    const current = this.#position?.timeline.id;
-    const { match, uncertain } = await this.#finder.search(current ?? "");
-    this.#surveyedMs = this.#clock.monotonic();
-    if (match !== undefined) this.#enter(match);
-    else if (current === undefined) await this.#startTimeline(uncertain);
-    else if (!this.#finder.timelines.some(({ id }) => id === current)) this.#leave("the timeline was deleted");
-    await this.#position?.bases.refresh();
-  }
-
-  /** Writes the manifest, and after one more search the first segment, unless another member has begun a newer timeline. */
-  async #startTimeline(uncertain: string | undefined): Promise<void> {
-    const { log, counters } = this.#context;
-    const request = await this.#writer.newestRequest();
-    if (request === undefined) return;
-    this.#searchingSinceMs ??= this.#surveyedMs;
-    const waitedMs = this.#surveyedMs - this.#searchingSinceMs;
-    const rivalMs = uncertain !== undefined && uncertain > (this.#created?.id ?? "") ? 2 * this.#takeoverMs : 0;
-    if (!this.#isAlone && waitedMs < rivalMs + (this.#created === undefined ? this.#rankMs : 0)) return;
-    if (this.#created === undefined) {
-      this.#created = await this.#finder.create();
-      this.#searchingSinceMs = undefined;
-      if (!this.#isAlone) return this.#survey();
+    const position = this.#position;
+    if (position === undefined) return this.#readRepository();
+    const polled = this.#peers.poll();
+    if (position.isUploader) {
+      // An unreachable member must not delay the uploads.
+      void polled.then((reports) => this.#yieldToLowerId(position, reports));
+      return this.#readRepository();
     }
-    const timeline = this.#created;
-    this.#enter({ timeline, head: await this.#writer.writeFirst(timeline.id, request) });
-    if (timeline.parent?.reason !== "gap") return;
-    counters.gaps++;
-    log.error("changes left the WAL before they were uploaded; the backup continues on a new timeline", {
-      timeline: timeline.id,
-      "last-restorable-revision": timeline.parent.revision,
-      "next-restorable-revision": request.revision,
-    });
+    const reports = await polled;
+    const { report } = uploaderIn(reports) ?? {};
+    const agrees = report?.timeline === position.state.timeline.id && report.version === position.state.version;
+    this.#surveyedMs = this.#clock.monotonic();
+    if (agrees && this.#surveyedMs - position.refreshedMs < standbyReadMs) return;
+    await this.#readRepository();
+    if (this.#position === position && report === undefined && this.#shouldFillVacancy(position, reports)) {
+      await this.#listNewSegments(position);
+      if (this.#position === position) this.#takeOver(position);
+    }
   }
 
-  #enter({ timeline, head }: TimelineHead): void {
-    this.#closeBases();
-    const bases = new BaseKeeper(this.#context, timeline, () => this.#finder.timelines);
-    const sinceMs = (this.#listedMs = this.#clock.monotonic());
-    const isUploader = this.#isAlone || head.member === formatId(this.#member.memberId);
-    this.#position = { timeline, head, bases, sinceMs, isUploader };
-    this.#created = this.#searchingSinceMs = undefined;
-    this.#journal.release(head.index);
+  /** An idle cluster has no lag that would cause a takeover, but its backup still needs checks and bases. */
+  #shouldFillVacancy({ head, sinceMs }: Position, reports: ReadonlyMap<string, PeerReport>): boolean {
+    if (this.#member.raft.leaderId === 0n || reports.get(head.member) === "absent") return false;
+    if (this.#clock.monotonic() - sinceMs < 2 * this.#takeoverMs) return false;
+    return [...reports].every(([id, report]) => typeof report === "string" || !isLower(id, this.#ownId));
+  }
+
+  #yieldToLowerId(position: Position, reports: ReadonlyMap<string, PeerReport>): void {
+    const { id, report } = uploaderIn(reports) ?? {};
+    if (id === undefined || !isLower(id, this.#ownId) || report?.timeline !== position.state.timeline.id) return;
+    // A member that cannot reach the store keeps its role, too.
+    if (report.head.index >= position.head.index) this.#yield(position, id);
+  }
+
+  async #readRepository(): Promise<void> {
+    const current = this.#position?.state.timeline.id;
+    const known = this.#finder.ids.join();
+    const search = await this.#finder.search(current ?? "");
+    this.#surveyedMs = this.#clock.monotonic();
+    const waits = { rankMs: this.#rankMs, takeoverMs: this.#takeoverMs, isAlone: this.#isAlone };
+    const found = search.match ?? (current === undefined ? await this.#starter.attempt(search, waits) : undefined);
+    if (found !== undefined) await this.#enter(found);
+    else if (current !== undefined && !this.#finder.ids.includes(current)) this.#leave("the timeline was deleted");
+    else if (this.#position !== undefined) await this.#refresh(this.#position, known !== this.#finder.ids.join());
+    this.#clearIdleFailures();
+  }
+
+  async #refresh(position: Position, hasNewTimelines: boolean): Promise<void> {
+    const { state, bases } = position;
+    await state.refresh();
+    position.refreshedMs = this.#clock.monotonic();
+    if (!position.isUploader) return;
+    const manifest = JSON.stringify(state.timeline);
+    await this.#context.recipients.current();
+    await state.maintainManifest();
+    if (hasNewTimelines) this.#changedMs = position.refreshedMs;
+    // A new timeline gets its first segment a moment after its manifest.
+    const isChanging = position.refreshedMs - this.#changedMs < 2 * surveyMs.usual;
+    if (isChanging || manifest !== JSON.stringify(state.timeline)) bases.checkSoon();
+  }
+
+  /** Nothing else ends a series of failures while there is nothing to upload. */
+  #clearIdleFailures(): void {
+    if (this.#position !== undefined && this.#lag.journal.newest === undefined) this.#succeeded();
+  }
+
+  async #enter({ timeline, head }: TimelineHead): Promise<void> {
+    const state = new TimelineState(this.#context, timeline);
+    await state.refresh();
+    this.#closePosition();
+    const nowMs = (this.#listedMs = this.#clock.monotonic());
+    const isUploader = this.#isAlone || head.member === this.#ownId;
+    const bases = new BaseKeeper(this.#context, state, (id) => this.#finder.hasOtherHistory(id));
+    const backfill = new Backfill(this.#context, state, this.#writer, this.#lag.journal.copy());
+    this.#position = {
+      state,
+      head,
+      bases,
+      backfill,
+      isUploader,
+      sinceMs: nowMs,
+      tookOverMs: nowMs,
+      refreshedMs: nowMs,
+    };
+    this.#starter.reset();
+    this.#lag.advance(head.index);
     this.#context.log.info("backing up to a timeline", {
       timeline: timeline.id,
       parent: timeline.parent,
@@ -244,47 +348,62 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   }
 
   #leave(reason: string): void {
-    this.#context.log.warn("cannot continue the backup timeline", { timeline: this.#position?.timeline.id, reason });
-    this.#closeBases();
+    const timeline = this.#position?.state.timeline.id;
+    this.#context.log.warn("cannot continue the backup timeline", { timeline, reason });
+    this.#closePosition();
     this.#position = undefined;
-    // Without a mark, the lag would be 0 although nothing is backed up.
-    if (this.#journal.newest === undefined) this.#seenIndex = 0;
+    this.#lag.forgetProgress();
   }
 
-  #closeBases(): void {
-    this.#closingBases = Promise.all([this.#closingBases, this.#position?.bases.close()]).then(() => undefined);
+  #closePosition(): void {
+    const { state, bases, backfill } = this.#position ?? {};
+    state?.close();
+    this.#closing = Promise.all([this.#closing, bases?.settled(), backfill?.settled()]).then(() => undefined);
   }
 
   async #standBy(position: Position): Promise<void> {
     const nowMs = this.#clock.monotonic();
-    const isBaseless = position.bases.newest === undefined && nowMs - position.sinceMs > baselessMsMax + this.#rankMs;
-    const isLagging = (): boolean => {
-      const oldest = this.#journal.oldest;
-      // The absolute value keeps a clock that was set back from delaying the takeover.
-      return oldest !== undefined && Math.abs(this.#clock.now() - oldest.timeMs) > this.#takeoverMs;
-    };
+    const isBaseless = position.state.newest === undefined && nowMs - position.sinceMs > baselessMsMax + this.#rankMs;
+    const isLagging = (): boolean => this.#lag.backlogMs > this.#takeoverMs;
     if (!isBaseless && !isLagging()) return;
     const head = position.head;
-    await this.#listNewSegments(position);
+    const report = await this.#peers.reportOf(head.member);
+    if (typeof report !== "string" && report.timeline === position.state.timeline.id)
+      this.#advance(position, report.head);
+    if (position.head === head) await this.#listNewSegments(position);
     if (this.#position !== position || !(isBaseless || isLagging())) return;
     // An uploader that is catching up after an outage keeps its role as long as it makes progress.
     if (position.head !== head && !isBaseless) {
       this.#retryAtMs = this.#clock.monotonic() + this.#takeoverMs;
       return;
     }
-    await this.#survey();
-    if (this.#position !== position || !(await this.#continues(position, position.head))) return;
+    await this.#readRepository();
+    if (this.#position === position && (await this.#continues(position, position.head))) this.#takeOver(position);
+  }
+
+  #takeOver(position: Position): void {
     position.isUploader = true;
+    position.tookOverMs = this.#clock.monotonic();
     position.bases.checkSoon();
-    this.#context.log.info("taking over the continuous backup", { timeline: position.timeline.id });
+    this.#context.log.info("taking over the continuous backup", { timeline: position.state.timeline.id });
+  }
+
+  #yield(position: Position, uploaderId: string): void {
+    if (!position.isUploader) return;
+    position.isUploader = false;
+    this.#context.log.info("another member uploads the continuous backup", { "uploader-id": uploaderId });
   }
 
   async #upload(position: Position): Promise<void> {
     const startedMs = this.#clock.monotonic();
-    const backlog = (this.#journal.newest?.index ?? 0) - position.head.index;
+    const backlog = (this.#lag.journal.newest?.index ?? 0) - position.head.index;
     const isDue = startedMs - this.#uploadedMs >= this.#context.settings.intervalMs - tickMs / 2;
     if (backlog <= 0 || !(isDue || this.#hasBacklog || backlog >= backlogEntriesMax)) return;
-    if (startedMs - this.#listedMs >= rivalCheckMs || this.#failuresInARow > 0) await this.#yieldToRival(position);
+    // A standby takes over when it sees such a lag.
+    const mayHaveRival =
+      startedMs - position.tookOverMs < newTimelineMs || this.#lag.backlogMs > this.#takeoverMs - this.#rankMs;
+    const periodMs = mayHaveRival && !this.#isAlone ? rivalCheckMs.afterTakeover : rivalCheckMs.usual;
+    if (startedMs - this.#listedMs >= periodMs || this.#failuresInARow > 0) await this.#yieldToRival(position);
     if (this.#position !== position || !position.isUploader) return;
     this.#uploadedMs = startedMs;
     await this.#writeSegment(position);
@@ -292,16 +411,21 @@ export class ContinuousBackup implements ContinuousBackupCounters {
 
   /** @returns whether a segment was written. */
   async #writeSegment(position: Position): Promise<boolean> {
-    const newest = this.#journal.newest?.index ?? 0;
-    const result = await this.#writer.writeAfter(position.timeline.id, position.head);
+    const newest = this.#lag.journal.newest?.index ?? 0;
+    const result = await this.#writer.writeAfter(position.state, position.head);
     this.#hasBacklog = typeof result !== "string" && result.index < newest;
     if (result === "gap") this.#leave("the next entry is no longer in this member's WAL");
     if (typeof result === "string") return false;
-    position.head = result;
     position.bases.noteUpload(result);
-    this.#journal.release(result.index);
-    this.#succeeded();
+    this.#advance(position, result);
     return true;
+  }
+
+  #advance(position: Position, head: Segment): void {
+    if (head.index <= position.head.index) return;
+    position.head = head;
+    this.#lag.advance(head.index);
+    this.#succeeded();
   }
 
   /**
@@ -309,15 +433,12 @@ export class ContinuousBackup implements ContinuousBackupCounters {
    * too.
    */
   async #yieldToRival(position: Position): Promise<void> {
-    const own = formatId(this.#member.memberId);
     const before = position.head;
     const wasSteady = this.#clock.monotonic() - this.#uploadedMs < this.#takeoverMs && this.#failuresInARow === 0;
     const rival = await this.#listNewSegments(position);
     if (this.#position !== position) return;
     if (position.head !== before && !(await this.#continues(position, position.head))) return;
-    if (rival === undefined || (wasSteady && BigInt(`0x${rival.member}`) > BigInt(`0x${own}`))) return;
-    position.isUploader = false;
-    this.#context.log.info("another member uploads the continuous backup", { "uploader-id": rival.member });
+    if (rival !== undefined && !(wasSteady && isLower(this.#ownId, rival.member))) this.#yield(position, rival.member);
   }
 
   /** Advances the head. @returns the last segment of another member, if one overlaps or follows the old head. */
@@ -325,22 +446,20 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     const { store, signal } = this.#context;
     let { head } = position;
     let rival: Segment | undefined;
-    const from = head.member === formatId(this.#member.memberId) ? head.first : head.index + 1;
-    for await (const segment of listSegments(store, position.timeline.id, from, signal)) {
-      if (segment.member !== formatId(this.#member.memberId)) rival = segment;
+    const from = head.member === this.#ownId ? head.first : head.index + 1;
+    for await (const segment of listSegments(store, position.state.timeline.id, from, signal)) {
+      if (segment.member !== this.#ownId) rival = segment;
       if (segment.index > head.index) head = segment;
     }
     this.#listedMs = this.#clock.monotonic();
-    if (head !== position.head) this.#succeeded();
     if (head.index > this.#member.raft.appliedIndex && !(await this.#continues(position, head))) return undefined;
-    position.head = head;
-    this.#journal.release(head.index);
+    this.#advance(position, head);
     return rival;
   }
 
   /** Leaves the timeline if `segment` belongs to another history. */
   async #continues(position: Position, segment: Segment): Promise<boolean> {
-    if ((await this.#finder.compare(position.timeline.id, segment)) !== "different") return true;
+    if ((await this.#finder.compare(position.state.timeline.id, segment)) !== "different") return true;
     this.#leave("another cluster with the same ID writes to it");
     return false;
   }
@@ -349,8 +468,8 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   async #flush(): Promise<void> {
     await this.#running;
     const position = this.#position;
-    if (position === undefined || this.#journal.newest === undefined || this.#stopping.signal.aborted) return;
-    const last = this.#journal.newest.index;
+    const last = this.#lag.journal.newest?.index;
+    if (position === undefined || last === undefined || this.#stopping.signal.aborted) return;
     try {
       if (!position.isUploader) await this.#listNewSegments(position);
       while (this.#position === position && position.head.index < last)
@@ -382,9 +501,21 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     this.#retryAtMs = nowMs + Math.min(tickMs * 2 ** ++this.#failuresInARow, retryMsMax);
     if (nowMs - this.#errorLoggedMs < repeatedErrorMs) return;
     this.#errorLoggedMs = nowMs;
-    this.#context.log.error("failed to upload changes to the backup repository; retrying", {
+    reportProblem(this.#context, "failed to upload changes to the backup repository; retrying", {
       error,
       "lag-seconds": Math.round(this.lagMs / 1000),
     });
   }
+}
+
+function isLower(id: string, other: string): boolean {
+  return BigInt(`0x${id}`) < BigInt(`0x${other}`);
+}
+
+/** The member with the lowest ID among those that claim the role. */
+function uploaderIn(reports: ReadonlyMap<string, PeerReport>): { id: string; report: BackupReport } | undefined {
+  const claims = [...reports].flatMap(([id, report]) =>
+    typeof report !== "string" && report.isUploader ? { id, report } : [],
+  );
+  return claims.sort((a, b) => (isLower(a.id, b.id) ? -1 : 1))[0];
 }

@@ -1,26 +1,60 @@
 /** Reads applied entries and uploads them as one segment. Memory holds one segment, however far the repository lags. */
 import { createHash } from "node:crypto";
+import { assert } from "../../base/assert.ts";
 import { formatId } from "../../membership/member.ts";
+import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Entry } from "../../wire/raft/types.ts";
 import { encryptBytes } from "../encrypt.ts";
-import { type Segment, segmentKey } from "../repository/keys.ts";
+import { writeNote } from "../repository/bases.ts";
+import { type Note, type Segment, segmentKey } from "../repository/keys.ts";
+import type { Point } from "../repository/repository.ts";
 import { encodeSegment, fingerprintOf, isRequest } from "../repository/segment.ts";
 import { bytesBody } from "../store/transfer.ts";
 import type { ApplyJournal } from "./apply-journal.ts";
 import type { BackupContext } from "./context.ts";
 import { HashSampler } from "./hash-sampler.ts";
+import type { TimelineState } from "./timeline-state.ts";
 
 const segmentBytes = 4 << 20;
 const segmentEntriesMax = 10_000;
 /** Hashed in one event loop iteration. */
 const sliceBytes = 512 << 10;
-const recipientsRereadMs = 30_000;
+/** Members' clocks differ by less. A search by time finds such a step without a note. */
+const clockStepMsMin = 1_000;
+
+/** The entry that a segment follows. */
+export type Predecessor = Pick<Segment, "index" | "fingerprint" | "revision"> & { readonly timeMs?: number };
+
+export interface MissingRange {
+  readonly last: number;
+  /** A point at or after `last`. */
+  readonly later: Point;
+  readonly journal: ApplyJournal;
+  readonly signal: AbortSignal;
+}
+
+interface Upload {
+  readonly timeline: string;
+  /** Undefined at the start of a timeline. */
+  readonly previous: Predecessor | undefined;
+  readonly entries: readonly Entry[];
+  readonly revision: number;
+  readonly journal: ApplyJournal;
+  /** The time of entries that the journal does not cover. */
+  readonly latestMs: number;
+  readonly hash: KeyValueHash | null;
+  readonly addNote: (note: Note) => Promise<void>;
+  /** The recipients that a reader expects, if it matters. */
+  readonly expectedDigest: string | undefined;
+  readonly signal: AbortSignal;
+}
 
 export class SegmentWriter {
   readonly hashes: HashSampler;
   readonly #context: BackupContext;
   readonly #journal: ApplyJournal;
-  #recipients: { readonly list: readonly string[]; readonly readMs: number } | undefined;
+  /** The recipients of the last segment, and the newest base at that time. */
+  #lastDigest: { readonly digest: string; readonly base: string | undefined } | undefined;
 
   constructor(context: BackupContext, journal: ApplyJournal) {
     this.#context = context;
@@ -29,19 +63,63 @@ export class SegmentWriter {
   }
 
   /** Uploads entries after `head`. `gap`: this member no longer has the next one. `none`: no request follows yet. */
-  async writeAfter(timeline: string, head: Segment): Promise<Segment | "gap" | "none"> {
+  async writeAfter(state: TimelineState, head: Segment): Promise<Segment | "gap" | "none"> {
+    const { member, recipients, signal } = this.#context;
+    const journal = this.#journal;
     const sampled = this.hashes.sample();
-    const last = this.#journal.newest?.index ?? head.index;
+    const last = journal.newest?.index ?? head.index;
     const entries = await this.#read(head.index + 1, last);
     await sampled;
     if (entries === undefined) return "gap";
     const end = entries.at(-1)?.index ?? head.index;
     // The entries after the last request do not change the revision.
-    const revision = Math.max(this.#journal.atOrBefore(end)?.revision ?? 0, head.revision);
+    const revision = Math.max(journal.atOrBefore(end)?.revision ?? 0, head.revision);
     entries.length = entries.findLastIndex(isRequest) + 1;
-    if (entries.length > 0) return this.#upload(timeline, head.fingerprint, entries, revision);
-    if (end === last) this.#journal.release(last);
-    return "none";
+    if (entries.length === 0) {
+      if (end === last) journal.release(last);
+      return "none";
+    }
+    const { newest } = state;
+    const isSameBase = this.#lastDigest !== undefined && this.#lastDigest.base === newest?.key;
+    const expectedDigest = isSameBase ? this.#lastDigest?.digest : newest && state.recordOf(newest)?.digest;
+    const segment = await this.#upload({
+      timeline: state.timeline.id,
+      previous: head,
+      entries,
+      revision,
+      journal,
+      latestMs: member.platform.clock.now(),
+      hash: this.hashes.take(revision),
+      addNote: (note) => state.addNote(note),
+      expectedDigest,
+      signal,
+    });
+    this.#lastDigest = recipients.last && { digest: recipients.last.digest, base: newest?.key };
+    return segment;
+  }
+
+  /** Like {@link writeAfter}, for a range behind the end of the backup. */
+  async writeMissing(timeline: string, previous: Predecessor, range: MissingRange): Promise<Segment | "gap" | "none"> {
+    const { last, later, journal, signal } = range;
+    const entries = await this.#read(previous.index + 1, last);
+    if (entries === undefined) return "gap";
+    const end = entries.at(-1)?.index ?? previous.index;
+    if (end < last && !entries.some(isRequest)) throw new Error(`entry ${end + 1} cannot be read yet`);
+    const known = end === later.index ? later : journal.atOrBefore(end);
+    entries.length = entries.findLastIndex(isRequest) + 1;
+    if (entries.length === 0) return "none";
+    return this.#upload({
+      timeline,
+      previous,
+      entries,
+      revision: Math.max(known?.revision ?? 0, previous.revision),
+      journal,
+      latestMs: later.timeMs,
+      hash: null,
+      addNote: (note) => writeNote(this.#context.store, timeline, note, signal),
+      expectedDigest: undefined,
+      signal,
+    });
   }
 
   /** The newest request that this member still has, with the revision after it. It becomes a timeline's first segment. */
@@ -50,7 +128,7 @@ export class SegmentWriter {
     if (!committedLog.isSettled) return undefined;
     const revision = store.currentRevision;
     for (let index = raft.appliedIndex; index > 0; index--) {
-      const entry = (await committedLog.read(index, 1))?.[0];
+      const entry = (await this.#context.readLog(index, 1))?.[0];
       if (entry === undefined) break;
       if (isRequest(entry)) return { entry, revision };
     }
@@ -61,7 +139,20 @@ export class SegmentWriter {
     timeline: string,
     { entry, revision }: { readonly entry: Entry; readonly revision: number },
   ): Promise<Segment> {
-    return this.#upload(timeline, "", [entry], revision);
+    const { member, store, signal } = this.#context;
+    this.#lastDigest = undefined;
+    return this.#upload({
+      timeline,
+      previous: undefined,
+      entries: [entry],
+      revision,
+      journal: this.#journal,
+      latestMs: member.platform.clock.now(),
+      hash: this.hashes.take(revision),
+      addNote: (note) => writeNote(store, timeline, note, signal),
+      expectedDigest: undefined,
+      signal,
+    });
   }
 
   /** Reads until the entries include a request, or end at `last`. */
@@ -69,7 +160,7 @@ export class SegmentWriter {
     let entries: Entry[] = [];
     while (first + entries.length <= last && !entries.some(isRequest)) {
       const from = first + entries.length;
-      const more = await this.#context.member.committedLog.read(from, segmentBytes);
+      const more = await this.#context.readLog(from, segmentBytes);
       if (more === undefined) return undefined;
       if (more.length === 0) break;
       entries = entries.concat(more.slice(0, Math.min(last + 1 - from, segmentEntriesMax)));
@@ -77,23 +168,25 @@ export class SegmentWriter {
     return entries;
   }
 
-  async #upload(timeline: string, previous: string, entries: readonly Entry[], revision: number): Promise<Segment> {
-    const { member, store, compress, counters, signal } = this.#context;
-    const { clock } = member.platform;
+  async #upload(upload: Upload): Promise<Segment> {
+    const { member, store, counters } = this.#context;
+    const { timeline, previous, entries, revision, journal, hash, signal } = upload;
     const [first, last] = [entries[0].index, entries[entries.length - 1]];
-    const marks = this.#journal.between(first, last.index);
-    const timeMs = this.#journal.atOrAfter(last.index)?.timeMs ?? clock.now();
-    const recipients = this.#currentRecipients();
-    const nextIteration = (): Promise<void> => new Promise((resolve) => clock.nextIteration(resolve));
-    const compressed = await compress(
-      encodeSegment({ timeline, previous, marks, hash: this.hashes.take(revision), entries }),
-    );
-    const stored = recipients.length === 0 ? compressed : await encryptBytes(recipients, compressed, nextIteration);
-    const digest = createHash("sha256");
-    for (let position = 0; position < stored.length; position += sliceBytes) {
-      if (position > 0) await nextIteration();
-      digest.update(stored.subarray(position, position + sliceBytes));
-    }
+    assert(previous === undefined || first === previous.index + 1, "a segment follows its predecessor");
+    assert(revision >= (previous?.revision ?? 0), "a segment does not lower the revision");
+    const marks = journal.between(first, last.index);
+    const closing = journal.atOrAfter(last.index);
+    const timeMs = closing?.timeMs ?? upload.latestMs;
+    const untimedIndex = closing?.isLate === false ? (marks.findLast(({ isLate }) => isLate)?.index ?? 0) : last.index;
+    const recipients = await this.#context.recipients.current();
+    const header = { timeline, previous: previous?.fingerprint ?? "", marks, untimedIndex, hash };
+    const { stored, digest } = await this.#pack(encodeSegment({ ...header, entries }), recipients.list);
+    // The notes come first, so that no reader sees the segment without them.
+    const fromMs = marks.reduce((latest, mark) => Math.max(latest, mark.timeMs), previous?.timeMs ?? 0);
+    if (fromMs - timeMs > clockStepMsMin)
+      await upload.addNote({ kind: "clock", index: last.index, fromMs, toMs: timeMs });
+    if (recipients.digest !== (upload.expectedDigest ?? recipients.digest))
+      await upload.addNote({ kind: "recipients", index: last.index, digest: recipients.digest });
     const segment = {
       first,
       index: last.index,
@@ -102,8 +195,8 @@ export class SegmentWriter {
       timeMs,
       fingerprint: fingerprintOf(last),
       member: formatId(member.memberId),
-      digest: digest.digest("hex").slice(0, 32),
-      isEncrypted: recipients.length > 0,
+      digest,
+      isEncrypted: recipients.list.length > 0,
     };
     const key = segmentKey(timeline, segment);
     await store.put(key, bytesBody(stored), signal);
@@ -111,10 +204,17 @@ export class SegmentWriter {
     return { ...segment, key, size: stored.length };
   }
 
-  #currentRecipients(): readonly string[] {
-    const readMs = this.#context.member.platform.clock.monotonic();
-    if (this.#recipients === undefined || readMs - this.#recipients.readMs > recipientsRereadMs)
-      this.#recipients = { list: this.#context.recipients(), readMs };
-    return this.#recipients.list;
+  /** Compresses, encrypts and hashes in slices. */
+  async #pack(bytes: Uint8Array, recipients: readonly string[]): Promise<{ stored: Uint8Array; digest: string }> {
+    const { member, compress } = this.#context;
+    const nextIteration = (): Promise<void> => new Promise((resolve) => member.platform.clock.nextIteration(resolve));
+    const compressed = await compress(bytes);
+    const stored = recipients.length === 0 ? compressed : await encryptBytes(recipients, compressed, nextIteration);
+    const digest = createHash("sha256");
+    for (let position = 0; position < stored.length; position += sliceBytes) {
+      if (position > 0) await nextIteration();
+      digest.update(stored.subarray(position, position + sliceBytes));
+    }
+    return { stored, digest: digest.digest("hex").slice(0, 32) };
   }
 }

@@ -6,16 +6,19 @@ import { join } from "node:path";
 import { promised } from "../../base/promised.ts";
 import { formatId } from "../../membership/member.ts";
 import type { Segment } from "../repository/keys.ts";
-import { readOrigin } from "../repository/origin.ts";
+import { familyOf } from "../repository/lineage.ts";
+import { type Origin, readOrigin } from "../repository/origin.ts";
 import { formatTime } from "../repository/repository.ts";
+import { findHead, listSegments } from "../repository/segment-listing.ts";
 import { fingerprintOf, isRequest } from "../repository/segment.ts";
+import { summarizeReadable } from "../repository/timeline-summary.ts";
 import {
-  findHead,
   listTimelineIds,
   ManifestError,
   readTimeline,
   type Timeline,
   type TimelineParent,
+  unknownCluster,
   writeTimeline,
 } from "../repository/timeline.ts";
 import type { BackupContext } from "./context.ts";
@@ -29,6 +32,8 @@ export interface Search {
   readonly match: TimelineHead | undefined;
   /** The newest timeline of this cluster that can be neither confirmed nor ruled out. Another member may be about to write to it. */
   readonly uncertain: string | undefined;
+  /** The end of the newest timeline that this member lacks the entries to continue. Another member may have them. */
+  readonly unreachable: Segment | undefined;
 }
 
 export class TimelineFinder {
@@ -44,40 +49,53 @@ export class TimelineFinder {
     this.#context = context;
   }
 
-  /** As of the last search, oldest first. */
-  get timelines(): Timeline[] {
-    return this.#ids.flatMap((id) => this.#manifests.get(id) ?? []);
+  /** The IDs of all folders as of the last search, including those without a readable manifest. */
+  get ids(): readonly string[] {
+    return this.#ids;
+  }
+
+  hasOtherHistory(timeline: string): boolean {
+    return this.#different.has(timeline);
   }
 
   /** Finds the newest matching timeline with an ID above `after`. */
   async search(after: string): Promise<Search> {
     const { store, member, signal } = this.#context;
     this.#ids = await listTimelineIds(store, signal);
-    for (const id of this.#ids) if (!this.#manifests.has(id)) await this.#readManifest(id);
-    this.#unreachable = undefined;
+    for (const id of this.#ids) if (!this.#manifests.has(id) && id > after) await this.#readManifest(id);
+    let unreachable: TimelineHead | undefined;
     let uncertain: string | undefined;
-    for (const timeline of this.timelines.reverse()) {
-      const { id, clusterId } = timeline;
-      if (id <= after || clusterId !== formatId(member.clusterId) || this.#different.has(id)) continue;
-      const head = await findHead(store, id, signal);
+    const clusterId = formatId(member.clusterId);
+    for (const listed of this.#timelines.reverse()) {
+      const { id } = listed;
+      if (id <= after || ![clusterId, unknownCluster].includes(listed.clusterId) || this.#different.has(id)) continue;
+      const timeline = { ...listed, clusterId };
+      const head = await findHead(store, id, { signal });
       let verdict = head && (await this.compare(id, head));
       if (head !== undefined && verdict === "same" && !(await this.#canContinue(head))) verdict = "unknown";
-      if (head !== undefined && verdict === "same") return { match: { timeline, head }, uncertain };
-      if (head !== undefined && verdict === "unknown") this.#unreachable ??= { timeline, head };
+      if (head !== undefined && verdict === "same")
+        return { match: { timeline, head }, uncertain, unreachable: undefined };
+      if (head !== undefined && verdict === "unknown" && listed.clusterId === clusterId)
+        unreachable ??= { timeline, head };
       if (verdict !== "different") uncertain ??= id;
     }
-    return { match: undefined, uncertain };
+    this.#unreachable = unreachable;
+    return { match: undefined, uncertain, unreachable: unreachable?.head };
   }
 
   /** Compares a segment's last entry with this member's log. @throws {EtcdError} if that needs a quorum and there is none. */
-  async compare(timeline: string, { index, fingerprint }: Segment): Promise<"same" | "different" | "unknown"> {
+  async compare(
+    timeline: string,
+    { index, revision, fingerprint }: Segment,
+  ): Promise<"same" | "different" | "unknown"> {
     const { member } = this.#context;
     // After a linearizable read this member has applied everything that any member of its cluster has uploaded.
     if (index > member.raft.appliedIndex) await promised((done) => member.readIndex(done));
     if (index <= member.raft.appliedIndex) {
-      const entry = (await member.committedLog.read(index, 1))?.[0];
-      if (entry === undefined) return "unknown";
-      if (fingerprintOf(entry) === fingerprint) return "same";
+      const entry = (await this.#context.readLog(index, 1))?.[0];
+      if (entry === undefined && (revision <= member.store.currentRevision || !member.committedLog.isSettled))
+        return "unknown";
+      if (entry !== undefined && fingerprintOf(entry) === fingerprint) return "same";
     }
     this.#different.add(timeline);
     return "different";
@@ -88,11 +106,14 @@ export class TimelineFinder {
     const { store, member, signal } = this.#context;
     const { clock, random } = member.platform;
     const number = this.#ids.reduce((highest, id) => Math.max(highest, Number.parseInt(id)), 0) + 1;
+    const origin = await readOrigin(member.platform.disk, join(member.config.dataDir, "member"));
+    const parent = this.#parent(origin.parent);
     const timeline = {
       id: `${String(number).padStart(6, "0")}-${Buffer.from(random.bytes(4)).toString("hex")}`,
       clusterId: formatId(member.clusterId),
       createdAt: formatTime(clock.now()),
-      parent: await this.#parent(),
+      parent,
+      ...(await this.#predecessors(parent, origin)),
     };
     await writeTimeline(store, timeline, signal);
     this.#manifests.set(timeline.id, timeline);
@@ -100,25 +121,67 @@ export class TimelineFinder {
     return timeline;
   }
 
+  /** As of the last search, oldest first. */
+  get #timelines(): Timeline[] {
+    return this.#ids.flatMap((id) => this.#manifests.get(id) ?? []);
+  }
+
   /** False if a received snapshot replaced the entries between `head` and the next request. */
   async #canContinue(head: Segment): Promise<boolean> {
-    const { committedLog, raft } = this.#context.member;
+    const { raft } = this.#context.member;
     for (let index = head.index + 1; index <= raft.appliedIndex; index++) {
-      const entries = await committedLog.read(index, 1);
+      const entries = await this.#context.readLog(index, 1);
       if (entries === undefined) return false;
       if (entries.length === 0 || isRequest(entries[0])) break;
     }
     return true;
   }
 
-  async #parent(): Promise<TimelineParent | null> {
-    const { platform, config } = this.#context.member;
-    const { parent: origin } = await readOrigin(platform.disk, join(config.dataDir, "member"));
+  #parent(origin: TimelineParent | undefined): TimelineParent | null {
     if (this.#unreachable === undefined) return origin ?? null;
     const { timeline, head } = this.#unreachable;
     // After a restore that kept the cluster ID, the old timeline's last entry is unknown as well.
     if (origin !== undefined && timeline.id <= origin.timeline) return origin;
     return { timeline: timeline.id, index: head.index, revision: head.revision, reason: "gap" };
+  }
+
+  /** What the new timeline replaces, by position, so that a restore need not compare the clocks of two clusters. */
+  async #predecessors(
+    parent: TimelineParent | null,
+    origin: Origin,
+  ): Promise<Pick<Timeline, "supersedes" | "otherHistories">> {
+    const { store, member, signal } = this.#context;
+    const summaries = this.#ids.length === 0 ? [] : await summarizeReadable(store, signal);
+    const timelines = summaries.map(({ timeline }) => timeline);
+    const sameId = timelines.filter(({ clusterId }) => clusterId === formatId(member.clusterId)).map(({ id }) => id);
+    const continued = timelines.find(({ id }) => parent?.reason === "gap" && id === parent.timeline);
+    const isOther = (id: string): boolean =>
+      this.#different.has(id) ||
+      continued?.otherHistories?.includes(id) === true ||
+      id <= (origin.parent?.timeline ?? "");
+    const otherHistories = sameId.filter(isOther);
+    if (continued !== undefined) return { supersedes: continued.supersedes ?? {}, otherHistories };
+    const ancestors = timelines.filter(({ clusterId }) => clusterId === origin.clusterId).map(({ id }) => id);
+    if (parent !== null) ancestors.push(parent.timeline);
+    for (const id of otherHistories) if (await this.#sharesEarlierEntry(id)) ancestors.push(id);
+    const family = familyOf(ancestors, timelines);
+    const replaced = summaries.filter(
+      ({ timeline: { id } }) => family.has(id) && (!sameId.includes(id) || isOther(id)),
+    );
+    return {
+      supersedes: Object.fromEntries(replaced.map(({ timeline, last }) => [timeline.id, last.index])),
+      otherHistories,
+    };
+  }
+
+  /** Recognizes the cluster that `--force-new-cluster` replaced, if this member was behind its backup. */
+  async #sharesEarlierEntry(timeline: string): Promise<boolean> {
+    const { store, member, readLog, signal } = this.#context;
+    for await (const segment of listSegments(store, timeline, member.committedLog.firstIndexInMemory, signal)) {
+      const entry = segment.index <= member.raft.appliedIndex ? (await readLog(segment.index, 1))?.[0] : undefined;
+      return entry !== undefined && fingerprintOf(entry) === segment.fingerprint;
+    }
+    return false;
   }
 
   async #readManifest(id: string): Promise<void> {

@@ -4,6 +4,7 @@
  *     timelines/<timeline>/timeline.json
  *     timelines/<timeline>/verification.json
  *     timelines/<timeline>/bases/<index>-r<revision>-<time>-<member>.db[.age][.json]
+ *     timelines/<timeline>/bases/<index>-<kind>-<details>.note
  *     timelines/<timeline>/changes/<9 digits>/<3 digits>/<last>-<first>-t<term>-r<revision>-<time>-<fingerprint>-<member>-<digest>.gz[.age]
  */
 import { formatTime, type Point } from "./repository.ts";
@@ -31,6 +32,15 @@ export interface Segment extends Point {
   readonly digest: string;
 }
 
+/** An object whose name spares readers a scan of the segments. It is listed with the bases. */
+export type Note =
+  /** The entries from `first` to `index` were found missing or corrupt. */
+  | { readonly kind: "gap"; readonly index: number; readonly first: number }
+  /** The clock was set back from `fromMs` to `toMs` before the segment that ends at `index` was complete. */
+  | { readonly kind: "clock"; readonly index: number; readonly fromMs: number; readonly toMs: number }
+  /** The segment that ends at `index` is the first for another set of age recipients. */
+  | { readonly kind: "recipients"; readonly index: number; readonly digest: string };
+
 export const timelinesFolder = "timelines/";
 export const timelinePattern = /^\d{6,}-[0-9a-f]{8}$/;
 
@@ -38,6 +48,9 @@ const time = String.raw`(\d{8}T\d{6}\.\d{3}Z)`;
 const basePattern = new RegExp(String.raw`^(\d{16})-r(\d{1,16})-${time}-[0-9a-f]{1,16}\.db(\.age)?$`);
 const segmentPattern = new RegExp(
   String.raw`^(\d{16})-(\d{1,16})-t(\d{1,16})-r(\d{1,16})-${time}-([0-9a-f]{16})-([0-9a-f]{1,16})-([0-9a-f]{32})\.gz(\.age)?$`,
+);
+const notePattern = new RegExp(
+  String.raw`^(\d{16})-(?:gap-(\d{1,16})|clock-${time}-${time}|recipients-([0-9a-f]{16}))\.note$`,
 );
 
 export const manifestKey = (timeline: string): string => `${timelinesFolder}${timeline}/timeline.json`;
@@ -55,6 +68,20 @@ export function parseBaseKey(timeline: string, key: string, size: number): Base 
   const timeMs = parseCompactTime(at);
   if (Number.isNaN(timeMs)) return undefined;
   return { key, size, index: Number(index), revision: Number(revision), timeMs, isEncrypted: age !== undefined };
+}
+
+export function noteKey(timeline: string, note: Note): string {
+  const start = `${basesFolder(timeline)}${padded(note.index)}-${note.kind}`;
+  if (note.kind === "clock") return `${start}-${compactTime(note.fromMs)}-${compactTime(note.toMs)}.note`;
+  return `${start}-${note.kind === "gap" ? note.first : note.digest}.note`;
+}
+
+export function parseNoteKey(timeline: string, key: string): Note | undefined {
+  const [, digits, first, from, to, digest] = notePattern.exec(key.slice(basesFolder(timeline).length)) ?? [];
+  const [index, fromMs, toMs] = [Number(digits), parseCompactTime(from), parseCompactTime(to)];
+  if (first !== undefined) return { kind: "gap", index, first: Number(first) };
+  if (digest !== undefined) return { kind: "recipients", index, digest };
+  return Number.isNaN(fromMs + toMs) ? undefined : { kind: "clock", index, fromMs, toMs };
 }
 
 /** Sorts before the key of every segment that ends at `index` or later. The folders keep directories small. */

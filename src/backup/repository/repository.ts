@@ -1,5 +1,5 @@
 /** A backup repository as its readers see it. The format is specified in docs/reference/backup-format.md. */
-import type { ObjectStore } from "../store/object-store.ts";
+import { MissingObjectError, type ObjectStore } from "../store/object-store.ts";
 
 export const formatVersion = 1;
 
@@ -17,6 +17,16 @@ export interface Point {
   readonly revision: number;
   /** Milliseconds since 1970. */
   readonly timeMs: number;
+}
+
+/** An object was read and is not what was written. Unlike a failed request, this is evidence of lost data. */
+export class DamageError extends Error {
+  override readonly name = "DamageError";
+}
+
+/** Whether the error proves that an object is missing or corrupt. */
+export function isDamage(error: unknown): error is Error {
+  return error instanceof DamageError || error instanceof MissingObjectError;
 }
 
 export function pointOf({ index, revision, timeMs }: Point): Point {

@@ -1,81 +1,114 @@
 /** Deletes the bases and segments that no point inside the retention window needs. */
 import type { Retention } from "../catalog.ts";
 import type { ObjectStore } from "../store/object-store.ts";
-import { type Base, basesFolder, manifestKey, parseBaseKey, verificationKey } from "./keys.ts";
-import { findHead, listBases, listSegments, type Timeline } from "./timeline.ts";
+import { isBaseIntact, listBasesFolder } from "./bases.ts";
+import { type Base, manifestKey, noteKey, verificationKey } from "./keys.ts";
+import { relate } from "./lineage.ts";
+import { listSegments } from "./segment-listing.ts";
+import { getMetadata } from "./snapshots.ts";
+import type { TimelineSummary } from "./timeline-summary.ts";
 
 export interface Pruning {
   readonly store: ObjectStore;
   /** All timelines of the repository, oldest first. */
-  readonly timelines: readonly Timeline[];
-  /** The timeline that the caller writes to. */
-  readonly current: Timeline;
+  readonly timelines: readonly TimelineSummary[];
+  /** The ID of the timeline that the caller writes to. */
+  readonly current: string;
   readonly retention: Retention;
-  readonly nowMs: number;
+  /** For bases in the order of their history: how old each one is at least. */
+  readonly agesMs: (bases: readonly Base[]) => readonly number[];
+  /** False while an ancestor that still runs would look like one that has stopped. */
+  readonly includesAncestors: boolean;
+  /** Reports a base that should have become the oldest one, but is corrupt. */
+  readonly onDamaged?: (base: Base) => void;
   readonly signal?: AbortSignal;
 }
 
-/** An ancestor that is written to for longer than this after its successor began belongs to a cluster that still runs. */
-const overlapMsMax = 120_000;
+/** A timeline that is written to for longer than this after its successor began may belong to a cluster that still runs. */
+export const overlapMsMax = 120_000;
+/** The most keys that Amazon S3 deletes in one request. */
+const batchKeys = 1_000;
 
 /**
  * Keeps the newest `count` bases, and the newest base from before the age limit, with everything after them. Only the
- * current timeline and its predecessors are pruned.
+ * current timeline and its predecessors are pruned, and only up to a base that was just read and found intact.
  *
  * @returns the number of deleted objects.
  */
 export async function prune(pruning: Pruning): Promise<number> {
-  const { store, current, retention, nowMs, signal } = pruning;
+  const { store, current, retention, signal } = pruning;
   if (retention.count === 0 && retention.ageMs === 0) return 0;
-  const lineage = await lineageOf(pruning);
-  const bases: { readonly timeline: Timeline; readonly base: Base }[] = [];
-  for (const timeline of lineage)
-    for (const base of await listBases(store, timeline.id, signal)) bases.push({ timeline, base });
-  if (bases.at(-1)?.timeline.id !== current.id) return 0;
+  const lineage = lineageOf(pruning);
+  const bases = lineage.flatMap((summary) => summary.bases.map((base) => ({ summary, base })));
+  if (bases.at(-1)?.summary.timeline.id !== current) return 0;
   const byCount = retention.count === 0 ? Infinity : bases.length - retention.count;
-  // The first base inside the window bounds the search, even if the clock was set back later.
-  const inside = bases.findIndex(({ base }) => base.timeMs > nowMs - retention.ageMs);
+  const inside = pruning.agesMs(bases.map(({ base }) => base)).findIndex((ageMs) => ageMs < retention.ageMs);
   const byAge = retention.ageMs === 0 ? Infinity : (inside < 0 ? bases.length : inside) - 1;
-  const oldest = bases[Math.max(0, Math.min(byCount, byAge))];
+  let at = Math.max(0, Math.min(byCount, byAge));
+  for (; at > 0 && !(await isIntact(pruning, bases[at].base)); at--) pruning.onDamaged?.(bases[at].base);
+  const oldest = bases[at];
   let removed = 0;
-  for (const { id } of lineage.filter(({ id }) => id < oldest.timeline.id)) {
-    removed += await removeBefore(pruning, id, Infinity);
-    await store.remove(verificationKey(id), signal);
-    await store.remove(manifestKey(id), signal);
+  // With `at` 0, what precedes the oldest base cannot be restored anyway.
+  for (const { timeline } of lineage.slice(0, lineage.indexOf(oldest.summary))) {
+    removed += await removeBefore(pruning, timeline.id, undefined, Infinity);
+    await store.remove(verificationKey(timeline.id), signal);
+    await store.remove(manifestKey(timeline.id), signal);
   }
-  return removed + (await removeBefore(pruning, oldest.timeline.id, oldest.base.index));
+  // The last segment stays: members recognize their timeline by it.
+  const end = Math.min(oldest.base.index + 1, oldest.summary.head?.index ?? 0);
+  return removed + (await removeBefore(pruning, oldest.summary.timeline.id, oldest.base, end));
+}
+
+async function isIntact({ store, signal }: Pruning, { key }: Base): Promise<boolean> {
+  const record = await getMetadata(store, key, signal);
+  return record !== undefined && isBaseIntact(store, key, record, signal);
 }
 
 /** The current timeline, its ancestors, and the earlier timelines of their clusters since their bootstrap; oldest first. */
-async function lineageOf({ store, timelines, current, nowMs, signal }: Pruning): Promise<Timeline[]> {
-  const lineage = [current];
-  // Until then, an ancestor that still runs looks like one that has stopped.
-  if (nowMs < Date.parse(current.createdAt) + 2 * overlapMsMax) return lineage;
-  for (const timeline of timelines.filter(({ id }) => id < current.id).reverse()) {
+function lineageOf({ timelines, current, includesAncestors }: Pruning): TimelineSummary[] {
+  const lineage = timelines.filter(({ timeline }) => timeline.id === current);
+  if (lineage.length === 0 || !includesAncestors) return lineage;
+  const [own] = lineage;
+  for (const older of timelines.filter(({ timeline }) => timeline.id < current).reverse()) {
+    const { id, clusterId } = older.timeline;
     // Members that lost their disks bootstrap an empty cluster with the old ID. Its timeline has no parent.
-    const isSameHistory = Boolean(lineage.find(({ clusterId }) => clusterId === timeline.clusterId)?.parent);
-    if (!isSameHistory && !lineage.some(({ parent }) => parent?.timeline === timeline.id)) continue;
-    const head = await findHead(store, timeline.id, signal);
-    if ((head?.timeMs ?? 0) <= Date.parse(current.createdAt) + overlapMsMax) lineage.unshift(timeline);
+    const successor = lineage.find(({ timeline }) => timeline.clusterId === clusterId)?.timeline;
+    const isSameHistory = Boolean(successor?.parent) && successor?.otherHistories?.includes(id) !== true;
+    if (!isSameHistory && !lineage.some(({ timeline }) => timeline.parent?.timeline === id)) continue;
+    const relation = relate(own.timeline, older, timelines);
+    // A gap hides whether two timelines with one cluster ID are one log. The times can only prevent a deletion.
+    const hasEnded =
+      older.last.index <= own.last.index && older.last.timeMs <= Date.parse(own.timeline.createdAt) + overlapMsMax;
+    if (relation === "superseded" || (relation === "same-log" && hasEnded)) lineage.unshift(older);
   }
   return lineage;
 }
 
 /** Deletes the bases first, so that an interruption leaves no base without its segments. */
-async function removeBefore({ store, signal }: Pruning, timeline: string, index: number): Promise<number> {
-  const keys: string[] = [];
-  for await (const { key } of store.list(basesFolder(timeline), { signal })) {
-    const base = parseBaseKey(timeline, key.replace(/\.json$/, ""), 0);
-    if (base !== undefined && base.index < index) keys.push(key);
-  }
-  for (const key of keys.reverse()) await store.remove(key, signal);
-  let removed = keys.length;
-  // The last segment stays: members recognize their timeline by it.
-  const end = index === Infinity ? index : Math.min(index + 1, (await findHead(store, timeline, signal))?.index ?? 0);
+async function removeBefore(
+  { store, signal }: Pruning,
+  timeline: string,
+  oldest: Base | undefined,
+  segmentsEnd: number,
+): Promise<number> {
+  const { bases, lostBases, notes, keys } = await listBasesFolder(store, timeline, signal);
+  // Another member may have pruned further meanwhile.
+  if (oldest !== undefined && !keys.has(oldest.key)) return 0;
+  const isExpired = ({ index }: { readonly index: number }): boolean => index < (oldest?.index ?? Infinity);
+  const expired = [...bases, ...lostBases].filter(isExpired);
+  let removed = 0;
+  const remove = async (batch: readonly string[]): Promise<void> => {
+    if (batch.length > 0) await store.removeAll(batch, signal);
+    removed += batch.length;
+  };
+  // A record without its base would be reported as a lost base.
+  await remove(expired.map(({ key }) => `${key}.json`).filter((key) => keys.has(key)));
+  await remove(bases.filter(isExpired).map(({ key }) => key));
+  const batch: string[] = [];
   for await (const segment of listSegments(store, timeline, 0, signal)) {
-    if (segment.index >= end) break;
-    await store.remove(segment.key, signal);
-    removed++;
+    if (segment.index >= segmentsEnd) break;
+    if (batch.push(segment.key) === batchKeys) await remove(batch.splice(0));
   }
+  await remove([...batch, ...notes.filter(isExpired).map((note) => noteKey(timeline, note))]);
   return removed;
 }

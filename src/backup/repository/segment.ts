@@ -4,6 +4,7 @@
  *     one line of JSON ({@link SegmentHeader}), then for each entry: its size (4 bytes, big-endian) and a raftpb.Entry
  */
 import { createHash } from "node:crypto";
+import { assert } from "../../base/assert.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import { decodeEntry, sizeOfEntry, writeEntry } from "../../wire/raft/entry-codec.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
@@ -15,6 +16,8 @@ export interface SegmentHeader {
   readonly previous: string;
   /** Ascending. An entry was applied no later than the first mark at or after it. */
   readonly marks: readonly Point[];
+  /** The entries up to this index may have been applied long before the time of their mark. 0 if there are none. */
+  readonly untimedIndex: number;
   /** A HashKV that the uploader computed at a revision up to the end of this segment. */
   readonly hash: KeyValueHash | null;
 }
@@ -38,13 +41,24 @@ export function fingerprintOf({ index, term, data }: Entry): string {
   return createHash("sha256").update(`${index} ${term} `).update(data).digest("hex").slice(0, 16);
 }
 
-export function encodeSegment({ timeline, previous, marks, hash, entries }: SegmentContents): Uint8Array {
+export function encodeSegment({ timeline, previous, marks, untimedIndex, hash, entries }: SegmentContents): Uint8Array {
+  assert(
+    entries.every(({ index }, at) => index === entries[0].index + at),
+    "a segment's entries are consecutive",
+  );
+  assert(
+    marks.every(
+      (mark, at) => at === 0 || (mark.index > marks[at - 1].index && mark.revision >= marks[at - 1].revision),
+    ),
+    "a segment's revisions do not decrease",
+  );
   // Each mark is stored as its differences from the one before.
   const differences = marks.map(({ index, revision, timeMs }, at) => {
     const before = marks[at - 1] ?? { index: 0, revision: 0, timeMs: 0 };
     return [index - before.index, revision - before.revision, timeMs - before.timeMs];
   });
-  const header = `${JSON.stringify({ format: formatVersion, timeline, previous, hash, marks: differences })}\n`;
+  const fields = { format: formatVersion, timeline, previous, hash, marks: differences };
+  const header = `${JSON.stringify(untimedIndex === 0 ? fields : { ...fields, untimedIndex })}\n`;
   const bytes = Buffer.allocUnsafeSlow(entries.reduce((sum, entry) => sum + 4 + sizeOfEntry(entry), header.length));
   let offset = bytes.write(header, "latin1");
   for (const entry of entries) offset = writeEntry(entry, bytes, bytes.writeUInt32BE(sizeOfEntry(entry), offset));
@@ -54,8 +68,9 @@ export function encodeSegment({ timeline, previous, marks, hash, entries }: Segm
 /** The entries are views of `bytes`. @throws {Error} if the bytes are not a segment. */
 export function decodeSegment(bytes: Buffer): SegmentContents {
   let offset = bytes.indexOf("\n") + 1;
-  const header = JSON.parse(bytes.toString("latin1", 0, offset)) as Omit<SegmentHeader, "marks"> & {
+  const header = JSON.parse(bytes.toString("latin1", 0, offset)) as Omit<SegmentHeader, "marks" | "untimedIndex"> & {
     format: number;
+    untimedIndex?: number;
     marks: number[][];
   };
   if (header.format !== formatVersion) throw new Error(`its format ${JSON.stringify(header.format)} is unknown`);
@@ -74,5 +89,6 @@ export function decodeSegment(bytes: Buffer): SegmentContents {
     entries.push(entry);
     offset = end;
   }
-  return { timeline: header.timeline, previous: header.previous, hash: header.hash, marks, entries };
+  const { timeline, previous, hash, untimedIndex = 0 } = header;
+  return { timeline, previous, hash, untimedIndex, marks, entries };
 }

@@ -1,29 +1,24 @@
-/** A timeline is one unbroken history of one cluster: bases, and the Raft entries after them. */
+/** A timeline is one unbroken history of one cluster: bases, and the Raft entries after them. This file has its manifest. */
 import type { ObjectStore } from "../store/object-store.ts";
 import { getJson, putJson } from "../store/transfer.ts";
-import {
-  type Base,
-  basesFolder,
-  changesFolder,
-  manifestKey,
-  parseBaseKey,
-  parseSegmentKey,
-  type Segment,
-  segmentKeyStart,
-  timelinePattern,
-  timelinesFolder,
-} from "./keys.ts";
-import { formatVersion } from "./repository.ts";
+import { type BasesFolder, listBasesFolder } from "./bases.ts";
+import { manifestKey, timelinePattern, timelinesFolder } from "./keys.ts";
+import { formatTime, formatVersion } from "./repository.ts";
+import { findHead } from "./segment-listing.ts";
 
 export interface Timeline {
   /** A sequence number and a random suffix. Later timelines sort later. */
   readonly id: string;
-  /** Hex. */
+  /** Hex, or {@link unknownCluster}. */
   readonly clusterId: string;
   /** RFC 3339, UTC. */
   readonly createdAt: string;
   /** Null if the history before this timeline is unknown. */
   readonly parent: TimelineParent | null;
+  /** The timelines that this one replaces, each with the last Raft index that it had at that time. */
+  readonly supersedes?: Readonly<Record<string, number>> | undefined;
+  /** Earlier timelines with the same cluster ID and another Raft log. Manifests of release 0.3 and earlier lack it. */
+  readonly otherHistories?: readonly string[] | undefined;
 }
 
 export interface TimelineParent {
@@ -31,8 +26,18 @@ export interface TimelineParent {
   /** The last entry and revision that both timelines share. */
   readonly index: number;
   readonly revision: number;
-  /** `gap`: the history continued, but some entries never reached the repository. */
+  /** `gap`: the history continued, but some entries had not reached the repository. */
   readonly reason: "restore" | "gap";
+}
+
+/** The cluster ID of a timeline that has lost its manifest and has no base record. */
+export const unknownCluster = "0";
+
+/** How many of the newest base records are searched for a copy of a lost manifest. */
+const copiesMax = 3;
+
+export class ManifestError extends Error {
+  override readonly name = "ManifestError";
 }
 
 /** Oldest first. */
@@ -41,62 +46,37 @@ export async function listTimelineIds(store: ObjectStore, signal?: AbortSignal):
   return folders.map((name) => name.slice(0, -1)).filter((id) => timelinePattern.test(id));
 }
 
+/** Undefined if the manifest is missing or corrupt. @throws {ManifestError} for a newer format. */
+export async function readManifest(
+  store: ObjectStore,
+  id: string,
+  signal?: AbortSignal,
+): Promise<Timeline | undefined> {
+  return parseManifest(await getJson(store, manifestKey(id), signal), id, `${store.url}/${manifestKey(id)}`);
+}
+
 /**
- * Oldest first.
+ * Replaces a lost manifest with the copy in a base's record, or else with what the listing shows.
  *
- * @param only - an ID or a number.
- * @throws {Error} for a manifest that cannot be read, and if `only` matches no timeline.
+ * @returns undefined for a folder without manifest, bases and segments. @throws {ManifestError} for a newer format.
  */
-export async function listTimelines(store: ObjectStore, only?: string): Promise<Timeline[]> {
-  const all = await listTimelineIds(store);
-  const ids = all.filter((id) => only === undefined || id === only || Number.parseInt(id) === Number(only));
-  if (only !== undefined && ids.length === 0)
-    throw new Error(`${store.url} has no timeline ${JSON.stringify(only)}; it has: ${all.join(", ") || "none"}`);
-  const timelines: Timeline[] = [];
-  for (const id of ids) {
-    const timeline = await readTimeline(store, id);
-    if (timeline !== undefined) timelines.push(timeline);
-    // Retention deletes the manifest last, and leaves unrelated objects in place.
-    else if ((await listBases(store, id)).length > 0) throw new Error(`${store.url}/${manifestKey(id)} is missing`);
-  }
-  return timelines;
-}
-
-/** Like {@link listTimelines}, but omits timelines that a member abandoned before the first segment. */
-export async function listStartedTimelines(store: ObjectStore, only?: string): Promise<Timeline[]> {
-  const started: Timeline[] = [];
-  for (const timeline of await listTimelines(store, only)) {
-    const { id } = timeline;
-    if ((await baseSizes(store, id)).size > 0 || (await findHead(store, id)) !== undefined) started.push(timeline);
-  }
-  return started;
-}
-
-export class ManifestError extends Error {
-  override readonly name = "ManifestError";
-}
-
-/** Undefined if the manifest is missing. @throws {ManifestError} */
 export async function readTimeline(
   store: ObjectStore,
   id: string,
   signal?: AbortSignal,
 ): Promise<Timeline | undefined> {
-  const value = (await getJson(store, manifestKey(id), signal)) as (Timeline & { format: unknown }) | null | undefined;
-  if (value === undefined) return undefined;
-  const url = `${store.url}/${manifestKey(id)}`;
-  if (typeof value?.format === "number" && value.format > formatVersion)
-    throw new ManifestError(
-      `${url} has format ${value.format}, and this release reads ${formatVersion}: upgrade quorate`,
-    );
-  const isValid =
-    value?.format === formatVersion &&
-    value.id === id &&
-    /^[0-9a-f]{1,16}$/.test(value.clusterId) &&
-    !Number.isNaN(Date.parse(value.createdAt)) &&
-    (value.parent === null || isParent(value.parent));
-  if (!isValid) throw new ManifestError(`${url} is corrupt, or belongs to another timeline`);
-  return { id, clusterId: value.clusterId, createdAt: value.createdAt, parent: value.parent };
+  return (
+    (await readManifest(store, id, signal)) ??
+    recoverManifest(store, id, await listBasesFolder(store, id, signal), signal)
+  );
+}
+
+export function manifestOf(timeline: Timeline): object {
+  return { format: formatVersion, ...timeline };
+}
+
+export function writeTimeline(store: ObjectStore, timeline: Timeline, signal?: AbortSignal): Promise<void> {
+  return putJson(store, manifestKey(timeline.id), manifestOf(timeline), signal);
 }
 
 export function isParent(value: Partial<TimelineParent> | null | undefined): value is TimelineParent {
@@ -108,61 +88,43 @@ export function isParent(value: Partial<TimelineParent> | null | undefined): val
   );
 }
 
-export function writeTimeline(store: ObjectStore, timeline: Timeline, signal?: AbortSignal): Promise<void> {
-  return putJson(store, manifestKey(timeline.id), { format: formatVersion, ...timeline }, signal);
-}
-
-/** The complete bases by ascending index. A base is complete once its `.json` exists. */
-export async function listBases(store: ObjectStore, timeline: string, signal?: AbortSignal): Promise<Base[]> {
-  const sizes = await baseSizes(store, timeline, signal);
-  return [...sizes].flatMap(([key, size]) => (sizes.has(`${key}.json`) && parseBaseKey(timeline, key, size)) || []);
-}
-
-/** The keys of the bases of which only the `.json` remains. */
-export async function listMissingBases(store: ObjectStore, timeline: string): Promise<string[]> {
-  const sizes = await baseSizes(store, timeline);
-  const keys = [...sizes.keys()].map((key) => key.replace(/\.json$/, ""));
-  return keys.filter((key) => !sizes.has(key) && parseBaseKey(timeline, key, 0) !== undefined);
-}
-
-async function baseSizes(store: ObjectStore, timeline: string, signal?: AbortSignal): Promise<Map<string, number>> {
-  const sizes = new Map<string, number>();
-  for await (const { key, size } of store.list(basesFolder(timeline), { signal })) sizes.set(key, size);
-  return sizes;
-}
-
-/** The segments that end at `fromIndex` or later, by ascending last index. They may overlap. */
-export async function* listSegments(
+async function recoverManifest(
   store: ObjectStore,
-  timeline: string,
-  fromIndex: number,
-  signal?: AbortSignal,
-): AsyncGenerator<Segment> {
-  const after = segmentKeyStart(timeline, fromIndex);
-  for await (const { key, size } of store.list(changesFolder(timeline), { after, signal })) {
-    const segment = parseSegmentKey(timeline, key, size);
-    if (segment !== undefined) yield segment;
+  id: string,
+  { bases, lostBases }: BasesFolder,
+  signal: AbortSignal | undefined,
+): Promise<Timeline | undefined> {
+  let clusterId = unknownCluster;
+  for (const { key } of [...lostBases, ...bases].slice(-copiesMax).reverse()) {
+    const record = (await getJson(store, `${key}.json`, signal)) as Record<string, unknown> | null | undefined;
+    const copy = parseManifest(record?.["manifest"], id, `${store.url}/${key}.json`);
+    if (copy !== undefined) return copy;
+    if (record?.["timeline"] === id && isClusterId(record["clusterId"])) clusterId = record["clusterId"];
   }
+  const first = bases[0] ?? lostBases[0] ?? (await findHead(store, id, { signal }));
+  return first && { id, clusterId, createdAt: formatTime(first.timeMs), parent: null };
 }
 
-/** The segment that ends last, found without listing the whole timeline. */
-export async function findHead(
-  store: ObjectStore,
-  timeline: string,
-  signal?: AbortSignal,
-): Promise<Segment | undefined> {
-  const search = async (folder: string, depth: number): Promise<Segment | undefined> => {
-    if (depth === 0) {
-      let head: Segment | undefined;
-      for await (const { key, size } of store.list(folder, { signal }))
-        head = parseSegmentKey(timeline, key, size) ?? head;
-      return head;
-    }
-    for (const name of (await store.children(folder, signal)).reverse()) {
-      const head = /^\d+\/$/.test(name) ? await search(folder + name, depth - 1) : undefined;
-      if (head !== undefined) return head;
-    }
-    return undefined;
-  };
-  return search(changesFolder(timeline), 2);
+function parseManifest(json: unknown, id: string, url: string): Timeline | undefined {
+  const value = json as (Timeline & { format: unknown }) | null | undefined;
+  if (typeof value?.format === "number" && value.format > formatVersion)
+    throw new ManifestError(
+      `${url} has format ${value.format}, and this release reads ${formatVersion}: upgrade quorate`,
+    );
+  if (value?.format !== formatVersion) return undefined;
+  const { clusterId, createdAt, parent, supersedes, otherHistories } = value;
+  const isValid =
+    value.id === id &&
+    isClusterId(clusterId) &&
+    !Number.isNaN(Date.parse(createdAt)) &&
+    (parent === null || isParent(parent)) &&
+    Object.values(supersedes ?? {}).every(Number.isSafeInteger) &&
+    (otherHistories === undefined || Array.isArray(otherHistories));
+  return isValid
+    ? { id, clusterId, createdAt, parent, supersedes: supersedes ?? undefined, otherHistories }
+    : undefined;
+}
+
+function isClusterId(value: unknown): value is string {
+  return typeof value === "string" && /^[0-9a-f]{1,16}$/.test(value);
 }

@@ -17,7 +17,10 @@ export async function readVerification(
 ): Promise<Verification> {
   const value = (await getJson(store, verificationKey(timeline), signal)) as Record<string, unknown> | null | undefined;
   const timeOf = (name: string): number => (typeof value?.[name] === "string" && Date.parse(value[name])) || 0;
-  return { attemptedMs: timeOf("attemptedAt"), succeededMs: timeOf("succeededAt") };
+  const [attemptedMs, succeededMs] = [timeOf("attemptedAt"), timeOf("succeededAt")];
+  // Alerts compare the two times, and the clock may have been set back between them.
+  const hasFailed = typeof value?.["error"] === "string";
+  return { attemptedMs: hasFailed ? Math.max(attemptedMs, succeededMs + 1_000) : attemptedMs, succeededMs };
 }
 
 /** @param error - undefined if the verification succeeded. */

@@ -22,7 +22,7 @@ export class Servers {
   readonly #metrics: Listeners;
   readonly #peer: Listeners;
   readonly #httpServers: HttpServer[] = [];
-  readonly #peerServer: PeerServer;
+  readonly peerServer: PeerServer;
   readonly #fdMonitor: Timer;
   /** With `--listen-client-http-urls`, the client port serves only gRPC. */
   readonly #hasSeparateHttp: boolean;
@@ -36,7 +36,7 @@ export class Servers {
     this.#clientHttp = new Listeners(platform, clients, options);
     this.#metrics = new Listeners(platform, probes, options);
     this.#peer = new Listeners(platform, peers, options);
-    this.#peerServer = new PeerServer(platform);
+    this.peerServer = new PeerServer(platform);
     this.#fdMonitor = monitorFileDescriptors(platform);
     this.#hasSeparateHttp = values["listen-client-http-urls"].length > 0;
   }
@@ -89,8 +89,8 @@ export class Servers {
   }
 
   openPeers(member: Member, log: Logger): void {
-    member.registerPeerEndpoints(this.#peerServer);
-    this.#peer.serve({ peers: this.#peerServer });
+    member.registerPeerEndpoints(this.peerServer);
+    this.#peer.serve({ peers: this.peerServer });
     for (const address of this.#peer.addresses) log.info("serving peer traffic", { address: addressText(address) });
   }
 
@@ -119,7 +119,7 @@ export class Servers {
   destroy(): void {
     this.#fdMonitor.cancel();
     void this.#peer.close();
-    this.#peerServer.close();
+    this.peerServer.close();
     for (const http of this.#httpServers) http.destroy();
   }
 }

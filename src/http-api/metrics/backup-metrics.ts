@@ -1,8 +1,9 @@
 /** `quorate_backup_*`: only on a member with scheduled or continuous backup. */
-import type {
-  BackupCounters,
-  ContinuousBackupCounters,
-  ScheduledBackupCounters,
+import {
+  type BackupCounters,
+  backupProblems,
+  type ContinuousBackupCounters,
+  type ScheduledBackupCounters,
 } from "../../server/contract/backup-counters.ts";
 import type { MetricsRegistry } from "./registry.ts";
 
@@ -16,8 +17,13 @@ function registerContinuous(registry: MetricsRegistry, backup: ContinuousBackupC
     registry.gauge(`quorate_backup_${name}`, help, read);
   };
   gauge("uploader", "1 if this member uploads the continuous backup.", () => (backup.isUploader ? 1 : 0));
-  gauge("lag_seconds", "Age of the oldest applied write that is not known to be in the backup repository.", () =>
-    seconds(backup.lagMs),
+  gauge(
+    "lag_seconds",
+    "Age of the oldest applied write that is not known to be in the backup repository, or the time without a leader.",
+    () => seconds(backup.lagMs),
+  );
+  registry.gauge("quorate_backup_problem", "1 if a restore of the latest state would fail for this reason.", () =>
+    backupProblems.map((kind) => ({ labels: { kind }, value: backup.problems.includes(kind) ? 1 : 0 })),
   );
   for (const [name, end] of [
     ["start", "from"],

@@ -20,6 +20,7 @@ const gzipLevel = 1;
 const exportedOnFirstUse = new Set([
   "v3lockpb.Lock",
   "v3electionpb.Election",
+  "quoratepb.Backup",
   "quoratepb.Space",
   "quoratepb.Statistics",
 ]);

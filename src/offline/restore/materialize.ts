@@ -1,14 +1,14 @@
 /** Builds the database of a restore point: downloads the base, then replays the changes after it. */
-import { isIdentityProblem } from "../../backup/encrypt.ts";
 import type { Base } from "../../backup/repository/keys.ts";
-import { downloadSegment, openSegment } from "../../backup/repository/read-segment.ts";
-import { describePoint, type Point, type Repository } from "../../backup/repository/repository.ts";
-import type { SegmentContents } from "../../backup/repository/segment.ts";
-import { messageOf } from "../../base/errors.ts";
+import { isDamage, type Point, type Repository } from "../../backup/repository/repository.ts";
+import { StoreError } from "../../backup/store/object-store.ts";
+import { InvariantError } from "../../base/assert.ts";
+import { asError } from "../../base/errors.ts";
+import { DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
-import { downloadBase, readBaseMetadata } from "./download-base.ts";
-import { Replay } from "./replay.ts";
+import { openBase } from "./open-base.ts";
+import type { Replay } from "./replay.ts";
 import type { RestorePlan } from "./restore-plan.ts";
 import { describeTarget } from "./restore-target.ts";
 import { readChain } from "./segment-chain.ts";
@@ -26,11 +26,12 @@ export interface MaterializeOptions {
   /** Keeps every revision since the base's compact revision readable. */
   readonly keepHistory?: boolean | undefined;
   readonly onProgress?: ((progress: RestoreProgress) => void) | undefined;
-  /** Reports a corrupt object that other objects have replaced. */
+  /** Reports a corrupt object that other objects have replaced. The plan's warnings are the caller's to report. */
   readonly onWarning?: ((message: string) => void) | undefined;
 }
 
-const earlierBasesMax = 2;
+/** The failures that an error message lists. */
+const failuresShown = 3;
 
 /** @returns the point that the database has reached. @throws {Error} that names the failing object. */
 export async function materialize(
@@ -39,47 +40,63 @@ export async function materialize(
   plan: RestorePlan,
   options: MaterializeOptions,
 ): Promise<Point> {
-  const failures: string[] = [];
-  for (const base of [plan.base, ...plan.earlierBases.slice(0, earlierBasesMax)]) {
-    const replay = await openBase(platform, repository, plan, base, options).catch(messageOf);
-    if (typeof replay === "string") {
-      failures.push(replay);
-      await tryRemoveAsync(platform.disk, options.path);
-      continue;
-    }
+  const { toIndex, target } = plan;
+  if (toIndex === undefined) throw new Error(`${repository.store.url} is encrypted: give --identity-file`);
+  const failures: Error[] = [];
+  let hasReplayFailed = false;
+  for (const base of [plan.base, ...plan.otherBases]) {
+    // An earlier base needs the same segments again. One at the target revision needs none.
+    if (hasReplayFailed && !(target.kind === "revision" && base.revision === target.revision)) continue;
+    let replay: Replay | undefined;
     try {
-      for (const failure of failures) options.onWarning?.(`${failure}; starting from an earlier base`);
-      await replayChanges(repository, plan, replay, options);
+      replay = await openUsableBase(platform, repository, plan, base, options);
+      const remedy = base.index < plan.base.index ? "an earlier base" : "another base";
+      if (failures.length > 0) options.onWarning?.(`${failures[failures.length - 1].message}; starting from ${remedy}`);
+      await replayChanges(repository, plan, toIndex, replay, options);
       await replay.finish();
       return replay.point;
+    } catch (error) {
+      if (isFinal(error)) throw error;
+      failures.push(asError(error));
+      hasReplayFailed ||= replay !== undefined;
     } finally {
-      await replay.close();
+      await replay?.close();
     }
+    await tryRemoveAsync(platform.disk, options.path);
   }
-  if (isIdentityProblem(failures[0])) throw new Error(failures[0]);
-  const advice =
-    plan.earlierBases.length > earlierBasesMax
-      ? `The last restorable point may be ${describePoint(plan.earlierBases[earlierBasesMax])}`
-      : "No earlier point of this timeline is restorable";
-  throw new Error(plan.timeline === undefined ? failures[0] : `${failures.join("; ")}. ${advice}`);
+  // A wrong identity or a denied request says nothing about what is restorable, so no advice follows it.
+  const [first, last] = [failures[0], failures[failures.length - 1]];
+  const undecided = (hasReplayFailed ? failures.slice(0, -1) : failures).find((failure) => !isDamage(failure));
+  if (undecided !== undefined) throw undecided;
+  if (plan.timeline === undefined || (hasReplayFailed && first === last)) throw first;
+  const shown = failures.length > failuresShown ? [...failures.slice(0, failuresShown - 1), last] : failures;
+  const text = shown.map(({ message }) => message).join("; ");
+  throw new Error(hasReplayFailed ? text : `${text}. No earlier point of this timeline is restorable`);
 }
 
-async function openBase(
+/** Whether another base would fail in the same way. */
+function isFinal(error: unknown): boolean {
+  return (
+    error instanceof InvariantError || error instanceof DiskError || (error instanceof StoreError && error.isTransient)
+  );
+}
+
+async function openUsableBase(
   platform: Platform,
   repository: Repository,
-  { timeline, target }: RestorePlan,
+  { timeline, target, toIndex = 0 }: RestorePlan,
   base: Base,
-  { path, keepHistory, onProgress }: MaterializeOptions,
+  { path, keepHistory, onProgress, onWarning }: MaterializeOptions,
 ): Promise<Replay> {
-  const facts = await readBaseMetadata(repository, timeline?.id, base);
   const onBytes = (done: number): void => onProgress?.({ phase: "base", done, total: base.size });
-  await downloadBase(repository, { base, facts }, { disk: platform.disk, path, onBytes });
-  const replay = await Replay.open(platform, path, base.timeMs, { keepHistory });
+  const options = { timeline: timeline?.id, path, keepHistory, onBytes };
+  const { replay, recordProblem } = await openBase(platform, repository, base, options);
+  if (recordProblem !== undefined) onWarning?.(`${recordProblem}; the snapshot's own SHA-256 is correct`);
   const { index, revision } = replay.point;
   const isTooNew =
-    (target.kind === "revision" && revision > target.revision) ||
-    (target.kind === "index" && index > target.index) ||
-    (target.kind === "time" && revision > base.revision);
+    target.kind === "revision"
+      ? revision > target.revision
+      : target.kind !== "latest" && timeline !== undefined && index > toIndex;
   if (!isTooNew) return replay;
   await replay.close();
   throw new Error(
@@ -89,44 +106,24 @@ async function openBase(
 
 async function replayChanges(
   repository: Repository,
-  { timeline, target, end }: RestorePlan,
+  { timeline, target, revision: planned = 0 }: RestorePlan,
+  toIndex: number,
   replay: Replay,
   { onProgress, onWarning }: MaterializeOptions,
 ): Promise<void> {
   if (timeline === undefined) return;
   const from = replay.point;
-  const toIndex = target.kind === "index" ? target.index : end.index;
   const revision = target.kind === "revision" ? target.revision : Infinity;
   if (from.revision >= revision) return;
   for await (const link of readChain(repository, { timeline: timeline.id, from, toIndex, onWarning })) {
-    const isLast = target.kind === "time" && link.segment.timeMs > target.timeMs;
-    const index = isLast ? (lastMarkUpTo(link, target.timeMs)?.index ?? 0) : toIndex;
-    await replay.apply(link, { index, revision });
-    const isDone = isLast || replay.point.revision >= revision;
+    await replay.apply(link, { index: toIndex, revision });
+    const isDone = replay.point.revision >= revision;
     const total = toIndex - from.index;
     onProgress?.({ phase: "changes", done: isDone ? total : replay.point.index - from.index, total });
     if (isDone) return;
   }
-}
-
-function lastMarkUpTo({ marks }: SegmentContents, timeMs: number): Point | undefined {
-  const after = marks.findIndex((mark) => mark.timeMs > timeMs);
-  return marks[(after < 0 ? marks.length : after) - 1];
-}
-
-/** The revision that {@link materialize} will reach; undefined if that takes a replay, or an identity that was not given. */
-export async function predictRevision(repository: Repository, plan: RestorePlan): Promise<number | undefined> {
-  const { target, timeline, lastSegment, end, beforeEnd } = plan;
-  if (target.kind === "revision") return target.revision;
-  const isInside =
-    target.kind === "time" ? end.timeMs > target.timeMs : target.kind === "index" && end.index > target.index;
-  if (!isInside || lastSegment === undefined || timeline === undefined) return end.revision;
-  if (target.kind !== "time" || (lastSegment.isEncrypted && repository.identities.length === 0)) return undefined;
-  const contents = await openSegment(
-    repository,
-    timeline.id,
-    lastSegment,
-    await downloadSegment(repository, lastSegment),
-  );
-  return Math.max(lastMarkUpTo(contents, target.timeMs)?.revision ?? 0, beforeEnd.revision);
+  if (replay.point.revision < planned)
+    throw new Error(
+      `the replay of timeline ${timeline.id} ended at revision ${replay.point.revision} instead of ${planned}`,
+    );
 }

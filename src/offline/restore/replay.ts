@@ -1,5 +1,6 @@
 /** Applies a timeline's entries to a downloaded base, and compares the result with what the uploader recorded. */
 import type { Point } from "../../backup/repository/repository.ts";
+import { assert } from "../../base/assert.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { OfflineApplier } from "../../server/apply/offline-applier.ts";
@@ -70,13 +71,19 @@ export class Replay {
       if (entry.index <= applier.index) continue;
       if (entry.index > limit.index || store.currentRevision >= limit.revision) break;
       if (hash?.revision === store.currentRevision) this.#rememberHash(hash, segment.key);
+      if (entry.index !== applier.index + 1)
+        throw new Error(`${segment.key} continues with entry ${entry.index}, but the replay is at ${applier.index}`);
+      const revisionBefore = store.currentRevision;
       applier.apply(entry);
+      assert(store.currentRevision >= revisionBefore, "applying an entry does not lower the revision");
       while (marks[at]?.index < entry.index) at++;
       const mark = marks.at(at);
       this.#timeMs = mark?.timeMs ?? segment.timeMs;
-      if (mark?.index === entry.index && mark.revision !== store.currentRevision) {
+      const isMarked = mark?.index === entry.index;
+      const isBelowName = entry.index === segment.index && store.currentRevision < segment.revision;
+      if (isMarked ? mark.revision !== store.currentRevision : isBelowName) {
         throw new Error(
-          `replaying entry ${entry.index} of ${segment.key} gives revision ${store.currentRevision}, but the member had ${mark.revision}`,
+          `replaying entry ${entry.index} of ${segment.key} gives revision ${store.currentRevision}, but the member had ${(isMarked ? mark : segment).revision}`,
         );
       }
       const isFull =

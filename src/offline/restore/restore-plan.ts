@@ -1,228 +1,221 @@
-/** Selects the timeline, base and segments that lead to a restore point. Reads listings and manifests, and a segment where timelines overlap. */
-import { type Base, changesFolder, type Segment } from "../../backup/repository/keys.ts";
-import { describePoint, formatTime, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
-import { listSnapshots } from "../../backup/repository/snapshots.ts";
-import { listSegments, type Timeline } from "../../backup/repository/timeline.ts";
-import type { ObjectStore } from "../../backup/store/object-store.ts";
+/** Selects the timeline, base and segments that lead to a restore point, with a number of requests that does not grow with the retention. */
+import type { Base, Segment } from "../../backup/repository/keys.ts";
+import { describePoint, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
+import { SegmentPages } from "../../backup/repository/segment-listing.ts";
+import { summarizeTimelines, type TimelineSummary } from "../../backup/repository/timeline-summary.ts";
+import type { Timeline } from "../../backup/repository/timeline.ts";
+import { BrokenChainError, missingEntries } from "./broken-chain.ts";
+import { resolveTime } from "./resolve-time.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
+import { listSavedSnapshots, noBackup, selectSnapshot } from "./select-snapshot.ts";
 import { selectTimeline } from "./select-timeline.ts";
-import { summarizeTimelines, type TimelineSummary } from "./timeline-summary.ts";
 
 export type { RestoreTarget } from "./restore-target.ts";
 
-export interface RestorePlan {
+export interface RestorePlan extends Chain {
   readonly target: RestoreTarget;
   /** Undefined for a saved snapshot, which has no changes after it. */
   readonly timeline: Timeline | undefined;
   /** Hex. */
   readonly clusterId: string;
   readonly base: Base;
-  /** Used if `base` turns out to be corrupt; newest first. */
-  readonly earlierBases: readonly Base[];
-  /** The segment that holds the target; undefined if the base is enough. */
-  readonly lastSegment: Segment | undefined;
+  /** The other bases that lead to the target, in the order in which they are tried if `base` fails. */
+  readonly otherBases: readonly Base[];
+  /** The replay ends here or at the target revision. Undefined if finding the target time needs an identity. */
+  readonly toIndex: number | undefined;
+  /** Undefined if only the replay will show it. */
+  readonly revision: number | undefined;
+  /** Whether the backup ends before the target, so that later writes may be missing from it. */
+  readonly isLatest: boolean;
+  /** Reasons why the result may not be what the operator means. */
+  readonly warnings: readonly string[];
+  /** The highest revision in the whole repository. Clients may have seen it. */
+  readonly highestRevision: number;
+}
+
+interface Chain {
   /** The end of the base or the last segment. The target may be earlier. */
   readonly end: Point;
   /** The point before the last segment. */
   readonly beforeEnd: Point;
   readonly segments: number;
   readonly segmentBytes: number;
-  /** The highest revision in the whole repository. Clients may have seen it. */
-  readonly highestRevision: number;
+  /** Part of the listing was skipped: both counts are extrapolated, and only the replay would find a gap there. */
+  readonly isEstimate: boolean;
 }
 
-/** The error message ends with the last restorable point. */
-export class BrokenChainError extends Error {
-  override readonly name = "BrokenChainError";
+type Position = Exclude<RestoreTarget, { readonly kind: "time" }>;
 
-  constructor(problem: string, timeline: string, last: Point, options?: ErrorOptions) {
-    super(
-      `${problem}. The last restorable point before it is ${describePoint(last)} ` +
-        `(--timeline ${timeline} --to-index ${last.index})`,
-      options,
-    );
-  }
-}
-
-export function missingEntries(store: ObjectStore, timeline: string, first: number, last: number): string {
-  return `the segment with entries ${first} to ${last} is missing from ${store.url}/${changesFolder(timeline)}`;
-}
-
-type Snapshot = Base & { readonly clusterId: string };
+/** The pages after the base that are checked for gaps, before the plan skips to the target. */
+const checkedPages = 3;
 
 /** @throws {Error} if the target is not restorable, or is ambiguous. */
 export async function planRestore(repository: Repository, target: RestoreTarget): Promise<RestorePlan> {
   const { store } = repository;
   const { summaries, highestRevision: highestInTimelines } = await summarizeTimelines(store, repository.timeline);
-  const snapshots = repository.timeline === undefined ? await verifiedSnapshots(store) : [];
+  const snapshots = repository.timeline === undefined ? await listSavedSnapshots(store) : [];
   const highestRevision = snapshots.reduce((most, { revision }) => Math.max(most, revision), highestInTimelines);
-  const snapshot = selectSnapshot(snapshots, summaries, target);
-  if (snapshot === undefined) {
-    if (summaries.length === 0) throw new Error(noBackup(store, snapshots, target));
+  const selected = await selectSnapshot(store, { snapshots, summaries }, target);
+  if (selected !== undefined) {
+    const { snapshot: base, warnings } = selected;
+    const source = { timeline: undefined, clusterId: base.clusterId, base, otherBases: [] };
     return {
-      ...(await planChanges(store, await selectTimeline(repository, summaries, target), target)),
+      target,
+      ...source,
+      ...emptyChain(base),
+      toIndex: 0,
+      revision: base.revision,
+      isLatest: target.kind !== "revision",
+      warnings,
       highestRevision,
     };
   }
-  rejectAmbiguousCluster(store, snapshot, { snapshots, summaries }, target);
-  const { clusterId } = snapshot;
-  const changes = {
-    lastSegment: undefined,
-    end: pointOf(snapshot),
-    beforeEnd: pointOf(snapshot),
-    segments: 0,
-    segmentBytes: 0,
-  };
-  return { target, timeline: undefined, clusterId, base: snapshot, earlierBases: [], ...changes, highestRevision };
+  if (summaries.length === 0) throw new Error(noBackup(store, snapshots, target));
+  const { summary, warnings } = await selectTimeline(repository, summaries, target);
+  const plan = await planInTimeline(repository, summary, target);
+  return { ...plan, warnings: [...warnings, ...plan.warnings], highestRevision };
 }
 
-/** Oldest first. Their Raft index is unknown until they are read. */
-export async function verifiedSnapshots(store: ObjectStore): Promise<Snapshot[]> {
-  const snapshots = (await listSnapshots(store)).flatMap(({ name: key, clusterId, facts }) => {
-    if (facts === undefined) return [];
-    const { revision, size, createdAt } = facts;
+async function planInTimeline(
+  repository: Repository,
+  summary: TimelineSummary,
+  target: RestoreTarget,
+): Promise<Omit<RestorePlan, "highestRevision">> {
+  const { timeline, lostBases } = summary;
+  const pages = new SegmentPages(repository.store, timeline.id);
+  const common = { target, timeline, clusterId: timeline.clusterId };
+  if (target.kind === "time") {
+    const { point, unread, warnings } = await resolveTime(repository, summary, pages, target.timeMs);
+    const plan = await planPosition(repository, summary, pages, { kind: "index", index: point.index });
+    const exact = unread === undefined ? { toIndex: point.index, revision: point.revision } : undefined;
+    const range = unread === undefined ? {} : { beforeEnd: point, end: pointOf(unread) };
     return {
-      key,
-      clusterId,
-      index: 0,
-      revision,
-      size,
-      timeMs: Date.parse(createdAt),
-      isEncrypted: key.endsWith(".age"),
+      ...common,
+      ...plan,
+      ...range,
+      toIndex: exact?.toIndex,
+      revision: exact?.revision,
+      isLatest: point.index >= (summary.head?.index ?? 0),
+      warnings,
     };
-  });
-  return snapshots.sort((a, b) => a.timeMs - b.timeMs);
-}
-
-/** A saved snapshot is used only where no timeline has the target. */
-function selectSnapshot(
-  snapshots: readonly Snapshot[],
-  summaries: readonly TimelineSummary[],
-  target: RestoreTarget,
-): Snapshot | undefined {
-  if (target.kind === "index") return undefined;
-  if (target.kind === "revision") {
-    const { revision } = target;
-    if (summaries.some(({ bases, last }) => bases[0]?.revision <= revision && revision <= last.revision))
-      return undefined;
-    return snapshots.findLast((snapshot) => snapshot.revision === revision);
   }
-  const timeMs = target.kind === "time" ? target.timeMs : Infinity;
-  const snapshot = snapshots.findLast((each) => each.timeMs <= timeMs);
-  if (snapshot === undefined) return undefined;
-  const isCovered = summaries.some(
-    ({ timeline, bases, last }) =>
-      bases[0]?.timeMs <= timeMs &&
-      (last.timeMs >= snapshot.timeMs ||
-        (timeline.clusterId === snapshot.clusterId && last.revision >= snapshot.revision)),
-  );
-  return isCovered ? undefined : snapshot;
+  const plan = await planPosition(repository, summary, pages, target);
+  const { end } = plan;
+  const lost = lostBases.findLast(({ revision }) => revision > end.revision);
+  if (target.kind === "latest" && lost !== undefined)
+    throw new BrokenChainError(`${repository.store.url}/${lost.key} is missing`, timeline.id, end);
+  const toIndex = target.kind === "index" ? target.index : end.index;
+  const revision = target.kind === "revision" ? target.revision : toIndex === end.index ? end.revision : undefined;
+  return { ...common, ...plan, toIndex, revision, isLatest: target.kind === "latest", warnings: [] };
 }
 
-/** Clusters may share a repository. A restored cluster begins after its predecessor has ended, at a higher revision. */
-function rejectAmbiguousCluster(
-  store: ObjectStore,
-  chosen: Snapshot,
-  { snapshots, summaries }: { readonly snapshots: readonly Snapshot[]; readonly summaries: readonly TimelineSummary[] },
-  target: RestoreTarget,
-): void {
-  if (target.kind === "revision") return;
-  const first = snapshots.find(({ clusterId }) => clusterId === chosen.clusterId) ?? chosen;
-  const otherCluster = [
-    ...snapshots.map((each) => ({ ...each, flag: `--to-revision ${each.revision}` })),
-    ...summaries.map(({ timeline: { id, clusterId }, last }) => ({ ...last, clusterId, flag: `--timeline ${id}` })),
-  ].findLast(
-    ({ clusterId, revision, timeMs }) =>
-      clusterId !== chosen.clusterId && timeMs <= chosen.timeMs && (revision > first.revision || timeMs > first.timeMs),
-  );
-  if (otherCluster === undefined) return;
-  throw new Error(
-    `${store.url} holds backups of several clusters: select cluster ${chosen.clusterId} with ` +
-      `"quorate restore --to-revision ${chosen.revision}", or cluster ${otherCluster.clusterId} with "quorate restore ${otherCluster.flag}"`,
-  );
-}
-
-function noBackup(store: ObjectStore, snapshots: readonly Snapshot[], target: RestoreTarget): string {
-  if (snapshots.length === 0) return `${store.url} holds no backup`;
-  return (
-    `${store.url} holds only snapshots, and none for ${describeTarget(target)}: they range from ` +
-    `${describePoint(snapshots[0])} to ${describePoint(snapshots[snapshots.length - 1])}`
-  );
+function emptyChain(base: Base): Chain {
+  return { end: pointOf(base), beforeEnd: pointOf(base), segments: 0, segmentBytes: 0, isEstimate: false };
 }
 
 /** Whether everything up to `point` belongs to the target, and later entries may belong to it too. */
-function isBefore(point: Point, target: RestoreTarget): boolean {
+function isBefore(point: Point, target: Position): boolean {
   if (target.kind === "revision") return point.revision < target.revision;
-  if (target.kind === "index") return point.index < target.index;
-  return target.kind === "latest" || point.timeMs <= target.timeMs;
+  return target.kind === "latest" || point.index < target.index;
 }
 
-async function planChanges(
-  store: ObjectStore,
-  { timeline, bases, last }: TimelineSummary,
-  target: RestoreTarget,
-): Promise<Omit<RestorePlan, "highestRevision">> {
+async function planPosition(
+  repository: Repository,
+  summary: TimelineSummary,
+  pages: SegmentPages,
+  target: Position,
+): Promise<Chain & Pick<RestorePlan, "base" | "otherBases">> {
+  const { bases } = summary;
+  const isUsable = (base: Base): boolean =>
+    isBefore(base, target) || (target.kind === "index" && base.index === target.index);
   // A base at the target revision may hold later leases and users, so an earlier base is preferred.
-  const at = Math.max(
-    0,
-    bases.findLastIndex((base) => isBefore(base, target)),
-  );
-  const planFrom = async (position: number): Promise<Omit<RestorePlan, "highestRevision">> => {
-    const earlierBases = bases.slice(0, position).reverse();
-    const base = bases[position];
-    const chain = await followChain(store, timeline.id, { base, last, next: bases[position + 1] }, target);
-    return { target, timeline, clusterId: timeline.clusterId, base, earlierBases, ...chain };
-  };
-  const next = bases.at(at + 1);
-  if (target.kind === "index" && next?.index === target.index) return planFrom(at + 1);
-  return planFrom(at).catch((error: unknown) => {
-    if (target.kind === "revision" && next?.revision === target.revision) return planFrom(at + 1);
-    throw error;
-  });
+  const exact = bases.filter(({ revision }) => target.kind === "revision" && revision === target.revision);
+  const [base, ...otherBases] = [...bases.filter(isUsable).reverse(), ...exact];
+  try {
+    return { base, otherBases, ...(await followChain(repository, summary, pages, base, target)) };
+  } catch (error) {
+    if (!(error instanceof BrokenChainError) || exact.length === 0) throw error;
+    return { base: exact[0], otherBases: exact.slice(1), ...emptyChain(exact[0]) };
+  }
 }
 
 async function followChain(
-  store: ObjectStore,
-  timeline: string,
-  { base, next, last }: { readonly base: Base; readonly next: Base | undefined; readonly last: Point },
-  target: RestoreTarget,
-): Promise<Pick<RestorePlan, "lastSegment" | "end" | "beforeEnd" | "segments" | "segmentBytes">> {
-  let lastSegment: Segment | undefined;
-  let end = pointOf(base);
-  let before = end;
-  let segments = 0;
-  let segmentBytes = 0;
+  { store }: Repository,
+  summary: TimelineSummary,
+  pages: SegmentPages,
+  base: Base,
+  target: Position,
+): Promise<Chain> {
+  const { bases, last } = summary;
+  const { id } = summary.timeline;
+  const chain = { ...emptyChain(base) };
+  let previous: Segment | undefined;
   /** The first entry after a gap. A longer segment, which is listed later, may still close the gap. */
   let resumesAt: number | undefined;
-  for await (const segment of listSegments(store, timeline, base.index + 1)) {
-    if (segment.index === lastSegment?.index && segment.fingerprint !== lastSegment.fingerprint) {
-      throw new BrokenChainError(
-        `${store.url}/${segment.key} and ${lastSegment.key} hold different entries`,
-        timeline,
-        before,
-      );
-    }
-    if (segment.index <= end.index) continue;
-    if (!isBefore(end, target)) break;
-    if (segment.first > end.index + 1) {
-      resumesAt = Math.min(resumesAt ?? Infinity, segment.first);
-      continue;
-    }
-    lastSegment = segment;
-    before = end;
-    end = { ...pointOf(segment), revision: Math.max(segment.revision, end.revision) };
+  const extend = (segment: Segment, count: number, bytes: number): void => {
+    chain.beforeEnd = chain.end;
+    chain.end = { ...pointOf(segment), revision: Math.max(segment.revision, chain.end.revision) };
+    chain.segments += count;
+    chain.segmentBytes += bytes;
+    previous = segment;
     resumesAt = undefined;
-    segments++;
-    segmentBytes += segment.size;
+  };
+  const skipTo = (segment: Segment): void => {
+    const share = (segment.index - chain.end.index) / (chain.end.index - base.index);
+    extend(segment, Math.round(share * chain.segments), Math.round(share * chain.segmentBytes));
+    chain.isEstimate = true;
+  };
+  let from: number | undefined = base.index;
+  for (let count = 1; from !== undefined && isBefore(chain.end, target); count++) {
+    const page = await pages.from(from);
+    for (const segment of page) {
+      if (segment.index === previous?.index && segment.fingerprint !== previous.fingerprint)
+        throw new BrokenChainError(
+          `${store.url}/${segment.key} and ${previous.key} hold different entries`,
+          id,
+          chain.beforeEnd,
+        );
+      if (segment.index <= chain.end.index) continue;
+      if (!isBefore(chain.end, target)) break;
+      if (segment.first <= chain.end.index + 1) extend(segment, 1, segment.size);
+      else resumesAt = Math.min(resumesAt ?? Infinity, segment.first);
+    }
+    from = SegmentPages.after(page);
+    if (from === undefined || count < checkedPages || !isBefore(chain.end, target)) continue;
+    if (resumesAt !== undefined) break;
+    if (count > checkedPages) continue;
+    const destination = await skipDestination(summary, pages, from, target);
+    const first = (await pages.from(destination.index)).at(0);
+    // Without a segment that holds the destination, the end of the chain is found by reading on.
+    if (first === undefined || first.first > destination.index || first.index <= chain.end.index) continue;
+    skipTo(first);
+    from = destination.index;
+    if (destination.isGap) count = 0;
   }
-  if (isBefore(end, target)) {
-    if (resumesAt === undefined && next !== undefined && next.revision > end.revision) resumesAt = next.index + 1;
-    if (resumesAt !== undefined)
-      throw new BrokenChainError(missingEntries(store, timeline, end.index + 1, resumesAt - 1), timeline, end);
-    if (target.kind === "revision" || target.kind === "index")
-      throw new Error(
-        `${describeTarget(target)} is not in ${store.url}: timeline ${timeline} ends with revision ${last.revision} at ${formatTime(last.timeMs)}`,
-      );
+  const { end } = chain;
+  if (!isBefore(end, target)) return chain;
+  const next = bases.find(({ index, revision }) => index > base.index && revision > end.revision);
+  resumesAt ??= next && next.index + 1;
+  if (resumesAt !== undefined)
+    throw new BrokenChainError(missingEntries(store, id, end.index + 1, resumesAt - 1), id, end);
+  if (target.kind === "latest") return chain;
+  throw new Error(`${describeTarget(target)} is not in ${store.url}: timeline ${id} ends with ${describePoint(last)}`);
+}
+
+/** An index shortly before the target, or before the first gap that a member recorded on the way. */
+async function skipDestination(
+  { bases, notes, last }: TimelineSummary,
+  pages: SegmentPages,
+  from: number,
+  target: Position,
+): Promise<{ readonly index: number; readonly isGap: boolean }> {
+  let index = target.kind === "index" ? target.index : last.index;
+  if (target.kind === "revision") {
+    const guess = bases.find(({ revision }) => revision >= target.revision)?.index;
+    const start = await pages.seek(from, last.index, (segment) => isBefore(segment, target), guess);
+    index = (await pages.from(start)).at(0)?.index ?? start;
   }
-  return { lastSegment, end, beforeEnd: before, segments, segmentBytes };
+  const gaps = notes.flatMap((note) => (note.kind === "gap" && note.first > from ? note.first - 1 : []));
+  const gap = Math.min(...gaps);
+  return { index: Math.min(index, gap), isGap: gap < index };
 }

@@ -1,11 +1,12 @@
 /** Reads a timeline's entries in order, from segments that may overlap, repeat or be corrupt. */
 import type { Segment } from "../../backup/repository/keys.ts";
 import { downloadSegment, openSegment } from "../../backup/repository/read-segment.ts";
-import { type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
+import { isDamage, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
 import { fingerprintOf, type SegmentContents } from "../../backup/repository/segment.ts";
-import { listSegments } from "../../backup/repository/timeline.ts";
+import { listSegments } from "../../backup/repository/segment-listing.ts";
+import { StoreError } from "../../backup/store/object-store.ts";
 import { asError } from "../../base/errors.ts";
-import { BrokenChainError, missingEntries } from "./restore-plan.ts";
+import { BrokenChainError, missingEntries } from "./broken-chain.ts";
 
 export interface ChainLink extends SegmentContents {
   readonly segment: Segment;
@@ -26,7 +27,11 @@ const prefetchMax = { segments: 16, bytes: 16 << 20 };
 /** How many later segments are examined for one that closes a gap. */
 const searchSegmentsMax = 10_000;
 
-/** Each link holds only the entries after those of the link before. @throws {BrokenChainError} */
+/**
+ * Each link holds only the entries after those of the link before.
+ *
+ * @throws {BrokenChainError} if entries are proven to be lost, and otherwise the error of the store or the decryption.
+ */
 export async function* readChain(repository: Repository, options: ChainOptions): AsyncGenerator<ChainLink> {
   const { timeline, toIndex, isStrict = false } = options;
   const { store } = repository;
@@ -34,6 +39,8 @@ export async function* readChain(repository: Repository, options: ChainOptions):
   let previous: Segment | undefined;
   let problem: Error | undefined;
   let corrupt: Error | undefined;
+  /** A segment that may be intact could not be read or decrypted. */
+  let unreadable: Error | undefined;
   let searched = 0;
   const broken = (cause: Error): Error => new BrokenChainError(cause.message, timeline, reached, { cause });
   if (reached.index >= toIndex) return;
@@ -50,7 +57,10 @@ export async function* readChain(repository: Repository, options: ChainOptions):
     try {
       contents = await openSegment(repository, timeline, segment, await stored());
     } catch (error) {
-      if (isStrict) throw broken(asError(error));
+      if (!isDamage(error)) {
+        if (isStrict || (error instanceof StoreError && error.isTransient)) throw error;
+        unreadable ??= asError(error);
+      } else if (isStrict) throw broken(error);
       problem = corrupt ??= asError(error);
       continue;
     }
@@ -60,11 +70,11 @@ export async function* readChain(repository: Repository, options: ChainOptions):
     if (corrupt !== undefined) options.onWarning?.(`${corrupt.message}; another segment replaces it`);
     yield { ...contents, segment, entries: contents.entries.slice(reached.index + 1 - segment.first) };
     reached = { ...pointOf(segment), revision: Math.max(segment.revision, reached.revision) };
-    [previous, problem, corrupt, searched] = [segment, undefined, undefined, 0];
+    [previous, problem, corrupt, unreadable, searched] = [segment, undefined, undefined, undefined, 0];
     if (reached.index >= toIndex && !isStrict) return;
   }
   if (reached.index < toIndex)
-    throw broken(problem ?? new Error(missingEntries(store, timeline, reached.index + 1, toIndex)));
+    throw unreadable ?? broken(problem ?? new Error(missingEntries(store, timeline, reached.index + 1, toIndex)));
 }
 
 /** By Raft's log matching property, two logs that share one request share everything before it. */

@@ -1,16 +1,19 @@
 /** Proves that a timeline restores: replays every window from its oldest base, and compares each recorded HashKV. */
 import type { BackupMetadata } from "../../backup/catalog.ts";
+import { isBaseIntact } from "../../backup/repository/bases.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
-import { listBases, listMissingBases, type Timeline } from "../../backup/repository/timeline.ts";
-import { reachOf, type RestorableWindow, scanCoverage, windowsOf } from "../../backup/repository/windows.ts";
+import type { TimelineSummary } from "../../backup/repository/timeline-summary.ts";
+import { reachOf, type RestorableWindow, scanRuns, windowsOf } from "../../backup/repository/windows.ts";
+import { StoreError } from "../../backup/store/object-store.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
+import { DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
-import { checkedChunks, downloadBase, readBaseMetadata } from "./download-base.ts";
-import { Replay } from "./replay.ts";
-import { BrokenChainError, missingEntries } from "./restore-plan.ts";
+import { BrokenChainError, missingEntries } from "./broken-chain.ts";
+import { differsFromRecord, openBase, readRecord } from "./open-base.ts";
+import type { Replay } from "./replay.ts";
 import { readChain } from "./segment-chain.ts";
 
 export interface VerifiedWindow {
@@ -37,18 +40,21 @@ export interface VerifyOptions {
   readonly isNewestOnly?: boolean;
 }
 
+/** @throws {Error} if the store or the scratch disk fails, which says nothing about the backup. */
 export async function verifyTimeline(
   platform: Platform,
   repository: Repository,
-  timeline: Timeline,
+  summary: TimelineSummary,
   { path, isNewestOnly = false }: VerifyOptions,
 ): Promise<TimelineVerification> {
   const { store } = repository;
-  const bases = (await listBases(store, timeline.id)).slice(isNewestOnly ? -2 : 0);
-  const problems = (await listMissingBases(store, timeline.id)).map((key) => `${store.url}/${key} is missing`);
+  const { timeline } = summary;
+  const bases = summary.bases.slice(isNewestOnly ? -2 : 0);
+  const lostBases = summary.lostBases.filter(({ index }) => !isNewestOnly || index >= (bases.at(0)?.index ?? 0));
+  const problems = lostBases.map(({ key }) => `${store.url}/${key} is missing`);
   const windows: VerifiedWindow[] = [];
   if (bases.length === 0) return { timeline: timeline.id, windows, problems };
-  const { runs } = await scanCoverage(store, timeline.id, bases[0].index + 1);
+  const runs = await scanRuns(store, timeline.id, bases[0].index + 1);
   const listed = windowsOf(timeline, bases, runs);
   for (const [at, window] of listed.entries()) {
     const end = window.to;
@@ -69,6 +75,7 @@ export async function verifyTimeline(
       try {
         windows.push(await verifyWindow(platform, repository, part, path));
       } catch (error) {
+        if (error instanceof DiskError || (error instanceof StoreError && error.isTransient)) throw error;
         problems.push(messageOf(error));
       } finally {
         await tryRemoveAsync(platform.disk, path);
@@ -85,12 +92,10 @@ export async function verifySnapshot(
   base: Base,
   path: string,
 ): Promise<KeyValueHash> {
-  const facts = await readBaseMetadata(repository, undefined, base);
   try {
-    await downloadBase(repository, { base, facts }, { disk: platform.disk, path });
-    const replay = await Replay.open(platform, path, base.timeMs, {});
+    const { replay, record } = await openBase(platform, repository, base, { timeline: undefined, path });
     try {
-      return compareWithBase(repository, replay, base, facts);
+      return compareWithBase(repository, replay, base, record);
     } finally {
       await replay.close();
     }
@@ -106,18 +111,24 @@ async function verifyWindow(
   path: string,
 ): Promise<VerifiedWindow> {
   const bases = 1 + later.length;
-  const firstFacts = await readBaseMetadata(repository, timeline, first);
-  await downloadBase(repository, { base: first, facts: firstFacts }, { disk: platform.disk, path });
-  const replay = await Replay.open(platform, path, first.timeMs, { checksHashes: true });
+  const { store } = repository;
+  const { replay, record, recordProblem } = await openBase(platform, repository, first, {
+    timeline,
+    path,
+    checksHashes: true,
+  });
   try {
     if (replay.point.index !== first.index)
       throw new Error(
         `${repository.store.url}/${first.key} holds index ${replay.point.index}, which differs from its name`,
       );
-    const hashes = [compareWithBase(repository, replay, first, firstFacts)];
+    if (record !== undefined && recordProblem !== undefined) throw new Error(recordProblem);
+    const hashes = [compareWithBase(repository, replay, first, record)];
     const checkBase = async (base: Base): Promise<void> => {
-      const facts = await readBaseMetadata(repository, timeline, base);
-      for await (const chunk of checkedChunks(repository, base, facts)) void chunk;
+      const facts = await readRecord(repository, timeline, base);
+      // Its record is lost or still being uploaded. The replay makes this base redundant.
+      if (facts === undefined) return;
+      if (!(await isBaseIntact(store, base.key, facts))) throw differsFromRecord(`${store.url}/${base.key}`);
       hashes.push(compareWithBase(repository, replay, base, facts));
     };
     let segments = 0;
@@ -138,8 +149,14 @@ async function verifyWindow(
   }
 }
 
-function compareWithBase({ store }: Repository, replay: Replay, base: Base, facts: BackupMetadata): KeyValueHash {
+function compareWithBase(
+  { store }: Repository,
+  replay: Replay,
+  base: Base,
+  facts: BackupMetadata | undefined,
+): KeyValueHash {
   const actual = replay.hash();
+  if (facts === undefined) return actual;
   if (actual.hash === facts.hash && actual.revision === facts.revision) return actual;
   throw new Error(
     `the restored state has HashKV ${actual.hash} at revision ${actual.revision}, but ${store.url}/${base.key}.json ` +

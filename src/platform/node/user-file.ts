@@ -81,7 +81,15 @@ function readUpTo(path: string, bytesMax: number): Buffer | undefined {
  * @throws {Error} that names the file: `open PATH: no such file or directory`, `PATH: line 3 is not UTF-8 ...`.
  */
 export function readUserText(path: string): string {
-  const bytes = readUserBytes(path, fileBytesMax.text);
+  return decodeFile(path, readUserBytes(path, fileBytesMax.text));
+}
+
+/** As {@link readUserText}, in the thread pool. */
+export async function loadUserText(path: string): Promise<string> {
+  return decodeFile(path, await loadUserBytes(path, fileBytesMax.text));
+}
+
+function decodeFile(path: string, bytes: Buffer): string {
   try {
     return decodeUserText(bytes);
   } catch (cause) {

@@ -9,12 +9,32 @@ interface WindowEnd {
   readonly timeMs: number;
 }
 
+/**
+ * Why a restore of the latest state would not work now.
+ *
+ * - `no-base`: the timeline has no base yet, or the member has no timeline.
+ * - `recipients`: no base and its later segments are all encrypted to the current age recipients.
+ * - `damaged`: every base is lost or corrupt, or entries after the newest one are.
+ * - `other-cluster`: the repository also holds another cluster, so a restore needs `--timeline`.
+ */
+export const backupProblems = ["no-base", "recipients", "damaged", "other-cluster"] as const;
+export type BackupProblem = (typeof backupProblems)[number];
+
+export interface TakenBase {
+  readonly url: string;
+  readonly timeline: string;
+  readonly revision: number;
+  readonly size: number;
+  readonly recipients: readonly string[];
+}
+
 export interface ContinuousBackupCounters {
   readonly isUploader: boolean;
-  /** The age of the oldest applied request that is not known to be in the repository. */
+  /** The age of the oldest applied request that is not known to be in the repository, or the time without a leader. */
   readonly lagMs: number;
-  /** The newest restorable window; undefined while the timeline has no base. */
+  /** The newest restorable window; undefined while no base leads to the present. */
   readonly window: { readonly from: WindowEnd; readonly to: WindowEnd } | undefined;
+  readonly problems: readonly BackupProblem[];
   readonly lastBaseAt: number;
   readonly verification: { readonly attemptedMs: number; readonly succeededMs: number };
   readonly totals: {

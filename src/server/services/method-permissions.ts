@@ -66,6 +66,7 @@ const services: Readonly<Record<string, Readonly<Record<string, MethodPermission
     RoleGrantPermission: "later",
     RoleRevokePermission: "later",
   },
+  "quoratepb.Backup": { TakeBase: "admin" },
   "quoratepb.Space": { Usage: "admin" },
   "quoratepb.Statistics": { Load: "admin", Health: "admin", Heat: "admin" },
   "v3lockpb.Lock": { Lock: "later", Unlock: "later" },

@@ -5,6 +5,7 @@ import type { Member } from "../contract/member.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
 import { MemberStatistics, type ProcessSources } from "../statistics/member-statistics.ts";
 import { AuthService } from "./auth.ts";
+import { type BaseTaker, registerBackupService } from "./backup.ts";
 import { ClusterService } from "./cluster.ts";
 import { ElectionService } from "./election.ts";
 import { KvService } from "./kv.ts";
@@ -43,6 +44,7 @@ export interface ServiceOptions {
   /** The same tracer that the gRPC server uses, because it holds the spans of the calls. */
   readonly streamTracer?: StreamTracer | undefined;
   readonly process?: ProcessSources;
+  readonly takeBase?: BaseTaker;
 }
 
 /** Registers every method of the etcd API, and quorate's extensions, and connects the watch hub to the store. */
@@ -59,6 +61,7 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   new ClusterService(context).register(methods);
   new MaintenanceService(context, options.onDefragment).register(methods);
   new AuthService(context).register(methods);
+  registerBackupService(methods, context, options.takeBase);
   registerSpaceService(methods, context);
   registerStatisticsService(methods, context);
   new LockService(context, hub).register(methods);

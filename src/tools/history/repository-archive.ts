@@ -3,11 +3,13 @@
  * revisions. A saved snapshot contributes the revisions that it holds. One such file exists at a time.
  */
 import type { Repository } from "../../backup/repository/repository.ts";
-import { listWindows } from "../../backup/repository/windows.ts";
+import { summarizeTimelines } from "../../backup/repository/timeline-summary.ts";
+import { type RestorableWindow, sampleWindows } from "../../backup/repository/windows.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
-import { materialize, predictRevision } from "../../offline/restore/materialize.ts";
-import { planRestore, verifiedSnapshots } from "../../offline/restore/restore-plan.ts";
+import { materialize } from "../../offline/restore/materialize.ts";
+import { planRestore } from "../../offline/restore/restore-plan.ts";
+import { listSavedSnapshots } from "../../offline/restore/select-snapshot.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { FileHistory } from "./file-history.ts";
@@ -64,7 +66,8 @@ export class RepositoryArchive implements Archive {
     const { repository } = this.#options;
     const plan = await planRestore(repository, { kind: "time", timeMs });
     if (!this.#isOwn(plan)) throw this.#foreignClusterError();
-    const revision = await predictRevision(repository, plan);
+    const { revision, warnings } = plan;
+    for (const warning of warnings) this.#options.report(`Warning: ${warning}`);
     if (revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
     return BigInt(revision);
   }
@@ -96,10 +99,13 @@ export class RepositoryArchive implements Archive {
   /** Later entries are preferred: windows follow snapshots, and a timeline follows the one it was restored from. */
   async #listSpans(): Promise<Span[]> {
     const { store, timeline } = this.#options.repository;
-    const snapshots = timeline === undefined ? await verifiedSnapshots(store) : [];
+    const snapshots = timeline === undefined ? await listSavedSnapshots(store) : [];
+    const windows: RestorableWindow[] = [];
+    for (const summary of (await summarizeTimelines(store, timeline)).summaries)
+      windows.push(...(await sampleWindows(store, summary)).windows);
     const all = [
       ...snapshots.map(({ clusterId, revision }) => ({ clusterId, timeline: undefined, from: revision, to: revision })),
-      ...(await listWindows(store, timeline)).map((each) => ({
+      ...windows.map((each) => ({
         ...each,
         from: each.from.revision,
         to: each.to.revision,

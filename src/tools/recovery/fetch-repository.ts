@@ -24,6 +24,7 @@ export async function fetchRepository(
   const { store } = repository;
   try {
     const plan = await planRestore(repository, { kind: "latest" });
+    for (const warning of plan.warnings) onProgress(`warning: ${warning}`);
     onProgress(`reading ${store.url} up to revision ${plan.end.revision}`);
     const path = join(directory, "backup.db");
     const { timeMs } = await materialize(platform, repository, plan, { path, onWarning: onProgress });

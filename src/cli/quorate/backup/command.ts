@@ -7,6 +7,8 @@ import { humanSize } from "../../../base/human-size.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { publishInBucket } from "../../../backup/publish-snapshot.ts";
+import { adoptCommand } from "./adopt-command.ts";
+import { baseCommand } from "./base-command.ts";
 import { encryptCommand } from "./encrypt-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
@@ -42,6 +44,8 @@ export const backupCommand: Command = {
       requiredFlags: ["dir"],
       run: save,
     },
+    adoptCommand,
+    baseCommand,
     listCommand,
     verifyCommand,
     encryptCommand,

@@ -2,15 +2,21 @@
 import type { Backup } from "../../../backup/catalog.ts";
 import { describePoint, formatTime, type Point } from "../../../backup/repository/repository.ts";
 import { listSnapshots } from "../../../backup/repository/snapshots.ts";
-import { listStartedTimelines, type Timeline } from "../../../backup/repository/timeline.ts";
+import { relate } from "../../../backup/repository/lineage.ts";
+import {
+  describeLastWrite,
+  describeTimeline,
+  summarizeTimelines,
+  type TimelineSummary,
+} from "../../../backup/repository/timeline-summary.ts";
 import { readVerification, type Verification } from "../../../backup/repository/verification.ts";
-import { listWindows, type RestorableWindow } from "../../../backup/repository/windows.ts";
+import { sampleWindows, scanWindows, type Windows } from "../../../backup/repository/windows.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
-import { CommandFailure, ExitCode } from "../../shared/failure.ts";
+import { badArguments } from "../../shared/failure.ts";
 import { renderTable } from "../../shared/text-table.ts";
 import { s3Flags, withRepository } from "./repository-flags.ts";
 
@@ -19,32 +25,43 @@ export const directoryFlag = {
   type: "string",
   initial: "",
   usage: "backup directory, or s3://bucket/prefix",
+  completes: "directory",
 } as const;
 
 export const listCommand: Command = {
   name: "list",
   summary: "Lists the snapshots and the restorable windows of a repository, and when they were verified",
-  flags: [directoryFlag, ...s3Flags],
+  description:
+    "Shows each timeline with its parent, its windows and its last write. In a long timeline, it checks the first " +
+    "segments and those around the gaps that members have recorded; --scan lists all of them.",
+  example: "quorate backup list --dir s3://backups/production",
+  flags: [
+    directoryFlag,
+    { name: "scan", type: "bool", initial: false, usage: "list every segment, with one request for each thousand" },
+    ...s3Flags,
+  ],
   requiredFlags: ["dir"],
+  formats: ["simple", "json", "table"],
+  exitCodes: { 1: "The repository could not be read." },
+  isOffline: true,
   run: list,
 };
 
-interface ListedTimeline {
-  readonly timeline: Timeline;
-  readonly windows: readonly RestorableWindow[];
+interface ListedTimeline extends TimelineSummary, Windows {
   readonly verification: Verification;
+  /** The newest timeline that replaced this one. */
+  readonly supersededBy: string | undefined;
 }
 
-async function list({ flags, terminal }: Invocation): Promise<void> {
+async function list({ args, flags, terminal }: Invocation): Promise<void> {
+  if (args.length > 0) throw badArguments("backup list takes no arguments");
   const format = flags.text("write-out");
-  if (!["simple", "table", "json"].includes(format))
-    throw new CommandFailure(ExitCode.BadFeature, `${format} not supported as output format`);
   const disk = new NodeDisk(new ConsoleLogger(terminal.error, "backup/list-command.ts"));
   const [backups, timelines] = await withRepository(
     flags.text("dir"),
     flags,
     { disk },
-    async ({ store }) => [await listSnapshots(store), await readTimelines(store)] as const,
+    async ({ store }) => [await listSnapshots(store), await readTimelines(store, flags.bool("scan"))] as const,
   );
   const { output } = terminal;
   if (format === "json") output.write(`${JSON.stringify([...timelines.map(timelineJson), ...backups])}\n`);
@@ -61,12 +78,18 @@ async function list({ flags, terminal }: Invocation): Promise<void> {
   }
 }
 
-async function readTimelines(store: ObjectStore): Promise<ListedTimeline[]> {
-  const windows = await listWindows(store);
+async function readTimelines(store: ObjectStore, isScan: boolean): Promise<ListedTimeline[]> {
+  const { summaries } = await summarizeTimelines(store);
   const listed: ListedTimeline[] = [];
-  for (const timeline of await listStartedTimelines(store)) {
-    const own = windows.filter((window) => window.timeline === timeline.id);
-    listed.push({ timeline, windows: own, verification: await readVerification(store, timeline.id) });
+  for (const summary of summaries) {
+    const { id } = summary.timeline;
+    const later = summaries.map(({ timeline }) => timeline).filter((timeline) => timeline.id > id);
+    listed.push({
+      ...summary,
+      ...(await (isScan ? scanWindows : sampleWindows)(store, summary)),
+      verification: await readVerification(store, id),
+      supersededBy: later.findLast((timeline) => relate(timeline, summary, summaries) === "superseded")?.id,
+    });
   }
   return listed;
 }
@@ -92,29 +115,39 @@ function windowRows({ timeline: { id, clusterId }, windows, verification }: List
   ]);
 }
 
-function timelineText({ timeline: { id, clusterId, parent }, windows, verification }: ListedTimeline): string {
-  const origin =
-    parent === null
-      ? ""
-      : `, ${parent.reason === "restore" ? "restored from" : "after a gap in"} ${parent.timeline} at revision ${parent.revision}`;
+function timelineText(listed: ListedTimeline): string {
+  const { timeline, windows, isComplete, verification, supersededBy } = listed;
   const ranges = windows.map(({ from, to, bases }) => {
     const encrypted = bases.some(({ isEncrypted }) => isEncrypted) ? ", encrypted" : "";
     return `  restorable from ${describePoint(from)} to ${describePoint(to)} (${bases.length} base(s)${encrypted})\n`;
   });
   const body = ranges.join("  gap: changes are missing\n") || "  not restorable: it has no base\n";
-  return `Timeline ${id} of cluster ${clusterId}${origin}\n${body}  verified: ${verifiedText(verification)}\n`;
+  const lines = [
+    `verified: ${verifiedText(verification)}`,
+    `last write: ${describeLastWrite(listed)}`,
+    ...(supersededBy === undefined ? [] : [`superseded by ${supersededBy}`]),
+    ...(isComplete ? [] : ["only recorded gaps are shown; --scan looks for others"]),
+  ];
+  return `Timeline ${describeTimeline(timeline)}\n${body}${lines.map((line) => `  ${line}\n`).join("")}`;
 }
 
 export function pointJson({ index, revision, timeMs }: Point): { index: number; revision: number; time: string } {
   return { index, revision, time: formatTime(timeMs) };
 }
 
-function timelineJson({ timeline: { id, ...rest }, windows, verification }: ListedTimeline): object {
+function timelineJson(listed: ListedTimeline): object {
+  const { timeline, windows, isComplete, verification, last, supersededBy = null } = listed;
+  const { id, clusterId, createdAt, parent } = timeline;
   const time = (ms: number): string | null => (ms === 0 ? null : formatTime(ms));
   return {
     name: `timelines/${id}`,
     timeline: id,
-    ...rest,
+    clusterId,
+    createdAt,
+    parent,
+    supersededBy,
+    last: pointJson(last),
+    scanned: isComplete,
     windows: windows.map(({ from, to, bases }) => ({
       from: pointJson(from),
       to: pointJson(to),

@@ -2,14 +2,14 @@
 import { join } from "node:path";
 import { isIdentityProblem } from "../../../backup/encrypt.ts";
 import { describePoint, type Repository } from "../../../backup/repository/repository.ts";
-import { listStartedTimelines } from "../../../backup/repository/timeline.ts";
+import { summarizeTimelines } from "../../../backup/repository/timeline-summary.ts";
 import { recordVerification } from "../../../backup/repository/verification.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
-import { verifiedSnapshots } from "../../../offline/restore/restore-plan.ts";
+import { listSavedSnapshots } from "../../../offline/restore/select-snapshot.ts";
 import {
   type TimelineVerification,
   verifySnapshot,
@@ -58,8 +58,9 @@ async function verifyAll(
   const { path, isNewestOnly, print } = options;
   const report: Report = { timelines: [], snapshots: [], problems: [] };
   const newest = isNewestOnly ? -1 : 0;
-  for (const timeline of (await listStartedTimelines(store, repository.timeline)).slice(newest)) {
-    const result = await verifyTimeline(platform, repository, timeline, options);
+  for (const summary of (await summarizeTimelines(store, repository.timeline)).summaries.slice(newest)) {
+    const { timeline } = summary;
+    const result = await verifyTimeline(platform, repository, summary, options);
     const { windows, problems } = result;
     report.timelines.push(result);
     report.problems.push(...problems);
@@ -80,7 +81,7 @@ async function verifyAll(
       );
     }
   }
-  for (const snapshot of (repository.timeline === undefined ? await verifiedSnapshots(store) : []).slice(newest)) {
+  for (const snapshot of (repository.timeline === undefined ? await listSavedSnapshots(store) : []).slice(newest)) {
     try {
       const { hash, revision } = await verifySnapshot(platform, repository, snapshot, path);
       report.snapshots.push({ name: snapshot.key, hash, revision });

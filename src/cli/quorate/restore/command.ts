@@ -6,9 +6,22 @@ import { repositoryFlags } from "../backup/repository-flags.ts";
 export const restoreCommand: Command = {
   name: "restore",
   summary: "Restores a member's data directory from a backup repository, to a time, a revision or the latest state",
-  example: 'quorate restore --from s3://backups/etcd --to-time "20m ago" --data-dir /var/lib/etcd',
+  description:
+    "Downloads a base, replays the changes after it, and writes the data directory of one member of a new cluster. " +
+    "Stop the API servers and all old members first. Without --to-time, --to-revision or --to-index, it restores the latest state.",
+  example:
+    'quorate restore --from s3://backups/etcd --to-time "20m ago" --dry-run\n' +
+    "quorate restore --from s3://backups/etcd --data-dir /var/lib/etcd",
+  exitCodes: { 1: "Nothing was restored; the command can be repeated." },
+  isOffline: true,
   flags: [
-    { name: "from", type: "string", initial: "", usage: "backup directory, or s3://bucket/prefix" },
+    {
+      name: "from",
+      type: "string",
+      initial: "",
+      usage: "backup directory, or s3://bucket/prefix",
+      completes: "directory",
+    },
     {
       name: "to-time",
       type: "string",

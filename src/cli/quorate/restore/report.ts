@@ -1,5 +1,6 @@
 /** The output of `quorate restore`. */
 import { describePoint, formatTime } from "../../../backup/repository/repository.ts";
+import { describeTimeline } from "../../../backup/repository/timeline-summary.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import type { UserTime } from "../../../base/user-time.ts";
 import { formatId } from "../../../membership/member.ts";
@@ -15,28 +16,25 @@ export interface PlanReport {
   readonly url: string;
   readonly plan: RestorePlan;
   readonly time: UserTime | undefined;
-  /** Undefined if it is known only after the replay. */
-  readonly revision: number | undefined;
   readonly bumpRevision: number;
   readonly member: MemberOptions;
+  readonly warnings: readonly string[];
 }
 
 const progressIntervalMs = 2_000;
 
-export function planText({ url, plan, time, revision, bumpRevision, member }: PlanReport): string {
-  const { timeline, clusterId, base, target, segments, segmentBytes, end, beforeEnd } = plan;
-  const isAfterEnd = target.kind === "time" && target.timeMs > end.timeMs;
+export function planText({ url, plan, time, bumpRevision, member }: PlanReport): string {
+  const { timeline, clusterId, base, target, segments, segmentBytes, isEstimate, revision, end, beforeEnd, isLatest } =
+    plan;
+  const changes = `${segments} segment(s), ${humanSize(segmentBytes)}`;
   const chosen = revision ?? `between ${beforeEnd.revision} and ${end.revision}`;
   const rows = [
     ["Repository", url],
-    timeline === undefined ? ["Cluster", clusterId] : ["Timeline", `${timeline.id} of cluster ${clusterId}`],
+    timeline === undefined ? ["Cluster", clusterId] : ["Timeline", describeTimeline(timeline)],
     ["Target", describeTarget(target) + (time === undefined ? "" : ` (time zone: ${time.zone})`)],
-    [
-      "Revision",
-      `${chosen}${isAfterEnd || target.kind === "latest" ? `; the last change in the backup is from ${formatTime(end.timeMs)}` : ""}`,
-    ],
+    ["Revision", `${chosen}${isLatest ? `; the last change in the backup is from ${formatTime(end.timeMs)}` : ""}`],
     ["Base", `${base.key} (${describePoint(base)}, ${humanSize(base.size)})`],
-    ["Changes", segments === 0 ? "none" : `${segments} segment(s), ${humanSize(segmentBytes)}`],
+    ["Changes", segments === 0 ? "none" : isEstimate ? `about ${changes}; the replay checks them for gaps` : changes],
     [
       "Bump",
       bumpRevision === 0
@@ -52,7 +50,11 @@ export function planText({ url, plan, time, revision, bumpRevision, member }: Pl
 function pinnedFlags({ plan, bumpRevision }: PlanReport, { point }: RestoredPoint): string[] {
   const target =
     plan.timeline === undefined
-      ? [`--to-time=${formatTime(plan.base.timeMs)}`]
+      ? [
+          plan.target.kind === "revision"
+            ? `--to-revision=${point.revision}`
+            : `--to-time=${formatTime(plan.base.timeMs)}`,
+        ]
       : [`--timeline=${plan.timeline.id}`, `--to-index=${point.index}`];
   return [...target, `--bump-revision=${bumpRevision}`];
 }
@@ -70,15 +72,17 @@ export function resultText(report: PlanReport, result: RestoredPoint): string {
 }
 
 export function reportJson(report: PlanReport, result: RestoredPoint | undefined): object {
-  const { url, plan, time, revision, bumpRevision, member } = report;
+  const { url, plan, time, bumpRevision, member, warnings } = report;
   return {
     repository: url,
     timeline: plan.timeline?.id ?? null,
     time: time === undefined ? null : { utc: formatTime(time.ms), zone: time.zone },
-    revision: result?.point.revision ?? revision ?? null,
+    revision: result?.point.revision ?? plan.revision ?? null,
     base: { ...pointJson(plan.base), key: plan.base.key, size: plan.base.size },
     segments: plan.segments,
     segmentBytes: plan.segmentBytes,
+    segmentsEstimated: plan.isEstimate,
+    warnings,
     bumpRevision,
     dataDir: member.dataDir,
     restored:

@@ -7,7 +7,6 @@ import { checkUrls, parseUrlsMap } from "../../../membership/peer-urls.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import type { Platform } from "../../../platform/platform.ts";
 import { quiet } from "../../../platform/quiet-logger.ts";
-import { predictRevision } from "../../../offline/restore/materialize.ts";
 import { newCluster } from "../../../offline/restore/new-cluster.ts";
 import { checkRestorePaths } from "../../../offline/restore/paths.ts";
 import { planRestore, type RestoreTarget } from "../../../offline/restore/restore-plan.ts";
@@ -38,8 +37,6 @@ export async function runRestore(invocation: Invocation): Promise<void> {
 
 async function restore(platform: Platform, { flags, terminal }: Invocation): Promise<void> {
   const format = flags.text("write-out");
-  if (format !== "simple" && format !== "json")
-    throw new CommandFailure(ExitCode.BadFeature, `${format} not supported as output format`);
   const { target, time } = targetOf(flags, platform.clock.now());
   const givenBump = bumpOf(flags);
   const member = await memberOf(flags, platform);
@@ -47,13 +44,18 @@ async function restore(platform: Platform, { flags, terminal }: Invocation): Pro
   if (!isDryRun) checkRestorePaths(platform.disk, member);
   await withRepository(flags.text("from"), flags, platform, async (repository) => {
     const plan = await planRestore(repository, target);
-    const revision = await predictRevision(repository, plan);
+    const { revision } = plan;
     const bumpRevision = givenBump ?? defaultBump(revision ?? plan.end.revision, plan.highestRevision);
-    const report = { url: repository.store.url, plan, time, revision, bumpRevision, member };
+    const warnings: string[] = [];
+    const report = { url: repository.store.url, plan, time, bumpRevision, member, warnings };
     if (format === "simple")
       terminal.output.write(planText(report) + (isDryRun ? "Dry run: nothing was changed.\n" : ""));
     terminal.flush();
-    const onWarning = (message: string): void => terminal.error.write(`Warning: ${terminalText(message)}\n`);
+    const onWarning = (message: string): void => {
+      warnings.push(message);
+      terminal.error.write(`Warning: ${terminalText(message)}\n`);
+    };
+    for (const warning of plan.warnings) onWarning(warning);
     const onProgress = progressPrinter(terminal.error, platform.clock);
     const result = isDryRun
       ? undefined

@@ -1,0 +1,119 @@
+/**
+ * `/quorate/backup` on the peer port, a quorate extension. GET tells a standby how far the uploader has come, which
+ * saves it a listing of the repository. POST makes the uploader take a base. A member without the endpoint runs upstream
+ * etcd, an earlier release, or no backup; a standby then lists the repository.
+ */
+import { messageOf } from "../../base/errors.ts";
+import { HttpDialer } from "../../http1/client.ts";
+import { fetchWhole, type HttpResponse } from "../../http1/fetch.ts";
+import { formatId } from "../../membership/member.ts";
+import { smallBodyBytesMax } from "../../peer/limits.ts";
+import { clusterIdMismatchText } from "../../peer/peer-headers.ts";
+import { type PeerServer, respondError } from "../../peer/server.ts";
+import { peerUrlOf } from "../../peer/url-picker.ts";
+import { peerDial } from "../../server/cluster/peer-dial.ts";
+import { peerDialTimeoutMs } from "../../server/cluster/peers.ts";
+import type { TakenBase } from "../../server/contract/backup-counters.ts";
+import type { Member } from "../../server/contract/member.ts";
+import { parseSegmentKey, type Segment } from "../repository/keys.ts";
+
+const path = "/quorate/backup";
+/** A frozen uploader delays the takeover by this much. */
+const reportTimeoutMs = 700;
+
+/** The state of a member that has a timeline. */
+export interface BackupReport {
+  readonly timeline: string;
+  /** The last segment that it knows to be in the repository. */
+  readonly head: Segment;
+  readonly isUploader: boolean;
+  /** @see TimelineState.version */
+  readonly version: string;
+}
+
+/** `absent`: the member lacks the endpoint. `silent`: it did not respond, or has no timeline. */
+export type PeerReport = BackupReport | "absent" | "silent";
+
+export interface BackupEndpoint {
+  readonly report: () => BackupReport | undefined;
+  readonly takeBase: () => Promise<TakenBase>;
+}
+
+export class BackupPeers {
+  readonly #member: Member;
+  readonly #dialer: HttpDialer;
+
+  constructor(member: Member) {
+    const { platform, config } = member;
+    this.#member = member;
+    this.#dialer = new HttpDialer({
+      platform,
+      dialTimeoutMs: peerDialTimeoutMs(config),
+      dial: peerDial(config, platform),
+    });
+  }
+
+  serve(server: PeerServer, { report, takeBase }: BackupEndpoint): void {
+    server.route(path, (exchange) => {
+      const respond = (value: unknown): void =>
+        exchange.respond(200, [["Content-Type", "application/json"]], Buffer.from(JSON.stringify(value ?? null)));
+      if (exchange.field("x-etcd-cluster-id") !== formatId(this.#member.clusterId))
+        respondError(exchange, 412, clusterIdMismatchText);
+      else if (exchange.method === "GET") respond(report());
+      else if (exchange.method !== "POST") respondError(exchange, 405, "Method Not Allowed");
+      else if (report()?.isUploader !== true) respondError(exchange, 409, "this member is not the uploader");
+      else takeBase().then(respond, (error: unknown) => respondError(exchange, 500, messageOf(error)));
+    });
+  }
+
+  /** @param id - in hex. */
+  async reportOf(id: string): Promise<PeerReport> {
+    const response = await this.#request(id, "GET", reportTimeoutMs);
+    if (response?.head.status === 404) return "absent";
+    return (response?.head.status === 200 && parseReport(response.body)) || "silent";
+  }
+
+  /** The reports of all other members, by their IDs in hex. */
+  async poll(): Promise<Map<string, PeerReport>> {
+    const { membership, memberId } = this.#member;
+    const ids = membership.members().flatMap(({ id }) => (id === memberId ? [] : formatId(id)));
+    return new Map(await Promise.all(ids.map(async (id) => [id, await this.reportOf(id)] as const)));
+  }
+
+  /** @throws {Error} */
+  async takeBase(uploaderId: string): Promise<TakenBase> {
+    const response = await this.#request(uploaderId, "POST", undefined);
+    if (response === undefined) throw new Error(`the connection to the uploader ${uploaderId} was lost`);
+    const text = Buffer.from(response.body).toString("utf8");
+    if (response.head.status !== 200) throw new Error(`member ${uploaderId}: ${text.trim()}`);
+    return JSON.parse(text) as TakenBase;
+  }
+
+  close(): void {
+    this.#dialer.close();
+  }
+
+  async #request(id: string, method: "GET" | "POST", timeoutMs: number | undefined): Promise<HttpResponse | undefined> {
+    const { membership, clusterId } = this.#member;
+    const fields = [["X-Etcd-Cluster-Id", formatId(clusterId)]] as const;
+    for (const url of membership.members().find((each) => formatId(each.id) === id)?.peerUrls ?? []) {
+      try {
+        const request = { method, base: peerUrlOf(url), path, fields, isFrequent: method === "GET" };
+        return await fetchWhole(this.#dialer, request, { timeoutMs, bodyBytesMax: smallBodyBytesMax });
+      } catch {
+        // The peer transport logs unreachable members.
+      }
+    }
+    return undefined;
+  }
+}
+
+function parseReport(body: Uint8Array): BackupReport | undefined {
+  try {
+    const { timeline, head, isUploader, version } = JSON.parse(Buffer.from(body).toString("utf8")) as BackupReport;
+    const segment = parseSegmentKey(timeline, head.key, head.size);
+    return segment && { timeline, head: segment, isUploader, version };
+  } catch {
+    return undefined;
+  }
+}

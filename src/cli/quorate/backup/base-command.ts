@@ -1,0 +1,56 @@
+/** `quorate backup base`: takes a base of the continuous backup now. */
+import { humanSize } from "../../../base/human-size.ts";
+import { terminalText } from "../../../base/terminal-text.ts";
+import { ClientError } from "../../../client/client-error.ts";
+import { Code } from "../../../wire/errors.ts";
+import { openContext, request } from "../../etcdctl/connect.ts";
+import type { Command, Invocation } from "../../shared/command.ts";
+import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
+
+/** A large database takes minutes, so the default of `--command-timeout` applies only to the connection. */
+const defaultTimeoutMs = 3_600_000;
+
+export const baseCommand: Command = {
+  name: "base",
+  summary: "Takes a base of the continuous backup now",
+  description:
+    "Asks the member that uploads the continuous backup to reread its age recipients, upload a base and read it back. " +
+    "Any member passes the request on. The command waits for an hour, unless --command-timeout is given.",
+  example: "quorate backup base --endpoints https://10.0.0.1:2379",
+  exitCodes: { 1: "No base was taken." },
+  run: takeBase,
+};
+
+async function takeBase(invocation: Invocation): Promise<void> {
+  const { args, flags, terminal } = invocation;
+  if (args.length > 0) throw badArguments("backup base takes no arguments");
+  const { connect, timeoutMs } = await openContext(invocation);
+  const [pb, { methods }] = await Promise.all([
+    import("../../../wire/gen/quoratepb/backup.ts"),
+    import("../../../client/methods.ts"),
+  ]);
+  const method = {
+    path: "/quoratepb.Backup/TakeBase",
+    request: pb.TakeBaseRequest,
+    response: pb.TakeBaseResponse,
+    repeatable: false,
+  };
+  const client = await connect(undefined, false);
+  await request(client.call(methods.status, {}, { timeoutMs }));
+  const limit = { timeoutMs: flags.changed("command-timeout") ? timeoutMs : defaultTimeoutMs };
+  const taking = client.call(method, {}, limit).catch((error: unknown) => {
+    if (!(error instanceof ClientError) || error.code !== Code.Unimplemented) throw error;
+    throw new CommandFailure(
+      ExitCode.Error,
+      "the member runs upstream etcd or an earlier quorate: give the endpoint of another",
+    );
+  });
+  const { url, timeline, recipients, ...numbers } = await request(taking);
+  const [revision, size] = [Number(numbers.revision), Number(numbers.size)];
+  if (flags.text("write-out") === "json")
+    return terminal.output.write(`${JSON.stringify({ url, timeline, revision, size, recipients })}\n`);
+  const encryption = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.join(", ")}`;
+  terminal.output.write(
+    `${terminalText(`Uploaded ${url} (revision ${revision}, ${humanSize(size)}, ${encryption})`)}\n`,
+  );
+}

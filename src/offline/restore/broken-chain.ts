@@ -1,0 +1,21 @@
+/** The error for entries that are proven to be lost. A failed request or a wrong identity never leads to it. */
+import { changesFolder } from "../../backup/repository/keys.ts";
+import { describePoint, type Point } from "../../backup/repository/repository.ts";
+import type { ObjectStore } from "../../backup/store/object-store.ts";
+
+/** The error message ends with the last restorable point. */
+export class BrokenChainError extends Error {
+  override readonly name = "BrokenChainError";
+
+  constructor(problem: string, timeline: string, last: Point, options?: ErrorOptions) {
+    super(
+      `${problem}. The last restorable point before it is ${describePoint(last)} ` +
+        `(--timeline ${timeline} --to-index ${last.index})`,
+      options,
+    );
+  }
+}
+
+export function missingEntries(store: ObjectStore, timeline: string, first: number, last: number): string {
+  return `the segment with entries ${first} to ${last} is missing from ${store.url}/${changesFolder(timeline)}`;
+}

@@ -1,0 +1,131 @@
+/** Downloads a base or a saved snapshot, checks it, and opens it for a replay. */
+import { createHash } from "node:crypto";
+import { equalBytes } from "../../base/bytes.ts";
+import type { BackupMetadata } from "../../backup/catalog.ts";
+import { decryptChunks, isIdentityProblem } from "../../backup/encrypt.ts";
+import type { Base } from "../../backup/repository/keys.ts";
+import { DamageError, isDamage, type Repository } from "../../backup/repository/repository.ts";
+import { getMetadata } from "../../backup/repository/snapshots.ts";
+import { StoreError } from "../../backup/store/object-store.ts";
+import { writeChunks } from "../../backup/store/transfer.ts";
+import { messageOf } from "../../base/errors.ts";
+import { type Disk, DiskError } from "../../platform/disk.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { digestSize, hasDigest } from "./copy-snapshot.ts";
+import { Replay, type ReplayOptions } from "./replay.ts";
+
+export interface OpenBaseOptions extends ReplayOptions {
+  /** Undefined for a saved snapshot. */
+  readonly timeline: string | undefined;
+  /** A new file for the database. */
+  readonly path: string;
+  readonly onBytes?: ((count: number) => void) | undefined;
+}
+
+export interface OpenBase {
+  readonly replay: Replay;
+  /** Undefined if it is missing or corrupt. */
+  readonly record: BackupMetadata | undefined;
+  /** Set if the record did not confirm the stored bytes, and the base was checked by its own digest instead. */
+  readonly recordProblem: string | undefined;
+}
+
+const chunkBytes = 1 << 20;
+
+/** Undefined if the record is missing or corrupt. @throws {DamageError} if it belongs to another timeline. */
+export async function readRecord(
+  { store }: Repository,
+  timeline: string | undefined,
+  { key }: Base,
+): Promise<BackupMetadata | undefined> {
+  const record: (BackupMetadata & { timeline?: unknown }) | undefined = await getMetadata(store, key);
+  if (record !== undefined && timeline !== undefined && record.timeline !== timeline)
+    throw new DamageError(`${store.url}/${key} is foreign: it belongs to another timeline`);
+  return record;
+}
+
+export function differsFromRecord(url: string): DamageError {
+  return new DamageError(`${url} is truncated, corrupt or foreign: its SHA-256 differs from the recorded one`);
+}
+
+/** The caller removes the file after a failure. @throws {Error} that names the object. */
+export async function openBase(
+  platform: Platform,
+  repository: Repository,
+  base: Base,
+  options: OpenBaseOptions,
+): Promise<OpenBase> {
+  const { disk } = platform;
+  const { path, timeline } = options;
+  const url = `${repository.store.url}/${base.key}`;
+  const record = await readRecord(repository, timeline, base);
+  const { size, sha256 } = await download(disk, repository, base, options);
+  const isConfirmed = sha256 === record?.sha256;
+  const damage = (): DamageError =>
+    record === undefined
+      ? new DamageError(`${url} is truncated, corrupt or foreign, and has no record`)
+      : differsFromRecord(url);
+  if (!hasDigest(size) || !(await removeDigest(disk, path, size - digestSize, !isConfirmed))) throw damage();
+  const replay = await Replay.open(platform, path, base.timeMs, options);
+  if (isConfirmed) return { replay, record, recordProblem: undefined };
+  // The snapshot is intact. Either its record is not, or another snapshot has taken its place.
+  const { index, revision } = replay.point;
+  const isExpected = revision === base.revision && (timeline === undefined || index === base.index);
+  if (isExpected && (record === undefined || replay.hash().hash === record.hash))
+    return { replay, record, recordProblem: `${url}.json is ${record === undefined ? "missing or " : ""}corrupt` };
+  await replay.close();
+  throw damage();
+}
+
+/** @returns the size of the decrypted file, and the SHA-256 of the stored bytes. */
+async function download(
+  disk: Disk,
+  { store, identities }: Repository,
+  base: Base,
+  { path, onBytes }: OpenBaseOptions,
+): Promise<{ readonly size: number; readonly sha256: string }> {
+  const url = `${store.url}/${base.key}`;
+  if (base.isEncrypted && identities.length === 0) throw new Error(`${url} is encrypted: give --identity-file`);
+  const hash = createHash("sha256");
+  async function* stored(): AsyncGenerator<Uint8Array> {
+    let size = 0;
+    for await (const chunk of store.get(base.key)) {
+      size += chunk.length;
+      if (size > base.size) throw differsFromRecord(url);
+      hash.update(chunk);
+      onBytes?.(size);
+      yield chunk;
+    }
+  }
+  try {
+    const size = await writeChunks(disk, path, base.isEncrypted ? decryptChunks(identities, stored()) : stored());
+    return { size, sha256: hash.digest("hex") };
+  } catch (cause) {
+    if (cause instanceof StoreError || cause instanceof DiskError || isDamage(cause)) throw cause;
+    const message = `cannot restore ${url}: ${messageOf(cause)}`;
+    // age authenticates every chunk.
+    throw isIdentityProblem(message) ? new Error(message, { cause }) : new DamageError(message, { cause });
+  }
+}
+
+/** Truncates a snapshot file to the database. @returns false if the digest was checked and is wrong. */
+async function removeDigest(disk: Disk, path: string, length: number, isChecked: boolean): Promise<boolean> {
+  const file = await disk.openAsync(path, "write");
+  try {
+    if (isChecked) {
+      const hash = createHash("sha256");
+      const buffer = new Uint8Array(chunkBytes);
+      for (let position = 0; position < length; position += chunkBytes) {
+        const chunk = buffer.subarray(0, Math.min(chunkBytes, length - position));
+        hash.update(chunk.subarray(0, await file.read(chunk, position)));
+      }
+      const digest = buffer.subarray(0, digestSize);
+      await file.read(digest, length);
+      if (!equalBytes(digest, hash.digest())) return false;
+    }
+    await file.truncateAsync(length);
+    return true;
+  } finally {
+    await file.closeAsync();
+  }
+}
