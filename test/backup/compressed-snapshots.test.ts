@@ -1,4 +1,6 @@
 /** Every command that reads a snapshot file, with the files that operators have. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
@@ -9,7 +11,7 @@ import { program as etcdutl } from "../../src/cli/etcdutl/program.ts";
 import { program as quorate } from "../../src/cli/quorate/program.ts";
 import { NodeDisk } from "../../src/platform/node/disk.ts";
 import { runInProcess } from "../support/command-line.ts";
-import { removeFolder, root, temporaryFolder } from "../support/process.ts";
+import { program as programPath, removeFolder, root, temporaryFolder } from "../support/process.ts";
 import { zipOf } from "../support/zip.ts";
 
 const data = gunzipSync(readFileSync(join(root, "test/fixtures/snapshots/with-members/snapshot.db.gz")));
@@ -173,5 +175,15 @@ test("the snapshot's own digest is checked after unpacking", async () => {
   writeFileSync(path, zipOf([{ ...entry, data: flipped(data, data.length - 1) }]));
   expect((await run("restore")).stderr).toContain("expected sha256");
   expect((await run("recover")).stdout).toContain(`${path}: the contents do not match the SHA-256`);
+  expect(leftovers()).toEqual([]);
+});
+
+test("no copy remains when the reader of the output goes away", async () => {
+  // With a wrong digest, the command has no members to probe.
+  writeFileSync(path, gzipSync(flipped(data, data.length - 1)));
+  const child = spawn(programPath("quorate"), commands.recover()[1], { stdio: ["ignore", "pipe", "ignore"] });
+  child.stdout.destroy();
+  const [, signal] = (await once(child, "exit")) as [number | null, string | null];
+  expect(signal).toBe("SIGPIPE");
   expect(leftovers()).toEqual([]);
 });

@@ -8,6 +8,7 @@ import {
   existsSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   renameSync,
   statSync,
   symlinkSync,
@@ -124,12 +125,13 @@ test("a remote directory with any name is fetched and sent back; a local path ma
   const sent = send(newMembers[0].copy);
   expect(sent.code, sent.stderr).toBe(0);
   expect(statSync(join(oddDir, "member", "snap", "db")).uid).toBe(uid);
+  expect(JSON.parse(readFileSync(join(oddDir, "member", "restored-from.json"), "utf8"))).toMatchObject({ clusterId });
   expect(readdirSync(oddDir)).toEqual(["member", expect.stringMatching(/^member\.before-/)]);
   expect(existsSync(join(folder, "hacked"))).toBe(false);
 
   // Send to a reinstalled machine twice: by the second time the new member may already have run there.
   const line = `quorate recover send recovered/default node1:${folder}/fresh --ssh ${ssh}`;
-  expect(send(line).code).toBe(0);
+  expect(JSON.parse(send(`${line} -w json`).stdout)).toMatchObject({ destination: `node1:${folder}/fresh` });
   expect(send(line).stderr).toContain("has already received its new member");
   // Simulate an interruption before the final rename.
   renameSync(join(folder, "fresh", "member"), join(folder, "fresh", "member.restoring"));

@@ -5,6 +5,7 @@
  */
 import { writeSync } from "node:fs";
 import { constants } from "node:os";
+import { runPendingCleanups } from "./pending-cleanups.ts";
 
 /** A shell reports death by a signal as this plus the signal number. */
 const signalStatus = 128;
@@ -27,6 +28,7 @@ export function writeStandard(descriptor: 1 | 2, part: string | Uint8Array): voi
 
 /** Node.js ignores SIGPIPE at startup. Adding and removing a listener restores the default action. */
 function exitBySigpipe(): never {
+  runPendingCleanups();
   // Windows has no such signal.
   if (process.platform === "win32") process.exit(1);
   const listener = (): void => undefined;

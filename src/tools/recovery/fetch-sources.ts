@@ -108,8 +108,8 @@ async function decrypt(
 
 async function unpack({ disk, workspace, onProgress }: DecodeContext, path: string, given: GivenFile): Promise<string> {
   const { unpackSnapshot } = await import("../../offline/unpack/unpack.ts");
-  onProgress(`unpacking ${given.name}`);
   const directory = await workspace.directory();
+  onProgress(`unpacking ${given.name}`);
   const space = { directory, freeBytes: await workspace.freeBytes(), spaceAdvice: "choose a larger disk with --to" };
   const source = disk.open(path, "read");
   try {
