@@ -33,6 +33,7 @@ const host = [
   "backup/store/open-store.ts",
   "backup/store/proxy-agents.ts",
   "backup/store/s3-connection.ts",
+  "backup/store/s3-listing.ts",
   "backup/store/s3-store.ts",
   // Runs SSH and changes file owners.
   "tools/recovery/copy-remote.ts",

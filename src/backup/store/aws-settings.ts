@@ -60,7 +60,8 @@ export async function loadAwsSettings(options: S3Options): Promise<AwsSettings> 
   const searched = `${config.path} or ${secrets.path}`;
   const keys = keysOfVariables();
   const region = options.region || variable("AWS_REGION") || variable("AWS_DEFAULT_REGION");
-  if (keys === undefined || region === "") for (const file of [config, secrets]) checkFile(file, name);
+  if (keys === undefined || region === "") checkFile(config, name);
+  if (keys === undefined) checkFile(secrets, name);
   if (name !== "default" && files.length === 0)
     throw new Error(`the AWS profile ${JSON.stringify(name)} is not in ${searched}`);
   const usesVariables = keys !== undefined && profile.get("credential_source") !== "Environment";
@@ -101,7 +102,11 @@ function expandPath(path: string): string {
 /** As in the CLI, anything but an existing regular file is an empty file. */
 async function loadFile(kind: "config" | "credentials", given: string): Promise<LoadedFile> {
   const path = given || join(homeDirectory(), ".aws", kind);
-  const isFile = (await stat(path).catch(() => undefined))?.isFile() === true;
+  // A service often cannot enter its home directory, which matters only if a variable names the file.
+  const isFile = await stat(path).then(
+    (status) => status.isFile(),
+    ({ code }: NodeJS.ErrnoException) => code === "EACCES" && given !== "",
+  );
   try {
     return { path, ...parseAwsFile(isFile ? pemText(await loadUserBytes(path, fileBytesMax)) : "", kind) };
   } catch (error) {

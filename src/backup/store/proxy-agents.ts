@@ -4,7 +4,8 @@ import * as https from "node:https";
 import * as net from "node:net";
 import type { Duplex } from "node:stream";
 import * as tls from "node:tls";
-import { asError, messageOf } from "../../base/errors.ts";
+import { callbackify } from "node:util";
+import { messageOf } from "../../base/errors.ts";
 import { joinHostPort } from "../../base/host-port.ts";
 import type { Url } from "../../base/url.ts";
 import { NetworkError } from "../../platform/network.ts";
@@ -93,10 +94,7 @@ function isSocks({ scheme }: Url): boolean {
 }
 
 function deliver(connecting: Promise<Duplex>, done: Connected): undefined {
-  connecting.then(
-    (socket) => done(null, socket),
-    (error: unknown) => done(asError(error), undefined as never),
-  );
+  callbackify(() => connecting)(done);
   return undefined;
 }
 

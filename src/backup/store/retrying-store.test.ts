@@ -26,8 +26,10 @@ test.each([
   [new StoreError("ECONNREFUSED", true, false), 10_000, "or its endpoint is wrong"],
   [new StoreError("AccessDenied", false), 0, "AccessDenied"],
   [new MissingObjectError("s3://b", "a"), 0, "is missing"],
-])("%s ends after %d ms", async (error, atMs, message) => {
-  const { store, run, retriesMs } = wrap({ put: (_key, _body, _signal, retry) => retry!(() => Promise.reject(error)) });
+])("%s ends after %d ms", async (thrown, atMs, message) => {
+  const { store, run, retriesMs } = wrap({
+    put: (_key, _body, _signal, retry) => retry!(() => Promise.reject(thrown)),
+  });
   expect(await run(store.put("a", bytesBody(new Uint8Array())))).toMatchObject({
     outcome: { message: expect.stringContaining(message) },
     atMs,
