@@ -138,6 +138,62 @@ test("a member that lacks the entries reports the gap and starts a timeline with
   await expect(cluster.restoredCount({ kind: "time", timeMs })).rejects.toThrow(/in a gap .* revision 6 /);
 });
 
+test("members that still have the entries close the gap that another member declared", async () => {
+  const cluster = await startCluster(["--snapshot-count=10", "--snapshot-catchup-entries=2"]);
+  const { scheduler } = cluster.world;
+  const [first, second, third] = cluster.machines;
+  await scheduler.run(third.stop());
+  const flags = [first.flags, second.flags];
+  for (const machine of [first, second]) machine.kill();
+  for (const machine of [first, second]) machine.flags = machine.flags.filter((flag) => !flag.includes("backup"));
+  await scheduler.run(Promise.all([first.boot(), second.boot()]));
+  await cluster.write(40, 20);
+  await scheduler.run(third.boot());
+  await scheduler.runFor(40_000);
+  await expect(cluster.restoredCount({ kind: "revision", revision: 20 })).rejects.toThrow("is not restorable");
+  first.kill();
+  first.flags = flags[0];
+  await scheduler.run(first.boot());
+  await scheduler.runFor(20_000);
+  expect(await cluster.restoredCount({ kind: "revision", revision: 20 })).toBe(19);
+  expect(await cluster.restoredCount()).toBe(40);
+});
+
+test("an isolated member does not report that the backup is complete", async () => {
+  const cluster = await startCluster();
+  const { scheduler, backupStore, internet } = cluster.world;
+  const [first, second, isolated] = cluster.machines;
+  backupStore.inject("down");
+  for (const { host } of [first, second]) internet.cut(host, isolated.host);
+  await scheduler.runFor(5_000);
+  await cluster.write(1);
+  for (const { platform } of cluster.machines) platform!.clock.wallOffsetMs -= 3_600_000;
+  await scheduler.runFor(61_000);
+  expect(Math.min(...cluster.machines.map(({ backup }) => backup!.lagMs))).toBeGreaterThan(60_000);
+});
+
+test("under steady writes the members upload once a second, and rarely list the repository", async () => {
+  const cluster = await startCluster();
+  const { backupStore } = cluster.world;
+  await cluster.write(70, 500);
+  const { puts, lists } = backupStore;
+  await cluster.write(240, 500);
+  expect(backupStore.puts - puts).toBeGreaterThan(115);
+  expect(backupStore.lists - lists).toBeLessThan(15);
+});
+
+test("a standby takes over in an idle cluster, and passes on a request for a base", async () => {
+  const cluster = await startCluster();
+  const { scheduler, backupStore } = cluster.world;
+  cluster.uploaders()[0].kill();
+  await scheduler.runFor(65_000);
+  expect(cluster.uploaders()).toHaveLength(1);
+  const standby = cluster.machines.find(({ backup }) => backup?.isUploader === false)!;
+  const { url } = await scheduler.run(standby.backup!.takeBase());
+  expect(url).toContain(`-${cluster.uploaders()[0].member!.memberId.toString(16)}.db`);
+  expect([...backupStore.objects.keys()].filter((key) => key.endsWith(".db"))).toHaveLength(2);
+});
+
 test("bases are renewed, verified and expired", async () => {
   const cluster = await startCluster(["--quorate-backup-base-interval=3s", "--quorate-backup-retention=2"]);
   await cluster.write(70, 200);

@@ -15,6 +15,7 @@
 // A member loads this on demand. It must be loaded already, because virtual time does not wait for the module loader.
 // oxlint-disable-next-line import/no-unassigned-import
 import "../../src/backup/continuous/continuous-backup.ts";
+import type { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
 import { asError } from "../../src/base/errors.ts";
 import { Failpoints } from "../../src/base/failpoints.ts";
 import { parseArguments } from "../../src/embed/settings/parse.ts";
@@ -29,7 +30,6 @@ import {
   type VirtualInternet,
   type VirtualPlatform,
 } from "../../src/platform/virtual/index.ts";
-import type { ContinuousBackupCounters } from "../../src/server/contract/backup-counters.ts";
 import type { MemoryBudget } from "../../src/server/contract/memory-budget.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import type { BackupStore } from "./backup-store.ts";
@@ -116,7 +116,7 @@ export class Machine {
     return this.#process?.running?.member;
   }
 
-  get backup(): ContinuousBackupCounters | undefined {
+  get backup(): ContinuousBackup | undefined {
     return this.#process?.running?.backups?.continuous;
   }
 
