@@ -20,6 +20,7 @@ import type { MemberStatistics } from "../server/statistics/member-statistics.ts
 import type { BackupHost } from "../backup/continuous/context.ts";
 import { prepareBackups, type RunningBackups } from "../backup/prepare-backups.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
+import { Host } from "./host/host.ts";
 import { processSources } from "./process-sources.ts";
 import { startOrRepair, monitorCorruptAlarm } from "./start-or-repair.ts";
 import { discoveryOf } from "./settings/discovery-settings.ts";
@@ -100,10 +101,12 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     onSent: (call, tookMs) => statistics?.requests.onSent(call, tookMs),
   });
   try {
-    const tls = await memberTls(values, platform, log);
+    const host = new Host(values, platform.clock);
+    const tls = await memberTls(values, platform, log, host);
     await servers.bind(settings, tls, log);
+    void host.readFiles();
     const pprof = values["enable-pprof"] ? await startPprof(platform, log) : undefined;
-    const routes = new HttpRoutes(settings, platform, pprof);
+    const routes = new HttpRoutes(settings, platform, pprof, host);
     servers.openHttp(routes, grpc, log);
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
     const startBackups = await prepareBackups(settings, platform, options.backupHost);
@@ -123,6 +126,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
       // Clients are admitted only after the backups have started.
       takeBase: () => backups?.continuous?.takeBase(),
       process: processSources(values, (prefixes) => routes.metricsText(prefixes)),
+      host,
     });
     ({ statistics } = services);
     statistics.start();

@@ -10,6 +10,24 @@ import type { Address } from "./address.ts";
 
 export type TlsVersion = "TLSv1.2" | "TLSv1.3";
 
+/** The certificates that a handshake would use now. */
+export interface LoadedCertificates {
+  /** Leaf first. */
+  readonly chain: readonly Certificate[];
+  /** Empty if the system's roots are trusted. */
+  readonly authorities: readonly Certificate[];
+}
+
+/** Learns which certificates are in use. Chains have the leaf first. */
+export interface CertificateObserver {
+  /** A listener or dialer has loaded the files. `current` reloads them as a handshake does. */
+  loaded(material: TlsMaterial, current: () => Promise<LoadedCertificates>): void;
+  /** @returns the function to call when the connection closes. */
+  accepted(host: string, chain: readonly Certificate[]): () => void;
+  /** A client was rejected whose certificate is from a trusted CA, but has expired. */
+  expired(host: string, chain: readonly Certificate[]): void;
+}
+
 /** The settings that clients and servers have in common. */
 export interface TlsMaterial {
   /** A PEM file with the certificate and its issuers. Requires `keyFile`. */
@@ -29,6 +47,7 @@ export interface TlsMaterial {
    * Receives warnings about files that became unusable (the previous ones stay in use) and about world-readable keys.
    */
   readonly log: Logger;
+  readonly observer?: CertificateObserver | undefined;
 }
 
 export interface ServerTls extends TlsMaterial {

@@ -22,6 +22,7 @@ import { versionHandler } from "../../http-api/version.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
+import type { HostSource } from "../../server/contract/host.ts";
 import type { Member } from "../../server/contract/member.ts";
 import type { Services } from "../../server/services/register.ts";
 import { gatesForMetrics } from "../settings/feature-gates.ts";
@@ -36,6 +37,7 @@ export class HttpRoutes {
   readonly metrics: HttpServer;
   readonly #settings: Settings;
   readonly #log: Logger;
+  readonly #host: HostSource;
   readonly #startedAt: number;
   readonly #features: ReturnType<typeof gatesForMetrics>;
   readonly #health = new HealthCounters();
@@ -44,7 +46,8 @@ export class HttpRoutes {
   #member: Member | undefined;
 
   /** @param pprof - the handler for `/debug/pprof/`, if enabled. */
-  constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined) {
+  constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined, host: HostSource) {
+    this.#host = host;
     this.#settings = settings;
     this.#log = log.withCaller("http-api/health.ts");
     this.#startedAt = clock.now() - process.uptime() * 1000;
@@ -116,6 +119,7 @@ export class HttpRoutes {
   #attachMetrics(served: ServedMember): void {
     this.#metricsHandler.setSources({
       ...served,
+      host: this.#host,
       health: this.#health,
       features: this.#features,
       startedAt: this.#startedAt,

@@ -9,6 +9,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { ClientTls, ServerTls, TlsMaterial, TlsVersion } from "../../platform/tls.ts";
+import type { Host } from "../host/host.ts";
 import type { FlagValues } from "./flags.ts";
 import { autoTlsPair } from "./auto-tls.ts";
 import { dialRejectionLog, rejectionLog } from "./tls-log.ts";
@@ -60,21 +61,27 @@ export interface MemberTls {
  *
  * @throws {Error} with etcd's text.
  */
-export async function memberTls(values: FlagValues, platform: Platform, log: Logger): Promise<MemberTls> {
+export async function memberTls(values: FlagValues, platform: Platform, log: Logger, host?: Pick<Host, "observer">): Promise<MemberTls> {
   const peerValues = await withPeerPair(values, platform, log);
   const peer = peerSideTls(peerValues, platform.clock, log);
   if (peer !== undefined) logTlsInfo("starting with peer TLS", peer, values["peer-client-cert-file"], values, log);
   const peerDial = peerDialTls(peerValues, peerValues === values, platform.clock, log);
-  await platform.network.checkFiles(peerDial);
+  const dialUse = values["peer-client-cert-file"] === "" ? "peer-cert-file" : "peer-client-cert-file";
+  await platform.network.checkFiles({ ...peerDial, observer: host?.observer(dialUse) });
   const client = clientSideTls(await withClientPair(values, platform, log), platform.clock, log);
   if (client !== undefined) {
     logTlsInfo("starting with client TLS", client, values["client-cert-file"], values, log);
     // Upstream's gateway presents this pair to its own server; quorate's calls the server directly. Still check that it
     // loads.
     const [certFile, keyFile] = [orUndefined(values["client-cert-file"]), orUndefined(values["client-key-file"])];
-    if (certFile !== undefined) await platform.network.checkFiles({ certFile, keyFile, log });
+    const observer = host?.observer("client-cert-file");
+    if (certFile !== undefined) await platform.network.checkFiles({ certFile, keyFile, log, observer });
   }
-  return { client, peer, peerDial };
+  return {
+    client: client && { ...client, observer: host?.observer("cert-file") },
+    peer: peer && { ...peer, observer: host?.observer("peer-cert-file") },
+    peerDial,
+  };
 }
 
 /**

@@ -3,7 +3,9 @@ import { gzip } from "node:zlib";
 import type { Disk } from "../../platform/disk.ts";
 import type { Handler } from "../handler.ts";
 import type { BackupCounters } from "../../server/contract/backup-counters.ts";
+import type { HostSource } from "../../server/contract/host.ts";
 import { registerBackupMetrics } from "./backup-metrics.ts";
+import { registerCertificateMetrics } from "./certificate-metrics.ts";
 import { registerGrpcMetrics, type GrpcCounters } from "./grpc-metrics.ts";
 import { registerEarlyMetrics, registerMemberMetrics, type MemberMetricsSources } from "./member-metrics.ts";
 import { registerNetworkMetrics } from "./network-metrics.ts";
@@ -21,12 +23,14 @@ const exportedOnFirstUse = new Set([
   "v3lockpb.Lock",
   "v3electionpb.Election",
   "quoratepb.Backup",
+  "quoratepb.Host",
   "quoratepb.Space",
   "quoratepb.Statistics",
 ]);
 
 export interface MetricsSources extends MemberMetricsSources {
   readonly grpc: GrpcCounters;
+  readonly host: HostSource;
   /** Undefined on a member without a backup schedule. */
   readonly backups: BackupCounters | undefined;
   /** Process start time, in Unix milliseconds. */
@@ -66,6 +70,7 @@ export class MetricsHandler {
       registerGrpcMetrics(registry, sources.grpc, (service) => !exportedOnFirstUse.has(service));
       registerSpaceMetrics(registry, sources.member);
       registerUsageMetrics(registry, sources.member);
+      registerCertificateMetrics(registry, sources.host);
       if (sources.backups !== undefined) registerBackupMetrics(registry, sources.backups);
       registerRuntimeMetrics(registry, sources.member.platform.disk, sources.startedAt);
     };

@@ -51,6 +51,18 @@ test("new growth is reported at its full rate after five minutes", () => {
   expect(growth.totalRate()).toBeCloseTo(6e6, -6);
 });
 
+test.each([
+  ["everything was deleted and compacted", [0, 0, 0, 50e6, 0, 0]],
+  ["a part was left", [0, 0, 0, 50e6, 5e6]],
+  ["small writes continue", [0, 0, 0, 50e6, 5e6, 5e6 + 100, 5e6 + 200]],
+  ["a burst ended a minute ago", [0, 0, 0, 50e6, 50e6, 50e6, 50e6, 50e6, 50e6, 50e6]],
+])("past growth is not reported after %s", (_, sizes) => {
+  const growth = new Growth();
+  for (const [sample, size] of sizes.entries()) growth.record(sample * 10_000, reportOf({ "/a/": size }));
+  expect(growth.totalRate()).toBeLessThan(1000);
+  expect(growth.prefixRate({ prefix: bytes("/a/"), isKey: false })).toBeLessThan(1000);
+});
+
 test("the number of tracked prefixes stays bounded under churn", () => {
   const growth = new Growth();
   for (let sample = 0; sample < 60; sample++) {

@@ -3,6 +3,8 @@
  *
  * Live data uses the last five minutes, so that new growth shows quickly. History drops at every compaction and forms a
  * sawtooth, so it uses 15 minutes, over which the fitted line is nearly level.
+ *
+ * A fitted line keeps rising after a burst has ended or has been cleaned up, so a rate never exceeds the most recent one.
  */
 import { asBuffer } from "../../base/bytes.ts";
 import type { PrefixUsage, Usage, UsageReport } from "./usage.ts";
@@ -12,6 +14,9 @@ const liveWindowMs = 300_000;
 const samplesMax = 90;
 /** Minimum time span; over a shorter one, a single large write would appear as growth. */
 const spanMinMs = 30_000;
+const recentMs = 60_000;
+/** A drop by this fraction between two samples is a cleanup. */
+const cleanupShare = 0.1;
 /** Maximum number of tracked prefixes, 1.5 KiB each. */
 const seriesMax = 256;
 
@@ -99,7 +104,21 @@ export class Growth {
   #slopeOf({ live, history }: Series): number | undefined {
     const liveSlope = this.#slope(live, this.#nowMs - liveWindowMs);
     const historySlope = this.#slope(history, -Infinity);
-    return liveSlope === undefined || historySlope === undefined ? undefined : liveSlope + historySlope;
+    if (liveSlope === undefined || historySlope === undefined) return undefined;
+    return Math.min(liveSlope + historySlope, this.#recentRate(live, history));
+  }
+
+  /** Growth per minute over the last minute, or since a cleanup within it. Not negative. */
+  #recentRate(live: Float64Array, history: Float64Array): number {
+    const bytesAt = (sample: number): number => live[sample % samplesMax] + history[sample % samplesMax];
+    const ageOf = (sample: number): number => this.#nowMs - this.#times[sample % samplesMax];
+    const last = this.#samples - 1;
+    const oldest = Math.max(0, this.#samples - samplesMax);
+    // The comparison is false for NaN, where the prefix was not reported.
+    const continues = (sample: number): boolean => bytesAt(sample) >= bytesAt(sample - 1) * (1 - cleanupShare);
+    let first = last;
+    while (first > oldest && ageOf(first) < recentMs && continues(first)) first--;
+    return first === last ? 0 : Math.max(0, ((bytesAt(last) - bytesAt(first)) / ageOf(first)) * 60_000);
   }
 
   /** The least-squares slope, per minute. */

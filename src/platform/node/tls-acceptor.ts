@@ -7,7 +7,8 @@
  */
 import type { Socket } from "node:net";
 import { TLSSocket, type TlsOptions, type TLSSocketOptions } from "node:tls";
-import type { Certificate } from "../../x509/certificate.ts";
+import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
+import { CertificateError } from "../../x509/certificate-error.ts";
 import { timeText } from "../../x509/verify.ts";
 import type { Address } from "../address.ts";
 import { ConnectionLimiter } from "../connection-limiter.ts";
@@ -16,6 +17,7 @@ import { RejectedCertificateError, type ServerTls } from "../tls.ts";
 import { slicerOf } from "../slicer.ts";
 import { checkAllowed, checkClientAddress, checkRevoked } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
+import { chainLengthMax, issuersOf } from "./issuers.ts";
 import type { NodeResolver } from "./resolver.ts";
 import { type LoadedTls, RevocationList, TlsContextSource } from "./tls-files.ts";
 import { handshakeText } from "./tls-errors.ts";
@@ -41,6 +43,7 @@ interface Client {
 interface Handshake extends Client {
   readonly socket: TLSSocket;
   readonly trust: Trust;
+  readonly authorities: readonly Certificate[];
   /** The server's certificate. */
   readonly own: Certificate | undefined;
   readonly timer: NodeJS.Timeout;
@@ -85,7 +88,7 @@ export class TlsAcceptor {
     if (!tcpSocket.destroyed) this.#handshake(tcpSocket, prepared, { remote, release, accepted });
   }
 
-  #handshake(tcpSocket: Socket, { context, trust, pair }: LoadedTls, client: Client): void {
+  #handshake(tcpSocket: Socket, { context, trust, pair, authorities }: LoadedTls, client: Client): void {
     const options: TLSSocketOptions & Pick<TlsOptions, "ALPNCallback"> = {
       isServer: true,
       secureContext: context,
@@ -98,7 +101,7 @@ export class TlsAcceptor {
     const socket = new TLSSocket(tcpSocket, options);
     const timer = setTimeout(() => this.#fail(handshake, new Error("i/o timeout")), handshakeTimeoutMs);
     const own = pair?.certificate;
-    const handshake: Handshake = { ...client, socket, trust, own, timer, isFinished: false };
+    const handshake: Handshake = { ...client, socket, trust, authorities, own, timer, isFinished: false };
     socket.on("error", (error) => this.#fail(handshake, error));
     // Errors after the handshake are emitted only as this event, and would leave the socket open.
     socket.on("_tlsError", (error: Error) => socket.destroy(error));
@@ -119,9 +122,11 @@ export class TlsAcceptor {
 
   async #check(handshake: Handshake): Promise<void> {
     const { socket } = handshake;
+    let presented: readonly Uint8Array[] = [];
     let certificates: readonly Certificate[];
     try {
-      certificates = await this.#verifyClient(handshake);
+      if (this.#tls.requiresClientCertificate) presented = presentedCertificates(socket);
+      certificates = await this.#verifyClient(handshake, presented);
       const [certificate] = certificates;
       checkAllowed(certificate, this.#tls);
       if (this.#revoked !== undefined) checkRevoked(certificates, this.#revoked);
@@ -129,11 +134,14 @@ export class TlsAcceptor {
         await checkClientAddress(certificate, hostOf(handshake.remote), this.#resolver);
       }
     } catch (error) {
+      this.#reportExpired(handshake, presented, error as Error);
       this.#fail(handshake, error as Error);
       return;
     }
     if (handshake.isFinished) return;
     this.#end(handshake);
+    const closed = certificates.length > 0 && this.#tls.observer?.accepted(hostOf(handshake.remote), certificates);
+    if (closed) socket.once("close", closed);
     const alpn =
       typeof socket.alpnProtocol === "string" && socket.alpnProtocol !== "" ? socket.alpnProtocol : undefined;
     const commonName = certificates[0]?.subject.commonName || undefined;
@@ -145,11 +153,20 @@ export class TlsAcceptor {
    *
    * @throws {Error} if they are untrusted.
    */
-  async #verifyClient({ socket, trust }: Handshake): Promise<readonly Certificate[]> {
+  async #verifyClient({ trust }: Handshake, presented: readonly Uint8Array[]): Promise<readonly Certificate[]> {
     if (!this.#tls.requiresClientCertificate) return [];
-    const presented = presentedCertificates(socket);
     if (presented.length === 0) throw new Error("tls: client didn't provide a certificate");
     return slicerOf(clock).run("certificate verification", trust.verify(presented, { name: "client" }, clock.now()));
+  }
+
+  /** Any host can present an expired certificate, so only those from a trusted CA are reported. */
+  #reportExpired({ remote, authorities }: Handshake, presented: readonly Uint8Array[], { cause }: Error): void {
+    const { observer } = this.#tls;
+    if (observer === undefined || !(cause instanceof CertificateError) || cause.reason !== "expired") return;
+    // The verification has parsed them before.
+    const chain = presented.slice(0, chainLengthMax).map((bytes) => parseCertificate(bytes));
+    const isExpired = chain[0].notAfterMs < clock.now();
+    if (isExpired && issuersOf(chain, authorities).length > 0) observer.expired(hostOf(remote), chain.slice(0, 1));
   }
 
   #fail(handshake: Handshake, error: Error): void {

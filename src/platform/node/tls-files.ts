@@ -5,7 +5,7 @@
 import { constants } from "node:crypto";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import { fileBytesMax } from "../../base/file-limits.ts";
-import type { Certificate } from "../../x509/certificate.ts";
+import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
 import { toPem } from "../../x509/pem.ts";
 import { revokedSerials } from "../../x509/revocation-list.ts";
 import type { Logger } from "../logger.ts";
@@ -50,6 +50,8 @@ export interface LoadedTls {
   readonly trust: Trust;
   /** The local certificate and key, if any. */
   readonly pair: KeyPair | undefined;
+  /** Empty without a CA file. */
+  readonly authorities: readonly Certificate[];
 }
 
 /** Loads and reloads the local certificate, key and trusted roots. */
@@ -75,6 +77,10 @@ export class TlsContextSource {
     const source = new TlsContextSource(material);
     await source.current();
     sourcesOf(material.log).set(settingsKey(material), source);
+    material.observer?.loaded(material, async () => {
+      const { pair, authorities } = await source.current();
+      return { chain: pair?.chain.map((bytes) => parseCertificate(bytes)) ?? [], authorities };
+    });
     return source;
   }
 
@@ -186,7 +192,7 @@ async function prepare(material: TlsMaterial, systemRoots: () => readonly Certif
     secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   });
   const trust = new Trust(() => authorities ?? systemRoots());
-  return { context, trust, pair };
+  return { context, trust, pair, authorities: authorities ?? [] };
 }
 
 /**

@@ -67,6 +67,7 @@ const services: Readonly<Record<string, Readonly<Record<string, MethodPermission
     RoleRevokePermission: "later",
   },
   "quoratepb.Backup": { TakeBase: "admin" },
+  "quoratepb.Host": { Describe: "admin" },
   "quoratepb.Space": { Usage: "admin" },
   "quoratepb.Statistics": { Load: "admin", Health: "admin", Heat: "admin" },
   "v3lockpb.Lock": { Lock: "later", Unlock: "later" },

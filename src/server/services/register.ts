@@ -1,6 +1,7 @@
 /** All gRPC services of a member, on one server. */
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
+import type { HostSource } from "../contract/host.ts";
 import type { Member } from "../contract/member.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
 import { MemberStatistics, type ProcessSources } from "../statistics/member-statistics.ts";
@@ -15,6 +16,7 @@ import { LockService } from "./lock.ts";
 import { MaintenanceService } from "./maintenance.ts";
 import { ServiceContext } from "./service-context.ts";
 import { tokenGate } from "./token-gate.ts";
+import { registerHostService } from "./host.ts";
 import { registerSpaceService } from "./space.ts";
 import { registerStatisticsService } from "./statistics.ts";
 import type { RequestLog } from "./request-log.ts";
@@ -45,6 +47,7 @@ export interface ServiceOptions {
   readonly streamTracer?: StreamTracer | undefined;
   readonly process?: ProcessSources;
   readonly takeBase?: BaseTaker;
+  readonly host?: HostSource;
 }
 
 /** Registers every method of the etcd API, and quorate's extensions, and connects the watch hub to the store. */
@@ -63,6 +66,7 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   new AuthService(context).register(methods);
   registerBackupService(methods, context, options.takeBase);
   registerSpaceService(methods, context);
+  if (options.host !== undefined) registerHostService(methods, context, options.host);
   registerStatisticsService(methods, context);
   new LockService(context, hub).register(methods);
   new ElectionService(context, hub).register(methods);

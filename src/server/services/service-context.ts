@@ -48,6 +48,7 @@ const learnerMethods = new Set([
   "/etcdserverpb.Maintenance/Status",
   "/etcdserverpb.Maintenance/Snapshot",
   "/etcdserverpb.KV/Range",
+  "/quoratepb.Host/Describe",
   "/quoratepb.Space/Usage",
   "/quoratepb.Statistics/Load",
   "/quoratepb.Statistics/Health",

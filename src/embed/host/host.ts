@@ -1,0 +1,83 @@
+/** Collects what `quoratepb.Host` and the certificate metrics report. */
+import { resolve } from "node:path";
+import type { Clock } from "../../platform/clock.ts";
+import { certificateLane } from "../../platform/node/file-lane.ts";
+import type { CertificateObserver, LoadedCertificates, TlsMaterial } from "../../platform/tls.ts";
+import type { CertificateReport, HostSource } from "../../server/contract/host.ts";
+import type { ConfiguredCertificate, DescribeResponse } from "../../wire/gen/quoratepb/host.ts";
+import type { FlagValues } from "../settings/flags.ts";
+import type { FileSet } from "./configured-certificates.ts";
+import { PresentedCertificates } from "./presented-certificates.ts";
+import { detectSupervisor } from "./supervisor.ts";
+
+export type CertificateUse = "cert-file" | "client-cert-file" | "peer-cert-file" | "peer-client-cert-file";
+
+const backgroundIntervalMinMs = 1_000;
+
+export class Host implements HostSource {
+  readonly #values: FlagValues;
+  readonly #clock: Clock;
+  readonly #fileSets = new Map<CertificateUse, FileSet>();
+  readonly #presented: PresentedCertificates;
+  #configured: ConfiguredCertificate[] = [];
+  #lastRead: Promise<void> = Promise.resolve();
+  /** A read that has not started. It serves every caller that arrives until then. */
+  #nextRead: Promise<void> | undefined;
+  #readMs = -Infinity;
+  #supervisor: ReturnType<typeof detectSupervisor> | undefined;
+
+  constructor(values: FlagValues, clock: Clock) {
+    this.#values = values;
+    this.#clock = clock;
+    this.#presented = new PresentedCertificates(clock);
+  }
+
+  /** For the TLS settings that use the certificate of this flag. */
+  observer(use: CertificateUse): CertificateObserver {
+    const listener = use.startsWith("peer-") ? "peer" : "client";
+    return {
+      loaded: (material, current) => this.#addUser(use, material, current),
+      accepted: (address, chain) => this.#presented.accepted(listener, address, chain),
+      expired: (address, chain) => this.#presented.rejected(listener, address, chain),
+    };
+  }
+
+  async describe(): Promise<DescribeResponse> {
+    await this.readFiles();
+    this.#supervisor ??= detectSupervisor(this.#values["peer-cert-file"]);
+    return { ...(await this.#supervisor), dataDir: resolve(this.#values["data-dir"]), ...this.#report() };
+  }
+
+  certificates(): CertificateReport {
+    if (this.#clock.monotonic() - this.#readMs >= backgroundIntervalMinMs) void this.readFiles();
+    return this.#report();
+  }
+
+  /** Keeps the previous result while the files' volume is stalled. */
+  async readFiles(): Promise<void> {
+    if (this.#fileSets.size === 0 || certificateLane.isStalled) return;
+    this.#readMs = this.#clock.monotonic();
+    await certificateLane.unlessStalled((this.#nextRead ??= this.#lastRead = this.#lastRead.then(() => this.#read())));
+  }
+
+  async #read(): Promise<void> {
+    this.#nextRead = undefined;
+    // It loads node:tls, which a member without TLS does not need.
+    const { inspectFiles } = await import("./configured-certificates.ts");
+    const found: ConfiguredCertificate[] = [];
+    for (const files of this.#fileSets.values()) found.push(...(await inspectFiles(files, this.#clock.now())));
+    this.#configured = found.filter(({ use }, at) => found.findIndex((other) => other.use === use) === at);
+  }
+
+  #report(): CertificateReport {
+    return { certificates: this.#configured, presented: this.#presented.list() };
+  }
+
+  #addUser(use: CertificateUse, material: TlsMaterial, current: () => Promise<LoadedCertificates>): void {
+    const { certFile, keyFile, caFile } = material;
+    if (certFile === undefined || keyFile === undefined) return;
+    const caUse = use.startsWith("peer-") ? "peer-trusted-ca-file" : "trusted-ca-file";
+    const users = [...(this.#fileSets.get(use)?.users ?? []), current];
+    this.#fileSets.set(use, { use, certFile, keyFile, caUse, caFile, users });
+  }
+}
