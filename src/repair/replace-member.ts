@@ -35,12 +35,19 @@ export interface ReplacementJob {
   readonly print: (line: string) => void;
   /** Only print the plan. */
   readonly isDryRun?: boolean;
+  /** Called with the printed plan before the first change. Rejects to cancel the job. */
+  readonly onPlan?: (plan: readonly PlannedStep[]) => Promise<void>;
   /** The caller starts the new member, so the job ends once the learner has been added. */
   readonly isStartedByCaller?: boolean;
   /** Members that the caller has found corrupt. Default: the voters are compared before the first change. */
   readonly corruptIds?: readonly bigint[];
   /** How long the new member may take to start, and to catch up; undefined means no limit. */
   readonly waitTimeoutMs?: number | undefined;
+}
+
+export interface PlannedStep {
+  readonly kind: Step["kind"];
+  readonly description: string;
 }
 
 /** The replacement cannot continue. The completed steps remain in effect, and are safe. */
@@ -70,13 +77,24 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
   let retries = 0;
   let { corruptIds } = job;
   for (;;) {
-    const cluster = await (isAnnounced ? inspectWithRetry(access) : inspect(access));
+    let cluster = await (isAnnounced ? inspectWithRetry(access) : inspect(access));
     // The initial endpoint may belong to the member that is being removed.
     access = { ...access, endpoints: endpointsOf(job.access, cluster) };
     if (!isAnnounced) {
       // Decided once, so that the new learner is never removed because it misses a request.
       replacement = { ...replacement, lostLearnerId: findLostLearner(cluster, replacement)?.id };
-      if (!announce(cluster, { ...job, replacement })) return;
+      const plan = announce(cluster, { ...job, replacement });
+      await job.onPlan?.(plan);
+      if (plan.length === 0 || job.isDryRun === true) return;
+      if (job.onPlan !== undefined) {
+        // The operator may have taken long to confirm, and a missing member may have returned.
+        cluster = await inspect(access);
+        const now = announce(cluster, { ...job, replacement, print: () => undefined });
+        const removals = (steps: readonly PlannedStep[]) => steps.filter(({ kind }) => kind === "remove");
+        if (JSON.stringify(removals(now)) !== JSON.stringify(removals(plan))) {
+          throw new ReplacementError("the cluster has changed since the plan was made; run the command again");
+        }
+      }
     }
     isAnnounced = true;
     corruptIds ??= await checkSources(cluster, { ...job, access });
@@ -152,16 +170,14 @@ function endpointsOf({ endpoints }: ClusterAccess, { members }: ClusterReport): 
   return known.length === 0 ? endpoints : known;
 }
 
-/** Prints the plan. @returns whether to execute it. @throws {ReplacementError} if any step would be rejected. */
-function announce(cluster: ClusterReport, { replacement, print, isDryRun }: ReplacementJob): boolean {
+/** Prints the plan. @throws {ReplacementError} if any step would be rejected. */
+function announce(cluster: ClusterReport, { replacement, print }: ReplacementJob): PlannedStep[] {
   const plan = planOf(cluster, replacement);
   if ("refused" in plan) throw new ReplacementError(plan.refused);
-  if (plan.length === 0) {
-    print(`Nothing to do: ${replacement.name} is a voting member.`);
-    return false;
-  }
-  for (const [position, step] of plan.entries()) print(`${position + 1}. ${describe(step, replacement)}`);
-  return isDryRun !== true;
+  if (plan.length === 0) print(`Nothing to do: ${replacement.name} is a voting member.`);
+  const steps = plan.map((step) => ({ kind: step.kind, description: describe(step, replacement) }));
+  for (const [position, { description }] of steps.entries()) print(`${position + 1}. ${description}`);
+  return steps;
 }
 
 function describe(step: Step, { name, peerUrls }: Replacement): string {

@@ -6,6 +6,7 @@ import { servedExpiry } from "../../platform/node/certificate-expiry.ts";
 import { NodeClock } from "../../platform/node/clock.ts";
 import type { Context } from "../etcdctl/connect.ts";
 import { httpGet } from "../shared/http-get.ts";
+import { shellOf } from "./doctor/shell.ts";
 
 const defaultTimeoutMs = 5_000;
 
@@ -19,6 +20,7 @@ export function openInspector(context: Context): Inspector {
     endpoints,
     timeoutMs,
     clock: new NodeClock(),
+    shell: shellOf(context),
     async logIn() {
       // Without a password, logging in again cannot produce a new token.
       if (login?.hasCredentials !== false) login = await connect(endpoints, false);

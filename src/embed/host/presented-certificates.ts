@@ -60,7 +60,14 @@ export class PresentedCertificates {
     const validity = validityOf(chain);
     const owner = `${listener} ${address} ${chain[0].subject.text.slice(0, subjectCharactersMax)}`;
     const key = `${validity.notAfter} ${owner}`;
-    const entry = this.#entries.get(key) ?? { listener, address, validity, owner, connections: 0, rejectedMs: -Infinity };
+    const entry = this.#entries.get(key) ?? {
+      listener,
+      address,
+      validity,
+      owner,
+      connections: 0,
+      rejectedMs: -Infinity,
+    };
     if (this.#entries.size >= entriesMax) this.#dropUnused();
     this.#entries.set(key, entry);
     if (this.#entries.size > entriesMax) {

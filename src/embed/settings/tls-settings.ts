@@ -61,7 +61,12 @@ export interface MemberTls {
  *
  * @throws {Error} with etcd's text.
  */
-export async function memberTls(values: FlagValues, platform: Platform, log: Logger, host?: Pick<Host, "observer">): Promise<MemberTls> {
+export async function memberTls(
+  values: FlagValues,
+  platform: Platform,
+  log: Logger,
+  host?: Pick<Host, "observer">,
+): Promise<MemberTls> {
   const peerValues = await withPeerPair(values, platform, log);
   const peer = peerSideTls(peerValues, platform.clock, log);
   if (peer !== undefined) logTlsInfo("starting with peer TLS", peer, values["peer-client-cert-file"], values, log);

@@ -13,7 +13,9 @@ export function issuersOf(chain: readonly Certificate[], authorities: readonly C
     const certificate: Certificate = next;
     const issuers = authorities.filter((authority) => hasSigned(authority, certificate));
     if (issuers.length > 0) return issuers;
-    next = intermediates.find((one) => one !== certificate && one.isCa && hasSigned(one, certificate));
+    next = intermediates.find(
+      (one) => one !== certificate && one.basicConstraints?.isAuthority === true && hasSigned(one, certificate),
+    );
   }
   return [];
 }

@@ -53,7 +53,7 @@ function liveData(facts: ShortageFacts): SpaceShortage {
     cause: "live-data",
     reason: `${usage(facts)}; ${humanSize(facts.liveBytes)} are live data, and there is too little history for a compaction to help`,
     until: "keys are deleted and compacted, or --quota-backend-bytes is raised on all members",
-    command: `delete keys (Kubernetes: kubectl delete), then etcdctl compaction --physical REVISION && ${defrag(facts)}`,
+    command: `quorate defrag --cluster --compaction${facts.isAlarmRaised ? " --auto-disalarm" : ""}`,
   };
 }
 

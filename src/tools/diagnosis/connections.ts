@@ -8,6 +8,7 @@ import type { Method } from "../../client/methods.ts";
 import type { HttpResponse } from "../../http1/fetch.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { Code, reasons } from "../../wire/errors.ts";
+import type { Shell } from "./shell.ts";
 
 export interface CertificateExpiry {
   readonly subject: string;
@@ -20,6 +21,8 @@ export interface ClusterAccess {
   /** For each request. */
   readonly timeoutMs: number;
   readonly clock: Clock;
+  /** For the commands in findings. */
+  readonly shell?: Shell;
   /** Resolves to the token for the user's credentials, if any. */
   logIn(): Promise<string | undefined>;
   connect(endpoint: string, token: string | undefined): Promise<Client>;

@@ -1,28 +1,32 @@
 /** Runs every check on an observation. */
 import { type BackupOptions, checkBackups } from "./checks/backups.ts";
-import { type CertificateOptions, checkCertificates } from "./checks/certificates.ts";
+import { type CertificateOptions, checkCertificateFiles, checkCertificates } from "./checks/certificates.ts";
 import { checkHeavyClients, checkSlowWatchers } from "./checks/clients.ts";
 import { checkClocks } from "./checks/clocks.ts";
 import { checkConsistency, checkHistories, type ConsistencyOptions } from "./checks/consistency.ts";
 import { checkCpu } from "./checks/cpu.ts";
 import { checkDisks } from "./checks/disks.ts";
 import { checkElections } from "./checks/elections.ts";
+import { checkCompaction } from "./checks/history.ts";
 import { checkLinks } from "./checks/links.ts";
 import { checkLag, checkLearners, checkVersions } from "./checks/members.ts";
 import { checkQuorum, checkReachability, hasQuorum } from "./checks/quorum.ts";
-import { withoutDataLoss } from "./checks/remedies.ts";
-import { checkAlarms, checkCompaction, checkSpace } from "./checks/space.ts";
+import { type Draft, finish } from "./checks/remedies.ts";
+import { checkAlarms, checkSpace } from "./checks/space.ts";
+import { checkErrors, checkLatency, checkReadTraffic } from "./checks/symptoms.ts";
 import { clusterIdOf, type Observation, summarize } from "./observation.ts";
 import { accessLimitations } from "./statistics-methods.ts";
 import { listNames, printableError } from "./text.ts";
-import type { Diagnosis, Finding, Severity } from "./types.ts";
+import type { Diagnosis, Severity } from "./types.ts";
 
 export type CheckOptions = BackupOptions & CertificateOptions & ConsistencyOptions;
 
 /** Causes come before their symptoms. */
-const checks: readonly ((observation: Observation, options: CheckOptions) => Finding[])[] = [
+const checks: readonly ((observation: Observation, options: CheckOptions) => Draft[])[] = [
   checkHistories,
   checkConsistency,
+  checkCertificateFiles,
+  checkCertificates,
   checkQuorum,
   checkAlarms,
   checkReachability,
@@ -34,18 +38,23 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Fin
   checkClocks,
   checkSpace,
   checkCompaction,
-  checkCertificates,
   checkBackups,
   checkLearners,
   checkHeavyClients,
+  checkReadTraffic,
   checkSlowWatchers,
+  checkLatency,
+  checkErrors,
   checkVersions,
 ];
 
 const ranks: Record<Severity, number> = { critical: 0, warning: 1, info: 2 };
 
 export function diagnose(observation: Observation, options: CheckOptions = {}): Diagnosis {
-  const findings = withoutDataLoss(checks.flatMap((check) => check(observation, options)));
+  const findings = finish(
+    checks.flatMap((check) => check(observation, options)),
+    observation,
+  );
   const uncompared = options.consistency?.limitation;
   return {
     at: observation.at,
@@ -58,7 +67,8 @@ export function diagnose(observation: Observation, options: CheckOptions = {}): 
 }
 
 function limitationsOf({ members, isComplete, loginError }: Observation): string[] {
-  const loss = "CPU starvation, heavy clients and certificate files were not checked; the other checks use /metrics";
+  const loss =
+    "CPU starvation, heavy clients, certificate files and client certificates were not checked; the other checks use /metrics";
   const unscraped = members.filter(({ access, metrics }) => access !== "unreachable" && metrics === undefined);
   const names = listNames(unscraped.map(({ name }) => name));
   const httpOnly = members.filter(({ access, metrics }) => access === "unreachable" && metrics !== undefined);

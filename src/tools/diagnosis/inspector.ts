@@ -4,6 +4,8 @@
  */
 import { methods } from "../../client/methods.ts";
 import { probeKey } from "../../wire/diagnostic-header.ts";
+import { defaultQuotaBytes, historyQuotaShareMax } from "./checks/history.ts";
+import { slowProbeMs } from "./checks/symptoms.ts";
 import { type ClusterAccess, isDenied } from "./connections.ts";
 import { compareMembers, type Consistency } from "./consistency.ts";
 import { type CheckOptions, diagnose } from "./diagnose.ts";
@@ -12,12 +14,21 @@ import { mergeHeat } from "./heat-map.ts";
 import { type LoadSelection, type MemberLoad, mergeLoad } from "./load.ts";
 import { differingMemberLists } from "./member-lists.ts";
 import { Metrics } from "./metrics.ts";
-import { commitIndexOf, type EarlierState, type Observation, type ObservedMember } from "./observation.ts";
+import {
+  commitIndexOf,
+  type EarlierState,
+  type Observation,
+  type ObservedMember,
+  positionOf,
+  summarize,
+} from "./observation.ts";
 import { Scraper } from "./scraper.ts";
+import { ServedCertificates } from "./served-certificates.ts";
+import { plainShell } from "./shell.ts";
 import { readMemberSpace, type MemberSpace } from "./space.ts";
 import { type HealthOptions, StatisticsCache } from "./statistics-cache.ts";
 import { accessLimitations, callStatistics, statisticsMethods } from "./statistics-methods.ts";
-import { isTimeout, type SurveyedMember, Surveyor } from "./survey.ts";
+import { type SurveyedMember, Surveyor } from "./survey.ts";
 import { printableEndpoint } from "./text.ts";
 import { Timeline } from "./timeline.ts";
 import type {
@@ -49,6 +60,8 @@ export class Inspector {
   readonly #timeline = new Timeline();
   readonly #surveyor: Surveyor;
   readonly #scraper: Scraper;
+  readonly #served: ServedCertificates;
+  #isKubernetes = false;
   /** Oldest first. */
   #states: (Omit<EarlierState, "ageMs"> & { readonly monotonicMs: number })[] = [];
 
@@ -58,6 +71,7 @@ export class Inspector {
     this.#cache = new StatisticsCache(this.#connections);
     this.#surveyor = new Surveyor(this.#connections);
     this.#scraper = new Scraper(access, (id) => this.#connections.trafficTo(id));
+    this.#served = new ServedCertificates(access);
   }
 
   /** Lag and the rates of upstream members are measured against an earlier call. @throws only for wrong credentials. */
@@ -80,15 +94,9 @@ export class Inspector {
     const at = clock.now();
     const earlier = this.#remember(members, startedMs);
     const { loginError } = this.#connections;
-    const observation = {
-      ...survey,
-      at,
-      windowSeconds,
-      members,
-      load: mergeLoad(loads, at, selection),
-      earlier,
-      loginError,
-    };
+    this.#isKubernetes ||= await this.#hasCompactionKey(members);
+    const context = { earlier, loginError, isKubernetes: this.#isKubernetes, shell: this.#access.shell ?? plainShell };
+    const observation = { ...survey, at, windowSeconds, members, load: mergeLoad(loads, at, selection), ...context };
     this.#timeline.note(observation);
     return observation;
   }
@@ -169,7 +177,22 @@ export class Inspector {
 
   async #observeMember(member: SurveyedMember, wanted: HealthOptions): Promise<ObservedMember> {
     const { clock } = this.#access;
+    const startedMs = clock.monotonic();
     const probe = this.#probeQuorum(member);
+    const [figures, probeMs, { response: host }] = await Promise.all([
+      this.#readFigures(member, wanted, probe),
+      probe.then((isServed) => (isServed ? clock.monotonic() - startedMs : undefined)),
+      callStatistics(this.#connections, member, statisticsMethods.host, {}),
+    ]);
+    return { ...figures, probeMs, host, servedCertificates: host === undefined ? await this.#served.of(member) : [] };
+  }
+
+  async #readFigures(
+    member: SurveyedMember,
+    wanted: HealthOptions,
+    probe: Promise<boolean>,
+  ): Promise<Omit<ObservedMember, "probeMs" | "host" | "servedCertificates">> {
+    const { clock } = this.#access;
     const [sentAt, sentMs] = [clock.now(), clock.monotonic()];
     const result = await this.#cache.health(member, wanted);
     const { access, response: health } = result;
@@ -177,14 +200,9 @@ export class Inspector {
       const errorMs = (clock.monotonic() - sentMs) / 2;
       const clockOffset = { ms: health.now - sentAt - errorMs, errorMs };
       const known = { access, health, metrics: new Metrics(health.metrics), points: health.history, clockOffset };
-      return { ...member, ...known, servedCertificate: undefined, hasQuorum: await probe };
+      return { ...member, ...known, hasQuorum: await probe };
     }
-    const [scrape, servedCertificate] = await Promise.all([
-      this.#scraper.scrape(member),
-      member.endpoint === undefined || isTimeout(member.error)
-        ? undefined
-        : this.#access.serverCertificate(member.endpoint),
-    ]);
+    const scrape = await this.#scraper.scrape(member);
     const metrics = scrape?.metrics;
     return {
       ...member,
@@ -195,7 +213,6 @@ export class Inspector {
       metrics,
       points: this.#scraper.points(member, wanted.historySeconds),
       clockOffset: scrape?.clockOffset,
-      servedCertificate,
       hasQuorum: member.status === undefined ? metrics?.value("etcd_server_has_leader") === 1 : await probe,
     };
   }
@@ -206,6 +223,18 @@ export class Inspector {
     if (status.isLearner) return true;
     const request = { key: Buffer.from(probeKey), countOnly: true };
     return this.#connections.call(endpoint, methods.range, request).then(() => true, isDenied);
+  }
+
+  /** An API server records its compactions in this key. */
+  async #hasCompactionKey(members: readonly ObservedMember[]): Promise<boolean> {
+    const large = members.find((member) => {
+      const { dbBytesInUse = 0, quotaBytes = defaultQuotaBytes } = summarize(member, { members });
+      return member.status !== undefined && dbBytesInUse >= quotaBytes * historyQuotaShareMax;
+    });
+    if (large?.endpoint === undefined) return false;
+    const request = { key: Buffer.from("compact_rev_key"), countOnly: true, serializable: true };
+    const response = await this.#connections.call(large.endpoint, methods.range, request).catch(() => undefined);
+    return response?.count === 1n;
   }
 
   /** @param observed - saves a second scrape. */
@@ -230,7 +259,9 @@ export class Inspector {
     this.#states = this.#states.filter((state) => startedMs - state.monotonicMs <= earlierMaxMs);
     const earlier = this.#states.findLast((state) => startedMs - state.monotonicMs >= earlierMinMs);
     const withSlowWatchers = new Set(slow.map(({ name }) => name));
-    this.#states.push({ monotonicMs, commitIndex: commitIndexOf(members), withSlowWatchers });
+    const withSlowProbe = new Set(members.filter(({ probeMs = 0 }) => probeMs >= slowProbeMs).map(({ name }) => name));
+    const positions = new Set(members.map(positionOf));
+    this.#states.push({ monotonicMs, commitIndex: commitIndexOf(members), withSlowWatchers, withSlowProbe, positions });
     return earlier && { ...earlier, ageMs: startedMs - earlier.monotonicMs };
   }
 }

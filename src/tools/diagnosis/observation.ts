@@ -1,11 +1,15 @@
 /** Everything that the checks know about a cluster. */
 import { formatId } from "../../membership/member.ts";
+import type { DescribeResponse } from "../../wire/gen/quoratepb/host.ts";
 import type { HealthResponse } from "../../wire/gen/quoratepb/statistics.ts";
 import { printableText } from "../../base/printable-text.ts";
-import { type CertificateExpiry, isDenied } from "./connections.ts";
+import { parseEndpoint } from "../../client/endpoint.ts";
+import { isDenied } from "./connections.ts";
 import { processOf } from "./member-process.ts";
 import type { Metrics } from "./metrics.ts";
 import type { ClockOffset } from "./scraper.ts";
+import type { ServedCertificate } from "./served-certificates.ts";
+import type { Shell } from "./shell.ts";
 import type { SurveyedMember } from "./survey.ts";
 import { printableEndpoint, printableError } from "./text.ts";
 import type { HistoryPoint, LoadReport, MemberSummary, StatisticsAccess } from "./types.ts";
@@ -17,8 +21,11 @@ export interface ObservedMember extends SurveyedMember {
   /** The history points within the observation window. */
   readonly points: readonly HistoryPoint[];
   readonly clockOffset: ClockOffset | undefined;
-  /** From a TLS handshake, for a member without `health`. */
-  readonly servedCertificate: CertificateExpiry | undefined;
+  readonly host: DescribeResponse | undefined;
+  /** From TLS handshakes, for a member without `host`. */
+  readonly servedCertificates: readonly ServedCertificate[];
+  /** How long a linearizable read took, if it was served. */
+  readonly probeMs: number | undefined;
   /** Whether it has a leader and, where it can be probed, has served a linearizable read. */
   readonly hasQuorum: boolean;
 }
@@ -29,6 +36,10 @@ export interface EarlierState {
   readonly commitIndex: number;
   /** Names of the members that reported slow watchers in `/metrics`. */
   readonly withSlowWatchers: ReadonlySet<string>;
+  /** Names of the members on which a linearizable read was slow. */
+  readonly withSlowProbe: ReadonlySet<string>;
+  /** The {@link positionOf} each member. */
+  readonly positions: ReadonlySet<string>;
 }
 
 export interface Observation {
@@ -42,6 +53,9 @@ export interface Observation {
   readonly earlier: EarlierState | undefined;
   /** Why the user's credentials could not be exchanged for a token. */
   readonly loginError: unknown;
+  /** Whether a Kubernetes API server compacts the cluster. Checked only if the database is large. */
+  readonly isKubernetes: boolean;
+  readonly shell: Shell;
 }
 
 /** Whether the member responded in any way. */
@@ -53,6 +67,22 @@ export function isLeader({ status, metrics }: ObservedMember): boolean {
   return status === undefined
     ? metrics?.value("etcd_server_is_leader") === 1
     : status.leader === status.header?.memberId;
+}
+
+export function positionOf({ id, status }: SurveyedMember): string {
+  return `${id} ${status?.raftIndex} ${status?.raftAppliedIndex} ${status?.header?.revision}`;
+}
+
+/** Undefined for a Unix socket. An IPv6 host is in brackets. */
+export function addressOf(url: string | undefined): { readonly host: string; readonly port: number } | undefined {
+  if (url === undefined) return undefined;
+  const { address, problem } = parseEndpoint(printableEndpoint(url));
+  if (problem !== undefined || "path" in address) return undefined;
+  return { host: address.host.includes(":") ? `[${address.host}]` : address.host, port: address.port };
+}
+
+export function peerAddressOf({ peerUrls }: SurveyedMember): ReturnType<typeof addressOf> {
+  return addressOf(peerUrls.at(0));
 }
 
 export function commitIndexOf(members: readonly SurveyedMember[]): number {

@@ -1,6 +1,7 @@
 /** Calls `quoratepb.Statistics`, which a member may lack or deny. */
 import type { Fields } from "../../client/tools/client.ts";
 import type { Method } from "../../client/methods.ts";
+import { DescribeRequest, DescribeResponse } from "../../wire/gen/quoratepb/host.ts";
 import * as pb from "../../wire/gen/quoratepb/statistics.ts";
 import { type Connections, isDenied, isUnimplemented } from "./connections.ts";
 import type { SurveyedMember } from "./survey.ts";
@@ -12,6 +13,7 @@ const service = "/quoratepb.Statistics";
 export const statisticsMethods = {
   load: { path: `${service}/Load`, request: pb.LoadRequest, response: pb.LoadResponse, repeatable: true },
   health: { path: `${service}/Health`, request: pb.HealthRequest, response: pb.HealthResponse, repeatable: true },
+  host: { path: "/quoratepb.Host/Describe", request: DescribeRequest, response: DescribeResponse, repeatable: true },
   heat: { path: `${service}/Heat`, request: pb.HeatRequest, response: pb.HeatResponse, repeatable: true },
 };
 

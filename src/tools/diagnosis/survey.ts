@@ -21,9 +21,9 @@ export interface SurveyedMember {
   readonly name: string;
   /** Undefined for a member that has never started. It may contain a password: see `printableEndpoint`. */
   readonly endpoint: string | undefined;
+  /** Empty if the member list is not available. */
+  readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** Absent without the member list. */
-  readonly peerUrls?: readonly string[];
   readonly status: StatusResponse | undefined;
   /** Why there is no status. */
   readonly error: unknown;
@@ -114,12 +114,12 @@ export class Surveyor {
 
 /** The user's endpoints count too: an advertised URL may not be reachable from here. */
 async function surveyListedMember(
-  { ID, name, clientURLs, peerURLs, isLearner }: Member,
+  { ID, name, clientURLs, peerURLs: peerUrls, isLearner }: Member,
   given: readonly string[],
   contact: (endpoint: string) => Promise<Contact>,
 ): Promise<SurveyedMember> {
   const id = formatId(ID);
-  const known = { id, name: name === "" ? id : printableText(name), isLearner, peerUrls: peerURLs };
+  const known = { id, name: name === "" ? id : printableText(name), peerUrls, isLearner };
   if (clientURLs.length === 0)
     return { ...known, endpoint: undefined, status: undefined, error: "it has never started" };
   const reach = async (endpoint: string): Promise<Contact> => {
@@ -140,9 +140,9 @@ async function surveyEndpoint(endpoint: string, contact: Promise<Contact>): Prom
   try {
     const { status } = await contact;
     const id = formatId(status.header?.memberId ?? 0n);
-    return { id, name, endpoint, isLearner: status.isLearner, status, error: undefined };
+    return { id, name, endpoint, peerUrls: [], isLearner: status.isLearner, status, error: undefined };
   } catch (error) {
-    return { id: "", name, endpoint, isLearner: false, status: undefined, error };
+    return { id: "", name, endpoint, peerUrls: [], isLearner: false, status: undefined, error };
   }
 }
 

@@ -20,11 +20,28 @@ export type CheckName =
   | "missing-compaction"
   | "alarm"
   | "expiring-certificate"
+  | "certificate-files"
   | "stale-backup"
   | "learner"
   | "heavy-client"
+  | "heavy-load"
+  | "high-latency"
+  | "request-errors"
   | "slow-watcher"
   | "versions";
+
+/** `none` only reads, `low` is safe while serving, `disruptive` interrupts clients, and `destructive` cannot be undone. */
+export type Risk = "none" | "low" | "disruptive" | "destructive";
+
+export interface Step {
+  readonly action: string;
+  readonly risk: Risk;
+  readonly consequence: string;
+  /** Where to perform it, such as `this machine` or `m2 (10.0.0.2)`. */
+  readonly host: string;
+  /** Complete shell commands, with the connection flags that they need. Empty for a manual step. */
+  readonly commands: readonly string[];
+}
 
 export interface Finding {
   readonly check: CheckName;
@@ -36,7 +53,9 @@ export interface Finding {
   readonly client?: ClientIdentity | undefined;
   readonly evidence: readonly string[];
   readonly advice: string;
-  /** Shell commands that fix the problem or, where no command can, locate its cause. Connection flags are omitted. */
+  /** Least destructive first. A later step is needed only if the problem remains. */
+  readonly steps: readonly Step[];
+  /** The commands of all steps. */
   readonly commands: readonly string[];
 }
 

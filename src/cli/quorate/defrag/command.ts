@@ -8,9 +8,10 @@ import { methods } from "../../../client/methods.ts";
 import { clusterFlag } from "../../etcdctl/commands/endpoint.ts";
 import { type Context, openContext, request } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
-import { CommandFailure, ExitCode } from "../../shared/failure.ts";
+import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSet } from "../../shared/flags.ts";
 import { hex } from "../../shared/go-number.ts";
+import { confirmOnTerminal, yesFlag } from "../confirm.ts";
 import { disarm } from "./disarm.ts";
 import { checkHealth, isLeader, isLocalhost, type MemberStatus, type Print, statusOf } from "./members.ts";
 import { parseRule, type Rule } from "./rule.ts";
@@ -18,8 +19,18 @@ import { parseRule, type Rule } from "./rule.ts";
 export const defragCommand: Command = {
   name: "defrag",
   summary: "Defragments the members that match a rule, the leader last",
+  description:
+    "Checks the health of all members, then defragments one at a time. No data or history is lost, except with " +
+    "--compaction, which asks first on a terminal.",
+  example: "quorate defrag --cluster --dry-run\nquorate defrag --cluster --defrag-rule 'dbSizeFree > 200*1024*1024'",
+  exitCodes: {
+    1: "A member is unhealthy or could not be defragmented, or the compaction was not confirmed.",
+    2: "Authentication failed.",
+  },
+  ignoresOtherFormats: true,
   sharedFlags: [clusterFlag],
   flags: [
+    yesFlag,
     {
       name: "defrag-rule",
       type: "string",
@@ -78,12 +89,46 @@ export const defragCommand: Command = {
   run,
 };
 
+/** The output of `-w json`. */
+interface Report {
+  readonly isDryRun: boolean;
+  compactedRevision?: number;
+  /** In the order of processing. */
+  readonly members: MemberResult[];
+  error?: string;
+}
+
+interface MemberResult {
+  readonly endpoint: string;
+  readonly result: "defragmented" | "skipped" | "planned" | "failed";
+  readonly sizeBefore?: number;
+  readonly sizeAfter?: number;
+  readonly error?: string;
+}
+
 async function run(invocation: Invocation): Promise<void> {
-  const { flags, terminal } = invocation;
+  const { args, flags, terminal } = invocation;
+  if (args.length > 0) throw badArguments("defrag takes no arguments");
+  const isJson =
+    (flags.changed("write-out") ? flags.text("write-out") : terminal.environment["ETCDCTL_WRITE_OUT"]) === "json";
   const print: Print = (line) => {
-    terminal.output.write(`${line}\n`);
+    (isJson ? terminal.error : terminal.output).write(`${line}\n`);
     terminal.flush();
   };
+  const report: Report = { isDryRun: flags.bool("dry-run"), members: [] };
+  try {
+    await defragment(invocation, report, print);
+  } catch (error) {
+    if (error instanceof CommandFailure && error.exitCode === ExitCode.BadArguments) throw error;
+    report.error = messageOf(error);
+    if (isJson) terminal.output.write(`${JSON.stringify(report)}\n`);
+    throw error;
+  }
+  if (isJson) terminal.output.write(`${JSON.stringify(report)}\n`);
+}
+
+async function defragment(invocation: Invocation, report: Report, print: Print): Promise<void> {
+  const { flags } = invocation;
   print("Validating configuration.");
   const rule = ruleOf(flags.text("defrag-rule"), print);
   const threshold = Number(flags.text("disalarm-threshold"));
@@ -105,9 +150,12 @@ async function run(invocation: Invocation): Promise<void> {
   // The leader goes last: if it blocks and loses leadership, its successor has already been defragmented.
   const ordered = [...members.filter((member) => !isLeader(member)), ...members.filter(isLeader)];
   const endpoints = ordered.map(({ endpoint }) => endpoint);
-  if (flags.bool("compaction") && !flags.bool("dry-run")) await compact(context, print);
+  if (flags.bool("compaction") && !flags.bool("dry-run")) {
+    report.compactedRevision = await compact(invocation, context, print);
+  }
   print(`${endpoints.length} endpoint(s) need to be defragmented: [${endpoints.join(" ")}]`);
-  const failures = await defragmentAll({ flags, context, endpoints, rule, quota, print });
+  report.members.push(...(await defragmentAll({ flags, context, endpoints, rule, quota, print })));
+  const failures = report.members.filter(({ result }) => result === "failed").length;
   if (flags.bool("auto-disalarm") && !flags.bool("dry-run")) {
     await disarm(context, { endpoints: context.endpoints, quota, threshold }, print);
   }
@@ -130,13 +178,18 @@ function ruleOf(text: string, print: Print): Rule | undefined {
   }
 }
 
-async function compact({ connect, timeoutMs }: Context, print: Print): Promise<void> {
+async function compact(invocation: Invocation, { connect, timeoutMs }: Context, print: Print): Promise<number> {
   const client = await connect();
   const { header } = await request(client.call(methods.range, { key: Buffer.from("health") }, { timeoutMs }));
   const revision = header?.revision ?? 0n;
+  await confirmOnTerminal(
+    invocation,
+    `This discards the history before revision ${revision}, which undelete needs, and then defragments.\nContinue?`,
+  );
   print(`Running compaction until revision: ${revision}`);
   await request(client.call(methods.compact, { revision, physical: true }));
   client.close();
+  return Number(revision);
 }
 
 interface Work {
@@ -148,35 +201,34 @@ interface Work {
   readonly print: Print;
 }
 
-/** @returns the number of failed endpoints. */
-async function defragmentAll(work: Work): Promise<number> {
+async function defragmentAll(work: Work): Promise<MemberResult[]> {
   const { flags, endpoints, print } = work;
-  let failures = 0;
-  for (const [index, endpoint] of endpoints.entries()) {
-    let isDone = false;
+  const results: MemberResult[] = [];
+  for (const endpoint of endpoints) {
+    if (results.at(-1)?.result === "defragmented") await pause(flags);
     try {
-      isDone = await defragmentOne(work, endpoint);
+      results.push(await defragmentOne(work, endpoint));
     } catch (error) {
-      failures++;
+      results.push({ endpoint, result: "failed", error: messageOf(error) });
       print(`Failed to defragment etcd member[${endpoint}]. (${messageOf(error)})`);
-      if (!flags.bool("continue-on-error")) return failures;
+      if (!flags.bool("continue-on-error")) break;
     }
-    if (isDone && index + 1 < endpoints.length) await pause(flags);
   }
-  return failures;
+  return results;
 }
 
-/** @returns false if the endpoint was skipped. @throws {Error} */
-async function defragmentOne({ flags, context, rule, quota, print }: Work, endpoint: string): Promise<boolean> {
+/** @throws {Error} */
+async function defragmentOne({ flags, context, rule, quota, print }: Work, endpoint: string): Promise<MemberResult> {
   // Fetch the status again, because the previous member may have taken long.
   const member = await statusOf(context, endpoint, quota, print);
+  const sizeBefore = member.variables.dbSize;
   if (rule !== undefined && !rule(member.variables)) {
     print(`Evaluation result is false, so skipping endpoint: ${endpoint}`);
-    return false;
+    return { endpoint, result: "skipped", sizeBefore };
   }
   if (flags.bool("dry-run")) {
     print(`[Dry run] Defragmenting endpoint: ${endpoint}`);
-    return false;
+    return { endpoint, result: "planned", sizeBefore };
   }
   if (flags.bool("move-leader") && isLeader(member)) await transferLeadership(context, member, print);
   print(`Defragmenting endpoint: ${endpoint}`);
@@ -190,8 +242,8 @@ async function defragmentOne({ flags, context, rule, quota, print }: Work, endpo
   } finally {
     client.close();
   }
-  await statusOf(context, endpoint, quota, print);
-  return true;
+  const { variables } = await statusOf(context, endpoint, quota, print);
+  return { endpoint, result: "defragmented", sizeBefore, sizeAfter: variables.dbSize };
 }
 
 /** Transfers leadership to any other voter; all of them have been processed by now. */

@@ -27,13 +27,20 @@ export const doctorCommand: Command = {
   name: "doctor",
   summary: "Checks the cluster's health and reports findings with evidence and remedies",
   description:
-    "Checks every member, also without a quorum. Exits with 0 if there is no warning, 1 for warnings,\n" +
-    "2 for critical findings, and 3 if the credentials are wrong or a file cannot be read or written.\n",
+    "Checks every member, also without a quorum, and changes nothing. Each finding lists steps from the least " +
+    "destructive one, with their consequences and the host to run them on.",
+  exitCodes: {
+    0: "No warning.",
+    1: "Warnings.",
+    2: "Critical findings, including a cluster that does not respond.",
+    3: "The credentials are wrong, or a file cannot be read or written.",
+  },
   usageExitCode: ExitCode.BadArguments,
-  example: "quorate doctor --bundle support.tar.gz",
+  example: "quorate doctor\nquorate doctor --window 10s -w json\nquorate doctor --bundle support.tar.gz",
   flags: [
     {
       name: "bundle",
+      completes: "file",
       type: "string",
       initial: "",
       usage: "also write a support archive (.tar.gz) without values or credentials",
@@ -44,7 +51,7 @@ export const doctorCommand: Command = {
       initial: defaultWindowSeconds * 1000,
       usage: "period over which disks and CPU are judged, up to 1h",
     },
-    { name: "dir", type: "string", initial: "", usage: "backup directory to check" },
+    { name: "dir", type: "string", initial: "", completes: "directory", usage: "backup directory to check" },
     { name: "max-backup-age", type: "duration", initial: defaultBackupAgeMs, usage: "report a backup that is older" },
     {
       name: "min-cert-validity",

@@ -1,6 +1,6 @@
 /** Formats a diagnosis as text: the verdict, the findings, then the members. */
 import { counted, size } from "../../../tools/diagnosis/text.ts";
-import type { Diagnosis, Finding, MemberSummary, Severity } from "../../../tools/diagnosis/types.ts";
+import type { Diagnosis, Finding, MemberSummary, Severity, Step } from "../../../tools/diagnosis/types.ts";
 import { columns } from "../columns.ts";
 
 const labelWidth = 10;
@@ -27,10 +27,15 @@ function verdict(findings: readonly Finding[]): string {
   return `${parts.filter((part) => part !== "").join(" and ")}.`;
 }
 
-function findingText({ check, severity, summary, evidence, advice, commands }: Finding): string {
-  const details = [...evidence.map((line) => `- ${line}`), advice, ...commands.map((command) => `$ ${command}`)];
+function findingText({ check, severity, summary, evidence, advice, steps }: Finding): string {
+  const details = [...evidence.map((line) => `- ${line}`), advice, ...steps.flatMap(stepLines)];
   const indented = details.map((line) => `${" ".repeat(labelWidth)}${line}\n`).join("");
   return `${severity.toUpperCase().padEnd(labelWidth)}${summary} [${check}]\n${indented}`;
+}
+
+function stepLines({ action, risk, consequence, host, commands }: Step, index: number): string[] {
+  const effect = risk === "none" || risk === "low" ? consequence : `${risk.toUpperCase()}: ${consequence}`;
+  return [`${index + 1}. On ${host}: ${action}`, `   ${effect}`, ...commands.map((command) => `   $ ${command}`)];
 }
 
 function memberRow(member: MemberSummary): string[] {

@@ -3,12 +3,13 @@ import { messageOf } from "../../../base/errors.ts";
 import { parseUrlsMap } from "../../../membership/peer-urls.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import type { ClusterAccess } from "../../../repair/cluster-health.ts";
-import { replaceMember, ReplacementError } from "../../../repair/replace-member.ts";
+import { type PlannedStep, replaceMember, ReplacementError } from "../../../repair/replace-member.ts";
 import type { Replacement } from "../../../repair/replacement.ts";
 import { openContext } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSpec } from "../../shared/flags.ts";
+import { confirmOnTerminal, yesFlag } from "../confirm.ts";
 
 const jobFlags: readonly FlagSpec[] = [
   { name: "dry-run", type: "bool", initial: false, usage: "print the planned steps without performing them" },
@@ -20,6 +21,13 @@ const jobFlags: readonly FlagSpec[] = [
   },
 ];
 
+const common = {
+  exitCodes: {
+    1: "The change was rejected, was not confirmed, or did not finish. Run the command again to resume.",
+  },
+  ignoresOtherFormats: true,
+} as const;
+
 export const memberCommand: Command = {
   name: "member",
   summary: "Replaces and adds members without risking quorum loss",
@@ -29,8 +37,11 @@ export const memberCommand: Command = {
       synopsis: "<name or ID> --with <name>=<peer URL>",
       summary: "Replaces a failed or running member with a new one",
       description:
-        "Prints the planned steps, performs them and waits for the new member. After an interruption, run it again to\nresume. It rejects any change that would cause quorum loss.\n",
-      example: "quorate member replace m1 --with m4=https://10.0.0.4:2380",
+        "Prints the planned steps, performs them and waits for the new member. On a terminal it asks before it removes a member. " +
+        "After an interruption, run it again to resume. It rejects any change that would cause quorum loss.",
+      example:
+        "quorate member replace m1 --with m4=https://10.0.0.4:2380 --dry-run\nquorate member replace m1 --with m4=https://10.0.0.4:2380",
+      ...common,
       flags: [
         {
           name: "with",
@@ -39,6 +50,7 @@ export const memberCommand: Command = {
           usage: "name and peer URL of the new member: m4=https://10.0.0.4:2380",
         },
         ...jobFlags,
+        yesFlag,
       ],
       requiredFlags: ["with"],
       run: (invocation) => {
@@ -52,7 +64,11 @@ export const memberCommand: Command = {
       name: "add",
       synopsis: "<name>=<peer URL>",
       summary: "Adds a member as a learner and promotes it once it has caught up",
+      description:
+        "Adds the learner, prints the command that starts it, and waits until it can be promoted. After an " +
+        "interruption, run it again to resume.",
       example: "quorate member add m4=https://10.0.0.4:2380",
+      ...common,
       flags: jobFlags,
       run: (invocation) => {
         const { args } = invocation;
@@ -85,18 +101,37 @@ async function run(invocation: Invocation, replacement: Replacement): Promise<vo
   const { endpoints, timeoutMs } = context;
   const connect: ClusterAccess["connect"] = (expected, voter) => context.connect(expected, undefined, voter);
   const waitTimeoutMs = flags.duration("wait");
+  const isJson = flags.text("write-out") === "json";
+  const isDryRun = flags.bool("dry-run");
+  let steps: readonly PlannedStep[] = [];
+  const report = (result: { readonly error?: string }): void => {
+    const { name, peerUrls, old: replaces } = replacement;
+    const document = { name, peerUrls, replaces, isDryRun, steps, ...result };
+    if (isJson) terminal.output.write(`${JSON.stringify(document)}\n`);
+  };
   try {
     await replaceMember({
       access: { clock: new NodeClock(), endpoints, connect, timeoutMs },
       replacement,
       print(line) {
-        terminal.output.write(`${line}\n`);
+        (isJson ? terminal.error : terminal.output).write(`${line}\n`);
         terminal.flush();
       },
-      isDryRun: flags.bool("dry-run"),
+      async onPlan(plan) {
+        steps = plan;
+        const removal = plan.find(({ kind }) => kind === "remove");
+        if (isDryRun || removal === undefined) return;
+        await confirmOnTerminal(
+          invocation,
+          `The data directory of a removed member can never be used again.\nContinue, and ${removal.description}?`,
+        );
+      },
+      isDryRun,
       waitTimeoutMs: waitTimeoutMs > 0 ? waitTimeoutMs : undefined,
     });
+    report({});
   } catch (error) {
+    report({ error: messageOf(error) });
     if (!(error instanceof ReplacementError)) throw error;
     throw new CommandFailure(ExitCode.Error, error.message, { cause: error });
   }

@@ -14,6 +14,11 @@ const limitMax = 100n;
 export const spaceCommand: Command = {
   name: "space",
   summary: "Shows database usage: live data, history, the largest prefixes and keys, growth and a forecast",
+  description:
+    "Separates live data from history and free pages, and explains why writes are rejected, if they are. For upstream " +
+    "members it shows only the file size and key counts.",
+  example: "quorate space\nquorate space --cluster --limit 20 -w json",
+  exitCodes: { 1: "A member did not respond.", 2: "Authentication failed." },
   sharedFlags: [clusterFlag],
   flags: [{ name: "limit", type: "unsigned", initial: 10n, usage: "number of prefixes and keys to list, 1 to 100" }],
   run,

@@ -8,6 +8,8 @@ import type { KeyCounts } from "../../../tools/diagnosis/count-keys.ts";
 import { columns } from "../columns.ts";
 
 const keyWidth = 60;
+const compactionWarning =
+  "  Consequence:    a compaction discards the history that undelete needs; run quorate backup save first\n";
 
 /** @param members - not empty. */
 export function spaceText(members: readonly MemberSpace[]): string {
@@ -38,7 +40,8 @@ function shortages(members: readonly MemberSpace[]): string[] {
       `Writes that add data are rejected by ${affected.map(({ endpoint }) => endpoint).join(", ")}.\n` +
       `  Why:            ${shortage.reason}\n` +
       `  Until:          ${shortage.until}\n` +
-      `  To end it now:  ${shortage.command}\n`
+      `  ${shortage.cause === "live-data" ? "After deleting: " : "To end it now:  "}${shortage.command}\n` +
+      (shortage.command.includes("compaction") ? compactionWarning : "")
     );
   });
 }

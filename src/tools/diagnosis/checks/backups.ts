@@ -1,8 +1,8 @@
 /** Backups that are too old or failing: continuous ones, scheduled snapshots, and those in a directory that the user names. */
 import { printableText } from "../../../base/printable-text.ts";
 import { isRunning, nowOf, type Observation, type ObservedMember, startedAtOf } from "../observation.ts";
-import { counted, duration, listNames, shellWord, utcTime } from "../text.ts";
-import type { Finding } from "../types.ts";
+import { counted, duration, listNames, utcTime } from "../text.ts";
+import { backupStep, type Draft } from "./remedies.ts";
 
 export const defaultBackupAgeMs = 86_400_000;
 const uploadLagMaxSeconds = 60;
@@ -22,7 +22,7 @@ export interface BackupOptions {
 
 const stale = { check: "stale-backup", severity: "warning" } as const;
 
-export function checkBackups(observation: Observation, options: BackupOptions): Finding[] {
+export function checkBackups(observation: Observation, options: BackupOptions): Draft[] {
   const { maxBackupAgeMs = defaultBackupAgeMs, backupDirectory } = options;
   const reporting = (name: string): ObservedMember[] =>
     observation.members.filter((member) => gauge(member, name) !== undefined);
@@ -32,17 +32,17 @@ export function checkBackups(observation: Observation, options: BackupOptions): 
     if (!observation.members.every(isRunning)) return [];
     const advice =
       "No member takes backups. If another tool does, ignore this; pass --dir to check a backup directory.";
-    const commands = ["quorate backup save --dir BACKUP_DIR"];
-    return [{ ...stale, severity: "info", summary: "No backup is known", members: [], evidence: [], advice, commands }];
+    const steps = [backupStep(observation)];
+    return [{ ...stale, severity: "info", summary: "No backup is known", members: [], evidence: [], advice, steps }];
   }
   return [
-    ...checkContinuous(continuous, maxBackupAgeMs),
-    ...scheduled.flatMap((member) => checkScheduled(member, nowOf(member, observation), maxBackupAgeMs)),
-    ...(backupDirectory === undefined ? [] : checkDirectory(backupDirectory, observation.at, maxBackupAgeMs)),
+    ...checkContinuous(continuous, observation, maxBackupAgeMs),
+    ...scheduled.flatMap((member) => checkScheduled(member, observation, maxBackupAgeMs)),
+    ...(backupDirectory === undefined ? [] : checkDirectory(backupDirectory, observation, maxBackupAgeMs)),
   ];
 }
 
-function checkContinuous(members: readonly ObservedMember[], ageMaxMs: number): Finding[] {
+function checkContinuous(members: readonly ObservedMember[], observation: Observation, ageMaxMs: number): Draft[] {
   if (members.length === 0) return [];
   const uploaders = members.filter((member) => gauge(member, "uploader") === 1);
   const names = (uploaders.length > 0 ? uploaders : members).map(({ name }) => name);
@@ -50,7 +50,7 @@ function checkContinuous(members: readonly ObservedMember[], ageMaxMs: number): 
     (member) => `${member.name}: ${counted(gauge(member, "failures_total") ?? 0, "failed operation")} since its start`,
   );
   const advice = `Check the repository's availability, free space and credentials. The server log of ${listNames(names)} has the cause.`;
-  const finding = { ...stale, members: names, evidence, advice, commands: ["quorate backup save --dir BACKUP_DIR"] };
+  const finding = { ...stale, members: names, evidence, advice, steps: [backupStep(observation)] };
   const lagSeconds = Math.min(...members.map((member) => gauge(member, "lag_seconds")!));
   if (lagSeconds > Math.min(uploadLagMaxSeconds, ageMaxMs / 1000)) {
     return [
@@ -65,7 +65,8 @@ function checkContinuous(members: readonly ObservedMember[], ageMaxMs: number): 
   return isEmpty ? [{ ...finding, summary: "The continuous backup has nothing to restore" }] : [];
 }
 
-function checkScheduled(member: ObservedMember, now: number, ageMaxMs: number): Finding[] {
+function checkScheduled(member: ObservedMember, observation: Observation, ageMaxMs: number): Draft[] {
+  const now = nowOf(member, observation);
   const { name, metrics } = member;
   const lastAt = 1000 * gauge(member, "last_success_timestamp_seconds")!;
   const failures = metrics?.value("quorate_backup_runs_total", { result: "failure" }) ?? 0;
@@ -84,12 +85,13 @@ function checkScheduled(member: ObservedMember, now: number, ageMaxMs: number): 
         `the next one is due at ${utcTime(1000 * (gauge(member, "next_timestamp_seconds") ?? 0))}`,
       ],
       advice: `Take a backup now. Check --quorate-backup-schedule and the server log of ${name}.`,
-      commands: ["quorate backup save --dir BACKUP_DIR"],
+      steps: [backupStep(observation)],
     },
   ];
 }
 
-function checkDirectory({ path, newest }: BackupDirectory, now: number, ageMaxMs: number): Finding[] {
+function checkDirectory({ path, newest }: BackupDirectory, observation: Observation, ageMaxMs: number): Draft[] {
+  const now = observation.at;
   if (newest !== undefined && now - newest.createdAt <= ageMaxMs) return [];
   const directory = printableText(path);
   return [
@@ -101,7 +103,7 @@ function checkDirectory({ path, newest }: BackupDirectory, now: number, ageMaxMs
       members: [],
       evidence: newest ? [`${printableText(newest.name)}; the limit is ${duration(ageMaxMs)}`] : [],
       advice: "Take a backup now, and check the job that should have taken one.",
-      commands: [`quorate backup save --dir ${shellWord(directory)}`],
+      steps: [backupStep(observation, path)],
     },
   ];
 }

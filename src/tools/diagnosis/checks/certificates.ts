@@ -1,18 +1,24 @@
-/** Certificates that have expired or soon will. */
+/** Certificates that have expired or soon will, and certificate files that a restart could not use. */
 import { printableText } from "../../../base/printable-text.ts";
+import type { ConfiguredCertificate, PresentedCertificate } from "../../../wire/gen/quoratepb/host.ts";
 import type { CertificateExpiry } from "../connections.ts";
 import type { Observation, ObservedMember } from "../observation.ts";
-import { duration, shellWord, utcTime } from "../text.ts";
-import type { Finding } from "../types.ts";
+import { duration, listNames, utcTime } from "../text.ts";
+import type { Step } from "../types.ts";
+import { clientRenewalSteps, ownRenewalSteps, renewalSteps, repairSteps } from "./certificate-steps.ts";
+import type { Draft } from "./remedies.ts";
 
 const dayMs = 86_400_000;
 export const defaultCertificateValidityMs: number = 30 * dayMs;
 const criticalValidityMs = 7 * dayMs;
+const listedClientsMax = 10;
 
 export interface CertificateUse extends CertificateExpiry {
   /** Such as `--peer-cert-file`. */
   readonly use: string;
   readonly path: string | undefined;
+  /** How it is known, if not from its use. */
+  readonly note?: string;
 }
 
 export interface CertificateOptions {
@@ -22,35 +28,134 @@ export interface CertificateOptions {
   readonly ownCertificates?: readonly CertificateUse[];
 }
 
-export function checkCertificates({ members, at }: Observation, options: CertificateOptions): Finding[] {
+interface Sighting extends CertificateExpiry, Omit<PresentedCertificate, "validity"> {
+  readonly member: string;
+}
+
+export function checkCertificates(observation: Observation, options: CertificateOptions): Draft[] {
   const { minCertificateValidityMs = defaultCertificateValidityMs, ownCertificates = [] } = options;
-  const owners = [
-    ...members.map((member) => ({ name: member.name, members: [member.name], certificates: certificatesOf(member) })),
-    { name: "this client", members: [], certificates: ownCertificates },
+  const { members, at } = observation;
+  const isExpiring = ({ notAfter }: CertificateExpiry): boolean => notAfter - at < minCertificateValidityMs;
+  const owned = members.map((member) => ({ member, expiring: certificatesOf(member).filter(isExpiring) }));
+  const own = ownCertificates.filter(isExpiring);
+  const reported = new Set([...own, ...owned.flatMap(({ expiring }) => expiring)].map(identityOf));
+  const sightings = new Map<string, Sighting[]>();
+  for (const sighting of members.flatMap(sightingsOf).filter(isExpiring)) {
+    const identity = identityOf(sighting);
+    if (!reported.has(identity)) sightings.set(identity, [...(sightings.get(identity) ?? []), sighting]);
+  }
+  const finding = (owner: string, names: string[], uses: readonly CertificateUse[], steps: Step[]): Draft[] =>
+    uses.length === 0
+      ? []
+      : [
+          {
+            ...expiryFinding(`A certificate of ${owner}`, uses, at),
+            members: names,
+            evidence: uses.map(describeUse),
+            steps,
+          },
+        ];
+  return [
+    ...owned.flatMap(({ member, expiring }) =>
+      finding(member.name, [member.name], expiring, renewalSteps(member, expiring, observation)),
+    ),
+    ...finding("this client", [], own, ownRenewalSteps(own)),
+    ...[...sightings.values()]
+      .sort(([one], [other]) => one.notAfter - other.notAfter)
+      .slice(0, listedClientsMax)
+      .map((group) => presentedFinding(group, observation)),
   ];
-  return owners.flatMap(({ name, members: names, certificates }): Finding[] => {
-    const expiring = certificates.filter(({ notAfter }) => notAfter - at < minCertificateValidityMs);
-    if (expiring.length === 0) return [];
-    const leftMs = Math.min(...expiring.map(({ notAfter }) => notAfter)) - at;
-    const paths = new Set(expiring.map(({ path = "CERT_FILE" }) => printableText(path)));
+}
+
+function expiryFinding(what: string, certificates: readonly CertificateExpiry[], at: number) {
+  const leftMs = Math.min(...certificates.map(({ notAfter }) => notAfter)) - at;
+  return {
+    check: "expiring-certificate",
+    severity: leftMs < criticalValidityMs ? "critical" : "warning",
+    summary: `${what} ${leftMs < 0 ? `expired ${duration(-leftMs)} ago` : `expires in ${duration(leftMs)}`}`,
+    advice: "Renew it. After the expiry, open connections keep working, but every new one fails.",
+  } as const;
+}
+
+function presentedFinding(group: readonly Sighting[], observation: Observation): Draft {
+  const [{ listener, subject, notAfter }] = group;
+  const addresses = [...new Set(group.map(({ address }) => printableText(address) || "a Unix socket"))];
+  const state = ({ isRejected, member, address }: Sighting): string =>
+    printableText(`${address} ${isRejected ? "was rejected by" : "is connected to"} ${member}`);
+  const what = `The certificate of the ${listener === "peer" ? "peer" : "client"} ${printableText(subject)}`;
+  return {
+    ...expiryFinding(what, group, observation.at),
+    members: [],
+    evidence: [`valid until ${utcTime(notAfter)}`, ...group.slice(0, listedClientsMax).map(state)],
+    steps: clientRenewalSteps(subject, listNames(addresses.slice(0, listedClientsMax)), observation),
+  };
+}
+
+/** A connection between peers outlives the rotation of its certificate, so only a rejected peer counts. */
+function sightingsOf({ name: member, host }: ObservedMember): Sighting[] {
+  return (host?.presented ?? []).flatMap(({ validity, ...rest }) =>
+    validity && (rest.listener === "client" || rest.isRejected) ? [{ ...rest, ...validity, member }] : [],
+  );
+}
+
+function identityOf({ subject, notAfter }: CertificateExpiry): string {
+  return `${notAfter} ${printableText(subject)}`;
+}
+
+function describeUse({ use, subject, notAfter, note }: CertificateUse): string {
+  return printableText(`${use}: ${subject}, valid until ${utcTime(notAfter)}${note === undefined ? "" : ` (${note})`}`);
+}
+
+/** What the member reports as loaded, or else what a handshake has shown; and the files, where they differ. */
+function certificatesOf({ host, health, servedCertificates }: ObservedMember): CertificateUse[] {
+  const inUse: CertificateUse[] = host
+    ? host.certificates.flatMap(({ use, path, loaded }) => (loaded ? [{ use: `--${use}`, path, ...loaded }] : []))
+    : servedCertificates.map((served) => ({ ...served, path: undefined }));
+  const files: CertificateUse[] = host
+    ? host.certificates.flatMap(({ use, path, file }) => (file ? [{ use: `--${use}`, path, ...file }] : []))
+    : (health?.certificates ?? []).map(({ flag, ...file }) => ({ use: `--${flag}`, ...file }));
+  const counterpart = (one: CertificateUse, others: readonly CertificateUse[]) =>
+    others.find(({ use }) => use === one.use);
+  const differs = (one: CertificateUse, other?: CertificateUse) =>
+    other !== undefined && identityOf(one) !== identityOf(other);
+  return [
+    ...inUse.map((one) => {
+      const file = counterpart(one, files);
+      return { ...one, path: one.path ?? file?.path, ...(differs(one, file) && { note: "in use; the file differs" }) };
+    }),
+    ...files.flatMap((file) => {
+      const used = counterpart(file, inUse);
+      return used === undefined ? [file] : differs(file, used) ? [{ ...file, note: "in the file, not in use" }] : [];
+    }),
+  ];
+}
+
+export function checkCertificateFiles(observation: Observation): Draft[] {
+  return observation.members.flatMap((member): Draft[] => {
+    const broken = (member.host?.certificates ?? []).filter(({ error, rejection }) => error !== "" || rejection !== "");
+    // A member that is not ready, or that denies access, still exports this.
+    const invalid = (member.host ? [] : (member.metrics?.samples("quorate_certificate_files_valid") ?? []))
+      .filter(({ value }) => value === 0)
+      .map(({ labels }) => printableText(`--${labels["use"] ?? ""} cannot be loaded`));
+    if (broken.length + invalid.length === 0) return [];
+    const canLoad = invalid.length === 0 && broken.every(({ error }) => error === "");
     return [
       {
-        check: "expiring-certificate",
-        severity: leftMs < criticalValidityMs ? "critical" : "warning",
-        summary: `A certificate of ${name} ${leftMs < 0 ? `expired ${duration(-leftMs)} ago` : `expires in ${duration(leftMs)}`}`,
-        members: names,
-        evidence: expiring.map(({ use, subject, notAfter }) =>
-          printableText(`${use}: ${subject}, valid until ${utcTime(notAfter)}`),
-        ),
-        advice:
-          "Issue a new certificate and replace the file and its key. Members reload their own certificates without a restart.",
-        commands: [...paths].map((path) => `cp NEW_CERT ${shellWord(path)}`),
+        check: "certificate-files",
+        severity: "critical",
+        summary: canLoad
+          ? `The peers of ${member.name} will reject its certificate`
+          : `${member.name} cannot load its certificate files, and would not start again`,
+        members: [member.name],
+        evidence: [...broken.map(describeProblem), ...invalid],
+        advice: "Do not restart the member before the files are fixed. Its open connections are not affected.",
+        steps: repairSteps(member, broken, observation),
       },
     ];
   });
 }
 
-function certificatesOf({ health, servedCertificate }: ObservedMember): CertificateUse[] {
-  if (health !== undefined) return health.certificates.map(({ flag, ...file }) => ({ use: `--${flag}`, ...file }));
-  return servedCertificate === undefined ? [] : [{ use: "--cert-file", path: undefined, ...servedCertificate }];
+function describeProblem({ use, path, error, rejection, loaded }: ConfiguredCertificate): string {
+  const kept = error !== "" && loaded ? `; still using ${loaded.subject}, valid until ${utcTime(loaded.notAfter)}` : "";
+  return printableText(`--${use} ${path}: ${error || rejection}${kept}`);
 }

@@ -1,8 +1,10 @@
 /** Members whose data differs. The majority may be the wrong side, so no command here removes or overwrites data. */
 import type { Consistency } from "../consistency.ts";
-import { nameOf, type Observation } from "../observation.ts";
+import { nameOf, type Observation, positionOf } from "../observation.ts";
 import { listNames } from "../text.ts";
-import type { Finding } from "../types.ts";
+import { connected } from "../shell.ts";
+import type { Step } from "../types.ts";
+import { change, type Draft, inspect, statusStep, thisMachine } from "./remedies.ts";
 
 export interface ConsistencyOptions {
   /** Undefined if the members were not compared. */
@@ -14,8 +16,31 @@ export const keepHistoryAdvice =
   "volumes may have bootstrapped a second cluster. If the majority has the right data, replace the other members. " +
   "Otherwise stop all members and run `quorate recover` with only the directory to keep.";
 
+export function keepHistorySteps(observation: Observation, ...inspections: readonly Step[]): Step[] {
+  const snapshots = observation.members.flatMap(({ id, endpoint, status }) =>
+    status === undefined ? [] : connected(observation, `etcdctl snapshot save ${id}-${observation.at}.db`, endpoint),
+  );
+  return [
+    statusStep(observation, "Compare the members' indexes and sizes."),
+    ...inspections,
+    change(
+      "low",
+      thisMachine,
+      "Save the data of each member that responds, and copy the data directories of the others.",
+      "Writes one copy of the database per member, secrets included, to the working directory.",
+      ...snapshots,
+    ),
+    change(
+      "disruptive",
+      "the member with the right data",
+      "If the majority is wrong, stop all members and run quorate recover with only this member's data directory.",
+      "The cluster is unavailable meanwhile, and continues without what only the other members have.",
+    ),
+  ];
+}
+
 /** Members that have isolated each other, or that form separate clusters under one cluster ID. */
-export function checkHistories(observation: Observation, { consistency }: ConsistencyOptions): Finding[] {
+export function checkHistories(observation: Observation, { consistency }: ConsistencyOptions): Draft[] {
   const lists = consistency?.memberLists ?? [];
   const isolations = observation.members.flatMap(({ name, metrics }) =>
     (metrics?.samples("quorate_network_isolated_peers") ?? []).map(({ labels }) => [
@@ -36,17 +61,20 @@ export function checkHistories(observation: Observation, { consistency }: Consis
         ...lists.map((list) => `${list.name} has a quorum among ${listNames(list.members)}`),
       ],
       advice: keepHistoryAdvice,
-      commands: [],
+      steps: keepHistorySteps(observation),
     },
   ];
 }
 
-export function checkConsistency(_: Observation, { consistency }: ConsistencyOptions): Finding[] {
-  if (consistency?.newest === undefined) return [];
-  const { newest, behind, differing } = consistency;
-  const involved = [...differing, ...(behind.length > 0 ? [newest, ...behind] : [])];
+export function checkConsistency(observation: Observation, { consistency }: ConsistencyOptions): Draft[] {
+  const { newest, behind = [], differing = [] } = consistency ?? {};
+  const lacking = newest === undefined || behind.length === 0 ? [] : [newest, ...behind];
+  const diverged = lacking.length > 0 ? [] : divergedRevisions(observation);
+  const involved = [...differing, ...lacking, ...diverged];
   if (involved.length === 0) return [];
   const members = [...new Set(involved.map(({ name }) => name))].sort();
+  const revision = Math.min(...involved.map((one) => one.revision));
+  const hashes = connected(observation, `etcdctl endpoint hashkv --cluster --rev ${revision}`);
   return [
     {
       check: "inconsistent-data",
@@ -55,13 +83,30 @@ export function checkConsistency(_: Observation, { consistency }: ConsistencyOpt
       members,
       evidence: [
         ...behind.map(
-          ({ name, revision }) =>
-            `${name} is at revision ${revision} after a linearizable read, but ${newest.name} was already at ${newest.revision}`,
+          (one) =>
+            `${one.name} is at revision ${one.revision} after a linearizable read, but ${newest?.name} was already at ${newest?.revision}`,
         ),
-        ...differing.map(({ name, revision, hash }) => `${name}: HashKV ${hash} at revision ${revision}`),
+        ...diverged.map((one) => `${one.name} is at revision ${one.revision} after applying index ${one.index}`),
+        ...differing.map((one) => `${one.name}: HashKV ${one.hash} at revision ${one.revision}`),
       ],
       advice: keepHistoryAdvice,
-      commands: ["etcdctl endpoint status --cluster -w table", "etcdctl endpoint hashkv --cluster --rev REVISION"],
+      steps: keepHistorySteps(observation, inspect(thisMachine, "Compare the hashes.", hashes)),
     },
   ];
+}
+
+/**
+ * Members that have applied the same entries but are at different revisions. This needs no quorum and covers learners. A
+ * status is not read atomically, so only members that were idle in two observations count.
+ */
+function divergedRevisions({ members, earlier }: Observation): { name: string; index: bigint; revision: number }[] {
+  const idle = members.flatMap((member) => {
+    const { name, status } = member;
+    if (status?.header === undefined || earlier?.positions.has(positionOf(member)) !== true) return [];
+    const { raftAppliedIndex: index, raftIndex, header } = status;
+    return index === raftIndex ? [{ name, index, revision: Number(header.revision), cluster: header.clusterId }] : [];
+  });
+  return idle.filter((one) =>
+    idle.some((other) => other.cluster === one.cluster && other.index === one.index && other.revision !== one.revision),
+  );
 }

@@ -1,8 +1,7 @@
 /** Members that are ready to run but get no CPU: throttled, suspended, or on an overloaded machine. */
 import type { Observation, ObservedMember } from "../observation.ts";
 import { counted, duration, percent } from "../text.ts";
-import type { Finding } from "../types.ts";
-import { moveLeaderCommands } from "./remedies.ts";
+import { change, type Draft, hostOf, inspect, moveLeaderSteps, withProcessId } from "./remedies.ts";
 
 /** The leader reports a heartbeat as late after this many intervals. */
 const lateHeartbeats = 2;
@@ -12,7 +11,7 @@ const runQueueShareMax = 0.5;
 /** Startup is CPU-heavy, so a shorter observation is not representative. */
 const observedSecondsMin = 10;
 
-export function checkCpu(observation: Observation): Finding[] {
+export function checkCpu(observation: Observation): Draft[] {
   const starved = observation.members
     .map((member) => ({ member, evidence: evidenceOf(member) }))
     .filter(({ evidence }) => evidence.length > 0);
@@ -26,7 +25,17 @@ export function checkCpu(observation: Observation): Finding[] {
     advice:
       "Remove its CPU limit or move other work off the machine, and check for swapping. " +
       "A higher priority helps on a shared machine.",
-    commands: [...moveLeaderCommands(member, observation, affected), "renice -n -10 -p PID"],
+    steps: [
+      inspect(hostOf(member), "Look for waiting processes (r), swapping (si, so) and stolen time (st).", "vmstat 1 3"),
+      ...moveLeaderSteps(member, observation, affected),
+      change(
+        "low",
+        hostOf(member),
+        "Raise the member's priority until its next restart.",
+        "Other processes on the machine get less CPU time. A CPU limit still applies.",
+        withProcessId(member, "renice -n -10 -p"),
+      ),
+    ],
   }));
 }
 

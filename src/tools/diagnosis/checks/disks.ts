@@ -2,8 +2,7 @@
 import type { Observation, ObservedMember } from "../observation.ts";
 import { type FsyncFigures, fsyncFigures } from "../scraper.ts";
 import { counted, duration } from "../text.ts";
-import type { Finding } from "../types.ts";
-import { moveLeaderCommands, replaceCommand } from "./remedies.ts";
+import { change, type Draft, hostOf, inspect, moveLeaderSteps, replaceStep } from "./remedies.ts";
 
 const meanMaxMs = 50;
 /** Fewer fsyncs are not a meaningful sample. */
@@ -22,7 +21,7 @@ interface Disk {
   readonly waitMs: number;
 }
 
-export function checkDisks(observation: Observation): Finding[] {
+export function checkDisks(observation: Observation): Draft[] {
   const disks = observation.members.map(diskOf);
   const slow = disks.filter(isSlow);
   const affected = slow.map(({ member }) => member);
@@ -38,7 +37,17 @@ export function checkDisks(observation: Observation): Finding[] {
       ...others.map((other) => `${other.member.name}: ${duration(other.meanMs)} on average`),
     ],
     advice: "Stop other I/O on the disk, or move the WAL to a faster one (--wal-dir). Keep leadership off this member.",
-    commands: [...moveLeaderCommands(member, observation, affected), replaceCommand(member)],
+    steps: [
+      inspect(hostOf(member), "Look for other I/O (bi, bo) and for time spent waiting for it (wa).", "vmstat 1 3"),
+      ...moveLeaderSteps(member, observation, affected),
+      change(
+        "disruptive",
+        hostOf(member),
+        "Stop the member, move its data directory or its WAL (--wal-dir) to a faster disk, and start it.",
+        "Its clients must reconnect, and it does not vote meanwhile. It keeps its data.",
+      ),
+      replaceStep(member, observation, "if the disk is failing"),
+    ],
   }));
 }
 

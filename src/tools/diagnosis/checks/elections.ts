@@ -1,7 +1,7 @@
 /** Frequent leader changes. The limit is that of upstream's alert, and allows a rolling restart of three members. */
 import { nameOf, nowOf, type Observation, type ObservedMember, startedAtOf } from "../observation.ts";
 import { counted, duration, listNames, utcTime } from "../text.ts";
-import type { Finding } from "../types.ts";
+import { type Draft, logStep, reconfigureStep, statusStep } from "./remedies.ts";
 
 const changesMin = 4;
 const periodMs = 15 * 60_000;
@@ -14,7 +14,7 @@ interface Elections {
   readonly evidence: readonly string[];
 }
 
-export function checkElections(observation: Observation): Finding[] {
+export function checkElections(observation: Observation): Draft[] {
   // A member's own record is preferred to an average.
   const recorded = observation.members.filter(({ health }) => health !== undefined);
   const [most] = (recorded.length > 0 ? recorded : observation.members)
@@ -34,7 +34,15 @@ export function checkElections(observation: Observation): Finding[] {
       advice:
         "Look for restarts, slow disks, CPU starvation and packet loss on the former leaders. " +
         "If the cause cannot be removed, restart every member with a longer election timeout.",
-      commands: ["etcd --election-timeout=5000 ..."],
+      steps: [
+        statusStep(observation, "Run this again in a few minutes: the term rises with each election."),
+        ...observation.members.filter(({ name }) => most.losers.includes(name)).map((one) => logStep(one, observation)),
+        reconfigureStep(
+          observation,
+          "a longer --election-timeout, such as 5000,",
+          "A failed leader is replaced more slowly.",
+        ),
+      ],
     },
   ];
 }

@@ -1,9 +1,8 @@
 /** Links between members whose round trip takes longer than a heartbeat interval. */
 import { meanOf } from "../../../base/distribution.ts";
-import type { Observation, ObservedMember } from "../observation.ts";
+import { type Observation, type ObservedMember, peerAddressOf } from "../observation.ts";
 import { duration } from "../text.ts";
-import type { Finding } from "../types.ts";
-import { moveLeaderCommands } from "./remedies.ts";
+import { type Draft, hostOf, inspect, moveLeaderSteps, reconfigureStep } from "./remedies.ts";
 
 /** Upstream members do not report their heartbeat interval. */
 const defaultHeartbeatMs = 100;
@@ -16,12 +15,12 @@ interface Link {
   readonly heartbeatMs: number;
 }
 
-export function checkLinks(observation: Observation): Finding[] {
+export function checkLinks(observation: Observation): Draft[] {
   const { members } = observation;
   let slow = members
     .flatMap((from) => members.flatMap((to) => linkOf(from, to) ?? []))
     .filter(({ roundTripMs, heartbeatMs }) => roundTripMs > heartbeatMs);
-  const findings: Finding[] = [];
+  const findings: Draft[] = [];
   while (slow.length > 0) {
     const peersOf = (member: ObservedMember): Set<ObservedMember> =>
       new Set(slow.flatMap(({ from, to }) => (from === member ? [to] : to === member ? [from] : [])));
@@ -35,9 +34,11 @@ export function checkLinks(observation: Observation): Finding[] {
   return findings;
 }
 
-function findingOf(ends: readonly ObservedMember[], links: readonly Link[], observation: Observation): Finding {
+function findingOf(ends: readonly ObservedMember[], links: readonly Link[], observation: Observation): Draft {
   const names = ends.map(({ name }) => name);
   const heartbeatMs = Math.ceil(Math.max(...links.map(({ roundTripMs }) => roundTripMs)) / 50) * 50;
+  const ports = new Set(links.flatMap(({ from, to }) => [from, to].flatMap((end) => peerAddressOf(end)?.port ?? [])));
+  const filter = [...ports].map((port) => `dport = :${port}`).join(" or ");
   return {
     check: "slow-link",
     severity: "warning",
@@ -50,9 +51,18 @@ function findingOf(ends: readonly ObservedMember[], links: readonly Link[], obse
         `heartbeat interval ${duration(link.heartbeatMs)}`,
     ),
     advice: "Fix the network path. If the distance is intended, restart every member with longer timeouts.",
-    commands: [
-      ...ends.flatMap((member) => moveLeaderCommands(member, observation, ends)),
-      `etcd --heartbeat-interval=${heartbeatMs} --election-timeout=${10 * heartbeatMs} ...`,
+    steps: [
+      inspect(
+        hostOf(ends[0]),
+        "Look for retransmissions and long round trips to the peers.",
+        filter === "" ? undefined : `ss -tni '${filter}'`,
+      ),
+      ...ends.flatMap((member) => moveLeaderSteps(member, observation, ends)),
+      reconfigureStep(
+        observation,
+        `--heartbeat-interval=${heartbeatMs} --election-timeout=${10 * heartbeatMs}`,
+        "A failed leader is replaced more slowly.",
+      ),
     ],
   };
 }

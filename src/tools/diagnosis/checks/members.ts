@@ -2,13 +2,22 @@
 import { printableText } from "../../../base/printable-text.ts";
 import { commitIndexOf, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, duration, listNames, printableError } from "../text.ts";
-import type { Finding } from "../types.ts";
-import { replaceCommand } from "./remedies.ts";
+import { connected } from "../shell.ts";
+import {
+  change,
+  type Draft,
+  logStep,
+  replaceStep,
+  restartStep,
+  startStep,
+  statusStep,
+  thisMachine,
+} from "./remedies.ts";
 
 /** A member that lags by more cannot be relied on while another one is down. */
 export const lagEntriesMax = 1000;
 
-export function checkLag(observation: Observation): Finding[] {
+export function checkLag(observation: Observation): Draft[] {
   const { members, earlier } = observation;
   return members
     .filter((member) => !member.isLearner && isLagging(member, observation))
@@ -27,7 +36,12 @@ export function checkLag(observation: Observation): Finding[] {
           ...(earlier === undefined ? [] : [`it lacks entries that were committed ${duration(earlier.ageMs)} earlier`]),
         ],
         advice: `${isApplying ? "Check its disk and CPU" : "Check its link to the leader"}. If it does not catch up, replace it.`,
-        commands: [replaceCommand(member)],
+        steps: [
+          statusStep(observation, "Run this twice to see whether it is catching up."),
+          logStep(member, observation),
+          restartStep(member, observation, "if its applied index does not advance"),
+          replaceStep(member, observation, "if it never catches up"),
+        ],
       };
     });
 }
@@ -39,20 +53,26 @@ function isLagging({ status }: ObservedMember, { members, earlier }: Observation
   return Number(status.raftAppliedIndex) < Math.min(commitIndex, earlier?.commitIndex ?? commitIndex - lagEntriesMax);
 }
 
-export function checkLearners(observation: Observation): Finding[] {
+export function checkLearners(observation: Observation): Draft[] {
   return observation.members
     .filter(({ isLearner }) => isLearner)
     .map((member) => {
       const { id, name, status, error } = member;
       const finding = { check: "learner", severity: "warning", members: [name] } as const;
-      const remove = `etcdctl member remove ${id}`;
+      const remove = change(
+        "destructive",
+        thisMachine,
+        "If it is no longer needed, remove it.",
+        "Its data directory can never be used again. The quorum is not affected.",
+        connected(observation, `etcdctl member remove ${id}`),
+      );
       if (status === undefined) {
         const advice = "Start it or remove it: it counts toward --max-learners.";
         const evidence = [printableError(error)];
-        return { ...finding, summary: `The learner ${name} is not serving`, evidence, advice, commands: [remove] };
+        const steps = [startStep(member, observation), remove];
+        return { ...finding, summary: `The learner ${name} is not serving`, evidence, advice, steps };
       }
       const evidence = [`it has applied index ${status.raftAppliedIndex} of ${commitIndexOf(observation.members)}`];
-      const commands = [`etcdctl member promote ${id}`];
       if (isLagging(member, observation) || !member.hasQuorum) {
         const advice = "Promote it when it has caught up.";
         return {
@@ -61,7 +81,7 @@ export function checkLearners(observation: Observation): Finding[] {
           summary: `The learner ${name} is catching up`,
           evidence,
           advice,
-          commands,
+          steps: [statusStep(observation, "Compare its applied index with the leader's.")],
         };
       }
       const advice = "A learner does not vote. Promote it, or remove it if it is no longer needed.";
@@ -70,12 +90,21 @@ export function checkLearners(observation: Observation): Finding[] {
         summary: `The learner ${name} has caught up but was not promoted`,
         evidence,
         advice,
-        commands,
+        steps: [
+          change(
+            "low",
+            thisMachine,
+            "Promote it.",
+            "It then counts toward the quorum.",
+            connected(observation, `etcdctl member promote ${id}`),
+          ),
+        ],
       };
     });
 }
 
-export function checkVersions({ members }: Observation): Finding[] {
+export function checkVersions(observation: Observation): Draft[] {
+  const { members } = observation;
   const known = members.flatMap(({ name, status }) => (status ? [{ name, ...status }] : []));
   const minors = new Set(known.map(({ version }) => printableText(version).split(".", 2).join(".")));
   const target = known.find(({ downgradeInfo }) => downgradeInfo?.enabled === true)?.downgradeInfo?.targetVersion;
@@ -83,9 +112,14 @@ export function checkVersions({ members }: Observation): Finding[] {
   const finding = { check: "versions", severity: "info", members: [], evidence } as const;
   if (target !== undefined) {
     const summary = `A downgrade to ${printableText(target)} is enabled`;
-    return [
-      { ...finding, summary, advice: "Finish the downgrade or cancel it.", commands: ["etcdctl downgrade cancel"] },
-    ];
+    const cancel = change(
+      "low",
+      thisMachine,
+      "If the downgrade is no longer wanted, cancel it.",
+      "The cluster returns to the newest version that all members run.",
+      connected(observation, "etcdctl downgrade cancel"),
+    );
+    return [{ ...finding, summary, advice: "Finish the downgrade or cancel it.", steps: [cancel] }];
   }
   if (minors.size <= 1) return [];
   const advice = "The cluster uses the features of the oldest version until every member is upgraded.";
@@ -94,7 +128,7 @@ export function checkVersions({ members }: Observation): Finding[] {
       ...finding,
       summary: `The members run ${listNames([...minors])}`,
       advice,
-      commands: ["quorate preflight --dir BACKUP_DIR"],
+      steps: [statusStep(observation, "See which members remain to be upgraded.")],
     },
   ];
 }

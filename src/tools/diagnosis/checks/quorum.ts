@@ -1,19 +1,33 @@
 /** Whether the cluster has a quorum, how many more voters it can lose, and which members are missing. */
 import { quorumSize } from "../../../base/quorum.ts";
+import { NetworkError } from "../../../platform/network.ts";
 import { isDenied } from "../connections.ts";
 import { isRunning, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, listNames, printableEndpoint, printableError } from "../text.ts";
-import type { Finding } from "../types.ts";
-import { replaceCommand } from "./remedies.ts";
+import { connected } from "../shell.ts";
+import { isTimeout } from "../survey.ts";
+import type { Step } from "../types.ts";
+import {
+  change,
+  type Draft,
+  hostOf,
+  inspect,
+  logStep,
+  replaceStep,
+  restartStep,
+  startStep,
+  thisMachine,
+  withProcessId,
+} from "./remedies.ts";
 
-const startCommand = "systemctl start etcd";
+const risks = ["none", "low", "disruptive", "destructive"] as const;
 
 export function hasQuorum({ members }: Observation): boolean {
   const voters = members.filter(({ isLearner }) => !isLearner);
   return (voters.length > 0 ? voters : members).some((member) => member.hasQuorum);
 }
 
-export function checkQuorum(observation: Observation): Finding[] {
+export function checkQuorum(observation: Observation): Draft[] {
   const voters = observation.members.filter(({ isLearner }) => !isLearner);
   if (!hasQuorum(observation)) return [noQuorum(observation, voters)];
   if (!observation.isComplete) return [];
@@ -34,7 +48,7 @@ export function checkQuorum(observation: Observation): Finding[] {
         members: names,
         evidence,
         advice: "Restart or replace the missing voters before any other maintenance.",
-        commands: down.map(replaceCommand),
+        steps: reviveSteps(down, observation),
       },
     ];
   }
@@ -46,14 +60,23 @@ export function checkQuorum(observation: Observation): Finding[] {
       members: [],
       evidence: [],
       advice: "Three voters tolerate one failure.",
-      commands: ["quorate member add NAME=PEER_URL"],
+      steps: [
+        change(
+          "low",
+          thisMachine,
+          "Add members with quorate member add, one at a time, until there are three.",
+          "Each joins as a learner and votes once it has caught up. Two voters are both needed for a quorum.",
+        ),
+      ],
     },
   ];
 }
 
-function noQuorum({ members, isComplete }: Observation, voters: readonly ObservedMember[]): Finding {
+function noQuorum(observation: Observation, voters: readonly ObservedMember[]): Draft {
+  const { members, isComplete } = observation;
   const finding = { check: "quorum", severity: "critical", evidence: members.map(describeState) } as const;
-  const missing = voters.filter((voter) => !isRunning(voter)).map(({ name }) => name);
+  const down = voters.filter((voter) => !isRunning(voter));
+  const missing = down.map(({ name }) => name);
   if (!members.some(isRunning)) {
     const advice = "Check that the members are running, and check --endpoints, --cacert, --cert and --key.";
     return {
@@ -61,13 +84,22 @@ function noQuorum({ members, isComplete }: Observation, voters: readonly Observe
       summary: "No member responds",
       members: missing,
       advice,
-      commands: ["etcdctl endpoint status"],
+      // A rejected handshake proves that the member runs.
+      steps: [
+        inspect(thisMachine, "Try the connection again.", connected(observation, "etcdctl endpoint status")),
+        ...reviveSteps(
+          down.filter(({ error }) => !(error instanceof NetworkError && error.code === "ETLS")),
+          observation,
+        ),
+      ],
     };
   }
   if (members.every((member) => isDenied(member.error) && member.metrics === undefined)) {
     const summary = "The quorum cannot be checked without credentials";
     const advice = "Log in, or use root's client certificate, which also works without a quorum.";
-    return { ...finding, summary, members: [], advice, commands: ["quorate doctor --user root"] };
+    const flags = observation.shell.flags.filter((flag) => !flag.startsWith("--user="));
+    const asRoot = connected({ shell: { ...observation.shell, flags } }, "ETCDCTL_USER=root quorate doctor");
+    return { ...finding, summary, members: [], advice, steps: [inspect(thisMachine, "Check again as root.", asRoot)] };
   }
   const responding = `${voters.length - missing.length} of ${counted(voters.length, isComplete ? "voter" : "endpoint")}`;
   return {
@@ -77,13 +109,49 @@ function noQuorum({ members, isComplete }: Observation, voters: readonly Observe
     advice:
       "Restart the missing members, or restore the network between the members. Only if a majority is lost for good, " +
       "create a new cluster from the remaining data directories.",
-    commands: [startCommand, "quorate recover --from DATA_DIR"],
+    steps: [
+      ...(down.length > 0 ? reviveSteps(down, observation) : voters.map((voter) => logStep(voter, observation))),
+      change(
+        "destructive",
+        "a remaining member",
+        "Only if a majority is lost for good, stop all members and run quorate recover on their data directories.",
+        "It creates a new cluster. Writes that reached only the lost members are gone.",
+      ),
+    ],
   };
 }
 
-export function checkReachability(observation: Observation): Finding[] {
+/** Brings back members that do not take part in the quorum. */
+function reviveSteps(members: readonly ObservedMember[], observation: Observation): Step[] {
+  const steps = members.flatMap((member): Step[] => {
+    const log = logStep(member, observation);
+    const replace = (condition: string): Step[] =>
+      hasQuorum(observation) ? [replaceStep(member, observation, condition)] : [];
+    if (isRunning(member)) {
+      return [
+        log,
+        restartStep(member, observation, "if its network and certificates are fine"),
+        ...replace("if its data is corrupt"),
+      ];
+    }
+    const lost = replace("if its machine or its data is lost");
+    if (!isTimeout(member.error)) return [log, startStep(member, observation), ...lost];
+    const action = "Resume the process in case it was paused.";
+    const resume = change(
+      "low",
+      hostOf(member),
+      action,
+      "A running process is not affected.",
+      withProcessId(member, "kill -CONT"),
+    );
+    return [log, resume, restartStep(member, observation, "if it still does not respond"), ...lost];
+  });
+  return risks.flatMap((risk) => steps.filter((step) => step.risk === risk));
+}
+
+export function checkReachability(observation: Observation): Draft[] {
   if (!observation.members.some(isRunning)) return [];
-  return observation.members.flatMap((member): Finding[] => {
+  return observation.members.flatMap((member): Draft[] => {
     const { name, isLearner, endpoint } = member;
     // The learner check covers a learner that has never started.
     if (member.hasQuorum || (isLearner && endpoint === undefined)) return [];
@@ -99,7 +167,7 @@ export function checkReachability(observation: Observation): Finding[] {
           ...finding,
           summary: `${name} is running but is cut off from the quorum`,
           advice,
-          commands: [replaceCommand(member)],
+          steps: reviveSteps([member], observation),
         },
       ];
     }
@@ -108,17 +176,18 @@ export function checkReachability(observation: Observation): Finding[] {
       const advice =
         "It may be catching up. If its server log reports an isolated peer, it was restored from another snapshot " +
         "or has another history: copy its data directory before you replace it.";
-      return [{ ...finding, summary, advice, commands: [] }];
+      return [{ ...finding, summary, advice, steps: [logStep(member, observation)] }];
     }
     if (peers.length > 0) {
       const summary = `${name} does not respond on its client URL, but its peers are connected to it`;
       const advice =
         "The process may be hanging, or its client URL may be unreachable from here. Pass a URL that works.";
-      return [{ ...finding, summary, advice, commands: ["quorate doctor --endpoints=CLIENT_URL,..."] }];
+      // The member may be healthy and still vote, so it is neither restarted nor replaced.
+      const steps = reviveSteps([member], observation).filter(({ risk }) => risk === "none" || risk === "low");
+      return [{ ...finding, summary, advice, steps }];
     }
     const advice = "Start the member. If its machine or its data is lost, replace it, which needs a quorum.";
-    const commands = [startCommand, ...(hasQuorum(observation) ? [replaceCommand(member)] : [])];
-    return [{ ...finding, summary: `${name} is unreachable`, advice, commands }];
+    return [{ ...finding, summary: `${name} is unreachable`, advice, steps: reviveSteps([member], observation) }];
   });
 }
 

@@ -1,34 +1,155 @@
-/** Commands that several checks suggest. They name members by ID, which needs no quoting. */
-import { isLeader, type Observation, type ObservedMember } from "../observation.ts";
-import { printableEndpoint, shellWord } from "../text.ts";
-import type { Finding } from "../types.ts";
+/** Steps that several checks suggest, and the rules that keep one finding's remedy from making another problem worse. */
+import {
+  addressOf,
+  isLeader,
+  isRunning,
+  type Observation,
+  type ObservedMember,
+  peerAddressOf,
+} from "../observation.ts";
+import { connected } from "../shell.ts";
+import { controlsOf, supervisorOf } from "../supervisor.ts";
+import { shellWord } from "../text.ts";
+import type { Finding, Risk, Step } from "../types.ts";
 
-const replace = "quorate member replace";
+/** What a check returns. */
+export type Draft = Omit<Finding, "commands">;
 
-export function replaceCommand({ id }: ObservedMember): string {
-  return `${replace} ${id || "MEMBER_ID"} --with NAME=PEER_URL`;
+export const thisMachine = "this machine";
+/** Relative to the user's working directory. */
+export const defaultBackupDirectory = "quorate-backups";
+
+export function hostOf(member: ObservedMember): string {
+  const address = peerAddressOf(member)?.host;
+  return address === undefined ? member.name : `${member.name} (${address})`;
 }
 
-/** While the members' data differs, any of them may hold the only right copy, and no finding suggests discarding it. */
-export function withoutDataLoss(findings: readonly Finding[]): Finding[] {
-  const differs = findings.some(({ check }) => check === "different-history" || check === "inconsistent-data");
-  if (!differs) return [...findings];
-  const isolated = new Set(findings.flatMap(({ check, members }) => (check === "different-history" ? members : [])));
-  const advice = "Resolve the difference between the members first.";
-  return findings.map((finding) => {
-    const commands = finding.commands.filter((command) => !command.startsWith(replace));
-    const isSymptom = commands.length < finding.commands.length && finding.members.some((name) => isolated.has(name));
-    return { ...finding, commands, ...(isSymptom && { advice }) };
-  });
+/** A step that only reads. */
+export function inspect(host: string, action: string, ...commands: readonly (string | undefined)[]): Step {
+  return change("none", host, action, "Changes nothing.", ...commands);
+}
+
+/** Without commands, the operator performs the step by hand. */
+export function change(
+  risk: Risk,
+  host: string,
+  action: string,
+  consequence: string,
+  ...commands: readonly (string | undefined)[]
+): Step {
+  return { action, risk, consequence, host, commands: commands.filter((command) => command !== undefined) };
+}
+
+export function statusStep(observation: Observation, action: string): Step {
+  return inspect(thisMachine, action, connected(observation, "etcdctl endpoint status --cluster -w table"));
+}
+
+export function logStep(member: ObservedMember, observation: Observation): Step {
+  const { log } = controlsOf(supervisorOf(member, observation));
+  return inspect(hostOf(member), "Read the end of the member's server log.", log);
+}
+
+export function startStep(member: ObservedMember, observation: Observation): Step {
+  const supervisor = supervisorOf(member, observation);
+  const action =
+    supervisor.kind === "kubeadm"
+      ? "Make sure that the kubelet runs and that /etc/kubernetes/manifests/etcd.yaml exists."
+      : "Start the member with its usual flags and data directory.";
+  const consequence = "It keeps its data and catches up with its peers.";
+  return change("low", hostOf(member), action, consequence, controlsOf(supervisor).start);
+}
+
+const restartAction = "Restart the member";
+
+/** @param condition - completes the sentence "Restart the member". */
+export function restartStep(member: ObservedMember, observation: Observation, condition: string): Step {
+  const supervisor = supervisorOf(member, observation);
+  const service = supervisor.kind === "distribution" ? " The node's API server restarts too." : "";
+  const consequence = `Its clients must reconnect, and it does not vote meanwhile. It keeps its data.${service}`;
+  const { restart } = controlsOf(supervisor);
+  return change("disruptive", hostOf(member), `${restartAction} ${condition}.`, consequence, restart);
+}
+
+export function reconfigureStep(observation: Observation, setting: string, consequence: string): Step {
+  const { configuration } = controlsOf(supervisorOf(observation.members[0], observation));
+  const action = `Set ${setting} in ${configuration}, and restart one member at a time.`;
+  return change("disruptive", "every member", action, consequence);
+}
+
+/** Runs `command` with the process ID of the member, which it finds by a port, also in a container on the host network. */
+export function withProcessId(member: ObservedMember, command: string): string | undefined {
+  const port = (peerAddressOf(member) ?? addressOf(member.endpoint))?.port;
+  if (port === undefined) return undefined;
+  return `ss -Hltnp 'sport = :${port}' | grep -o 'pid=[0-9]*' | cut -d= -f2 | xargs -r ${command}`;
+}
+
+/** The command only prints the plan, so pasting a whole remedy never removes a voter. */
+export function replaceStep(member: ObservedMember, observation: Observation, condition: string): Step {
+  const { id, name, peerUrls } = member;
+  const isPlain = /^\w[\w.-]*$/.test(name);
+  const replacement = shellWord(peerUrls.map((url) => `${isPlain ? name : id}=${url}`).join(","));
+  const plan = connected(observation, `quorate member replace ${isPlain ? name : id} --with ${replacement} --dry-run`);
+  const consequence = "The member is removed from the cluster, and its data directory can never be used again.";
+  return isRunning(member) || peerUrls.length === 0
+    ? change("destructive", thisMachine, `Only ${condition}, replace it with quorate member replace.`, consequence)
+    : change(
+        "destructive",
+        thisMachine,
+        `Only ${condition}, replace it: review this plan, then repeat the command without --dry-run.`,
+        consequence,
+        plan,
+      );
 }
 
 /** Empty unless `member` leads and a voter that is not `affected` can take over. */
-export function moveLeaderCommands(
+export function moveLeaderSteps(
   member: ObservedMember,
-  { members }: Observation,
+  observation: Observation,
   affected: readonly ObservedMember[],
-): string[] {
-  const target = members.find((other) => other.hasQuorum && !other.isLearner && !affected.includes(other));
+): Step[] {
+  const target = observation.members.find((other) => other.hasQuorum && !other.isLearner && !affected.includes(other));
   if (!isLeader(member) || target === undefined || member.endpoint === undefined) return [];
-  return [`etcdctl --endpoints=${shellWord(printableEndpoint(member.endpoint))} move-leader ${target.id}`];
+  const command = connected(observation, `etcdctl move-leader ${target.id}`, member.endpoint);
+  const consequence = "Writes pause briefly, and some that are in flight may fail.";
+  return [change("low", thisMachine, `Transfer leadership to ${target.name}.`, consequence, command)];
+}
+
+/** A backup comes from one member: the leader, which has the newest data. */
+export function backupCommand(observation: Observation, directory: string = defaultBackupDirectory): string {
+  const { members } = observation;
+  const source = members.find(isLeader) ?? members.find(isRunning);
+  return connected(observation, `quorate backup save --dir ${shellWord(directory)}`, source?.endpoint);
+}
+
+export function backupStep(observation: Observation, directory?: string): Step {
+  const consequence = "Writes a copy of the whole database, secrets included, to this directory.";
+  return change("low", thisMachine, "Take a backup now.", consequence, backupCommand(observation, directory));
+}
+
+/** Removes the steps that another finding makes useless or harmful, and lists the remaining commands. */
+export function finish(drafts: readonly Draft[], observation: Observation): Finding[] {
+  const named = (wanted: (draft: Draft) => boolean): Set<string> =>
+    new Set(drafts.filter(wanted).flatMap(({ members }) => members));
+  const isolated = named(({ check }) => check === "different-history");
+  const differs = isolated.size + named(({ check }) => check === "inconsistent-data").size > 0;
+  const unloadable = named(({ check }) => check === "certificate-files");
+  const expired = named(({ check, summary }) => check === "expiring-certificate" && / expired .* ago$/.test(summary));
+  const hosts = (names: Set<string>): string[] => observation.members.filter(({ name }) => names.has(name)).map(hostOf);
+  return drafts.map((draft) => {
+    const { check, members } = draft;
+    let { advice, steps } = draft;
+    const isAbsence = check === "quorum" || check === "unreachable-member" || check === "lagging-member";
+    if (isAbsence && expired.size > 0 && members.every((name) => expired.has(name))) {
+      advice = "Renew the expired certificate first.";
+      steps = steps.filter(({ risk }) => risk === "none");
+    }
+    if (isAbsence && members.some((name) => isolated.has(name))) {
+      advice = "Resolve the difference between the members first.";
+    }
+    // While the members' data differs, any of them may hold the only right copy.
+    if (differs) steps = steps.filter(({ risk }) => risk !== "destructive");
+    // Such a member would not start again.
+    steps = steps.filter(({ action, host }) => !(action.startsWith(restartAction) && hosts(unloadable).includes(host)));
+    return { ...draft, advice, steps, commands: steps.flatMap(({ commands }) => commands) };
+  });
 }

@@ -1,11 +1,23 @@
-/** Alarms, the quota, the volume, and history that is never compacted. */
+/** Alarms, the quota and the volume. */
 import { printableText } from "../../../base/printable-text.ts";
 import { formatId } from "../../../membership/member.ts";
 import { describeMinutes } from "../../../mvcc/usage/summary.ts";
-import { nameOf, nowOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
-import { counted, duration, listNames, percent, size } from "../text.ts";
-import { keepHistoryAdvice } from "./consistency.ts";
-import type { Finding } from "../types.ts";
+import { nameOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
+import { listNames, percent, shellWord, size } from "../text.ts";
+import { type ConsistencyOptions, keepHistoryAdvice, keepHistorySteps } from "./consistency.ts";
+import { connected } from "../shell.ts";
+import type { Step } from "../types.ts";
+import { compactSteps, measuredHistoryOf, spaceStep } from "./history.ts";
+import {
+  change,
+  type Draft,
+  hostOf,
+  inspect,
+  reconfigureStep,
+  replaceStep,
+  restartStep,
+  thisMachine,
+} from "./remedies.ts";
 
 export const quotaShareMax = 0.8;
 const criticalQuotaShare = 0.95;
@@ -14,13 +26,10 @@ const forecastQuotaShare = 0.5;
 const forecastMinutesMin = 60;
 /** Four WAL segments. */
 const volumeFreeBytesMin = 256_000_000;
-const historyQuotaShareMax = 0.1;
-const defaultQuotaBytes = 2 ** 31;
-/** Without the size of the history, this many revisions per key count as mostly history. */
-const revisionsPerKeyMax = 10;
-const compactionAgeMaxMs = 3_600_000;
+/** A compaction that frees less of the database is not worth the loss of the history. */
+const usefulHistoryShare = 0.02;
 
-export function checkAlarms(observation: Observation): Finding[] {
+export function checkAlarms(observation: Observation, options: ConsistencyOptions): Draft[] {
   const alarms = observation.members.flatMap(alarmsOf);
   return [...new Set(alarms.map(({ type }) => type))].map((type) => {
     const ids = [...new Set(alarms.filter((alarm) => alarm.type === type).map(({ id }) => id))];
@@ -28,20 +37,55 @@ export function checkAlarms(observation: Observation): Finding[] {
     const summary = `The ${type} alarm is raised for ${listNames(members)}`;
     const finding = { check: "alarm", severity: "critical", summary, members } as const;
     if (type === "NOSPACE") {
-      const advice = "Compact the history or delete keys, then defragment and disarm the alarm.";
-      const commands = [...compactCommands(observation), "quorate defrag --cluster --auto-disalarm"];
-      return { ...finding, evidence: ["the cluster rejects writes that add data"], advice, commands };
+      const advice = "Free space, then disarm the alarm.";
+      const steps = freeSpaceSteps(observation, true);
+      return { ...finding, evidence: ["the cluster rejects writes that add data"], advice, steps };
     }
     // A member cannot be corrupt before its first start. It has run in another cluster with the same IDs.
     if (observation.members.some(({ id, endpoint }) => ids.includes(id) && endpoint === undefined)) {
       const evidence = ["the cluster rejects writes", "the member has data, but has never started in this cluster"];
-      return { ...finding, evidence, advice: keepHistoryAdvice, commands: ["quorate recover --from DATA_DIR"] };
+      return { ...finding, evidence, advice: keepHistoryAdvice, steps: keepHistorySteps(observation) };
     }
-    const replace = ids.filter((id) => id !== "0").map((id) => `quorate member replace ${id} --with NAME=PEER_URL`);
-    const advice = "Find the member whose hash differs, replace it, then disarm the alarm.";
-    const commands = ["etcdctl endpoint hashkv --cluster", ...replace, "etcdctl alarm disarm"];
-    return { ...finding, evidence: ["the cluster rejects writes"], advice, commands };
+    const named = observation.members.filter(({ id }) => ids.includes(id));
+    const advice = "Find the member whose hash differs and repair it. Disarm the alarm only when the hashes are equal.";
+    return {
+      ...finding,
+      evidence: ["the cluster rejects writes"],
+      advice,
+      steps: corruptSteps(named, observation, options),
+    };
   });
+}
+
+function corruptSteps(named: readonly ObservedMember[], observation: Observation, options: ConsistencyOptions): Step[] {
+  const { consistency } = options;
+  const compare = inspect(
+    thisMachine,
+    "Compare the hashes.",
+    connected(observation, "etcdctl endpoint hashkv --cluster"),
+  );
+  const isEqual =
+    consistency !== undefined &&
+    consistency.limitation === undefined &&
+    consistency.behind.length + consistency.differing.length + consistency.memberLists.length === 0 &&
+    observation.members.every(
+      ({ hasQuorum, isLearner }) => hasQuorum && !(isLearner && named.some((one) => one.isLearner)),
+    );
+  if (isEqual) {
+    const disarm = connected(observation, "etcdctl alarm disarm");
+    const action = "No member's hash differs now. Disarm the alarm.";
+    return [compare, change("low", thisMachine, action, "The cluster accepts writes again.", disarm)];
+  }
+  const repair =
+    "if the majority has the right data: it downloads their database, keeps its own, and disarms the alarm";
+  return [
+    compare,
+    // Restarting overwrites the member's data with the majority's, so the operator must decide.
+    ...named
+      .filter(({ health }) => health !== undefined)
+      .map((member) => ({ ...restartStep(member, observation, repair), commands: [] })),
+    ...named.map((member) => replaceStep(member, observation, `if ${member.name} cannot repair itself`)),
+  ];
 }
 
 /** Listing alarms goes through Raft. A status carries them too, as `memberID:123 alarm:NOSPACE`, and needs no quorum. */
@@ -59,11 +103,11 @@ function alarmsOf({ status, metrics }: ObservedMember): { id: string; type: stri
   });
 }
 
-export function checkSpace(observation: Observation): Finding[] {
+export function checkSpace(observation: Observation): Draft[] {
   return [...checkQuota(observation), ...observation.members.flatMap(checkVolume)];
 }
 
-function checkQuota(observation: Observation): Finding[] {
+function checkQuota(observation: Observation): Draft[] {
   const full = observation.members
     .map((member) => {
       const { dbBytes = 0, dbBytesInUse = 0, quotaBytes = Infinity } = summarize(member, observation);
@@ -95,15 +139,18 @@ function checkQuota(observation: Observation): Finding[] {
         }),
         ...[contents, shortage?.reason].flatMap((text) => (text ? [printableText(text)] : [])),
       ],
-      advice: "Compact and defragment. If live data fills the database, delete keys or raise --quota-backend-bytes.",
-      commands: shortage
-        ? [printableText(shortage.command)]
-        : ["quorate space", ...compactCommands(observation), "quorate defrag --cluster"],
+      advice:
+        shortage?.cause === "volume" ? "Free space on the volume, or enlarge it." : "Free space, or raise the quota.",
+      steps: freeSpaceSteps(
+        observation,
+        observation.members.flatMap(alarmsOf).some(({ type }) => type === "NOSPACE"),
+      ),
     },
   ];
 }
 
-function checkVolume({ name, metrics, status }: ObservedMember): Finding[] {
+function checkVolume(member: ObservedMember): Draft[] {
+  const { name, metrics, status, host } = member;
   const freeBytes = metrics?.value("quorate_space_volume_free_bytes") ?? Infinity;
   const neededBytes = Math.max(volumeFreeBytesMin, Number(status?.dbSizeInUse ?? 0n));
   if (freeBytes >= neededBytes) return [];
@@ -115,47 +162,48 @@ function checkVolume({ name, metrics, status }: ObservedMember): Finding[] {
       members: [name],
       evidence: [`new WAL segments, a snapshot or a defragmentation need up to ${size(neededBytes)}`],
       advice: "Enlarge the volume, or remove other files from it.",
-      commands: ["du -xh --max-depth=2 MOUNT_POINT"],
-    },
-  ];
-}
-
-export function checkCompaction(observation: Observation): Finding[] {
-  const { members } = observation;
-  if (members.some(({ health }) => health?.hasAutoCompaction === true)) return [];
-  const member = members.find(({ health }) => health !== undefined) ?? members.find(({ metrics }) => metrics);
-  if (member?.metrics === undefined) return [];
-  const { metrics } = member;
-  const { revision = 0, dbBytesInUse = 0, quotaBytes = defaultQuotaBytes } = summarize(member, observation);
-  const compacted = Math.max(metrics.value("etcd_debugging_mvcc_compact_revision") ?? 0, 0);
-  // After a restart the time of the last compaction is unknown, and the start is the latest that it can be.
-  const lastSeconds =
-    metrics.value("etcd_debugging_mvcc_db_compaction_last") || metrics.value("process_start_time_seconds");
-  const ageMs = nowOf(member, observation) - 1000 * (lastSeconds ?? 0);
-  if (compacted > 1 && ageMs < compactionAgeMaxMs) return [];
-  const keys = metrics.value("etcd_debugging_mvcc_keys_total") ?? 0;
-  const measuredBytes = metrics.value("quorate_usage_history_bytes");
-  const historyBytes = measuredBytes ?? (revision - compacted > revisionsPerKeyMax * keys ? dbBytesInUse : 0);
-  if (historyBytes < quotaBytes * historyQuotaShareMax) return [];
-  return [
-    {
-      check: "missing-compaction",
-      severity: "warning",
-      summary: `The history has ${compacted > 1 ? `not been compacted for ${duration(ageMs)}` : "never been compacted"}`,
-      members: [],
-      evidence: [
-        `${counted(revision - compacted, "revision")} are kept for ${counted(keys, "key")}`,
-        `${measuredBytes === undefined ? "the data" : "old revisions"}: ${size(historyBytes)}, ` +
-          `${percent(historyBytes / quotaBytes)} of the quota`,
+      steps: [
+        inspect(
+          hostOf(member),
+          "Find the largest directories on the volume.",
+          host ? `du -xh --max-depth=3 "$(stat -c %m ${shellWord(host.dataDir)})" | sort -h | tail` : "df -h",
+        ),
+        change(
+          "low",
+          hostOf(member),
+          "Enlarge the volume, or move other files away.",
+          "Never delete a WAL or snapshot file: the member would not start.",
+        ),
       ],
-      advice:
-        "Compact now, and set --auto-compaction-retention on every member unless a client compacts, as Kubernetes does.",
-      commands: compactCommands(observation),
     },
   ];
 }
 
-function compactCommands(observation: Observation): string[] {
-  const revisions = observation.members.flatMap((member) => summarize(member, observation).revision ?? []);
-  return revisions.length === 0 ? [] : [`etcdctl compaction --physical ${Math.max(...revisions)}`];
+/** @param hasAlarm - the NOSPACE alarm is disarmed once there is space. */
+function freeSpaceSteps(observation: Observation, hasAlarm: boolean): Step[] {
+  const { members } = observation;
+  const defrag = connected(observation, `quorate defrag --cluster${hasAlarm ? " --auto-disalarm" : ""}`);
+  const blocks = members.some(({ health }) => health === undefined);
+  const helps = members.some((member) => {
+    const { dbBytesInUse = 0 } = summarize(member, observation);
+    return (measuredHistoryOf(member) ?? Infinity) >= dbBytesInUse * usefulHistoryShare;
+  });
+  return [
+    spaceStep(observation),
+    change(
+      blocks ? "disruptive" : "low",
+      thisMachine,
+      `Release the free pages${hasAlarm ? ", and disarm the alarm if that is enough" : ""}.`,
+      `Loses no data or history.${blocks ? " An upstream member serves no requests during its turn." : ""}`,
+      defrag,
+    ),
+    reconfigureStep(observation, "a larger --quota-backend-bytes", "The members need more disk space and memory."),
+    ...(helps ? compactSteps(observation, defrag) : []),
+    change(
+      "destructive",
+      thisMachine,
+      "If live data fills the database, delete keys (under Kubernetes with kubectl), and run doctor again.",
+      "Their space is freed by the next compaction, after which undelete needs a backup.",
+    ),
+  ];
 }

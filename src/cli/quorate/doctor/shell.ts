@@ -1,0 +1,58 @@
+/** Describes the user's shell and machine, so that the commands in findings work when they are pasted. */
+import { existsSync } from "node:fs";
+import { networkInterfaces } from "node:os";
+import { join, resolve } from "node:path";
+import { parseEndpoint } from "../../../client/endpoint.ts";
+import type { Shell } from "../../../tools/diagnosis/shell.ts";
+import type { Supervisor } from "../../../tools/diagnosis/supervisor.ts";
+import { shellWord } from "../../../tools/diagnosis/text.ts";
+import type { ConnectionFlag, Context } from "../../etcdctl/connect.ts";
+
+const unitDirectories = [
+  "/etc/systemd/system",
+  "/run/systemd/system",
+  "/usr/lib/systemd/system",
+  "/lib/systemd/system",
+];
+
+export function shellOf(context: Context): Shell {
+  const source = context.connectionFlags.find(({ name }) => name === "endpoints")?.source;
+  return {
+    flags: context.connectionFlags.filter((flag) => flag.source !== "variable").flatMap(flagWord),
+    endpoints: source === undefined || source === "variable" ? [] : context.endpoints,
+    hasEndpointsVariable: source === "variable",
+    supervisor: localSupervisor(context),
+  };
+}
+
+/** Secrets are never printed: the command asks for the password, and takes a token from `$TOKEN`. */
+function flagWord({ name, value }: ConnectionFlag): string[] {
+  if (name === "endpoints" || name === "password") return [];
+  if (name === "auth-jwt-token") return ['--auth-jwt-token="${TOKEN:?set it to your token}"'];
+  if (name === "user") return [`--user=${shellWord(value.split(":")[0])}`];
+  return [`--${name}=${shellWord(["cacert", "cert", "key"].includes(name) ? resolve(value) : value)}`];
+}
+
+function localSupervisor({ security, endpoints }: Context): Supervisor | undefined {
+  const caFile = security?.caFile === undefined ? "" : resolve(security.caFile);
+  if (caFile.includes("/k3s/server/tls/etcd/")) return { kind: "distribution", unit: "k3s" };
+  if (caFile.includes("/rke2/server/tls/etcd/")) return { kind: "distribution", unit: "rke2-server" };
+  const hasManifest = (directory: string): boolean => existsSync(join(directory, "manifests/etcd.yaml"));
+  const [, kubeadmDirectory] = /^(.*)\/pki\/etcd\/ca\.crt$/.exec(caFile) ?? [];
+  if (kubeadmDirectory !== undefined && hasManifest(kubeadmDirectory)) return { kind: "kubeadm" };
+  if (!endpoints.some(isLocal)) return undefined;
+  if (hasManifest("/etc/kubernetes")) return { kind: "kubeadm" };
+  const directories = [...(process.env["SYSTEMD_UNIT_PATH"] ?? "").split(":"), ...unitDirectories];
+  const hasUnit = directories.some((directory) => directory !== "" && existsSync(join(directory, "etcd.service")));
+  return hasUnit ? { kind: "systemd", unit: "etcd.service" } : undefined;
+}
+
+function isLocal(endpoint: string): boolean {
+  const { address } = parseEndpoint(endpoint);
+  if ("path" in address || address.host === "localhost" || address.host.startsWith("127.")) return true;
+  try {
+    return Object.values(networkInterfaces()).some((list) => list?.some((one) => one.address === address.host));
+  } catch {
+    return false; // a sandbox may forbid the netlink socket
+  }
+}

@@ -1,0 +1,163 @@
+/** How to renew a certificate or repair its files. No command leaves a certificate without its key. */
+import { printableText } from "../../../base/printable-text.ts";
+import type { ConfiguredCertificate } from "../../../wire/gen/quoratepb/host.ts";
+import { addressOf, type Observation, type ObservedMember, peerAddressOf } from "../observation.ts";
+import { controlsOf, restartStaticPod, supervisorOf } from "../supervisor.ts";
+import { shellWord } from "../text.ts";
+import type { Step } from "../types.ts";
+import { change, hostOf, inspect, logStep, thisMachine } from "./remedies.ts";
+
+interface Use {
+  readonly use: string;
+  readonly path: string | undefined;
+}
+
+/** File names in kubeadm's certificate directory, and the names by which it renews them. */
+const kubeadmNames: Readonly<Record<string, string>> = {
+  "etcd/server.crt": "etcd-server",
+  "etcd/peer.crt": "etcd-peer",
+  "etcd/healthcheck-client.crt": "etcd-healthcheck-client",
+  "apiserver-etcd-client.crt": "apiserver-etcd-client",
+};
+const kubeadmDirectory = "/etc/kubernetes/pki";
+const noRestart = "New connections use it without a restart.";
+
+export function renewalSteps(member: ObservedMember, expiring: readonly Use[], observation: Observation): Step[] {
+  const host = hostOf(member);
+  const supervisor = supervisorOf(member, observation);
+  const leaves = expiring
+    .filter(({ use }) => !isAuthority(use))
+    .filter(({ path }, at, all) => path === undefined || all.findIndex((other) => other.path === path) === at);
+  const rotation = expiring.some(({ use }) => isAuthority(use)) ? [rotationStep()] : [];
+  if (leaves.length === 0) return rotation;
+  if (supervisor.kind === "distribution") {
+    const action = `Restart ${supervisor.unit}, which renews certificates that are about to expire.`;
+    const consequence = "The node's API server and etcd member are unavailable meanwhile.";
+    return [change("disruptive", host, action, consequence, controlsOf(supervisor).restart), ...rotation];
+  }
+  const steps = leaves.flatMap(({ use, path }): Step[] => {
+    const file = member.host?.certificates.find((one) => `--${one.use}` === use);
+    if (file !== undefined && file.error !== "") {
+      return [change("low", host, `Repair the files of ${use} first: see certificate-files.`, noRestart)];
+    }
+    const assumed = `${kubeadmDirectory}/etcd/${use.startsWith("--peer-") ? "peer" : "server"}.crt`;
+    const isKubeadm = supervisor.kind === "kubeadm" || path?.startsWith(`${kubeadmDirectory}/`) === true;
+    const command = isKubeadm ? kubeadmRenewal(path ?? assumed) : undefined;
+    if (command !== undefined) {
+      return [
+        change("low", host, `Renew ${use} with kubeadm.`, `Replaces the file and its key. ${noRestart}`, command),
+      ];
+    }
+    if (file !== undefined) return opensslSteps(host, file);
+    return [change("low", host, `Have your CA renew ${use}. Replace the file and its key together.`, noRestart)];
+  });
+  return [...steps.sort((a, b) => Number(b.risk === "none") - Number(a.risk === "none")), ...rotation];
+}
+
+/** The key stays the same, so only one file changes. */
+function opensslSteps(host: string, { use, path, keyPath, caPath, caKeyPath }: ConfiguredCertificate): Step[] {
+  const [cert, renewed, key] = [path, `${path}.new`, keyPath].map(shellWord);
+  const install = `cp ${cert} ${shellWord(`${path}.old`)} && cp ${renewed} ${cert}`;
+  const consequence = `Keeps the key, and the previous file as ${printableText(path)}.old. ${noRestart}`;
+  if (caKeyPath !== "") {
+    const authority = `-CA ${shellWord(caPath)} -CAkey ${shellWord(caKeyPath)} -set_serial "0x$(openssl rand -hex 16)"`;
+    const sign = `openssl x509 -in ${cert} ${authority} -days 365 -out ${renewed}`;
+    return [change("low", host, `Sign --${use} again for a year.`, consequence, `${sign} && ${install}`)];
+  }
+  const request = `openssl x509 -x509toreq -copy_extensions copy -in ${cert} -signkey ${key}`;
+  const matches = `test "$(openssl x509 -in ${renewed} -noout -pubkey)" = "$(openssl pkey -in ${key} -pubout)"`;
+  return [
+    inspect(host, `Print a signing request for --${use} (OpenSSL 3), and have your CA sign it.`, request),
+    change(
+      "low",
+      host,
+      `Save the result as ${printableText(path)}.new. This installs it only if it matches the key.`,
+      consequence,
+      `${matches} && ${install}`,
+    ),
+  ];
+}
+
+export function ownRenewalSteps(expiring: readonly Use[]): Step[] {
+  return expiring.map(({ use, path = "" }) => {
+    if (isAuthority(use)) return rotationStep();
+    const command = path.startsWith(`${kubeadmDirectory}/`) ? kubeadmRenewal(path) : undefined;
+    const action = `Renew ${printableText(path)}, and replace the file and its key together.`;
+    return change("low", thisMachine, action, "Programs that read it only at startup need a restart.", command);
+  });
+}
+
+/** @param host - the addresses from which the certificate was presented. */
+export function clientRenewalSteps(subject: string, host: string, observation: Observation): Step[] {
+  const supervisor = supervisorOf(observation.members[0], observation);
+  if (/(^|,)CN=kube-apiserver-etcd-client(,|$)/.test(subject)) {
+    // kubeadm's name for this certificate; the API server is then a static pod, however etcd runs.
+    const directory = observation.members
+      .flatMap((member) => member.host?.certificates ?? [])
+      .map(({ path }) => /^(.*\/pki)\/etcd\/server\.crt$/.exec(path)?.[1])
+      .find((found) => found !== undefined);
+    const renewal = kubeadmRenewal(`${directory ?? kubeadmDirectory}/apiserver-etcd-client.crt`);
+    const outage = "This API server is unavailable until the kubelet has started it again. Do one node at a time.";
+    return [
+      change("low", host, "Renew the API server's certificate.", "Replaces the file and its key.", renewal),
+      change("disruptive", host, "Restart the API server.", outage, restartStaticPod("kube-apiserver")),
+    ];
+  }
+  const restart = supervisor.kind === "distribution" && /CN=etcd-client(,|$)/.test(subject);
+  const action = "Renew this certificate and its key, and restart the program that uses them.";
+  const command = restart ? controlsOf(supervisor).restart : undefined;
+  return [change("disruptive", host, action, "It is reported until its open connections close.", command)];
+}
+
+export function repairSteps(
+  member: ObservedMember,
+  broken: readonly ConfiguredCertificate[],
+  observation: Observation,
+): Step[] {
+  const host = hostOf(member);
+  const files = broken.filter(({ path }, at) => broken.findIndex((other) => other.path === path) === at);
+  const steps = files.map(({ use, path, keyPath, keyMatchesLoaded, rejection }) => {
+    if (keyPath === "") return change("low", host, `Restore the CA bundle ${printableText(path)}.`, noRestart);
+    const listener = { "cert-file": addressOf(member.endpoint), "peer-cert-file": peerAddressOf(member) }[use];
+    if (!keyMatchesLoaded || listener === undefined) {
+      const wanted =
+        rejection === "" ? "a certificate and the key that belongs to it" : "a certificate that peers accept";
+      const command = supervisorOf(member, observation).kind === "kubeadm" ? kubeadmRenewal(path) : undefined;
+      return change("low", host, printableText(`Put ${wanted} into ${path} and ${keyPath}.`), noRestart, command);
+    }
+    const [cert, served, rejected] = [path, `${path}.served`, `${path}.rejected`].map(shellWord);
+    const address = shellWord(`${listener.host}:${listener.port}`);
+    const fetch = `openssl s_client -connect ${address} -showcerts </dev/null 2>/dev/null | sed -n '/^-----BEGIN CERT/,/^-----END CERT/p' >${served}`;
+    const matches = `test "$(openssl x509 -in ${served} -noout -pubkey)" = "$(openssl pkey -in ${shellWord(keyPath)} -pubout)"`;
+    return change(
+      "low",
+      host,
+      printableText(
+        `Copy the new certificate's key to ${keyPath}, or else put back the certificate that the member serves.`,
+      ),
+      printableText(`The member can restart again. The present file is kept as ${path}.rejected.`),
+      `${fetch} && ${matches} && { test ! -e ${cert} || cp ${cert} ${rejected}; } && cp ${served} ${cert}`,
+    );
+  });
+  return steps.length > 0 ? steps : [logStep(member, observation)];
+}
+
+function kubeadmRenewal(path: string): string | undefined {
+  const [, directory, file] = /^(.*\/pki)\/(.+?\.crt)$/.exec(path) ?? [];
+  if (file === undefined || !Object.hasOwn(kubeadmNames, file)) return undefined;
+  const option = directory === kubeadmDirectory ? "" : ` --cert-dir ${shellWord(directory)}`;
+  return `kubeadm certs renew ${kubeadmNames[file]}${option}`;
+}
+
+function isAuthority(use: string): boolean {
+  return use.endsWith("ca-file") || use === "--cacert";
+}
+
+function rotationStep(): Step {
+  return change(
+    "disruptive",
+    "every member and client",
+    "Rotate the CA: add a new one to every CA file, then renew every certificate, then remove the old CA.",
+    "API servers and upstream members read CA files only at startup, so restart them before the renewals.",
+  );
+}

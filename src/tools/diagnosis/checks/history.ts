@@ -1,0 +1,100 @@
+/** History that takes a large part of the quota, and how to compact it without losing it. */
+import { nowOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
+import { connected } from "../shell.ts";
+import { counted, duration, percent, size } from "../text.ts";
+import type { Step } from "../types.ts";
+import {
+  backupCommand,
+  change,
+  defaultBackupDirectory,
+  type Draft,
+  inspect,
+  reconfigureStep,
+  thisMachine,
+} from "./remedies.ts";
+
+export const historyQuotaShareMax = 0.1;
+/** For history that is compacted regularly. */
+const compactedQuotaShareMax = 0.5;
+/** A few large values that are overwritten often escape the estimate, so a database of this size is reported anyway. */
+const unmeasuredQuotaShareMax = 0.25;
+export const defaultQuotaBytes: number = 2 ** 31;
+const compactionAgeMaxMs = 3_600_000;
+
+export function checkCompaction(observation: Observation): Draft[] {
+  const { members, isKubernetes } = observation;
+  const member = members.find(({ health }) => health !== undefined) ?? members.find(({ metrics }) => metrics);
+  if (member?.metrics === undefined) return [];
+  const { metrics } = member;
+  const { revision = 0, dbBytesInUse = 0, quotaBytes = defaultQuotaBytes } = summarize(member, observation);
+  const compacted = Math.max(metrics.value("etcd_debugging_mvcc_compact_revision") ?? 0, 0);
+  // After a restart the time of the last compaction is unknown, and the start is the latest that it can be.
+  const lastSeconds =
+    metrics.value("etcd_debugging_mvcc_db_compaction_last") || metrics.value("process_start_time_seconds");
+  const ageMs = nowOf(member, observation) - 1000 * (lastSeconds ?? 0);
+  const isRegular =
+    members.some(({ health }) => health?.hasAutoCompaction === true) || (compacted > 1 && ageMs < compactionAgeMaxMs);
+  const keys = metrics.value("etcd_debugging_mvcc_keys_total") ?? 0;
+  const measuredBytes = measuredHistoryOf(member);
+  // At most this many revisions have overwritten or deleted a value.
+  const changes = Math.max(0, compacted > 1 ? revision - compacted : revision - 1 - keys);
+  const hasHistory = changes > 0 || (compacted <= 1 && (metrics.value("etcd_mvcc_put_total") ?? 0) > keys);
+  const historyBytes = measuredBytes ?? (dbBytesInUse * changes) / Math.max(1, changes + keys);
+  const isLarge = historyBytes >= quotaBytes * (isRegular ? compactedQuotaShareMax : historyQuotaShareMax);
+  const mayBeLarge =
+    measuredBytes === undefined && !isRegular && hasHistory && dbBytesInUse >= quotaBytes * unmeasuredQuotaShareMax;
+  if (!isLarge && !mayBeLarge) return [];
+  const since = compacted > 1 ? `not been compacted for ${duration(ageMs)}` : "never been compacted";
+  const bytes = measuredBytes ?? dbBytesInUse;
+  const apiServer = change(
+    "disruptive",
+    "every API server",
+    "Check that --etcd-compaction-interval is not 0s (the default is 5m), and the log for compaction errors.",
+    "Changing the flag restarts the API server. It then keeps five to ten minutes of history for undelete.",
+  );
+  const retention = reconfigureStep(
+    observation,
+    isRegular ? "a shorter --auto-compaction-retention" : "--auto-compaction-retention=1h",
+    "Older history is then discarded regularly, and undelete reaches back only that far without a backup.",
+  );
+  return [
+    {
+      check: "missing-compaction",
+      severity: "warning",
+      summary: isRegular ? "The history grows large between compactions" : `The history has ${since}`,
+      members: [],
+      evidence: [
+        `${counted(revision - compacted, "revision")} are kept for ${counted(keys, "key")}`,
+        `${measuredBytes === undefined ? "data and history, which this member does not measure separately" : "old revisions"}: ` +
+          `${size(bytes)}, ${percent(bytes / quotaBytes)} of the quota`,
+      ],
+      advice: isKubernetes
+        ? "The API server compacts this cluster. A manual compaction would also make its watchers list again."
+        : "Set up regular compaction, unless a client compacts, as Kubernetes does.",
+      steps: [spaceStep(observation), ...(isKubernetes ? [apiServer] : [retention, ...compactSteps(observation)])],
+    },
+  ];
+}
+
+export function measuredHistoryOf({ metrics }: ObservedMember): number | undefined {
+  return metrics?.value("quorate_usage_history_bytes");
+}
+
+export function spaceStep(observation: Observation): Step {
+  return inspect(thisMachine, "See what uses the space.", connected(observation, "quorate space"));
+}
+
+/** The compaction runs only if the backup has succeeded. @param then - runs after the compaction. */
+export function compactSteps(observation: Observation, ...then: readonly string[]): Step[] {
+  const revisions = observation.members.flatMap((member) => summarize(member, observation).revision ?? []);
+  if (revisions.length === 0) return [];
+  const revision = Math.max(...revisions);
+  const compaction = connected(observation, `etcdctl compaction --physical ${revision}`);
+  const consequence =
+    `Discards the history before revision ${revision}, which cannot be undone: undelete then needs --from ${defaultBackupDirectory}, ` +
+    "a copy of the whole database with its secrets. Watchers that lag must list again.";
+  const command = [backupCommand(observation), compaction, ...then].join(" && ");
+  return [
+    change("destructive", thisMachine, "If space is needed now, take a backup and compact.", consequence, command),
+  ];
+}

@@ -1,0 +1,46 @@
+/** Reads the certificates on the client and peer ports of members that do not report them. */
+import type { CertificateExpiry, ClusterAccess } from "./connections.ts";
+import { isTimeout, type SurveyedMember } from "./survey.ts";
+
+/** A member logs a handshake that it rejects, so a caller that polls must not repeat it every time. */
+const reuseMs = 30_000;
+
+export interface ServedCertificate extends CertificateExpiry {
+  /** The flag that sets it. */
+  readonly use: string;
+}
+
+export class ServedCertificates {
+  readonly #access: ClusterAccess;
+  readonly #recent = new Map<
+    string,
+    { readonly atMs: number; readonly result: Promise<CertificateExpiry | undefined> }
+  >();
+
+  constructor(access: ClusterAccess) {
+    this.#access = access;
+  }
+
+  async of({ endpoint, peerUrls, error }: SurveyedMember): Promise<ServedCertificate[]> {
+    if (isTimeout(error)) return [];
+    const urls = [
+      ["--cert-file", endpoint],
+      ["--peer-cert-file", peerUrls.find((url) => url.startsWith("https:"))],
+    ] as const;
+    const served = await Promise.all(
+      urls.map(async ([use, url]) => {
+        const expiry = url === undefined ? undefined : await this.#read(url);
+        return expiry === undefined ? [] : [{ use, ...expiry }];
+      }),
+    );
+    return served.flat();
+  }
+
+  #read(url: string): Promise<CertificateExpiry | undefined> {
+    const atMs = this.#access.clock.monotonic();
+    for (const [key, entry] of this.#recent) if (atMs - entry.atMs >= reuseMs) this.#recent.delete(key);
+    const entry = this.#recent.get(url) ?? { atMs, result: this.#access.serverCertificate(url) };
+    this.#recent.set(url, entry);
+    return entry.result;
+  }
+}

@@ -1,0 +1,26 @@
+/** Builds `etcdctl` and `quorate` command lines that work in the user's shell. */
+import type { Supervisor } from "./supervisor.ts";
+import { printableEndpoint, shellWord } from "./text.ts";
+
+/** The shell into which the user pastes commands. */
+export interface Shell {
+  /** Quoted connection flags, except `--endpoints` and those that variables set: a flag must not repeat a variable. */
+  readonly flags: readonly string[];
+  /** Empty if they are the default or come from `ETCDCTL_ENDPOINTS`. */
+  readonly endpoints: readonly string[];
+  readonly hasEndpointsVariable: boolean;
+  /** What this machine's files reveal about how the members run. */
+  readonly supervisor: Supervisor | undefined;
+}
+
+export const plainShell: Shell = { flags: [], endpoints: [], hasEndpointsVariable: false, supervisor: undefined };
+
+/** @param command - already quoted. @param endpoint - for a command that must reach one particular member. */
+export function connected({ shell }: { readonly shell: Shell }, command: string, endpoint?: string): string {
+  const endpoints = (endpoint === undefined ? shell.endpoints : [endpoint]).map(printableEndpoint).join(",");
+  if (endpoints === "") return [command, ...shell.flags].join(" ");
+  const words = shell.hasEndpointsVariable
+    ? [`ETCDCTL_ENDPOINTS=${shellWord(endpoints)}`, command]
+    : [command, `--endpoints=${shellWord(endpoints)}`];
+  return [...words, ...shell.flags].join(" ");
+}

@@ -1,0 +1,71 @@
+/** How a member runs, and the commands that start it, restart it and show its server log. */
+import type { Observation, ObservedMember } from "./observation.ts";
+import { shellWord } from "./text.ts";
+
+export type Supervisor =
+  | { readonly kind: "systemd" | "systemd-user"; readonly unit: string }
+  /** A static pod. */
+  | { readonly kind: "kubeadm" }
+  /** etcd is a part of the distribution's service. */
+  | { readonly kind: "distribution"; readonly unit: "k3s" | "rke2-server" }
+  | { readonly kind: "other" };
+
+/** A command is absent if the supervisor is unknown. */
+export interface Controls {
+  readonly log?: string;
+  readonly start?: string;
+  readonly restart?: string;
+  /** Where the member's flags are set. */
+  readonly configuration: string;
+}
+
+/** A member that does not report it is assumed to run like its peers, or else as this machine's files suggest. */
+export function supervisorOf(member: ObservedMember, { members, shell }: Observation): Supervisor {
+  const reported = members.flatMap((one) => {
+    const supervisor = reportedBy(one);
+    return supervisor === undefined ? [] : [{ name: one.name, supervisor }];
+  });
+  const { supervisor: first } = reported.at(0) ?? {};
+  // A unit that is named after a member is not its peer's.
+  const isShared = reported.every(
+    ({ name, supervisor }) =>
+      JSON.stringify(supervisor) === JSON.stringify(first) &&
+      !("unit" in supervisor && name !== "etcd" && supervisor.unit.includes(name)),
+  );
+  const known = reportedBy(member) ?? (isShared ? first : { kind: "other" });
+  if (known !== undefined && known.kind !== "other") return known;
+  // A member can tell that systemd did not start it, but not always that a kubelet did.
+  return (known !== undefined && shell.supervisor?.kind === "systemd" ? known : shell.supervisor) ?? { kind: "other" };
+}
+
+function reportedBy({ host }: ObservedMember): Supervisor | undefined {
+  if (host === undefined) return undefined;
+  const { supervisor: kind, unit } = host;
+  if (kind === "systemd" || kind === "systemd-user") return { kind, unit };
+  return { kind: kind === "kubeadm" ? kind : "other" };
+}
+
+export function controlsOf(supervisor: Supervisor): Controls {
+  if (supervisor.kind === "other") return { configuration: "its flags" };
+  if (supervisor.kind === "kubeadm") {
+    return {
+      log: "crictl ps --all --latest --quiet --name '^etcd$' | xargs -r crictl logs --tail 50",
+      start: "systemctl start kubelet",
+      restart: restartStaticPod("etcd"),
+      configuration: "/etc/kubernetes/manifests/etcd.yaml",
+    };
+  }
+  const scope = supervisor.kind === "systemd-user" ? " --user" : "";
+  const unit = shellWord(supervisor.unit);
+  return {
+    log: `journalctl${scope} --unit ${unit} --lines 50 --no-pager`,
+    start: `systemctl${scope} start ${unit}`,
+    restart: `systemctl${scope} restart ${unit}`,
+    configuration: `the ${supervisor.kind === "distribution" ? "etcd-arg setting" : "configuration"} of ${unit}`,
+  };
+}
+
+/** The kubelet starts a stopped container again. */
+export function restartStaticPod(container: string): string {
+  return `crictl ps --quiet --name '^${container}$' | xargs -r crictl stop --timeout 30`;
+}
