@@ -5,6 +5,7 @@ import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { decodeKeyValue, encodeKeyValue } from "../../src/wire/hot/key-value.ts";
+import { PasteShell } from "../diagnosis/paste.ts";
 import { doctor, expectFindings } from "../diagnosis/support.ts";
 import { bytes, get, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
@@ -145,5 +146,9 @@ test("doctor reports no inconsistency during writes and compactions, and then re
   await corrupt(changed);
   await cluster.start(changed);
   const evidence = ["m1", "m2", "m3"].map((name): unknown => expect.stringContaining(`${name}: HashKV`));
-  await expectFindings("inconsistent-data", [{ severity: "critical", evidence }], first.endpoint);
+  const found = await expectFindings("inconsistent-data", [{ severity: "critical", evidence }], first.endpoint);
+  const before = await cluster.hashes();
+  const { output } = await new PasteShell(cluster.folder).paste(found, "inconsistent-data");
+  expect(output.match(/Snapshot saved/g)).toHaveLength(3);
+  expect(await cluster.hashes()).toEqual(before);
 });

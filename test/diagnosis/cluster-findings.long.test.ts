@@ -1,17 +1,20 @@
 /** Produces each fault of a cluster on real processes, and checks that doctor names the right member. The tests run in order. */
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
-import { freePorts } from "../support/process.ts";
+import { freePorts, program } from "../support/process.ts";
+import { PasteShell } from "./paste.ts";
 import { expectFindings, expectHealthy, quorate, top } from "./support.ts";
 
 let cluster: TestCluster;
+let shell: PasteShell;
 let m1: ClusterMember, m2: ClusterMember, m3: ClusterMember;
 /** Controls the failpoints of m2. */
 let failpointsUrl: string;
@@ -20,6 +23,7 @@ beforeAll(async () => {
   // No fault of these tests lasts long enough to cause an election.
   cluster = await TestCluster.bootstrap([undefined, undefined, undefined], ["--election-timeout=2000"]);
   [m1, m2, m3] = cluster.members;
+  shell = new PasteShell(cluster.folder);
   await cluster.moveLeader(m1);
 });
 
@@ -56,6 +60,45 @@ test("a healthy cluster yields no warning", async () => {
   expect(limitations).toEqual([]);
 });
 
+test("a paused member is resumed, and stays a member", async () => {
+  const { memberId } = await m2.status();
+  m2.process?.signal("SIGSTOP");
+  const found = await expectFindings("unreachable-member", [{ members: ["m2"] }], m1.endpoint, "--command-timeout=1s");
+  await shell.paste(found, "unreachable-member");
+  await expectFindings("unreachable-member", [], m1.endpoint);
+  expect(await m2.status()).toMatchObject({ memberId });
+});
+
+const hasScript = spawnSync("script", ["--version"]).status === 0;
+
+test.skipIf(!hasScript).each([
+  ["member replace m2 --with m9=http://127.0.0.1:1", /remove m2/, "n"],
+  ["defrag --compaction", /undelete/, ""],
+  ["defrag --compaction", /undelete/, "y"],
+])("on a terminal, %s asks first", async (words, plan, answer) => {
+  const command = `'${program("quorate")}' ${words} --endpoints=${m1.endpoint}`;
+  const child = spawn("script", ["--quiet", "--return", "--command", command, join(cluster.folder, "typescript")]);
+  onTestFinished(() => void child.kill("SIGKILL"));
+  let screen = "";
+  child.stdout.on("data", (chunk: Buffer) => (screen += chunk.toString()));
+  await eventually("it asks", () => screen.includes("[y/N]"));
+  expect(screen).toMatch(plan);
+  child.stdin.write(`${answer}\n`);
+  expect(await once(child, "close")).toEqual([answer === "y" ? 0 : 1, null]);
+  expect(screen.includes("Running compaction")).toBe(answer === "y");
+  expect((await withClient(m1.endpoint, (client) => client.call(methods.memberList, {}))).members).toHaveLength(3);
+});
+
+test("defrag and member print one JSON document", async () => {
+  const json = async (...args: string[]): Promise<unknown> =>
+    JSON.parse((await quorate(...args, "-w=json", `--endpoints=${m1.endpoint}`)).stdout);
+  expect(await json("defrag")).toMatchObject({ members: [{ endpoint: m1.endpoint, result: "defragmented" }] });
+  expect(await json("member", "add", "m9=http://127.0.0.1:1", "--dry-run")).toMatchObject({
+    isDryRun: true,
+    steps: [{ kind: "add" }, { kind: "start" }, { kind: "promote" }],
+  });
+});
+
 test("a dead member is named, and so is the lost quorum margin", async () => {
   await m2.kill();
   const { findings } = await expectFindings("quorum", [{ severity: "warning", members: ["m2"] }], m1.endpoint);
@@ -68,9 +111,14 @@ test("a dead member is named, and so is the lost quorum margin", async () => {
 });
 
 test("a slow disk is attributed to its member, and slow writes to its fsync", async () => {
+  await cluster.moveLeader(m2);
   await withFailpoint("walBeforeSync", "sleep(600)", async () => {
     const found = expectFindings("slow-disk", [{ members: ["m2"] }], m1.endpoint, "--window=10s");
-    await withClient(m2.endpoint, (client) => during(() => put(client, "/disk/key", "v"), found));
+    const slow = found.then(() => expectFindings("high-latency", [{ severity: "warning" }], m1.endpoint));
+    await withClient(m2.endpoint, (client) => during(() => put(client, "/disk/key", "v"), slow));
+    await shell.paste(await found, "slow-disk");
+    expect(await cluster.leader()).not.toBe(m2);
+    expect((await shell.paste(await slow, "high-latency")).output).toContain("/disk/");
   });
   const { slowRequests } = await top(m1.endpoint, "--limit=100");
   const puts = slowRequests.filter(({ prefix }) => prefix?.text === "/disk/");
@@ -86,6 +134,7 @@ test("a member that stops applying lags, and its reads wait for the read index",
     const found = expectFindings("lagging-member", [{ members: ["m2"] }], m1.endpoint, "--command-timeout=1s");
     const write = (): Promise<unknown> => withClient(m1.endpoint, (client) => put(client, "/lag/key", "v"));
     await during(() => Promise.all([write(), sleep(200)]), found);
+    await shell.paste(await found, "lagging-member");
   });
   const { slowRequests } = await top(m1.endpoint, "--limit=100");
   const waits = slowRequests.filter(({ member, prefix }) => member === "m2" && prefix?.text === "health");
@@ -100,7 +149,9 @@ test("a throttled member is starved of CPU, and preflight shares the finding", a
     m3.process?.signal("SIGCONT");
     await sleep(200);
   };
-  await during(throttle, expectFindings("cpu-starvation", [{ members: ["m3"] }], m1.endpoint, "--window=2s"));
+  const found = expectFindings("cpu-starvation", [{ members: ["m3"] }], m1.endpoint, "--window=2s");
+  await during(throttle, found);
+  expect((await shell.paste(await found, "cpu-starvation")).calls).toContain(`renice -n -10 -p ${m3.process?.pid}`);
   const warned = eventually("preflight warns", async () => {
     const { stdout } = await quorate("preflight", `--endpoints=${m1.endpoint}`, "-w=json");
     const text = "m3 does not get enough CPU time (see quorate doctor)";
@@ -111,16 +162,19 @@ test("a throttled member is starved of CPU, and preflight shares the finding", a
 
 test("a member with a wrong clock is named", async () => {
   const script = join(cluster.folder, "fast-clock.cjs");
-  writeFileSync(script, "const { now } = Date; Date.now = () => now() + 30_000;");
+  const isWrong = 'require("node:fs").existsSync(__filename)';
+  writeFileSync(script, `const { now } = Date; Date.now = () => now() + (${isWrong} ? 30_000 : 0);`);
+  shell.standIn("timedatectl", `test "$*" = "set-ntp true" && rm '${script}'`);
   await restart(m2, { NODE_OPTIONS: `--require=${script}` });
   const summary: unknown = expect.stringMatching(/^The clock of m2 is \d\d s fast$/);
-  await expectFindings("clock-drift", [{ members: ["m2"], summary }], m1.endpoint);
+  await shell.paste(await expectFindings("clock-drift", [{ members: ["m2"], summary }], m1.endpoint), "clock-drift");
+  await expectFindings("clock-drift", [], m1.endpoint);
 });
 
 test("frequent elections name the member that lost leadership most often", async () => {
-  for (const member of [m3, m1, m3, m2, m3, m1]) await cluster.moveLeader(member);
+  for (const member of [m3, m1, m3, m2, m3, m1, m3, m1]) await cluster.moveLeader(member);
   const members: unknown = expect.arrayContaining(["m3"]);
-  await expectFindings("frequent-elections", [{ members }], m1.endpoint);
+  await shell.paste(await expectFindings("frequent-elections", [{ members }], m1.endpoint), "frequent-elections");
 });
 
 test("a member with a slow link is named", async () => {
@@ -129,7 +183,7 @@ test("a member with a slow link is named", async () => {
   const relay = await delayingRelay(m3.ports.peer, port, 120);
   try {
     await cluster.start(m3, undefined, [`--listen-peer-urls=http://127.0.0.1:${port}`]);
-    await expectFindings("slow-link", [{ members: ["m3"] }], m1.endpoint);
+    await shell.paste(await expectFindings("slow-link", [{ members: ["m3"] }], m1.endpoint), "slow-link");
   } finally {
     await m3.kill();
     relay.close();
@@ -139,9 +193,10 @@ test("a member with a slow link is named", async () => {
 
 test("a learner that has caught up is reported with the command that promotes it", async () => {
   const learner = await cluster.join("m4", { isLearner: true });
-  const { memberId } = await learner.status();
-  const commands = [`etcdctl member promote ${memberId.toString(16)}`];
-  await expectFindings("learner", [{ severity: "warning", members: ["m4"], commands }], m1.endpoint);
+  const found = await expectFindings("learner", [{ severity: "warning", members: ["m4"] }], m1.endpoint);
+  await shell.paste(found, "learner");
+  await expectFindings("learner", [], m1.endpoint);
+  await eventually("m4 is removed", () => cluster.remove(learner));
   await learner.kill();
 });
 

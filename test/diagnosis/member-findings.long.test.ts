@@ -1,19 +1,22 @@
 /** Produces the findings that need only one member on a real process. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { renameSync, writeFileSync } from "node:fs";
+import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
+import type { Diagnosis } from "../../src/tools/diagnosis/types.ts";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { bytes, put, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
-import { expectFindings, NamedClient, quorate, top } from "./support.ts";
+import { PasteShell } from "./paste.ts";
+import { doctor, expectFindings, NamedClient, top } from "./support.ts";
 
 const folder = temporaryFolder();
+const shell = new PasteShell(folder);
 const value = "v".repeat(100_000);
 
 afterAll(() => removeFolder(folder));
@@ -43,17 +46,34 @@ test("a heavy client and a slow watcher are named, and a slow reader's time is s
   const lister = namedClient(endpoint, "lister");
   for (let list = 0; list < 40; list++) await lister.call(methods.range, pods);
   const evidence = [expect.stringMatching(/^Range \(list\) \/registry\/pods\/: 40 requests, .* 80 MB sent/)];
-  await expectFindings("heavy-client", [{ client: { userAgent: "lister", address: "127.0.0.1" }, evidence }], endpoint);
+  const client = { userAgent: "lister", address: "127.0.0.1" };
+  const heavy = await expectFindings("heavy-client", [{ client, evidence }], endpoint);
+  expect(heavy.findings.map(({ check }) => check)).not.toContain("heavy-load");
+  expect((await shell.paste(heavy, "heavy-client")).output).toContain("lister");
 
   const paused = namedClient(endpoint, "slow-reader").open(methods.range, pods).end();
   await once(paused, "response");
-  await expectFindings("slow-watcher", [{ client: { userAgent: "stuck-watcher" } }], endpoint);
+  const lagging = await expectFindings("slow-watcher", [{ client: { userAgent: "stuck-watcher" } }], endpoint);
+  expect((await shell.paste(lagging, "slow-watcher")).output).toContain("stuck-watcher");
   await sleep(200);
   await once(paused.resume(), "close");
   const slow = (await top(endpoint)).slowRequests.find(({ client }) => client.userAgent === "slow-reader");
   expect(slow?.phases.sendMs).toBeGreaterThan(1000);
   stuck.resume();
   await expectFindings("slow-watcher", [], endpoint);
+
+  const listers = ["one", "two", "three"].map((name) => namedClient(endpoint, name));
+  const shared = await eventually("the load of several clients is reported", async () => {
+    for (let list = 0; list < 25; list++) await Promise.all(listers.map((one) => one.call(methods.range, pods)));
+    const diagnosis = await doctor(endpoint);
+    return diagnosis.findings.some(({ check }) => check === "heavy-load") && diagnosis;
+  });
+  expect((await shell.paste(shared, "heavy-load")).output).toMatch(/three.*\/registry\/pods\//);
+
+  for (let count = 0; count < 12; count++) await lister.call(methods.put, { key: bytes("leased"), lease: 1n });
+  const summary: unknown = expect.stringContaining("of the Put requests failed");
+  const failing = await expectFindings("request-errors", [{ summary }], endpoint);
+  expect((await shell.paste(failing, "request-errors")).output).toMatch(/lister.* Put/);
 });
 
 test("missing compaction, a nearly full quota and an alarm are reported, and the suggested compaction works", async () => {
@@ -63,36 +83,76 @@ test("missing compaction, a nearly full quota and an alarm are reported, and the
       for (let index = 0; index < count; index++) await put(client, key(index), value);
     });
   await write(20, () => "/registry/leases/one");
+  await withClient(endpoint, async (client) => {
+    await put(client, "/deleted", "precious");
+    await client.call(methods.deleteRange, { key: bytes("/deleted") });
+  });
   const summary = "The history has never been compacted";
-  await expectFindings("missing-compaction", [{ summary, commands: ["etcdctl compaction --physical 21"] }], endpoint);
-  await withClient(endpoint, (client) => client.call(methods.compact, { revision: 21n, physical: true }));
+  await expectFindings("missing-compaction", [{ summary }], endpoint);
+  // A backup takes one endpoint, and a flag must not repeat a variable.
+  const env = { ETCDCTL_ENDPOINTS: `${endpoint},${endpoint}` };
+  const { stdout } = await runAsync(program("quorate"), ["doctor", "-w=json"], env);
+  await shell.paste(JSON.parse(stdout) as Diagnosis, "missing-compaction", env);
   await expectFindings("missing-compaction", [], endpoint);
+  const recovery = ["quorate undelete /deleted --from quorate-backups --yes", "etcdctl get /deleted"];
+  expect((await shell.run(recovery, env)).output).toContain("precious");
 
-  await write(62, (index) => `/registry/configmaps/${index % 2 === 0 ? "a" : "b"}/${index}`);
+  await write(62, (index) => `/registry/configmaps/${index % 2 === 0 ? "a" : "b"}/${index % 20}`);
   const evidence: unknown = expect.arrayContaining([expect.stringMatching(/^\d+ % is \/registry\/configmaps\/(,|$)/)]);
   await expectFindings("space", [{ members: ["default"], evidence }], endpoint);
+  const raise = (alarm: 1 | 2): Promise<unknown> =>
+    withClient(endpoint, async (client) => {
+      const { header } = await client.call(methods.status, {});
+      await client.call(methods.alarm, { action: 1, alarm, memberID: header?.memberId ?? 0n });
+    });
+  await raise(1);
+  await shell.paste(await expectFindings("alarm", [{ members: ["default"] }], endpoint), "alarm");
+  expect((await expectFindings("space", [], endpoint)).findings.map(({ check }) => check)).not.toContain("alarm");
 
+  await raise(2);
+  const corrupt = [{ severity: "critical", summary: "The CORRUPT alarm is raised for default" }];
+  await shell.paste(await expectFindings("alarm", corrupt, endpoint), "alarm");
+  await expectFindings("alarm", [], endpoint);
+  const all = { key: bytes("/registry/"), rangeEnd: bytes("/registry0"), countOnly: true };
+  expect(await withClient(endpoint, (client) => client.call(methods.range, all))).toMatchObject({ count: 21n });
+});
+
+test("under Kubernetes no manual compaction is suggested, and a stopped service is started", async () => {
+  const options = { dataDir: join(folder, "kubernetes"), args: ["--quota-backend-bytes=8000000"] };
+  const server = await ServerProcess.start(options);
+  onTestFinished(() => server.kill());
+  const { endpoint } = server;
   await withClient(endpoint, async (client) => {
-    const { header } = await client.call(methods.status, {});
-    await client.call(methods.alarm, { action: 1, alarm: 2, memberID: header?.memberId ?? 0n });
+    await put(client, "compact_rev_key", "0");
+    for (let index = 0; index < 20; index++) await put(client, "/registry/leases/one", value);
   });
-  await expectFindings(
-    "alarm",
-    [{ severity: "critical", summary: "The CORRUPT alarm is raised for default" }],
-    endpoint,
+  const commands = [`quorate space --endpoints=${endpoint}`];
+  await expectFindings("missing-compaction", [{ commands }], endpoint);
+
+  await server.kill();
+  const units = join(folder, "units");
+  mkdirSync(units);
+  writeFileSync(join(units, "etcd.service"), "");
+  const args = ["doctor", "-w=json", `--endpoints=${endpoint}`];
+  const { stdout } = await runAsync(program("quorate"), args, { SYSTEMD_UNIT_PATH: units });
+  expect((await shell.paste(JSON.parse(stdout) as Diagnosis, "quorum")).calls).toContain(
+    "systemctl start etcd.service",
   );
+  const ports = { client: server.port, peer: Number(new URL(server.peerUrl).port) };
+  const restarted = await ServerProcess.start({ ...options, ports });
+  onTestFinished(() => restarted.kill());
+  expect(await doctor(endpoint)).toMatchObject({ hasQuorum: true, members: [{ revision: 22 }] });
 });
 
 test("stale backups are reported for a directory and for a member's schedule", async () => {
-  const directory = join(folder, "backups");
+  const directory = join(folder, "it's $(backups)");
   const endpoint = await start(
     "backups-member",
     "--quorate-backup-schedule=0 0 29 2 *",
     `--quorate-backup-dir=${directory}`,
   );
   const none = { summary: `${directory} has no verified backup of this cluster` };
-  await expectFindings("stale-backup", [none], endpoint, `--dir=${directory}`);
-  expect(await quorate("backup", "save", `--endpoints=${endpoint}`, `--dir=${directory}`)).toMatchObject({ exit: 0 });
+  await shell.paste(await expectFindings("stale-backup", [none], endpoint, `--dir=${directory}`), "stale-backup");
   await expectFindings("stale-backup", [], endpoint, `--dir=${directory}`);
   const old: unknown = expect.stringMatching(/^The newest verified backup in .* old$/);
   const stale = [{ summary: "default has not completed a scheduled backup", members: ["default"] }, { summary: old }];
@@ -141,8 +201,10 @@ test.skipIf(certificatesMissing)(
       { members: ["default"], evidence: [expect.stringMatching(/^--cert-file: CN=member, valid until /)] },
       { members: [], evidence: [expect.stringMatching(/^--cert: CN=kube-apiserver, /)] },
     ];
-    await expectFindings("expiring-certificate", expiring, member.endpoint, ...flags);
+    const found = await expectFindings("expiring-certificate", expiring, member.endpoint, ...flags);
     await expectFindings("expiring-certificate", [], member.endpoint, ...flags, "--min-cert-validity=240h");
+    await shell.paste(found, "expiring-certificate");
+    await expectFindings("expiring-certificate", [expiring[1]], member.endpoint, ...flags);
     expect((await top(member.endpoint, ...flags)).clients).toMatchObject([{ client: { user: "kube-apiserver" } }]);
   },
 );

@@ -1,4 +1,5 @@
 /** Runs `quorate doctor` and `quorate top` inside the test process, and provides a gRPC client with any user agent. */
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import { expect } from "vitest";
@@ -39,12 +40,23 @@ export function expectFindings(
     const diagnosis = await doctor(endpoint, ...flags);
     const findings = diagnosis.findings.filter((finding) => finding.check === check);
     expect(findings, JSON.stringify(diagnosis.findings)).toMatchObject(expected);
-    for (const { severity, commands } of findings) {
-      expect(commands).not.toEqual([]);
+    for (const finding of findings) {
+      const { severity } = finding;
+      expectUsableSteps(finding);
       expect(diagnosis.exit).toBeGreaterThanOrEqual({ info: 0, warning: 1, critical: 2 }[severity]);
     }
     return diagnosis;
   });
+}
+
+function expectUsableSteps({ steps, commands }: Finding): void {
+  const risks = steps.map(({ risk }) => ["none", "low", "disruptive", "destructive"].indexOf(risk));
+  expect(risks).not.toEqual([]);
+  expect(risks).toEqual(risks.toSorted((one, other) => one - other));
+  for (const { action, host, consequence } of steps) expect([action, host, consequence]).not.toContain("");
+  const script = commands.join("\n");
+  expect(script).not.toMatch(/\.\.\.|[ =][A-Z]+_(DIR|URL|ID|FILE|PORT|CERT|POINT)\b| (PID|REVISION)\b/);
+  expect(spawnSync("bash", ["-n", "-c", script]).status, script).toBe(0);
 }
 
 export function expectHealthy(endpoint: string, ...flags: string[]): Promise<Diagnosis> {

@@ -1,10 +1,13 @@
 /** `quorate doctor` and `quorate top` against upstream etcd. */
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { expectFindings, expectHealthy, NamedClient, top } from "../diagnosis/support.ts";
+import { PasteShell } from "../diagnosis/paste.ts";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { bytes, put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
+import { ServerProcess } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
@@ -33,6 +36,20 @@ for (const release of releasesOr("3.7")) {
       });
     });
 
+    test("a few large revisions among many keys are reported", async () => {
+      const member = await ServerProcess.start({
+        command: requireUpstreamEtcd(release).etcd,
+        dataDir: join(cluster.folder, "history"),
+        args: ["--quota-backend-bytes=16000000"],
+      });
+      onTestFinished(() => member.kill());
+      await withClient(member.endpoint, async (client) => {
+        await Promise.all(Array.from({ length: 200 }, (_, index) => put(client, `small/${index}`, "v")));
+        for (let round = 0; round < 6; round++) await put(client, "large", "v".repeat(1_000_000));
+      });
+      await expectFindings("missing-compaction", [{ severity: "warning" }], member.endpoint);
+    });
+
     test("a slow watcher, missing compaction and the NOSPACE alarm are found", async () => {
       const watcher = new NamedClient(endpoint, "stuck");
       onTestFinished(() => watcher.close());
@@ -46,7 +63,10 @@ for (const release of releasesOr("3.7")) {
         const { header } = await client.call(methods.status, {});
         await client.call(methods.alarm, { action: 1, alarm: 1, memberID: header?.memberId ?? 0n });
       });
-      await expectFindings("alarm", [{ summary: "The NOSPACE alarm is raised for m1" }], endpoint);
+      const found = await expectFindings("alarm", [{ summary: "The NOSPACE alarm is raised for m1" }], endpoint);
+      await new PasteShell(cluster.folder).paste(found, "alarm");
+      const { findings } = await expectFindings("alarm", [], endpoint);
+      expect(findings.map(({ check }) => check)).not.toContain("missing-compaction");
     });
 
     test("dead members are named, also without a quorum", async () => {

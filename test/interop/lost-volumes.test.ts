@@ -105,7 +105,8 @@ test("doctor explains the alarm of a second cluster, and its remedy recovers the
   await bootstrapTwice(3, 3);
   expect(await (await launch(2)).waitForLine(isolation)).toBe(true);
   await expectAlarm();
-  await expectFindings("alarm", [{ commands: ["quorate recover --from DATA_DIR"] }], endpoint(0));
+  const advice: unknown = expect.stringContaining("quorate recover");
+  await expectFindings("alarm", [{ advice }], endpoint(0));
   const { clusterId = "" } = await doctor(endpoint(0));
   await stop(...all);
   const to = join(folder, "recovered");

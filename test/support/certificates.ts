@@ -21,6 +21,8 @@ export interface SignOptions {
   readonly subject?: "commonName" | "organization";
   /** Makes the certificate expired. */
   readonly isExpired?: boolean;
+  /** Default 30. */
+  readonly days?: number;
 }
 
 export class CertificateAuthority {
@@ -58,7 +60,9 @@ export class CertificateAuthority {
     ]);
     const extensions = [`extendedKeyUsage=${usage.join(",")}`];
     if (names.length > 0) extensions.push(`subjectAltName=${names.join(",")}`);
-    const dates = isExpired ? ["-startdate", "20200101000000Z", "-enddate", "20200201000000Z"] : ["-days", "30"];
+    const dates = isExpired
+      ? ["-startdate", "20200101000000Z", "-enddate", "20200201000000Z"]
+      : ["-days", `${options.days ?? 30}`];
     const config = this.#config(extensions);
     openssl(["ca", "-batch", "-notext", "-config", config, ...dates, "-in", request, "-out", cert]);
     return { cert, key };

@@ -4,7 +4,7 @@
  */
 import type { HandledCall } from "../../grpc/calls.ts";
 import type { Clock } from "../../platform/clock.ts";
-import { diagnosticHeader, probeKey } from "../../wire/diagnostic-header.ts";
+import { diagnosticHeader, kubernetesCompactionKey, probeKey } from "../../wire/diagnostic-header.ts";
 import type { RangeRequest } from "../../wire/hot/types.ts";
 
 /** The unit of cost is a kilobyte transferred, or a millisecond of a scan. */
@@ -18,14 +18,14 @@ const range = "/etcdserverpb.KV/Range";
 const hashKv = "/etcdserverpb.Maintenance/HashKV";
 const spaceUsage = "/quoratepb.Space/Usage";
 const ownServices = new Set(["quoratepb.Statistics", "quoratepb.Space", "quoratepb.Host"]);
-const probeKeyBytes = Buffer.from(probeKey);
+const countedKeys = [Buffer.from(probeKey), Buffer.from(kubernetesCompactionKey)];
 
 /** True for any call that the diagnosis library does not poll with. */
 function isOrdinary({ method, request }: HandledCall): boolean {
   const { path, service } = method;
   if (path !== range) return path !== status && path !== memberList && path !== hashKv && !ownServices.has(service);
   const read = request as RangeRequest | undefined;
-  return read?.countOnly !== true || read.rangeEnd.length > 0 || !probeKeyBytes.equals(read.key);
+  return read?.countOnly !== true || read.rangeEnd.length > 0 || !countedKeys.some((key) => key.equals(read.key));
 }
 
 export class DiagnosticCalls {

@@ -3,7 +3,7 @@
  * permits it, and `/metrics` elsewhere. Nothing here needs a quorum or writes to the cluster.
  */
 import { methods } from "../../client/methods.ts";
-import { probeKey } from "../../wire/diagnostic-header.ts";
+import { kubernetesCompactionKey, probeKey } from "../../wire/diagnostic-header.ts";
 import { defaultQuotaBytes, historyQuotaShareMax } from "./checks/history.ts";
 import { slowProbeMs } from "./checks/symptoms.ts";
 import { type ClusterAccess, isDenied } from "./connections.ts";
@@ -225,14 +225,13 @@ export class Inspector {
     return this.#connections.call(endpoint, methods.range, request).then(() => true, isDenied);
   }
 
-  /** An API server records its compactions in this key. */
   async #hasCompactionKey(members: readonly ObservedMember[]): Promise<boolean> {
     const large = members.find((member) => {
       const { dbBytesInUse = 0, quotaBytes = defaultQuotaBytes } = summarize(member, { members });
       return member.status !== undefined && dbBytesInUse >= quotaBytes * historyQuotaShareMax;
     });
     if (large?.endpoint === undefined) return false;
-    const request = { key: Buffer.from("compact_rev_key"), countOnly: true, serializable: true };
+    const request = { key: Buffer.from(kubernetesCompactionKey), countOnly: true, serializable: true };
     const response = await this.#connections.call(large.endpoint, methods.range, request).catch(() => undefined);
     return response?.count === 1n;
   }

@@ -9,6 +9,7 @@ export const polledMetrics: readonly string[] = [
   "etcd_debugging_mvcc_watcher_total",
   "etcd_debugging_server_alarms",
   "etcd_mvcc_db_total_size_",
+  "etcd_mvcc_put_total",
   "etcd_network_active_peers",
   "etcd_server_go_version",
   "etcd_server_has_leader",

@@ -17,6 +17,7 @@ test("samples of a member are compared whichever of its URLs responded", async (
     id,
     name: id,
     endpoint,
+    peerUrls: [],
     isLearner: false,
     status: undefined,
     error: undefined,

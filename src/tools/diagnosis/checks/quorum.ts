@@ -86,7 +86,7 @@ function noQuorum(observation: Observation, voters: readonly ObservedMember[]): 
       advice,
       // A rejected handshake proves that the member runs.
       steps: [
-        inspect(thisMachine, "Try the connection again.", connected(observation, "etcdctl endpoint status")),
+        inspect(thisMachine, "Compare the errors above with the connection flags."),
         ...reviveSteps(
           down.filter(({ error }) => !(error instanceof NetworkError && error.code === "ETLS")),
           observation,
