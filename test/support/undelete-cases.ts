@@ -402,6 +402,30 @@ revision ${first}: created (version 1, text, 7 B)
       expect(await load(`/k8s/deployments/${namespace}/web`)).toEqual(old);
     });
 
+    test("a deletion in a recreated namespace takes precedence over the deletion of the namespace", async () => {
+      const [namespace, key] = [manifest("Namespace", "twice"), "/k8s/secrets/twice/db"];
+      await store("/k8s/namespaces/twice", namespace);
+      await store(key, manifest("Secret", "db", { data: "revoked" }));
+      await store("/k8s/configmaps/twice/obsolete", manifest("ConfigMap", "obsolete"));
+      await store("/k8s/namespaces/twice", terminating(namespace));
+      for (const each of [key, "/k8s/configmaps/twice/obsolete", "/k8s/namespaces/twice"]) await remove(each);
+      const owner = manifest("Deployment", "web");
+      await store("/k8s/namespaces/twice", manifest("Namespace", "twice"));
+      await store("/k8s/deployments/twice/web", owner);
+      await store("/k8s/pods/twice/p", manifest("Pod", "p", { owner }));
+      await remove("/k8s/pods/twice/p");
+      expect(await undelete("-n", "twice", "--dry-run")).toMatchObject({
+        warnings: [{ code: "namespace-recreated", keys: ["/k8s/configmaps/twice/obsolete", key] }],
+        otherDeletions: [{ firstKey: "/k8s/pods/twice/p" }],
+      });
+
+      const current = manifest("Secret", "db", { data: "current", owner });
+      await store(key, current);
+      await remove(key);
+      expect(await undelete("-n", "twice")).toMatchObject({ keys: [{ key }], warnings: [] });
+      expect(await load(key)).toEqual(current);
+    });
+
     test("a volume that would be reclaimed is not restored without its claim", async () => {
       const spec = { claimRef: { uid: randomUUID() }, persistentVolumeReclaimPolicy: "Delete" };
       await store("/k8s/persistentvolumes/disk", manifest("PersistentVolume", "disk", { spec }));

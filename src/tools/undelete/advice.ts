@@ -4,6 +4,7 @@ import type { Choice } from "./choose-revision.ts";
 import type { LiveState } from "./live-state.ts";
 import type { ObjectFacts } from "./object-facts.ts";
 import type { Plan } from "./plan.ts";
+import { canReserve } from "./reservations.ts";
 import type { Scope } from "./scope.ts";
 
 export interface Warning {
@@ -25,6 +26,9 @@ const workloads = new Set([
 
 const isCustom = ({ resource }: ObjectFacts): boolean => resource.includes(".") && !/^api\w+\.k8s\.io\//.test(resource);
 
+const isEncryptedService = ({ resource, isEncrypted }: ObjectFacts): boolean =>
+  isEncrypted && resource === "services/specs";
+
 export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning[] {
   const restoredKeys = new Set(plan.restored.map(({ key }) => key));
   const isMissing = (path: string): boolean =>
@@ -40,7 +44,39 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
   };
   const definitionOf = ({ resource }: ObjectFacts): string =>
     `apiextensions.k8s.io/customresourcedefinitions/${resource.split("/").reverse().join(".")}`;
+  const hasEncryptedService = [...live.objects.values()].some((it) => it !== undefined && isEncryptedService(it));
+  const isUnprotected = (facts: ObjectFacts): boolean =>
+    isEncryptedService(facts) || facts.addresses.some((it) => hasEncryptedService || !canReserve(it, live));
+  const isOfEarlierNamespace = ({ facts, modRevision }: Candidate): boolean =>
+    (live.namespaces.get(facts?.namespace ?? "") ?? 0n) > modRevision;
   const warnings: Warning[] = [
+    {
+      code: "superseded",
+      message:
+        "These keys were changed after the value that is restored. The later value was written after the given revision, or " +
+        'while the object or its namespace was terminating. Compare them with "quorate history KEY".',
+      keys: plan.restored.flatMap(({ key }) => (choice.superseded.has(key) ? key : [])),
+    },
+    {
+      code: "namespace-recreated",
+      message: "These objects belong to an earlier namespace of the same name, which was deleted and created again.",
+      keys: plan.restored.filter(isOfEarlierNamespace).map(({ key }) => key),
+    },
+    {
+      code: "deletion-unfinished",
+      message:
+        "These objects are still terminating, and cannot be restored yet. Repeat the command when they are gone.",
+      keys: choice.unfinished,
+    },
+    {
+      code: "address-unreserved",
+      message:
+        "The node ports and cluster IPs of these Services cannot be checked or reserved, because a Service or the API " +
+        "server's allocation record is encrypted or absent. They could be allocated twice. Create no Service until " +
+        "kube-apiserver has repaired the record: restart one, or wait three minutes. Then recreate each Service for which " +
+        '"kubectl get events -A" shows PortAlreadyAllocated or ClusterIPAlreadyAllocated.',
+      keys: where(isUnprotected),
+    },
     {
       code: "volume-lost",
       message:
@@ -71,8 +107,7 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
       keys: choice.clusterScoped.filter((key) => !live.objects.has(key)),
     },
   ].filter(({ keys }) => keys.length > 0);
-  if (choice.doubt !== undefined) warnings.push({ code: "history-incomplete", message: choice.doubt, keys: [] });
-  return warnings;
+  return [...warnings, ...choice.doubts.map((message) => ({ code: "history-incomplete", message, keys: [] }))];
 }
 
 /** Whether an object keeps a UID that the garbage collector may have cached as that of an absent owner. */

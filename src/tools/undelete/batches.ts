@@ -7,7 +7,7 @@
  * only within a small tree, whose events fit into the smallest buffer of a watch.
  */
 import type { Candidate } from "./candidates.ts";
-import { generatedResources } from "./owners.ts";
+import { generatedResources } from "./object-facts.ts";
 import type { Plan } from "./plan.ts";
 
 export interface Limits {

@@ -1,6 +1,7 @@
-/** Reads the keys of a scope at the chosen revision. Only the values of keys that no longer exist are kept. */
+/** Reads the chosen version of each key. Only the values of keys that no longer exist are kept. */
 import { humanSize } from "../../base/human-size.ts";
-import type { History } from "../history/history.ts";
+import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
+import { type Choice, historyAt, type Sources } from "./choose-revision.ts";
 import { inspectObject, type ObjectFacts } from "./object-facts.ts";
 import { keyText, type Scope } from "./scope.ts";
 import { pinnedUids } from "./uids.ts";
@@ -9,6 +10,8 @@ export interface Candidate {
   readonly key: string;
   /** Undefined if the key exists. */
   readonly value: Uint8Array | undefined;
+  /** The revision that wrote the value. */
+  readonly modRevision: bigint;
   readonly lease: bigint;
   /** Undefined unless it is a Kubernetes object. */
   readonly facts: ObjectFacts | undefined;
@@ -20,39 +23,64 @@ const valueBytesMax = 2 ** 30;
 const deletedKeysMax = 1_000_000;
 const none: ReadonlySet<string> = new Set();
 
-/** Leaves out keys that have existed without interruption since the revision. @throws {Error} if the rest is too large. */
-export async function readCandidates(
-  scope: Scope,
-  past: History,
-  revision: bigint,
-  cluster: History,
-): Promise<Candidate[]> {
+/**
+ * Leaves out keys that have existed without interruption since the revision.
+ *
+ * @returns the candidates in key order. @throws {Error} if they are too large.
+ */
+export async function readCandidates(scope: Scope, choice: Choice, sources: Sources): Promise<Candidate[]> {
   const { range, filter, etcdPrefix } = scope;
+  const { cluster } = sources;
   const createRevisions = new Map<string, bigint>();
   for await (const kv of cluster.read(range, cluster.newest, { filter, keysOnly: true })) {
     createRevisions.set(keyText(kv.key), kv.createRevision);
   }
-  const candidates: Candidate[] = [];
+  const candidates = new Map<string, Candidate>();
   let bytes = 0;
-  for await (const kv of past.read(range, revision, { filter })) {
-    const key = keyText(kv.key);
-    if (createRevisions.get(key) === kv.createRevision) continue;
+  const add = ({ key: keyBytes, value, createRevision, modRevision, lease }: KeyValue): void => {
+    const key = keyText(keyBytes);
+    if (createRevisions.get(key) === createRevision) return;
     const isDeleted = !createRevisions.has(key);
-    if (isDeleted) bytes += kv.value.length;
-    if (bytes > valueBytesMax || candidates.length >= deletedKeysMax) {
+    if (isDeleted) bytes += value.length - (candidates.get(key)?.value?.length ?? 0);
+    if (bytes > valueBytesMax || candidates.size >= deletedKeysMax) {
       throw new Error(
         `more than ${deletedKeysMax} keys or ${humanSize(valueBytesMax)} were deleted; ` +
-          `undelete narrower prefixes with --rev ${revision}, or use "quorate restore"`,
+          `undelete narrower prefixes with --rev ${choice.revision}, or use "quorate restore"`,
       );
     }
-    const inspected = inspectObject(key, kv.value, etcdPrefix);
-    candidates.push({
+    const inspected = inspectObject(key, value, etcdPrefix);
+    candidates.set(key, {
       key,
-      value: isDeleted ? new Uint8Array(kv.value) : undefined,
-      lease: kv.lease,
+      value: isDeleted ? new Uint8Array(value) : undefined,
+      modRevision,
+      lease,
       facts: inspected?.facts,
-      pinnedUids: isDeleted && inspected !== undefined ? pinnedUids(kv.value, inspected.object) : none,
+      pinnedUids: isDeleted && inspected !== undefined ? pinnedUids(value, inspected.object) : none,
     });
+  };
+  for await (const kv of choice.history.read(range, choice.revision, { filter })) add(kv);
+  await visitVersions(scope, choice.laterRevisions, sources, add);
+  return [...candidates.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+/** The last visit of each key is with its version at the wanted revision. Each history is read once, whatever the number of keys. */
+async function visitVersions(
+  { range }: Scope,
+  revisions: ReadonlyMap<string, bigint>,
+  sources: Sources,
+  visit: (kv: KeyValue) => void,
+): Promise<void> {
+  let rest = [...revisions].sort(([, a], [, b]) => Number(a - b));
+  while (rest.length > 0) {
+    const last = rest[rest.length - 1][1];
+    const history = await historyAt(last, sources);
+    const start = rest.findIndex(([, revision]) => revision >= history.oldest);
+    const first = rest[start][1];
+    const wanted = new Map(rest.slice(start));
+    for await (const kv of history.read(range, first, { filter: (key) => wanted.has(keyText(key)) })) visit(kv);
+    await history.replay(range, first, last, ({ key, revision, kv }) => {
+      if (kv !== undefined && revision <= (wanted.get(keyText(key)) ?? 0n)) visit(kv);
+    });
+    rest = rest.slice(0, start);
   }
-  return candidates;
 }

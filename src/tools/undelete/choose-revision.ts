@@ -1,14 +1,20 @@
-/** Chooses the revision whose state an undelete restores, and the history that can read it. */
+/** Chooses the revision whose keys an undelete restores, and the history that can read it. */
 import { type Archive, type History, historyBefore } from "../history/history.ts";
-import { type ChangeLog, joinChangeLogs, readChangeLog } from "./change-log.ts";
-import { type Deletion, findDeletions } from "./deletions.ts";
+import { type ChangeLog, type Incarnation, joinChangeLogs, readChangeLog } from "./change-log.ts";
+import { type Deletion, type Deletions, findDeletions } from "./deletions.ts";
+import { findLastValues, type LastValues } from "./last-values.ts";
 import type { Scope } from "./scope.ts";
 
-export interface Choice {
+export interface Sources {
+  readonly cluster: History;
+  readonly archive: Archive | undefined;
+}
+
+export interface Choice extends LastValues {
   readonly revision: bigint;
   readonly history: History;
-  /** Why the revision may not be the last one before the deletion. */
-  readonly doubt: string | undefined;
+  /** Why the keys or their values may not be those of the latest deletion. */
+  readonly doubts: readonly string[];
   /** Undefined if the user gave the revision. */
   readonly deletion: Deletion | undefined;
   /** The other deletions in the history that was searched, newest first. */
@@ -17,30 +23,59 @@ export interface Choice {
   readonly clusterScoped: readonly string[];
 }
 
+export interface GivenRevision {
+  readonly revision: bigint;
+  /** It is a revision of the archive. A restored cluster may have used the same number for another state. */
+  readonly isOfArchive: boolean;
+}
+
 /** @throws {Error} if neither the cluster nor the archive has the revision. */
-export async function givenRevision(revision: bigint, cluster: History, archive: Archive | undefined): Promise<Choice> {
-  const history = await historyAt(revision, cluster, archive);
-  return { revision, history, doubt: undefined, deletion: undefined, others: [], clusterScoped: [] };
+export async function givenRevision(scope: Scope, sources: Sources, given: GivenRevision): Promise<Choice> {
+  const { cluster, archive } = sources;
+  const { revision } = given;
+  const archived = given.isOfArchive ? await archive?.historyUpTo(revision) : undefined;
+  const history = archived?.newest === revision ? archived : await historyAt(revision, sources);
+  const isInCluster = revision >= cluster.oldest && revision <= cluster.newest;
+  const log = await readChangeLog(cluster, scope, isInCluster ? revision : cluster.oldest);
+  currentNamespace(log, scope);
+  const doubt = `Changes between revisions ${revision} and ${cluster.oldest} were not read, so keys may have had later values.`;
+  return {
+    revision,
+    history,
+    ...findLastValues(log, revision, undefined),
+    doubts: revision < cluster.oldest ? [doubt] : [],
+    deletion: undefined,
+    others: [],
+    clusterScoped: [],
+  };
 }
 
 /**
- * The revision before the latest deletion in the scope; for a namespace, before the deletion of the Namespace if there is one.
- * The choice ignores whether the keys exist again, so that a repeated command selects the same deletion.
+ * The revision before the latest deletion in the scope. The choice ignores whether the keys exist again, so that a repeated
+ * command selects the same deletion.
  *
  * @throws {Error} with advice, if there is no such revision.
  */
-export async function chooseRevision(scope: Scope, cluster: History, archive: Archive | undefined): Promise<Choice> {
+export async function chooseRevision(scope: Scope, sources: Sources): Promise<Choice> {
   const { namespace } = scope;
+  const { cluster, archive } = sources;
   let log = await readChangeLog(cluster, scope);
-  if (namespace !== undefined && log.last.get(namespace.key)?.isTerminating === true) throw terminating(namespace.name);
-  let found = latestDeletion(log, scope);
-  while (archive !== undefined && needsOlderHistory(found.deletion)) {
+  const current = currentNamespace(log, scope);
+  const latestOf = ({ counted }: Deletions): Deletion | undefined => {
+    const mustBeNamespace = namespace !== undefined && current === undefined && log.oldest > 1n;
+    return mustBeNamespace ? counted.findLast(({ isNamespace }) => isNamespace) : counted.at(-1);
+  };
+  let found = findDeletions(log, namespace?.key);
+  /** A revision before which the deletion may have begun. */
+  let unboundedAt = 0n;
+  while (archive !== undefined && needsOlderHistory(latestOf(found), found)) {
     const older = await historyBefore(archive, log.oldest);
     if (older === undefined) break;
+    if (latestOf(found)?.start === "uncertain") unboundedAt = log.oldest;
     log = joinChangeLogs(await readChangeLog(older, scope), log);
-    found = latestDeletion(log, scope);
+    found = findDeletions(log, namespace?.key);
   }
-  const { deletion, all } = found;
+  const deletion = latestOf(found);
   const compacted = `history before revision ${log.oldest} is ${archive === undefined ? "compacted; name a backup repository with --from" : "in neither the cluster nor the repository"}`;
   if (deletion === undefined) {
     const what =
@@ -51,19 +86,33 @@ export async function chooseRevision(scope: Scope, cluster: History, archive: Ar
   if (deletion.start === "encrypted") {
     throw new Error(
       `the Namespace object is encrypted at rest, so the start of its deletion is unknown; find the first of its last ` +
-        `changes with "quorate history ${deletion.firstKey}" and pass the revision before it as --rev`,
+        `changes with "quorate history ${deletion.members[0].key}" and pass the revision before it as --rev`,
     );
   }
   const revision = deletion.began - 1n;
+  if (deletion.isNamespace && deletion.members[0].created > revision) {
+    throw new Error(
+      `the repository lacks the revisions after ${revision} in which the namespace was created and its deletion began`,
+    );
+  }
   const during = log.clusterScoped.filter((each) => each.revision >= deletion.began && each.revision <= deletion.ended);
+  const earlier = found.counted.filter((other) => other !== deletion).reverse();
   return {
     revision,
-    history: await historyAt(revision, cluster, archive),
-    doubt: doubtAbout(deletion, log),
+    history: await historyAt(revision, sources),
+    ...findLastValues(log, revision, deletion),
+    doubts: [...gapDoubts(deletion, log, unboundedAt), ...startDoubts(deletion, found, log, compacted)],
     deletion,
-    others: all.filter((other) => other !== deletion).reverse(),
+    others: found.passedOver === undefined ? earlier : [found.passedOver, ...earlier],
     clusterScoped: deletion.isNamespace ? during.map(({ key }) => key) : [],
   };
+}
+
+/** @throws {Error} if it is terminating. */
+function currentNamespace({ incarnations }: ChangeLog, { namespace }: Scope): Incarnation | undefined {
+  const current = incarnations.find(({ key, deleted }) => key === namespace?.key && deleted === undefined);
+  if (namespace !== undefined && current?.mark !== undefined) throw terminating(namespace.name);
+  return current;
 }
 
 export function terminating(namespace: string): Error {
@@ -73,30 +122,34 @@ export function terminating(namespace: string): Error {
   );
 }
 
-function latestDeletion(log: ChangeLog, { namespace }: Scope): { deletion: Deletion | undefined; all: Deletion[] } {
-  const all = findDeletions(log, namespace?.key);
-  const mustBeNamespace = namespace !== undefined && !log.last.has(namespace.key) && log.oldest > 1n;
-  return {
-    deletion: all.findLast(({ isNamespace }) => isNamespace) ?? (mustBeNamespace ? undefined : all.at(-1)),
-    all,
-  };
+function gapDoubts({ began }: Deletion, { gaps }: ChangeLog, unboundedAt: bigint): string[] {
+  return gaps
+    .filter(({ last }) => last >= began || last === unboundedAt)
+    .map(({ first, last }) =>
+      first === began
+        ? `The deletion lies in revisions ${first} to ${last}, which the repository lacks. Other changes in them are not restored.`
+        : `The repository lacks revisions ${first} to ${last}. Values and deletions in them are unknown.`,
+    );
 }
 
-function doubtAbout({ began, start }: Deletion, { oldest, gaps }: ChangeLog): string | undefined {
-  const gap = gaps.find(({ first }) => first === began);
-  if (gap !== undefined) {
-    return `The deletion lies in revisions ${gap.first} to ${gap.last}, which the repository lacks. Other changes in them are not restored.`;
-  }
-  return start === "uncertain"
-    ? `The deletion may have begun before revision ${oldest}, where the history begins.`
-    : undefined;
+function startDoubts({ start }: Deletion, found: Deletions, { oldest }: ChangeLog, compacted: string): string[] {
+  if (start === "uncertain")
+    return [`The deletion may have begun before revision ${oldest}, where the history begins.`];
+  if (oldest <= 1n || hasLastingKey(found)) return [];
+  return [`The latest deletion removed only keys with a lease or an owner, and ${compacted}.`];
 }
 
-function needsOlderHistory(deletion: Deletion | undefined): boolean {
-  return deletion === undefined || deletion.start === "compacted" || deletion.start === "uncertain";
+function hasLastingKey({ counted }: Deletions): boolean {
+  return counted.some(({ members }) => members.some(({ last }) => last.tenure === "lasting"));
 }
 
-async function historyAt(revision: bigint, cluster: History, archive: Archive | undefined): Promise<History> {
+function needsOlderHistory(deletion: Deletion | undefined, found: Deletions): boolean {
+  if (deletion === undefined) return true;
+  return deletion.start === "compacted" || deletion.start === "uncertain" || !hasLastingKey(found);
+}
+
+/** A history that contains the revision. It is readable until the archive is used again. */
+export async function historyAt(revision: bigint, { cluster, archive }: Sources): Promise<History> {
   if (revision > cluster.newest)
     throw new Error(`revision ${revision} is in the future; the cluster is at ${cluster.newest}`);
   if (revision >= cluster.oldest) return cluster;

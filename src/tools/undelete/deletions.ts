@@ -4,18 +4,20 @@
  *
  * - A revision that deletes several keys is a deletion of its own.
  * - Keys deleted one by one form one deletion, until a write in the scope or a long series of other revisions separates them.
- * - A Kubernetes object's deletion begins when it gets its `deletionTimestamp`.
- * - Everything deleted while a namespace is terminating belongs to the deletion of that namespace.
- * - Transient keys count only if no other key was deleted.
+ *   A key that was created after a deletion began starts another.
+ * - A Kubernetes object's deletion begins when it gets its `deletionTimestamp`, and counts even if it has not finished.
+ * - Everything deleted while a namespace is terminating or absent belongs to the deletion of that namespace.
+ * - Keys with a lease or an owner count only if no other key was deleted. The exception is an object in a recreated namespace
+ *   that is not deleted routinely: it takes precedence over the deletion of the earlier namespace.
  */
-import type { ChangeLog, KeyState } from "./change-log.ts";
+import type { ChangeLog, Incarnation } from "./change-log.ts";
 
 export interface Deletion {
   /** The state at `began - 1` precedes the deletion. */
   readonly began: bigint;
   readonly ended: bigint;
-  readonly keyCount: number;
-  readonly firstKey: string;
+  /** For a namespace, the Namespace is first. */
+  readonly members: readonly Incarnation[];
   /**
    * `exact`: the history contains the beginning. `uncertain`: more keys may have been deleted before the history begins.
    * `compacted`: an object was already terminating there. `encrypted`: the `deletionTimestamp` of the Namespace cannot be read.
@@ -24,73 +26,89 @@ export interface Deletion {
   readonly isNamespace: boolean;
 }
 
+export interface Deletions {
+  /** Oldest first. */
+  readonly counted: readonly Deletion[];
+  /** The latest deletion of keys that do not count, if it follows all others. */
+  readonly passedOver: Deletion | undefined;
+}
+
 /** More revisions than this between two deleted keys separate their deletions. */
 const gapRevisionsMax = 1000n;
 
 interface DeletedKey {
-  readonly key: string;
-  readonly state: KeyState;
+  readonly incarnation: Incarnation;
   readonly began: bigint;
   readonly ended: bigint;
-  readonly isExact: boolean;
-  /** The last write in the scope before `began`; 0 if the history has none. */
-  readonly lastWrite: bigint;
 }
 
-/** @param namespaceKey - the key of the Namespace, if the scope is one. @returns the deletions, oldest first. */
-export function findDeletions(log: ChangeLog, namespaceKey: string | undefined): Deletion[] {
-  const all = deletedKeys(log);
-  const namespaces = all.filter(({ key }) => key === namespaceKey);
-  const lasting = all.filter(({ state }) => !state.isTransient);
-  const within = (namespace: DeletedKey, { ended }: DeletedKey): boolean =>
-    ended >= namespace.began && ended <= namespace.ended;
-  const others = (lasting.length > 0 ? lasting : all).filter((each) => !namespaces.some((it) => within(it, each)));
-  const ofNamespaces = namespaces.map((namespace): Deletion => {
-    const { began, ended, key, state, isExact } = namespace;
-    const keyCount = all.filter((each) => within(namespace, each)).length;
-    const start = state.isEncrypted ? "encrypted" : isExact ? "exact" : "compacted";
-    return { began, ended, keyCount, firstKey: key, start, isNamespace: true };
-  });
-  return [...group(others, log.oldest), ...ofNamespaces].sort((a, b) => Number(a.began - b.began));
-}
+const byBeginning = (a: { began: bigint }, b: { began: bigint }): number => Number(a.began - b.began);
 
-function deletedKeys({ entries }: ChangeLog): DeletedKey[] {
-  const marks = new Map<string, Pick<DeletedKey, "began" | "isExact" | "lastWrite">>();
-  const keys: DeletedKey[] = [];
-  let lastWrite = 0n;
-  for (const entry of entries) {
-    if (entry.type === "write") lastWrite = entry.revision;
-    else if (entry.type === "mark") {
-      marks.set(entry.key, { began: entry.revision, isExact: entry.isExact, lastWrite });
-    } else {
-      const start = marks.get(entry.key) ?? { began: entry.revision, isExact: true, lastWrite };
-      keys.push({ key: entry.key, state: entry.state, ended: entry.revision, ...start });
-      marks.delete(entry.key);
-    }
+/** @param namespaceKey - the key of the Namespace, if the scope is one. */
+export function findDeletions(log: ChangeLog, namespaceKey: string | undefined): Deletions {
+  const namespaces = log.incarnations.filter(({ key }) => key === namespaceKey);
+  let rest = log.incarnations.flatMap((each) => (each.key === namespaceKey ? [] : (deletedKey(each) ?? [])));
+  const ofNamespaces: Deletion[] = [];
+  for (const [index, namespace] of namespaces.entries()) {
+    const own = deletedKey(namespace);
+    if (own === undefined) continue;
+    const until = namespaces.at(index + 1)?.created ?? log.newest;
+    const isWithin = ({ began, ended }: DeletedKey): boolean => ended >= own.began && began <= until;
+    const members = [own, ...rest.filter(isWithin)];
+    rest = rest.filter((each) => !isWithin(each));
+    const start = namespace.last.isEncrypted ? "encrypted" : namespace.mark?.isExact === false ? "compacted" : "exact";
+    ofNamespaces.push({ ...summary(members), start, isNamespace: true });
   }
-  return keys.sort((a, b) => Number(a.began - b.began));
+  const counts = countingRule(rest.sort(byBeginning), ofNamespaces.at(-1));
+  const counted = [...group(rest.filter(counts), log), ...ofNamespaces].sort(byBeginning);
+  const latestEnd = counted.at(-1)?.ended ?? 0n;
+  const later = rest.filter((each) => !counts(each) && each.began > latestEnd);
+  return { counted, passedOver: group(later, log).at(-1) };
 }
 
-function group(keys: readonly DeletedKey[], oldest: bigint): Deletion[] {
-  const deletions: Deletion[] = [];
+function deletedKey(incarnation: Incarnation): DeletedKey | undefined {
+  const { mark, deleted } = incarnation;
+  if (deleted !== undefined) return { incarnation, began: mark?.revision ?? deleted, ended: deleted };
+  return mark?.isExact === true ? { incarnation, began: mark.revision, ended: incarnation.last.revision } : undefined;
+}
+
+function countingRule(keys: readonly DeletedKey[], namespace: Deletion | undefined): (key: DeletedKey) => boolean {
+  const isLasting = ({ incarnation }: DeletedKey): boolean => incarnation.last.tenure === "lasting";
+  if (namespace === undefined) return keys.some(isLasting) ? isLasting : () => true;
+  const isLater = ({ began }: DeletedKey): boolean => began > namespace.began;
+  if (keys.some((each) => isLater(each) && isLasting(each))) return isLasting;
+  return (each) => isLasting(each) || (isLater(each) && each.incarnation.last.tenure === "owned");
+}
+
+/** @param keys - ordered by `began`. */
+function group(keys: readonly DeletedKey[], { oldest, writes }: ChangeLog): Deletion[] {
+  const groups: { members: DeletedKey[]; start: Deletion["start"] }[] = [];
   const isBulk = (index: number): boolean =>
     keys[index - 1]?.began === keys[index].began || keys[index + 1]?.began === keys[index].began;
-  for (const [index, { key, began, ended, isExact, lastWrite }] of keys.entries()) {
-    const previous = keys.at(index === 0 ? keys.length : index - 1);
-    const after = previous?.began ?? oldest;
-    const isSeparate = lastWrite > after || began - after > gapRevisionsMax || isBulk(index);
-    const current = deletions.at(-1);
-    if (current !== undefined && (began === after || !(isSeparate || isBulk(index - 1)))) {
-      deletions[deletions.length - 1] = {
-        ...current,
-        ended: ended > current.ended ? ended : current.ended,
-        keyCount: current.keyCount + 1,
-      };
+  let writeCount = 0;
+  for (const [index, key] of keys.entries()) {
+    const { began, incarnation } = key;
+    while (writeCount < writes.length && writes[writeCount] <= began) writeCount++;
+    const current = groups.at(-1);
+    const previous = current?.members.at(-1)?.began ?? oldest;
+    const isNew = incarnation.created > (current?.members[0].began ?? oldest) && !incarnation.last.isRewritten;
+    const followsWrite = writeCount > 0 && writes[writeCount - 1] >= previous;
+    const isSeparate = isNew || followsWrite || began - previous > gapRevisionsMax || isBulk(index);
+    if (current !== undefined && (began === previous || !(isSeparate || isBulk(index - 1)))) {
+      current.members.push(key);
     } else {
-      const isBounded = previous !== undefined || isSeparate || oldest <= 1n;
-      const start = !isExact ? "compacted" : isBounded ? "exact" : "uncertain";
-      deletions.push({ began, ended, keyCount: 1, firstKey: key, start, isNamespace: false });
+      const isBounded = current !== undefined || isSeparate || oldest <= 1n;
+      const start = incarnation.mark?.isExact === false ? "compacted" : isBounded ? "exact" : "uncertain";
+      groups.push({ members: [key], start });
     }
   }
-  return deletions;
+  return groups.map(({ members, start }) => ({ ...summary(members), start, isNamespace: false }));
+}
+
+function summary(keys: readonly DeletedKey[]): Pick<Deletion, "began" | "ended" | "members"> {
+  return {
+    began: keys[0].began,
+    ended: keys.reduce((latest, { ended }) => (ended > latest ? ended : latest), 0n),
+    members: keys.map(({ incarnation }) => incarnation),
+  };
 }

@@ -1,8 +1,10 @@
 /** What the cluster holds now, as far as it decides whether and how a key can be restored. */
 import type { Client } from "../../client/tools/client.ts";
 import { methods } from "../../client/methods.ts";
+import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { type History, prefixRange } from "../history/history.ts";
 import { parseRegistryKey } from "../kubernetes/registry-key.ts";
+import { type Bitmap, decodeBitmap } from "./allocation-bitmap.ts";
 import type { Candidate } from "./candidates.ts";
 import { inspectObject, isDisposable, type ObjectFacts } from "./object-facts.ts";
 import { keyBytes, keyText } from "./scope.ts";
@@ -15,15 +17,26 @@ export class LiveState {
   readonly referencedUids = new Set<string>();
   /** Leases of candidates that have not expired. */
   readonly leases = new Set<bigint>();
+  /** The create revision of each Namespace, by name. */
+  readonly namespaces = new Map<string, bigint>();
+  /** By name below `ranges/`; undefined if the value cannot be decoded. */
+  readonly bitmaps = new Map<string, Bitmap | undefined>();
   readonly etcdPrefix: string;
+  /** The revision at which the state was read. */
+  readonly revision: bigint;
   readonly #candidateUids: ReadonlySet<string | undefined>;
 
-  constructor(candidates: readonly Candidate[], etcdPrefix: string) {
+  constructor(candidates: readonly Candidate[], etcdPrefix: string, revision: bigint) {
+    this.revision = revision;
     this.etcdPrefix = etcdPrefix;
     this.#candidateUids = new Set(candidates.map(({ facts }) => facts?.uid));
   }
 
-  add(key: string, value: Uint8Array): void {
+  add({ key: bytes, value, createRevision }: Pick<KeyValue, "key" | "value" | "createRevision">): void {
+    const key = keyText(bytes);
+    const location = parseRegistryKey(key, this.etcdPrefix);
+    if (location?.resource === "ranges") this.bitmaps.set(location.name, decodeBitmap(value));
+    if (location?.resource === "namespaces") this.namespaces.set(location.name, createRevision);
     const facts = inspectObject(key, value, this.etcdPrefix)?.facts;
     this.objects.set(key, facts);
     if (facts === undefined) return;
@@ -36,7 +49,7 @@ export async function readLiveState(
   etcdPrefix: string,
   { client, cluster, timeoutMs }: { readonly client: Client; readonly cluster: History; readonly timeoutMs: number },
 ): Promise<LiveState> {
-  const live = new LiveState(candidates, etcdPrefix);
+  const live = new LiveState(candidates, etcdPrefix, cluster.newest);
   const deleted = candidates.filter(({ value, facts }) => value !== undefined && !(facts && isDisposable(facts)));
   for (const ID of new Set(deleted.map(({ lease }) => lease))) {
     if (ID !== 0n && (await client.call(methods.leaseTimeToLive, { ID }, { timeoutMs })).TTL > 0n) live.leases.add(ID);
@@ -45,13 +58,14 @@ export async function readLiveState(
   if (namespaces.size === 0) return live;
   const filter = (key: Uint8Array): boolean => {
     const location = parseRegistryKey(keyText(key), etcdPrefix);
-    if (location === undefined || isDisposable(location)) return false;
+    if (location === undefined) return false;
+    if (isDisposable(location)) return location.resource === "ranges";
     return location.namespace === "" || location.resource === "services/specs" || namespaces.has(location.namespace);
   };
-  for await (const { key, value } of cluster.read(prefixRange(keyBytes(`${etcdPrefix}/`)), cluster.newest, {
+  for await (const kv of cluster.read(prefixRange(keyBytes(`${etcdPrefix}/`)), cluster.newest, {
     filter,
   })) {
-    live.add(keyText(key), value);
+    live.add(kv);
   }
   return live;
 }

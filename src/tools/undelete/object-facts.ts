@@ -10,6 +10,13 @@ export interface OwnerReference {
   readonly uid: string;
 }
 
+export interface Address {
+  readonly kind: "cluster IP" | "node port";
+  readonly value: string;
+}
+
+export const addressText = ({ kind, value }: Address): string => `${kind} ${value}`;
+
 /** For an encrypted object, only the fields derived from its key are set; the others are empty. */
 export interface ObjectFacts extends RegistryKey, OwnerReference {
   readonly isEncrypted: boolean;
@@ -18,8 +25,8 @@ export interface ObjectFacts extends RegistryKey, OwnerReference {
   readonly isTerminating: boolean;
   readonly hasStatus: boolean;
   readonly owners: readonly OwnerReference[];
-  /** A Service's cluster IPs and node ports, such as `cluster IP 10.96.0.7`. */
-  readonly addresses: readonly string[];
+  /** A Service's cluster IPs and node ports. */
+  readonly addresses: readonly Address[];
   /** The volume of a PersistentVolumeClaim. */
   readonly volumeName: string;
   /** The claim of a PersistentVolume. */
@@ -30,6 +37,15 @@ export interface ObjectFacts extends RegistryKey, OwnerReference {
 
 /** The API server maintains these itself. Old values would corrupt its address allocation or announce stopped servers. */
 export const allocations: ReadonlySet<string> = new Set(["ranges", "ipaddresses", "masterleases", "peerserverleases"]);
+
+/** The controller of a recreated owner has made its own objects of these resources; the old ones would be surplus. */
+export const generatedResources: readonly string[] = [
+  "controllerrevisions",
+  "endpointslices",
+  "jobs",
+  "replicasets",
+  "pods",
+];
 
 export function isDisposable({ resource }: RegistryKey): boolean {
   return resource === "events" || allocations.has(resource);
@@ -70,14 +86,22 @@ function reference(object: Json): OwnerReference {
   return { group: stringAt(object, "apiVersion").replace(/\/?[^/]*$/, ""), kind, name, uid };
 }
 
-function addressesOf(spec: Json | undefined): string[] {
+function addressesOf(spec: Json | undefined): Address[] {
   const ips = [fieldAt(spec, "clusterIP"), ...arrayAt(spec, "clusterIPs")];
   const ports = [
     fieldAt(spec, "healthCheckNodePort"),
     ...arrayAt(spec, "ports").map((port) => fieldAt(port, "nodePort")),
   ];
+  const addresses = (kind: Address["kind"], values: readonly unknown[]): Address[] =>
+    [...new Set(values)].map((value) => ({ kind, value: String(value) }));
   return [
-    ...new Set(ips.flatMap((ip) => (typeof ip === "string" && ip !== "" && ip !== "None" ? `cluster IP ${ip}` : []))),
-    ...new Set(ports.flatMap((port) => (typeof port === "number" && port > 0 ? `node port ${port}` : []))),
+    ...addresses(
+      "cluster IP",
+      ips.filter((ip) => typeof ip === "string" && ip !== "" && ip !== "None"),
+    ),
+    ...addresses(
+      "node port",
+      ports.filter((port) => Number.isSafeInteger(port) && Number(port) > 0),
+    ),
   ];
 }

@@ -1,7 +1,7 @@
 /** Resolves owner references the way Kubernetes' garbage collector will, once the plan is carried out. */
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
-import type { ObjectFacts, OwnerReference } from "./object-facts.ts";
+import { generatedResources, type ObjectFacts, type OwnerReference } from "./object-facts.ts";
 import { isUuid } from "./uids.ts";
 
 export type Owner =
@@ -9,15 +9,6 @@ export type Owner =
   | { readonly state: "live"; readonly uid: string }
   | { readonly state: "restored"; readonly candidate: Candidate }
   | { readonly state: "gone" | "recreated" };
-
-/** The controller of a recreated owner has made its own objects of these resources; the old ones would be surplus. */
-export const generatedResources: readonly string[] = [
-  "controllerrevisions",
-  "endpointslices",
-  "jobs",
-  "replicasets",
-  "pods",
-];
 
 const identity = (namespace: string, { group, kind, name }: OwnerReference): string =>
   `${namespace}/${group}/${kind}/${name}`;

@@ -1,7 +1,7 @@
 /** Decides which deleted keys are restored, and with which UIDs. A pure function of the past and the present state. */
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
-import { allocations, type ObjectFacts } from "./object-facts.ts";
+import { addressText, allocations, type ObjectFacts } from "./object-facts.ts";
 import { Owners } from "./owners.ts";
 import { isUuid, newUid } from "./uids.ts";
 
@@ -58,10 +58,10 @@ export function makePlan(candidates: readonly Candidate[], live: LiveState, opti
   };
   const addresses = new Map<string, ObjectFacts>();
   for (const facts of live.objects.values())
-    for (const address of facts?.addresses ?? []) addresses.set(address, facts!);
+    for (const address of facts?.addresses ?? []) addresses.set(addressText(address), facts!);
   const resolver = new Owners(candidates, restored, live);
 
-  skipWhere((candidate) => keyObstacle(candidate, live, options) ?? addressObstacle(candidate, addresses));
+  skipWhere((candidate) => keyObstacle(candidate, live, options) ?? claimAddresses(candidate, addresses));
   // Skipping an owner leaves its dependents without one.
   while (skipWhere((candidate) => ownerObstacle(candidate, resolver)));
   const claims = new Set([...live.objects.values(), ...[...restored].map(({ facts }) => facts)].map((it) => it?.uid));
@@ -105,12 +105,17 @@ function keyObstacle(
   return namespace?.isTerminating === true ? { reason: "namespace-terminating" } : undefined;
 }
 
-function addressObstacle({ facts }: Candidate, taken: ReadonlyMap<string, ObjectFacts>): Obstacle | undefined {
-  const details = (facts?.addresses ?? []).flatMap((address) => {
+/** Two restored Services can have the same address, if their values are from different revisions. */
+function claimAddresses({ facts }: Candidate, taken: Map<string, ObjectFacts>): Obstacle | undefined {
+  if (facts === undefined) return undefined;
+  const addresses = facts.addresses.map(addressText);
+  const details = addresses.flatMap((address) => {
     const holder = taken.get(address);
     return holder === undefined ? [] : `${address} belongs to ${holder.namespace}/${holder.name}`;
   });
-  return details.length === 0 ? undefined : { reason: "address-taken", detail: details.join(", ") };
+  if (details.length > 0) return { reason: "address-taken", detail: details.join(", ") };
+  for (const address of addresses) taken.set(address, facts);
+  return undefined;
 }
 
 function ownerObstacle(candidate: Candidate, resolver: Owners): Obstacle | undefined {

@@ -1,6 +1,6 @@
 /**
  * Carries out a plan. Each transaction succeeds only if none of its keys exists, so it never overwrites a key and may be repeated.
- * When a key has appeared meanwhile, or the server's limits are lower than assumed, the remainder is planned again.
+ * When a key or a Service has appeared meanwhile, or the server's limits are lower than assumed, the remainder is planned again.
  */
 import { emptyBytes, equalBytes } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
@@ -12,7 +12,8 @@ import { largestBurst, type Limits, makeBatches, totalSize } from "./batches.ts"
 import type { Candidate } from "./candidates.ts";
 import type { LiveState } from "./live-state.ts";
 import { makePlan, type Plan, type PlanOptions, type Skipped } from "./plan.ts";
-import { keyBytes, keyText } from "./scope.ts";
+import { prepareReservation, type Reservation } from "./reservations.ts";
+import { keyBytes } from "./scope.ts";
 import { replaceUids } from "./uids.ts";
 
 /** Time for the controllers' caches to receive the restored dependents, before the namespace allows them to create others. */
@@ -20,6 +21,12 @@ const cacheDelayMs = 2000;
 
 /** Time for the API server to empty its watch buffers, before several objects of one resource arrive together. */
 const drainDelayMs = 100;
+
+/** Time for an API server to write a Service whose addresses it has just allocated. */
+const allocationDelayMs = 1000;
+
+/** Consecutive transactions that may fail because a Service or a bitmap changed. */
+const conflictsMax = 50;
 
 export interface WriteOptions extends PlanOptions {
   readonly limits: Limits;
@@ -33,6 +40,8 @@ export class Writer {
   readonly #live: LiveState;
   readonly #options: WriteOptions;
   #limits: Limits;
+  #conflicts = 0;
+  #hasAwaitedAllocations = false;
 
   constructor(client: Client, live: LiveState, options: WriteOptions) {
     this.#client = client;
@@ -43,7 +52,7 @@ export class Writer {
 
   /** @returns the candidates that were not written. @throws {ClientError} */
   async write(candidates: readonly Candidate[]): Promise<Skipped[]> {
-    // The loop terminates, because each further round has fewer absent keys or lower limits.
+    // The loop terminates, because each further round has fewer absent keys or lower limits, or counts as a conflict.
     for (;;) {
       const plan = makePlan(candidates, this.#live, this.#options);
       const { contents, namespaces } = makeBatches(plan, this.#limits);
@@ -77,7 +86,18 @@ export class Writer {
     return true;
   }
 
+  async #reserve(batch: readonly Candidate[]): Promise<Reservation | undefined> {
+    const access = { client: this.#client, timeoutMs: this.#options.timeoutMs };
+    const reservation = await prepareReservation(batch, this.#live, access);
+    if (reservation?.hasUnexplainedBit !== true || this.#hasAwaitedAllocations) return reservation;
+    this.#hasAwaitedAllocations = true;
+    await this.#pause(allocationDelayMs);
+    return prepareReservation(batch, this.#live, access);
+  }
+
   async #commit(batch: readonly Candidate[], { uids }: Plan): Promise<boolean> {
+    const reservation = await this.#reserve(batch);
+    if (reservation === undefined) return this.#countConflict();
     const puts = batch.map(({ key, value = emptyBytes, lease, facts, pinnedUids }) => ({
       key: keyBytes(key),
       value:
@@ -88,19 +108,28 @@ export class Writer {
     }));
     const isAbsent = { target: Compare_CompareTarget.CREATE, result: Compare_CompareResult.EQUAL, createRevision: 0n };
     const request = TxnRequest.fromPartial({
-      compare: puts.map(({ key }) => ({ key, ...isAbsent })),
-      success: puts.map((requestPut) => ({ requestPut })),
+      compare: [...puts.map(({ key }) => ({ key, ...isAbsent })), ...reservation.conditions],
+      success: [...puts, ...reservation.puts].map((requestPut) => ({ requestPut })),
       failure: puts.map(({ key }) => ({ requestRange: { key } })),
     });
     const options = { timeoutMs: this.#options.timeoutMs, isRepeatable: true };
-    const { succeeded, responses } = await this.#client.call(methods.txn, request, options);
-    const stored = succeeded ? puts : responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
-    for (const { key, value } of stored) this.#live.add(keyText(key), value);
+    const { succeeded, responses, header } = await this.#client.call(methods.txn, request, options);
+    const stored = succeeded
+      ? puts.map((put) => ({ ...put, createRevision: header?.revision ?? 0n }))
+      : responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
+    if (stored.length === 0) return this.#countConflict();
+    this.#conflicts = 0;
+    for (const kv of stored) this.#live.add(kv);
     // If a response was lost, the repeated transaction finds the values of the first.
     const isWritten =
       stored.length === puts.length && stored.every(({ value }, at) => equalBytes(value, puts[at].value));
     if (isWritten) for (const candidate of batch) this.written.add(candidate);
     return isWritten;
+  }
+
+  #countConflict(): false {
+    if (++this.#conflicts < conflictsMax) return false;
+    throw new Error(`Services changed during each of ${conflictsMax} attempts to reserve an address`);
   }
 }
 

@@ -6,11 +6,16 @@ export const undeleteCommand: Command = {
   name: "undelete",
   synopsis: "<prefix> | --namespace <name>",
   summary: "Restores deleted keys or a Kubernetes namespace while the cluster runs",
-  description: `Restores the keys that existed just before the latest deletion and are absent now. Prints a plan and asks for
-confirmation. Never overwrites a key, and can be repeated after an interruption.`,
+  description: `Restores the keys that the latest deletion removed, each with the last value that it had. With --rev or --time it
+restores the keys of that moment instead. Prints a plan and asks for confirmation. Never overwrites a key, and can be repeated
+after an interruption.`,
   example: `  quorate undelete --namespace shop
   quorate undelete --namespace shop --from s3://backups/etcd
   quorate undelete /config/ --rev 4711 --dry-run`,
+  exitCodes: {
+    0: "The plan was carried out or printed. It may have skipped keys.",
+    1: "No deletion was found, the plan was not confirmed, or not all of it was written.",
+  },
   flags: [
     { name: "namespace", shorthand: "n", type: "string", initial: "", usage: "Kubernetes namespace to restore" },
     { name: "etcd-prefix", type: "string", initial: "", usage: "the API server's --etcd-prefix (default: detected)" },

@@ -1,18 +1,20 @@
 /** The plan and the outcome of an undelete, as JSON. It contains no values. */
+import { messageOf } from "../../../base/errors.ts";
 import type { Deletion } from "../../../tools/undelete/deletions.ts";
 import { keyBytes } from "../../../tools/undelete/scope.ts";
+import type { Outcome, Proposal } from "../../../tools/undelete/undelete.ts";
 import { keyFields } from "../get/value-flags.ts";
-import { type Outcome, type Report, restartStep } from "./report.ts";
+import { restartStep } from "./report.ts";
 
 /** @param outcome - undefined if nothing was written. */
-export function reportJson(report: Report, outcome: Outcome | undefined): object {
+export function reportJson(report: Proposal, outcome: Outcome | undefined): object {
   const { scope, choice, plan, batches, warnings } = report;
   const fields = (key: string): ReturnType<typeof keyFields> => keyFields(keyBytes(key));
-  const deletionFields = ({ began, ended, keyCount, firstKey }: Deletion): object => ({
+  const deletionFields = ({ began, ended, members }: Deletion): object => ({
     began,
     ended,
-    keyCount,
-    firstKey: fields(firstKey).key,
+    keyCount: members.length,
+    firstKey: fields(members[0].key).key,
   });
   return {
     revision: choice.revision,
@@ -24,7 +26,12 @@ export function reportJson(report: Report, outcome: Outcome | undefined): object
     keys: plan.restored.map((candidate) => {
       const newUid = plan.uids.get(candidate.facts?.uid ?? "");
       const uids = newUid === undefined ? {} : { oldUid: candidate.facts?.uid, newUid };
-      return { ...fields(candidate.key), ...uids, isRestored: outcome?.written.has(candidate) === true };
+      return {
+        ...fields(candidate.key),
+        modRevision: candidate.modRevision,
+        ...uids,
+        isRestored: outcome?.written.has(candidate) === true,
+      };
     }),
     skipped: [...plan.skipped, ...(outcome?.skipped ?? [])].map(({ candidate, reason, detail }) => ({
       ...fields(candidate.key),
@@ -35,6 +42,6 @@ export function reportJson(report: Report, outcome: Outcome | undefined): object
     ownersKeepingUids: plan.keptOwners.map(({ key }) => fields(key).key),
     requiredStep: report.needsRestart ? restartStep : undefined,
     restored: outcome?.written.size ?? 0,
-    error: outcome?.error,
+    error: outcome?.failure === undefined ? undefined : messageOf(outcome.failure),
   };
 }

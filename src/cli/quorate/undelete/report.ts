@@ -1,30 +1,10 @@
 /** The plan and the outcome of an undelete, as text. */
 import { terminalText } from "../../../base/terminal-text.ts";
-import type { Warning } from "../../../tools/undelete/advice.ts";
-import type { Batches } from "../../../tools/undelete/batches.ts";
-import type { Candidate } from "../../../tools/undelete/candidates.ts";
-import type { Choice } from "../../../tools/undelete/choose-revision.ts";
 import type { Deletion } from "../../../tools/undelete/deletions.ts";
-import type { Plan, Skipped, SkipReason } from "../../../tools/undelete/plan.ts";
-import { keyBytes, type Scope } from "../../../tools/undelete/scope.ts";
+import type { Skipped, SkipReason } from "../../../tools/undelete/plan.ts";
+import { keyBytes } from "../../../tools/undelete/scope.ts";
+import type { Outcome, Proposal } from "../../../tools/undelete/undelete.ts";
 import { counted, shownKey } from "../get/value-flags.ts";
-
-export interface Report {
-  readonly scope: Scope;
-  readonly choice: Choice;
-  readonly isFromRepository: boolean;
-  readonly plan: Plan;
-  readonly batches: Batches;
-  readonly warnings: readonly Warning[];
-  readonly needsRestart: boolean;
-}
-
-export interface Outcome {
-  readonly written: ReadonlySet<Candidate>;
-  /** Planned keys that could no longer be restored. */
-  readonly skipped: readonly Skipped[];
-  readonly error?: string;
-}
 
 const listedKeysMax = 20;
 const listedDeletionsMax = 5;
@@ -32,7 +12,7 @@ const listedDeletionsMax = 5;
 const explanations: Readonly<Record<SkipReason, string>> = {
   exists: "the key exists again, and is never overwritten",
   event: "Events are not restored",
-  allocation: "the API server maintains addresses and its own leases",
+  allocation: "the API server maintains its allocation records and its own leases",
   "lease-expired": "the lease has expired; --detach-leases restores the key without one",
   terminating: "the object was already being deleted at this revision",
   "namespace-terminating": "the namespace is terminating",
@@ -47,12 +27,12 @@ export const restartStep =
   "dependents. Restart the active kube-controller-manager, preferably before the undelete. If you restart it afterwards, " +
   "repeat this command to restore anything that was collected in between.";
 
-export function planText(report: Report): string {
+export function planText(report: Proposal): string {
   const { choice, plan, warnings } = report;
   const sections = [
     [sourceLine(report)],
     plan.restored.length === 0 ? ["Nothing to restore."] : restoredLines(report),
-    skippedLines(plan.skipped, choice.revision),
+    skippedLines(plan.skipped, choice),
     ...warnings.map(({ message, keys }) => [`Warning: ${message}`, ...listed(keys.map(shown))]),
     otherDeletionLines(choice.others),
     report.needsRestart ? [`Required step: ${restartStep}`] : [],
@@ -60,12 +40,12 @@ export function planText(report: Report): string {
   return sectionsText(sections);
 }
 
-export function outcomeText({ choice, needsRestart }: Report, { written, skipped }: Outcome): string {
+export function outcomeText({ choice, needsRestart }: Proposal, { written, skipped }: Outcome): string {
   const summary = `Restored ${counted(written.size, "key")} from revision ${choice.revision}.`;
   const step = needsRestart
     ? ["Unless you just did so, restart kube-controller-manager now, then repeat this command."]
     : [];
-  return `\n${sectionsText([skippedLines(skipped, choice.revision), [summary, ...step]])}`;
+  return `\n${sectionsText([skippedLines(skipped, choice), [summary, ...step]])}`;
 }
 
 function sectionsText(sections: readonly (readonly string[])[]): string {
@@ -73,14 +53,14 @@ function sectionsText(sections: readonly (readonly string[])[]): string {
   return terminalText(texts.filter((text) => text !== "").join("\n"));
 }
 
-function sourceLine({ scope, choice: { revision, deletion }, isFromRepository }: Report): string {
+function sourceLine({ scope, choice: { revision, deletion }, isFromRepository }: Proposal): string {
   const source = `Source: revision ${revision} in ${isFromRepository ? "the backup repository" : "the cluster's history"}`;
   if (deletion === undefined) return `${source}.`;
   const what = deletion.isNamespace ? `the deletion of namespace ${scope.namespace?.name}` : "the latest deletion";
   return `${source}, the last before ${what} (${span(deletion)}).`;
 }
 
-function restoredLines({ plan, batches }: Report): string[] {
+function restoredLines({ choice, plan, batches }: Proposal): string[] {
   const { restored, uids } = plan;
   const counts = new Map<string, number>();
   for (const { facts } of restored) {
@@ -89,12 +69,16 @@ function restoredLines({ plan, batches }: Report): string[] {
   }
   const isSummarized = restored.length > listedKeysMax && restored.some(({ facts }) => facts !== undefined);
   const renewed = restored.filter(({ facts }) => facts !== undefined && uids.has(facts.uid)).length;
+  const later = restored.filter(({ key }) => choice.laterRevisions.has(key)).length;
   const transactions = counted(batches.contents.length + batches.namespaces.length, "transaction");
   return [
     `Restore ${counted(restored.length, "key")} in ${transactions}:`,
     ...(isSummarized
       ? [...counts].map(([resource, count]) => `${String(count).padStart(8)}  ${shown(resource)}`)
       : listed(restored.map(({ key }) => shown(key)))),
+    ...(later === 0
+      ? []
+      : [`Changed after revision ${choice.revision}, and restored with the last value: ${counted(later, "key")}.`]),
     ...(renewed === 0
       ? []
       : [`New UIDs protect ${counted(renewed, "owner")} from the garbage collector's cache; references are updated.`]),
@@ -104,11 +88,17 @@ function restoredLines({ plan, batches }: Report): string[] {
   ];
 }
 
-function skippedLines(skipped: readonly Skipped[], revision: bigint): string[] {
+function skippedLines(skipped: readonly Skipped[], { revision, laterRevisions }: Proposal["choice"]): string[] {
   return Object.entries(explanations).flatMap(([reason, explanation]) => {
     const keys = skipped
       .filter((each) => each.reason === reason)
-      .map(({ candidate, detail }) => shown(candidate.key) + (detail === undefined ? "" : ` (${detail})`));
+      .map(({ candidate: { key }, detail }) => {
+        const notes = [
+          detail ?? [],
+          laterRevisions.has(key) ? `last value at revision ${laterRevisions.get(key)}` : [],
+        ].flat();
+        return shown(key) + (notes.length === 0 ? "" : ` (${notes.join("; ")})`);
+      });
     if (keys.length === 0) return [];
     const head = `Skip ${counted(keys.length, "key")}: ${explanation.replace("REVISION", String(revision))}.`;
     return reason === "event" ? [head] : [head, ...listed(keys)];
@@ -118,8 +108,8 @@ function skippedLines(skipped: readonly Skipped[], revision: bigint): string[] {
 function otherDeletionLines(others: readonly Deletion[]): string[] {
   if (others.length === 0) return [];
   const lines = others.map((deletion) => {
-    const { began, keyCount, firstKey } = deletion;
-    const keys = shown(firstKey) + (keyCount > 1 ? ` and ${keyCount - 1} more` : "");
+    const { began, members } = deletion;
+    const keys = shown(members[0].key) + (members.length > 1 ? ` and ${members.length - 1} more` : "");
     return `--rev ${began - 1n}: ${keys} (${span(deletion)})`;
   });
   return ["Other deletions, and the revision before each:", ...listed(lines, listedDeletionsMax)];

@@ -5,12 +5,7 @@ import type { Client } from "../../../client/tools/client.ts";
 import { ClusterHistory, isCompacted } from "../../../tools/history/cluster-history.ts";
 import { jsonText } from "../../../tools/kubernetes/json.ts";
 import { normalizeEtcdPrefix } from "../../../tools/kubernetes/registry-key.ts";
-import { needsControllerRestart, warningsOf } from "../../../tools/undelete/advice.ts";
-import { defaultLimits, makeBatches } from "../../../tools/undelete/batches.ts";
-import { type Candidate, readCandidates } from "../../../tools/undelete/candidates.ts";
-import { type Choice, chooseRevision, givenRevision, terminating } from "../../../tools/undelete/choose-revision.ts";
-import { type LiveState, readLiveState } from "../../../tools/undelete/live-state.ts";
-import { makePlan } from "../../../tools/undelete/plan.ts";
+import { defaultLimits } from "../../../tools/undelete/batches.ts";
 import {
   etcdPrefixAbove,
   findEtcdPrefix,
@@ -19,7 +14,7 @@ import {
   prefixScope,
   type Scope,
 } from "../../../tools/undelete/scope.ts";
-import { Writer } from "../../../tools/undelete/write.ts";
+import { carryOut, propose, type Selection, selectKeys } from "../../../tools/undelete/undelete.ts";
 import { openContext } from "../../etcdctl/connect.ts";
 import { bytesOf } from "../../shared/argument-bytes.ts";
 import type { Invocation } from "../../shared/command.ts";
@@ -28,7 +23,7 @@ import type { Terminal } from "../../shared/terminal.ts";
 import { counted, wantsJson } from "../get/value-flags.ts";
 import { withArchive } from "../history/archive.ts";
 import { reportJson } from "./report-json.ts";
-import { outcomeText, planText, type Report } from "./report.ts";
+import { outcomeText, planText } from "./report.ts";
 
 /** A compaction may remove the history while it is being read. */
 const readAttemptsMax = 3;
@@ -40,60 +35,32 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
   const isJson = wantsJson(flags);
   const client = await connect();
   const scope = await scopeOf(invocation, client, timeoutMs);
-  const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, scope.range.key, timeoutMs);
-  const { cluster, choice, candidates } = await readFromHistory(invocation, scope, openCluster);
-  const readLive = async (): Promise<LiveState> =>
-    readLiveState(candidates, scope.etcdPrefix, { client, cluster: await openCluster(), timeoutMs });
-  let live = await readLive();
-  checkNamespace(scope, choice, candidates, live);
-
-  const limits = { ...defaultLimits, operations: Number(flags.integer("max-txn-ops")) };
-  const salt = `${cluster.clusterId}/${cluster.newest}`;
+  const selection = await select(invocation, scope, () => ClusterHistory.open(client, scope.range.key, timeoutMs));
   const options = {
     keepUids: flags.bool("keep-uids"),
     detachLeases: flags.bool("detach-leases"),
-    salt,
-    limits,
+    limits: { ...defaultLimits, operations: Number(flags.integer("max-txn-ops")) },
     timeoutMs,
   };
-  const plan = makePlan(candidates, live, options);
-  const report: Report = {
-    scope,
-    choice,
-    isFromRepository: choice.history !== cluster,
-    plan,
-    batches: makeBatches(plan, limits),
-    warnings: warningsOf(plan, live, choice),
-    needsRestart: needsControllerRestart(plan, scope),
-  };
-  if (!isJson) terminal.output.write(planText(report));
+  const proposal = await propose(client, selection, options);
+  const { plan, choice } = proposal;
+  if (!isJson) terminal.output.write(planText(proposal));
   const shouldWrite = plan.restored.length > 0 && !flags.bool("dry-run");
   if (!shouldWrite || !(flags.bool("yes") || (!isJson && (await isConfirmed(terminal))))) {
-    if (isJson) terminal.output.write(`${jsonText(reportJson(report, undefined))}\n`);
+    if (isJson) terminal.output.write(`${jsonText(reportJson(proposal, undefined))}\n`);
     if (shouldWrite) throw new Error("not confirmed, and nothing was changed; --yes confirms without asking");
     return;
   }
 
-  // The cluster may have changed while the prompt was waiting.
-  if (!flags.bool("yes")) live = await readLive();
-  const writer = new Writer(client, live, options);
-  const planned = new Set(plan.restored);
-  // Existing keys are included because they identify the owners that an earlier run restored.
-  const confirmed = candidates.filter(
-    (each) => planned.has(each) || each.value === undefined || live.objects.has(each.key),
-  );
   terminal.flush();
-  try {
-    const skipped = (await writer.write(confirmed)).filter(({ candidate }) => planned.has(candidate));
-    const outcome = { written: writer.written, skipped };
-    terminal.output.write(isJson ? `${jsonText(reportJson(report, outcome))}\n` : outcomeText(report, outcome));
-  } catch (error) {
-    const outcome = { written: writer.written, skipped: [], error: messageOf(error) };
-    if (isJson) terminal.output.write(`${jsonText(reportJson(report, outcome))}\n`);
-    const progress = `${writer.written.size} of ${counted(planned.size, "key")}`;
-    const advice = `repeat the command with --rev ${choice.revision} to restore the rest`;
-    throw new Error(`${outcome.error}; restored ${progress}; ${advice}`, { cause: error });
-  }
+  const outcome = await carryOut(client, proposal, options, { isStale: !flags.bool("yes") });
+  const { written, failure } = outcome;
+  if (isJson) terminal.output.write(`${jsonText(reportJson(proposal, outcome))}\n`);
+  else if (failure === undefined) terminal.output.write(outcomeText(proposal, outcome));
+  if (failure === undefined) return;
+  const progress = `${written.size} of ${counted(plan.restored.length, "key")}`;
+  const advice = `repeat the command to restore the rest, with --rev ${choice.revision} if it selects another deletion`;
+  throw new Error(`${messageOf(failure)}; restored ${progress}; ${advice}`, { cause: failure });
 }
 
 function checkArguments({ args, flags }: Invocation): void {
@@ -124,11 +91,11 @@ async function scopeOf({ args, flags }: Invocation, client: Client, timeoutMs: n
   return prefixScope(prefix, given ?? (await etcdPrefixAbove(client, prefix, timeoutMs)));
 }
 
-async function readFromHistory(
+async function select(
   invocation: Invocation,
   scope: Scope,
   openCluster: () => Promise<ClusterHistory>,
-): Promise<{ cluster: ClusterHistory; choice: Choice; candidates: Candidate[] }> {
+): Promise<Selection> {
   const { flags } = invocation;
   const timeMs = timeOf(invocation);
   for (let attempt = 1; ; attempt++) {
@@ -136,10 +103,8 @@ async function readFromHistory(
     try {
       return await withArchive(invocation, cluster.clusterId, async (archive) => {
         const revision = timeMs === undefined ? flags.integer("rev") : ((await archive?.revisionAt(timeMs)) ?? 0n);
-        const choice = await (revision > 0n
-          ? givenRevision(revision, cluster, archive)
-          : chooseRevision(scope, cluster, archive));
-        return { cluster, choice, candidates: await readCandidates(scope, choice.history, choice.revision, cluster) };
+        const isOfArchive = timeMs !== undefined || flags.changed("timeline");
+        return selectKeys(scope, cluster, archive, revision > 0n ? { revision, isOfArchive } : undefined);
       });
     } catch (error) {
       if (!isCompacted(error) || attempt === readAttemptsMax) throw error;
@@ -155,21 +120,6 @@ function timeOf({ flags, terminal }: Invocation): number | undefined {
     return ms;
   } catch (error) {
     throw badArguments(`--time: ${messageOf(error)}`);
-  }
-}
-
-function checkNamespace(
-  { namespace }: Scope,
-  { revision }: Choice,
-  candidates: readonly Candidate[],
-  live: LiveState,
-): void {
-  if (namespace === undefined) return;
-  if (live.objects.get(namespace.key)?.isTerminating === true) throw terminating(namespace.name);
-  if (candidates.some(({ key, facts }) => key === namespace.key && facts?.isTerminating === true)) {
-    throw new Error(
-      `namespace ${namespace.name} was already terminating at revision ${revision}; choose an earlier one, or omit --rev`,
-    );
   }
 }
 
