@@ -79,7 +79,10 @@ async function run(invocation: Invocation): Promise<void> {
     }
     const selection = { views: view === undefined ? views : [view], order };
     terminal.output.write(isJson ? `${JSON.stringify(report)}\n` : reportText(report, selection, widthOf(terminal)));
-    if (report.seconds === 0) throw new CommandFailure(ExitCode.Error, "no member provided statistics or metrics");
+    if (report.seconds > 0) return;
+    // The text report has shown the reasons already.
+    const lines = ["no member provided statistics or metrics", ...(isJson ? report.limitations : [])];
+    throw new CommandFailure(ExitCode.Error, lines.join("\n"));
   } finally {
     inspector.close();
   }

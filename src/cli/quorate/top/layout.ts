@@ -31,12 +31,26 @@ export function wrappedLines(table: Table, width: number): string[] {
     0,
   );
   const indent = Math.max(width - figuresWidth(narrowed), 0);
+  const isAligned = aligned.every((line) => textWidth(line) <= width);
   return rows.flatMap((_, index) => {
-    const text = textWidth(aligned[index]) <= width ? aligned[index] : names[index].join(" ".repeat(columnGap));
-    const padding = indent - textWidth(text);
-    if (padding >= columnGap) return [text + " ".repeat(padding) + figures[index]];
-    return [...wrap(text, width), " ".repeat(indent) + figures[index]];
+    const lines = isAligned ? [aligned[index]] : packedLines(names[index], width);
+    const last = lines[lines.length - 1];
+    const padding = indent - textWidth(last);
+    if (padding >= columnGap) return [...lines.slice(0, -1), last + " ".repeat(padding) + figures[index]];
+    return [...lines, " ".repeat(indent) + figures[index]];
   });
+}
+
+/** As many cells on a line as fit. The following lines are indented, so that the start of a row stands out. */
+function packedLines(cells: readonly string[], width: number): string[] {
+  const gap = " ".repeat(columnGap);
+  const lines: string[] = [];
+  for (const cell of cells.filter((each) => each !== "")) {
+    const joined = `${lines.at(-1)}${gap}${cell}`;
+    if (lines.length > 0 && textWidth(joined) <= width) lines[lines.length - 1] = joined;
+    else for (const part of wrap(cell, width - columnGap)) lines.push(lines.length === 0 ? part : gap + part);
+  }
+  return lines.length === 0 ? [""] : lines;
 }
 
 /** For a screen: one line for each row, with fewer columns and shortened names. */
@@ -51,8 +65,14 @@ export function singleLines(table: Table, width: number): string[] {
     if (widest <= nameWidthMin) break;
     widths[widths.indexOf(widest)]--;
   }
-  const shortened = rows.map((row) => row.map((cell, column) => truncateMiddle(cell, widths[column])));
+  const shortened = rows.map((row) => row.map((cell, column) => shorten(cell, widths[column])));
   return alignedLines(shortened, textColumns);
+}
+
+/** A client loses its user agent first, because its address identifies it better. */
+function shorten(cell: string, width: number): string {
+  if (textWidth(cell) <= width) return cell;
+  return truncateMiddle(cell.replace(/(?<=[.:][\da-f]*) \(.*\)$/, ""), width);
 }
 
 function omitUntil(table: Table, fits: (table: Table) => boolean): Table {
