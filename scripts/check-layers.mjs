@@ -42,6 +42,7 @@ const host = [
   // Reports on the process itself.
   "http-api/debug-vars.ts",
   "http-api/metrics/member-metrics.ts",
+  "http-api/metrics/metrics-handler.ts",
   "http-api/metrics/runtime-metrics.ts",
   "http-api/pprof/",
   // Uses the HTTP/1 parser of node:http on connections that the platform accepted.
@@ -188,7 +189,7 @@ const allowed = {
     "tools/history",
     "tools/console",
   ],
-  embed: belowEmbed,
+  embed: [...belowEmbed, "x509"],
   // Reads a member's flags from its unit file or manifest.
   "tools/recovery/launch": ["base", "embed"],
   cli: [

@@ -25,7 +25,7 @@ function start(wallHours: number, baseHours: readonly number[]) {
     bases,
     time,
     hours: () => ages.lowerBounds(bases).map((ms) => ms / hour),
-    takeBaseAfter(hours: number): void {
+    takeBaseAfter: (hours: number): void => {
       time.wall += hours * hour;
       time.monotonic += hours * hour;
       bases.push(baseAt(time.wall, bases.length));

@@ -62,7 +62,9 @@ export async function verifyTimeline(
       runs.find(({ first }) => first > end.index)?.first ?? Infinity,
       (listed[at + 1]?.from.index ?? Infinity) + 1,
     );
-    if (resumesAt !== Infinity)
+    // Right after the uploader has taken a base, the segments before it may still be on their way.
+    const isPending = isNewestOnly && !runs.some(({ first }) => first > end.index);
+    if (resumesAt !== Infinity && !isPending)
       problems.push(
         new BrokenChainError(missingEntries(store, timeline.id, end.index + 1, resumesAt - 1), timeline.id, end)
           .message,

@@ -47,8 +47,11 @@ async function findSnapshot(file: DiskFile, zip: ZipFile, given: GivenFile): Pro
     if (!entry.canDecodeFileData())
       throw rejected(`with the unsupported compression method ${entry.compressionMethod}`, extract, "7z");
     const chunks = readEntry(file, zip, entry);
-    const start = await takeStart(chunks, metaPagesBytes).finally(() => chunks.return());
-    (databaseSize(start) === undefined ? others : snapshots).push(entry);
+    try {
+      (databaseSize(await takeStart(chunks, metaPagesBytes)) === undefined ? others : snapshots).push(entry);
+    } finally {
+      await chunks.return();
+    }
   }
   if (snapshots.length === 1) return snapshots[0];
   if (snapshots.length > 1)

@@ -89,7 +89,7 @@ export function clusterStateOf(
     .at(0);
   return {
     leader: led === undefined ? last?.leader : { id: formatId(led.leader), term: Number(led.raftTerm) },
-    members: members.map(({ id, name, isLearner, peerUrls = [] }) => ({
+    members: members.map(({ id, name, isLearner, peerUrls }) => ({
       id,
       name: name === id ? "" : name,
       isLearner,

@@ -1,6 +1,14 @@
 /** Builds `etcdctl` and `quorate` command lines that work in the user's shell. */
-import type { Supervisor } from "./supervisor.ts";
 import { printableEndpoint, shellWord } from "./text.ts";
+
+/** What starts and stops a member. */
+export type Supervisor =
+  | { readonly kind: "systemd" | "systemd-user"; readonly unit: string }
+  /** A static pod. */
+  | { readonly kind: "kubeadm" }
+  /** etcd is a part of the distribution's service. */
+  | { readonly kind: "distribution"; readonly unit: "k3s" | "rke2-server" }
+  | { readonly kind: "other" };
 
 /** The shell into which the user pastes commands. */
 export interface Shell {

@@ -1,14 +1,7 @@
 /** How a member runs, and the commands that start it, restart it and show its server log. */
 import type { Observation, ObservedMember } from "./observation.ts";
+import type { Supervisor } from "./shell.ts";
 import { shellWord } from "./text.ts";
-
-export type Supervisor =
-  | { readonly kind: "systemd" | "systemd-user"; readonly unit: string }
-  /** A static pod. */
-  | { readonly kind: "kubeadm" }
-  /** etcd is a part of the distribution's service. */
-  | { readonly kind: "distribution"; readonly unit: "k3s" | "rke2-server" }
-  | { readonly kind: "other" };
 
 /** A command is absent if the supervisor is unknown. */
 export interface Controls {

@@ -13,7 +13,7 @@ import type { Command, Invocation } from "../../shared/command.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { directoryFlag } from "./list-command.ts";
-import { s3Flags, timelineFlag, withRepository } from "./repository-flags.ts";
+import { s3WriteFlags, timelineFlag, withRepository } from "./repository-flags.ts";
 
 export const adoptCommand: Command = {
   name: "adopt",
@@ -27,7 +27,7 @@ export const adoptCommand: Command = {
     directoryFlag,
     { ...timelineFlag, usage: "the newest timeline, by ID or number" },
     { name: "dry-run", type: "bool", initial: false, usage: "print the timelines that would be superseded" },
-    ...s3Flags,
+    ...s3WriteFlags,
   ],
   requiredFlags: ["dir", "timeline"],
   exitCodes: { 1: "The timeline is not the newest, or the repository could not be written." },

@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { isIdentityProblem } from "../../../backup/encrypt.ts";
 import { describePoint, type Repository } from "../../../backup/repository/repository.ts";
+import { getMetadata } from "../../../backup/repository/snapshots.ts";
 import { summarizeTimelines } from "../../../backup/repository/timeline-summary.ts";
 import { recordVerification } from "../../../backup/repository/verification.ts";
 import { messageOf } from "../../../base/errors.ts";
@@ -85,7 +86,9 @@ async function verifyAll(
     try {
       const { hash, revision } = await verifySnapshot(platform, repository, snapshot, path);
       report.snapshots.push({ name: snapshot.key, hash, revision });
-      print(`${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision}, as recorded`);
+      print(
+        `${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision},${(await getMetadata(store, snapshot.key)) === undefined ? " and no record to compare it with" : " as recorded"}`,
+      );
     } catch (error) {
       report.problems.push(messageOf(error));
     }

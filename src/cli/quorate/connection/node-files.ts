@@ -4,14 +4,12 @@
  * @see kubernetes cmd/kubeadm/app/phases/etcd/local.go; k3s pkg/etcd/etcd.go and pkg/daemons/control/deps, which RKE2 shares
  */
 import { closeSync, constants, openSync, readdirSync } from "node:fs";
-import { posix } from "node:path";
+import { dirname, join } from "node:path/posix";
 import { parse } from "yaml";
 import { messageOf } from "../../../base/errors.ts";
 import { readExpiry } from "../../../platform/node/certificate-expiry.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { readUserText } from "../../../platform/node/user-file.ts";
-
-const { dirname, join } = posix;
 
 /** Values of the connection flags, by name. */
 export type FlagValues = Readonly<Record<string, string>>;

@@ -3,8 +3,7 @@ import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join, resolve } from "node:path";
 import { parseEndpoint } from "../../../client/endpoint.ts";
-import type { Shell } from "../../../tools/diagnosis/shell.ts";
-import type { Supervisor } from "../../../tools/diagnosis/supervisor.ts";
+import type { Shell, Supervisor } from "../../../tools/diagnosis/shell.ts";
 import { shellWord } from "../../../tools/diagnosis/text.ts";
 import type { ConnectionFlag, Context } from "../../etcdctl/connect.ts";
 

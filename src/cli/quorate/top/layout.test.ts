@@ -7,9 +7,12 @@ import { reportText, views } from "./text.ts";
 const totals = { requests: 7e6, errors: 7e4, receivedBytes: 7e9, sentBytes: 7e10, timeMs: 7e6, maxMs: 12_345 };
 const client = { user: "kube-apiserver-etcd-client", address: "2001:db8:1234:5678::1", userAgent: "grpc-go/1.83.2" };
 const prefixes = ["/registry/apiextensions.k8s.io/customresourcedefinitions/", `/${"設定🚀".repeat(30)}/`, "/a/"];
-const rows = prefixes.map(
-  (text): LoadRow => ({ ...totals, client, method: "Range (revision probe)", prefix: { text, base64: "" } }),
-);
+const rows = prefixes.map((text): LoadRow => ({
+  ...totals,
+  client,
+  method: "Range (revision probe)",
+  prefix: { text, base64: "" },
+}));
 const member = "control-plane-1.eu-west.example.com";
 const phases = { queueMs: 1, fsyncMs: 20, replicationMs: 900, applyMs: 300, sendMs: 4 };
 const lag = { streams: 1, watchers: 1000, slowWatchers: 10, lagRevisions: 123_456, lagSeconds: 90, bufferedBytes: 7e6 };
@@ -24,7 +27,18 @@ const report: LoadReport = {
   requests: rows,
   watchers: rows.map(({ prefix }) => ({ member, client, prefix, ...lag })),
   slowRequests: rows.map(({ prefix }) => {
-    return { at: 0, member, client, method: "Txn", prefix, code: "OK", totalMs: 1225, phases, receivedBytes: 1, sentBytes: 1 };
+    return {
+      at: 0,
+      member,
+      client,
+      method: "Txn",
+      prefix,
+      code: "OK",
+      totalMs: 1225,
+      phases,
+      receivedBytes: 1,
+      sentBytes: 1,
+    };
   }),
   limitations: [`No response from ${member}: ${"connection refused; ".repeat(6)}check --endpoints.`],
 };

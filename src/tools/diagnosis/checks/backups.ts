@@ -22,6 +22,16 @@ export interface BackupOptions {
 
 const stale = { check: "stale-backup", severity: "warning" } as const;
 
+/** By the label of `quorate_backup_problem`. A new timeline has no base at first, which counts only after a failure. */
+const problemTexts = {
+  recipients: { summary: "No base of the continuous backup is encrypted to the current age recipients" },
+  damaged: { summary: "Objects that the continuous backup needs are missing or corrupt" },
+  "other-cluster": {
+    summary: "The backup repository also holds another cluster, so a restore needs --timeline",
+    advice: "Give each cluster its own repository. If this cluster replaced the other, run quorate backup adopt.",
+  },
+};
+
 export function checkBackups(observation: Observation, options: BackupOptions): Draft[] {
   const { maxBackupAgeMs = defaultBackupAgeMs, backupDirectory } = options;
   const reporting = (name: string): ObservedMember[] =>
@@ -52,11 +62,16 @@ function checkContinuous(members: readonly ObservedMember[], observation: Observ
   const advice = `Check the repository's availability, free space and credentials. The server log of ${listNames(names)} has the cause.`;
   const finding = { ...stale, members: names, evidence, advice, steps: [backupStep(observation)] };
   const lagSeconds = Math.min(...members.map((member) => gauge(member, "lag_seconds")!));
-  if (lagSeconds > Math.min(uploadLagMaxSeconds, ageMaxMs / 1000)) {
+  // A member without a leader reports that time as its lag.
+  if (members.some(({ hasQuorum }) => hasQuorum) && lagSeconds > Math.min(uploadLagMaxSeconds, ageMaxMs / 1000)) {
     return [
       { ...finding, summary: `The continuous backup lacks the writes of the last ${duration(lagSeconds * 1000)}` },
     ];
   }
+  const problems = Object.entries(problemTexts).filter(([kind]) =>
+    members.some(({ metrics }) => metrics?.value("quorate_backup_problem", { kind }) === 1),
+  );
+  if (problems.length > 0) return problems.map(([, texts]) => ({ ...finding, ...texts }));
   const latest = (name: string): number => Math.max(...members.map((member) => gauge(member, name) ?? 0));
   if (latest("verification_last_timestamp_seconds") > latest("verification_last_success_timestamp_seconds")) {
     return [{ ...finding, summary: "The last verification of the continuous backup failed" }];
