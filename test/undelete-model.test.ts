@@ -10,7 +10,10 @@ import { runUndelete, UndeleteModel } from "./support/undelete-model.ts";
 import { VirtualFleet } from "./support/virtual-fleet.ts";
 
 const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
-const seedCount = Number(process.env["QUORATE_SEEDS"] ?? 9);
+const seedCount = Number(process.env["QUORATE_SEEDS"] ?? 6);
+/** 127: the only deletion is in a gap of the backup. 146, 174: a compaction divides a deletion while an older one is unfinished. */
+const regressionSeeds = [127, 146, 174];
+const seeds = new Set([...Array.from({ length: seedCount }, (_, index) => firstSeed + index), ...regressionSeeds]);
 const steps = 60;
 
 /** Copies the cluster's history into memory, as a backup holds it. */
@@ -39,7 +42,7 @@ async function copyHistory(client: Client): Promise<(until: bigint) => History> 
   });
 }
 
-test.each(Array.from({ length: seedCount }, (_, index) => firstSeed + index))("random history %i", async (seed) => {
+test.each([...seeds])("random history %i", async (seed) => {
   const fleet = await VirtualFleet.bootstrap(1);
   const access = fleet.access("m1");
   const client = await access.connect(access.endpoints);

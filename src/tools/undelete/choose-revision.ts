@@ -80,7 +80,9 @@ export async function chooseRevision(scope: Scope, sources: Sources): Promise<Ch
   if (deletion === undefined) {
     const what =
       namespace === undefined ? "with this prefix" : `of namespace ${namespace.name} below ${scope.etcdPrefix}`;
-    throw new Error(`found no deleted key ${what}${log.oldest > 1n ? `; ${compacted}` : ""}`);
+    const gaps = log.gaps.map(({ first, last }) => `${first} to ${last}`).join(", ");
+    const reasons = [log.oldest > 1n ? compacted : [], gaps === "" ? [] : `the repository lacks revisions ${gaps}`];
+    throw new Error([`found no deleted key ${what}`, ...reasons.flat()].join("; "));
   }
   if (deletion.start === "compacted") throw new Error(`the deletion began too early: ${compacted}`);
   if (deletion.start === "encrypted") {

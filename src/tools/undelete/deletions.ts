@@ -89,7 +89,9 @@ function group(keys: readonly DeletedKey[], { oldest, writes }: ChangeLog): Dele
   for (const [index, key] of keys.entries()) {
     const { began, incarnation } = key;
     while (writeCount < writes.length && writes[writeCount] <= began) writeCount++;
-    const current = groups.at(-1);
+    // The writes before the log are unknown, so a deletion that began there neither includes nor bounds a later one.
+    const isFirstInLog = began > oldest && (index === 0 || keys[index - 1].began <= oldest);
+    const current = isFirstInLog ? undefined : groups.at(-1);
     const previous = current?.members.at(-1)?.began ?? oldest;
     const isNew = incarnation.created > (current?.members[0].began ?? oldest) && !incarnation.last.isRewritten;
     const followsWrite = writeCount > 0 && writes[writeCount - 1] >= previous;
