@@ -130,14 +130,20 @@ test("a slow disk is attributed to its member, and slow writes to its fsync", as
 });
 
 test("a member that stops applying lags, and its reads wait for the read index", async () => {
+  let read: Promise<unknown> | undefined;
   await withFailpoint("beforeApplyOneEntryNormal", "sleep(700)", async () => {
     const found = expectFindings("lagging-member", [{ members: ["m2"] }], m1.endpoint, "--command-timeout=1s");
     const write = (): Promise<unknown> => withClient(m1.endpoint, (client) => put(client, "/lag/key", "v"));
     await during(() => Promise.all([write(), sleep(200)]), found);
     await shell.paste(await found, "lagging-member");
+    await write();
+    // The statistics omit doctor's own probes, so an ordinary client reads.
+    read = withClient(m2.endpoint, (client) => client.call(methods.range, { key: Buffer.from("/waiting/key") }));
+    await sleep(300);
   });
+  await read;
   const { slowRequests } = await top(m1.endpoint, "--limit=100");
-  const waits = slowRequests.filter(({ member, prefix }) => member === "m2" && prefix?.text === "health");
+  const waits = slowRequests.filter(({ member, prefix }) => member === "m2" && prefix?.text === "/waiting/");
   expect(Math.max(...waits.map(({ phases }) => phases.replicationMs))).toBeGreaterThan(100);
   await expectFindings("lagging-member", [], m1.endpoint);
 });

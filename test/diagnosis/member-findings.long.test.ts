@@ -10,7 +10,7 @@ import type { Diagnosis } from "../../src/tools/diagnosis/types.ts";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { bytes, put, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runAsync, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 import { PasteShell } from "./paste.ts";
 import { doctor, expectFindings, NamedClient, top } from "./support.ts";
@@ -205,6 +205,8 @@ test.skipIf(certificatesMissing)(
     await expectFindings("expiring-certificate", [], member.endpoint, ...flags, "--min-cert-validity=240h");
     await shell.paste(found, "expiring-certificate");
     await expectFindings("expiring-certificate", [expiring[1]], member.endpoint, ...flags);
+    // The statistics omit the requests of doctor and top.
+    expect(runSync(program("etcdctl"), [`--endpoints=${member.endpoint}`, ...flags, "put", "k", "v"]).code).toBe(0);
     expect((await top(member.endpoint, ...flags)).clients).toMatchObject([{ client: { user: "kube-apiserver" } }]);
   },
 );

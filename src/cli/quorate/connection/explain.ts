@@ -32,6 +32,7 @@ export function createExplainer(security: ClientSecurity | undefined): Explainer
     const { links } = channel;
     const connected = links.filter(({ isReady }) => isReady);
     if (connected.length === 0 && (isTimeout || (error.code === Code.Unavailable && links.some(hasFailed)))) {
+      // oxlint-disable-next-line promise/no-promise-in-callback -- the rule mistakes any function that takes an error for a callback
       return explained(error, "cannot connect to", links, await Promise.all(links.map(failureCause)));
     }
     if (isTimeout) {

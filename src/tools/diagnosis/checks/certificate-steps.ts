@@ -59,12 +59,13 @@ function opensslSteps(host: string, { use, path, keyPath, caPath, caKeyPath }: C
   const [cert, renewed, key] = [path, `${path}.new`, keyPath].map(shellWord);
   const install = `cp ${cert} ${shellWord(`${path}.old`)} && cp ${renewed} ${cert}`;
   const consequence = `Keeps the key, and the previous file as ${printableText(path)}.old. ${noRestart}`;
+  const request = `openssl x509 -x509toreq -copy_extensions copy -in ${cert} -signkey ${key}`;
   if (caKeyPath !== "") {
     const authority = `-CA ${shellWord(caPath)} -CAkey ${shellWord(caKeyPath)} -set_serial "0x$(openssl rand -hex 16)"`;
-    const sign = `openssl x509 -in ${cert} ${authority} -days 365 -out ${renewed}`;
+    // OpenSSL 3.0 signs a certificate directly only if it is self-signed.
+    const sign = `${request} | openssl x509 -req -copy_extensions copy ${authority} -days 365 -out ${renewed}`;
     return [change("low", host, `Sign --${use} again for a year.`, consequence, `${sign} && ${install}`)];
   }
-  const request = `openssl x509 -x509toreq -copy_extensions copy -in ${cert} -signkey ${key}`;
   const matches = `test "$(openssl x509 -in ${renewed} -noout -pubkey)" = "$(openssl pkey -in ${key} -pubout)"`;
   return [
     inspect(host, `Print a signing request for --${use} (OpenSSL 3), and have your CA sign it.`, request),
