@@ -35,7 +35,8 @@ export interface ConnectionCause {
   readonly text: string;
 }
 
-interface ClientErrorOptions extends ErrorOptions {
+interface ClientErrorOptions {
+  readonly cause?: unknown;
   readonly connectionCauses?: readonly ConnectionCause[];
 }
 
