@@ -122,6 +122,9 @@ test("the page follows a killed leader, the loss of quorum, an outage and the re
   await shows(page, "These keys may be out of date");
   await navigate(page, "overview");
   await shows(page, "The cluster has no quorum");
+  await shows(region(page, "Findings").locator(".steps"), /^On .+\. \w/);
+  await shows(region(page, "Findings").locator(".steps"), "destructive");
+  await expectAccessible(page);
 
   await cluster.running().kill();
   await navigate(page, "keys?prefix=/team/");

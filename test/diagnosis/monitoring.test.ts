@@ -63,6 +63,13 @@ test("the timeline has each event once, and a restart neither loses nor repeats 
   await fresh.observe();
   expect(replicated(fresh)).toHaveLength(4);
   expect(replicated(inspector)).toEqual(replicated(fresh));
+  // The last point of each member is still open.
+  const closedPoints = async (source: Inspector): Promise<unknown[]> =>
+    (await source.metrics()).members.map(({ points }) => points.slice(0, -1));
+  await eventually("incremental polls add up to a complete one", async () => {
+    const complete = inspectorOf([follower.endpoint]);
+    expect(await closedPoints(inspector)).toEqual(await closedPoints(complete).finally(() => complete.close()));
+  });
 });
 
 test("a health response continues the one whose cursor it was given, unless that is from another run", async () => {

@@ -5,6 +5,7 @@
 import { closeSync, openSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
+import { statisticsMethods } from "../../src/tools/diagnosis/statistics-methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { put, withClient } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
@@ -57,6 +58,10 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(
           flipBit(disk, upstreamFile, "AMOUNT-1001");
           expect(quorateMember.lines.join("\n")).toContain("the database of a peer is corrupt");
           expect(quorateMember.lines.join("\n")).toContain("replaced the database with a verified copy");
+          const { events } = await withClient(quorateMember.endpoint, (client) =>
+            client.call(statisticsMethods.health, {}),
+          );
+          expect(events).toContainEqual(expect.objectContaining({ kind: "repair", level: "problem" }));
         });
         const expectEqual = async (): Promise<void> => {
           const { revision } = await other.status();

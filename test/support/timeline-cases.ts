@@ -48,6 +48,10 @@ export async function expectTimeline(cluster: TestCluster, inspector: Inspector)
     await expectOnce("compaction", new RegExp(`before revision ${revision} was compacted`));
     await client.call(methods.defragment, {});
     await expectOnce("compaction", /^Defragmented/);
+    const snapshot = await client.open(methods.snapshot);
+    await snapshot.send({});
+    for await (const { blob } of snapshot) expect(blob).not.toHaveLength(0);
+    await expectOnce("backup", /^Sent a snapshot/);
     await client.call(methods.alarm, { action: 1, alarm: 1, memberID });
     await expectOnce("alarm", new RegExp(`NOSPACE was raised for ${next.name}`));
     await client.call(methods.alarm, { action: 2, alarm: 1, memberID });

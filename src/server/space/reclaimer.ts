@@ -6,6 +6,7 @@ import type { ReclaimState } from "../../peer/space-handler.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
+import type { EventLog } from "../contract/event-log.ts";
 import { cheaperMethod, type LastReclamation, shouldReclaim, WORTHWHILE_SHARE } from "./reclaim-rule.ts";
 import type { VolumeMonitor } from "./volume-monitor.ts";
 
@@ -18,6 +19,7 @@ export interface ReclaimerParts {
   readonly backend: Backend;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly events: EventLog;
   readonly volume: Pick<VolumeMonitor, "freeBytes">;
   /** The quota without the reserve: no spare space is kept beyond it. */
   readonly limitBytes: number;
@@ -91,6 +93,8 @@ export class Reclaimer {
     const reclaimed = Math.max(0, size - backend.size);
     if (reclaimed === 0) return;
     this.reclaimedBytes += reclaimed;
+    const summary = `Returned ${humanSize(reclaimed)} of free pages to the file system`;
+    this.#parts.events.record({ kind: "compaction", level: "routine", summary });
     log.info("returned free pages to the file system", {
       way: method,
       given: humanSize(reclaimed),

@@ -96,6 +96,7 @@ export class SpaceComponents {
       backend,
       clock,
       log,
+      events: parts.base.events,
       volume: this.#volume,
       limitBytes: quota.limitBytes - quota.reserveBytes,
       isEnabled: space.reclaims,

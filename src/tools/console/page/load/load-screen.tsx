@@ -120,7 +120,11 @@ function Report(report: LoadReport & { order: LoadOrder }) {
           </Card>
         </>
       )}
-      {top("Methods", report.methods, { title: "Method", cell: (row) => row.method })}
+      {top(
+        "Methods",
+        report.methods.filter(({ requests, isOther }) => requests > 0 || !isOther),
+        { title: "Method", cell: (row) => row.method },
+      )}
       <Card title="Watchers" hint="Most lag first">
         <Table label="Watchers" rows={watchers} columns={watcherColumns} empty="No watchers." />
       </Card>

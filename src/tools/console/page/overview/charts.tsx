@@ -5,7 +5,7 @@ import type { HistoryPoint, MemberHistory } from "../../../diagnosis/types.ts";
 import { Card, Legend } from "../components/controls.tsx";
 import { Loaded } from "../components/states.tsx";
 import { useWidth } from "../components/width.ts";
-import { clockTime, latency, percent, rate, size } from "../format.ts";
+import { clockTime, latency, rate, size } from "../format.ts";
 import { ThemeContext } from "../theme.ts";
 import { useMetricHistory } from "./metric-history.ts";
 
@@ -27,7 +27,7 @@ const metrics: readonly Metric[] = [
   { title: "WAL fsync, p99", value: (point) => point.fsyncP99Ms, format: latency },
   { title: "Database size", value: (point) => point.dbBytes, format: size },
   { title: "Memory, resident", value: (point) => point.residentBytes, format: size },
-  { title: "CPU, share of one core", value: cpuShare, format: percent },
+  { title: "CPU, share of one core", value: cpuShare, format: (share) => `${rate(share * 100)}%` },
   { title: "Errors per second", value: (point) => point.errors / point.seconds, format: rate },
 ];
 

@@ -1,7 +1,7 @@
 /** The Overview screen: findings first, then members, the timeline, charts and backups. */
-import type { Diagnosis, Finding, MemberSummary } from "../../../diagnosis/types.ts";
+import type { Diagnosis, MemberSummary } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
-import { Badge, Bar, Card, Command } from "../components/controls.tsx";
+import { Badge, Bar, Card } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Limitations, Loaded, toneIcons } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
@@ -9,6 +9,7 @@ import { clockTime, cores, count, counted, duration, size, unknown } from "../fo
 import { useQuery } from "../query.ts";
 import { Backups } from "./backups.tsx";
 import { Charts } from "./charts.tsx";
+import { FindingView } from "./finding.tsx";
 import { Timeline } from "./timeline.tsx";
 
 const refreshMs = 5_000;
@@ -69,35 +70,10 @@ function Verdict({ at, findings, members, hasQuorum }: Diagnosis) {
   );
 }
 
-function FindingView({ severity, summary, evidence, advice, commands, isFirst }: Finding & { isFirst: boolean }) {
-  return (
-    <details class="finding" open={severity === "critical" || (isFirst && severity === "warning")}>
-      <summary>
-        <Badge tone={severity}>{severity}</Badge>
-        <h3>{summary}</h3>
-      </summary>
-      <div class="finding-body">
-        <ul>
-          {evidence.map((line, index) => (
-            <li key={index}>{line}</li>
-          ))}
-        </ul>
-        <div>
-          <p>{advice}</p>
-          {commands.map((command) => (
-            <Command key={command} text={command} />
-          ))}
-        </div>
-      </div>
-    </details>
-  );
-}
-
 function memberColumns(now: number): Column<MemberSummary>[] {
   return [
-    { title: "Name", cell: ({ name, id }) => <strong title={id}>{name}</strong> },
+    { title: "Member", cell: Name },
     { title: "Role", cell: Role },
-    { title: "Endpoint", kind: "wide", cell: ({ endpoint }) => <span class="mono">{endpoint ?? "not started"}</span> },
     { title: "Server", cell: Server },
     { title: "Term", kind: "number", cell: ({ term }) => count(term) },
     { title: "Revision", kind: "number", cell: ({ revision }) => revision ?? "–" },
@@ -111,6 +87,14 @@ function memberColumns(now: number): Column<MemberSummary>[] {
       cell: ({ startedAt }) => (startedAt ? duration((now - startedAt) / 1000) : "–"),
     },
   ];
+}
+
+function Name({ name, id, endpoint }: MemberSummary) {
+  return (
+    <span class="two-lines">
+      <strong title={id}>{name}</strong> <span class="mono muted">{endpoint ?? "not started"}</span>
+    </span>
+  );
 }
 
 function Role({ role, isReachable, error }: MemberSummary) {
@@ -128,8 +112,8 @@ function Role({ role, isReachable, error }: MemberSummary) {
 function Server({ product, quorateVersion, version = "" }: MemberSummary) {
   if (product !== "quorate") return `${product ?? ""} ${version}`.trim() || unknown;
   return (
-    <span>
-      quorate {quorateVersion} {version && <span class="muted">API {version}</span>}
+    <span class="two-lines">
+      quorate {quorateVersion} {version && <span class="muted">etcd API {version}</span>}
     </span>
   );
 }
@@ -137,7 +121,7 @@ function Server({ product, quorateVersion, version = "" }: MemberSummary) {
 function Memory({ residentBytes, memoryLimitBytes }: MemberSummary) {
   if (residentBytes === undefined || memoryLimitBytes === undefined) return size(residentBytes);
   return (
-    <span>
+    <span class="two-lines">
       {size(residentBytes)} <span class="muted">of {size(memoryLimitBytes)}</span>
     </span>
   );
