@@ -172,6 +172,7 @@ test("the package holds what it needs to run, and the files to deploy it", () =>
     expect(paths).toEqual(expect.arrayContaining([`bin/${name}`, `dist/tools/${name}.cjs`]));
   }
   expect(paths).toEqual(expect.arrayContaining(["deploy/etcd.service", "deploy/etcd.yaml", "deploy/Dockerfile"]));
+  expect(paths).toEqual(expect.arrayContaining(["deploy/prometheus-rules.yaml", "deploy/grafana-dashboard.json"]));
   expect(paths.filter((path) => /\.test\.|\.map$/.test(path))).toEqual([]);
   // Programs and library are bundles: nothing of dist is left over.
   const built = paths.filter((path) => path.startsWith("dist/")).map((path) => path.split("/")[1]);

@@ -2,16 +2,11 @@
  * A real Prometheus scrapes a cluster. Every metric that etcd's alerts and dashboard use must yield values under the
  * functions that they apply to it. Needs `prometheus` in `PATH` or among the peers.
  */
-import { spawn, spawnSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, defaultTimeoutMs, externalProgram } from "../support/process.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 import { readMetrics, type ReadMetric, exercisedCluster } from "../support/mixin.ts";
-
-const inPath = spawnSync("prometheus", ["--version"]).error === undefined;
-const prometheus = externalProgram("prometheus") ?? (inPath ? "prometheus" : "");
+import { isPrometheusMissing, Prometheus, type QueryResult } from "../support/prometheus.ts";
 
 /** Queries a metric as the alerts and panels do: the rate of a counter, a quantile of a histogram, or a plain gauge. */
 function expressionOf(name: string, { type, labels }: ReadMetric): string {
@@ -23,43 +18,27 @@ function expressionOf(name: string, { type, labels }: ReadMetric): string {
   return labels.length === 0 ? `rate(${name}${selector}[1m])` : `sum(rate(${name}${selector}[1m])) by (instance)`;
 }
 
-interface QueryResponse {
-  readonly status: string;
-  readonly data: { readonly result: readonly { readonly metric: Record<string, string> }[] };
-}
-
-test.skipIf(prometheus === "")(
+test.skipIf(isPrometheusMissing)(
   "Prometheus has values for every metric of etcd's alerts and dashboard",
   { timeout: 5 * defaultTimeoutMs },
   async () => {
     const cluster = await exercisedCluster();
-    const [port] = await freePorts(1);
-    const config = join(cluster.folder, "prometheus.yml");
-    const targets = cluster.members.map(({ endpoint }) => endpoint.replace("http://", ""));
-    writeFileSync(
-      config,
-      `global: {scrape_interval: 500ms}\nscrape_configs: [{job_name: kube-etcd, static_configs: [{targets: ${JSON.stringify(targets)}}]}]\n`,
-    );
-    const args = [`--config.file=${config}`, `--storage.tsdb.path=${cluster.folder}/tsdb`];
-    const child = spawn(prometheus, [...args, `--web.listen-address=127.0.0.1:${port}`], { stdio: "ignore" });
-    const query = async (expression: string): Promise<QueryResponse["data"]["result"]> => {
-      const url = `http://127.0.0.1:${port}/api/v1/query?query=${encodeURIComponent(expression)}`;
-      const response = await fetch(url);
-      if (!response.ok) throw new Error(`${response.status}: ${await response.text()}`);
-      return ((await response.json()) as QueryResponse).data.result;
-    };
+    const targets = cluster.members.map(({ endpoint }) => endpoint);
+    const prometheus = await Prometheus.launch(cluster.folder, { "kube-etcd": targets });
     /** Retries while Prometheus starts and while the result is empty: a rate needs two scrapes. */
-    const waitForResult = (expression: string): Promise<QueryResponse["data"]["result"]> =>
+    const waitForResult = (expression: string): Promise<QueryResult[]> =>
       eventually(
         `${expression} has a result`,
         async () => {
-          const result = await query(expression);
+          const result = await prometheus.query(expression);
           return result.length > 0 && result;
         },
         { limitMs: 2 * defaultTimeoutMs, pauseMs: 100 },
       );
     const expectCount = (expression: string, count: number): Promise<void> =>
-      eventually(`${expression} has ${count} series`, async () => expect(await query(expression)).toHaveLength(count));
+      eventually(`${expression} has ${count} series`, async () =>
+        expect(await prometheus.query(expression)).toHaveLength(count),
+      );
     try {
       for (const [name, metric] of Object.entries(readMetrics())) await waitForResult(expressionOf(name, metric));
       // The killed member is down, and its peers have a leader.
@@ -73,7 +52,7 @@ test.skipIf(prometheus === "")(
         "predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4*60*60) < etcd_server_quota_backend_bytes",
       );
     } finally {
-      child.kill("SIGKILL");
+      await prometheus.kill();
       await cluster.close();
     }
   },

@@ -1,0 +1,353 @@
+# Prometheus alert rules for quorate. See docs/operations/monitoring.md.
+#
+# A cluster is the set of targets with equal `job`, `cluster` and `namespace` labels; the last two are optional.
+# Rules on etcd_* metrics also cover upstream members. Each runbook_url is relative to the quorate repository.
+groups:
+  - name: quorate-availability
+    rules:
+      # `up` for the targets of every job that has had a member. The rule refers to itself to outlast a complete outage.
+      - record: quorate:member_up
+        expr: |
+          up and on (cluster, namespace, job) (etcd_server_id or last_over_time(quorate:member_up[1h]))
+
+      - alert: QuorateNoQuorum
+        expr: |
+          count by (cluster, namespace, job) (quorate:member_up)
+          unless on (cluster, namespace, job) etcd_server_has_leader == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: No reachable member of {{ $labels.job }} has a leader.
+          runbook_url: docs/operations/troubleshooting.md#quoratenoquorum
+
+      - alert: QuorateMemberDown
+        expr: |
+          quorate:member_up == 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} cannot be scraped.
+          runbook_url: docs/operations/troubleshooting.md#quoratememberdown
+
+      - alert: QuorateMemberWithoutLeader
+        expr: |
+          etcd_server_has_leader == 0
+          and on (cluster, namespace, job) etcd_server_has_leader == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has no leader, although its peers have one.
+          runbook_url: docs/operations/troubleshooting.md#quoratememberwithoutleader
+
+      - alert: QuorateMemberLagging
+        expr: |
+          etcd_server_proposals_applied_total
+          < on (cluster, namespace, job) group_left ()
+          max by (cluster, namespace, job) (etcd_server_proposals_committed_total offset 1m)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} is more than a minute behind.
+          runbook_url: docs/operations/troubleshooting.md#quoratememberlagging
+
+      - alert: QuorateFrequentElections
+        expr: |
+          max by (cluster, namespace, job) (increase(etcd_server_leader_changes_seen_total[15m])) > 4.5
+        labels:
+          severity: warning
+        annotations:
+          summary: The leader of {{ $labels.job }} has changed five times or more in 15 minutes.
+          runbook_url: docs/operations/troubleshooting.md#quoratefrequentelections
+
+      - alert: QuorateAlarmRaised
+        expr: |
+          max by (cluster, namespace, job, alarm_type) (etcd_debugging_server_alarms) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Alarm {{ $labels.alarm_type }} is raised in {{ $labels.job }}.
+          runbook_url: docs/operations/troubleshooting.md#quoratealarmraised
+
+      - alert: QuorateDifferentHistory
+        expr: |
+          max by (cluster, namespace, job, instance) (quorate_network_isolated_peers) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has isolated a peer whose history differs.
+          runbook_url: docs/operations/troubleshooting.md#quoratedifferenthistory
+
+      - alert: QuorateDatabaseUnverified
+        expr: |
+          quorate_server_database_unverified == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: No second member has confirmed the database of {{ $labels.instance }} in {{ $labels.job }}.
+          runbook_url: docs/operations/troubleshooting.md#quoratedatabaseunverified
+
+  - name: quorate-performance
+    rules:
+      - alert: QuorateRequestsFailing
+        expr: |
+          sum by (cluster, namespace, job, instance) (rate(grpc_server_handled_total{
+            grpc_service=~"etcdserverpb.*", grpc_type="unary",
+            grpc_code=~"Unavailable|DeadlineExceeded|ResourceExhausted|Internal|DataLoss"
+          }[5m]))
+          / sum by (cluster, namespace, job, instance) (rate(grpc_server_handled_total{grpc_service=~"etcdserverpb.*", grpc_type="unary"}[5m]))
+          > 0.05
+          and on (cluster, namespace, job, instance) quorate:member_up
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} fails more than 5 % of its requests.
+          runbook_url: docs/operations/troubleshooting.md#quoraterequestsfailing
+
+      - alert: QuorateSlowRequests
+        expr: |
+          rate(etcd_server_slow_apply_total[5m]) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has more than one slow request per second.
+          runbook_url: docs/operations/troubleshooting.md#quorateslowrequests
+
+      - alert: QuorateSlowDisk
+        expr: |
+          histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.256
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: More than 1 % of the WAL fsyncs of {{ $labels.instance }} in {{ $labels.job }} take over 256 ms.
+          runbook_url: docs/operations/troubleshooting.md#quorateslowdisk
+
+      - alert: QuorateSlowPeerLink
+        expr: |
+          histogram_quantile(0.5, rate(etcd_network_peer_round_trip_time_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The median round trip from {{ $labels.instance }} in {{ $labels.job }} to peer {{ $labels.To }} exceeds 100 ms.
+          runbook_url: docs/operations/troubleshooting.md#quorateslowpeerlink
+
+      - alert: QuorateEventLoopStalls
+        expr: |
+          histogram_quantile(0.99, rate(quorate_event_loop_delay_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The event loop of {{ $labels.instance }} in {{ $labels.job }} is often blocked for over 100 ms.
+          runbook_url: docs/operations/troubleshooting.md#quorateeventloopstalls
+
+      - alert: QuorateSlowWatchers
+        expr: |
+          etcd_debugging_mvcc_slow_watcher_total > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has had slow watchers for 15 minutes.
+          runbook_url: docs/operations/troubleshooting.md#quorateslowwatchers
+
+  - name: quorate-capacity
+    rules:
+      - alert: QuorateDatabaseNearQuota
+        expr: |
+          etcd_mvcc_db_total_size_in_bytes / (etcd_server_quota_backend_bytes > 0) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The database of {{ $labels.instance }} in {{ $labels.job }} exceeds 80 % of its quota.
+          runbook_url: docs/operations/troubleshooting.md#quoratedatabasenearquota
+
+      - alert: QuorateDatabaseFillingUp
+        expr: |
+          predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes[1h], 4 * 3600) > (etcd_server_quota_backend_bytes > 0)
+          and etcd_mvcc_db_total_size_in_use_in_bytes > etcd_server_quota_backend_bytes / 2
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The database of {{ $labels.instance }} in {{ $labels.job }} will reach its quota within four hours.
+          runbook_url: docs/operations/troubleshooting.md#quoratedatabasefillingup
+
+      - alert: QuorateWritesRejected
+        expr: |
+          increase(quorate_space_refused_requests_total[5m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} rejects writes for lack of space.
+          runbook_url: docs/operations/troubleshooting.md#quoratewritesrejected
+
+      - alert: QuorateVolumeNearlyFull
+        expr: |
+          quorate_space_volume_free_bytes < etcd_mvcc_db_total_size_in_bytes + 256e6
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The data volume of {{ $labels.instance }} in {{ $labels.job }} has no space for a copy of the database.
+          runbook_url: docs/operations/troubleshooting.md#quoratevolumenearlyfull
+
+      - alert: QuorateMemoryNearLimit
+        expr: |
+          process_resident_memory_bytes / (quorate_memory_limit_bytes > 0) > 0.9
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} uses more than 90 % of its memory limit.
+          runbook_url: docs/operations/troubleshooting.md#quoratememorynearlimit
+
+      - alert: QuorateFileDescriptorsNearLimit
+        expr: |
+          process_open_fds / process_max_fds > 0.8
+          and on (cluster, namespace, job, instance) quorate:member_up
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} uses more than 80 % of its file descriptors.
+          runbook_url: docs/operations/troubleshooting.md#quoratefiledescriptorsnearlimit
+
+  - name: quorate-certificates
+    rules:
+      - alert: QuorateCertificateExpiring
+        expr: |
+          min by (cluster, namespace, job, instance, use) (quorate_certificate_expiry_timestamp_seconds)
+          - time() < 30 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The certificate of --{{ $labels.use }} on {{ $labels.instance }} in {{ $labels.job }} expires within 30 days.
+          runbook_url: docs/operations/troubleshooting.md#quoratecertificateexpiring
+
+      - alert: QuorateCertificateExpiryImminent
+        expr: |
+          min by (cluster, namespace, job, instance, use) (quorate_certificate_expiry_timestamp_seconds)
+          - time() < 7 * 86400
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: The certificate of --{{ $labels.use }} on {{ $labels.instance }} in {{ $labels.job }} expires within 7 days, or has expired.
+          runbook_url: docs/operations/troubleshooting.md#quoratecertificateexpiryimminent
+
+      - alert: QuoratePresentedCertificateExpiring
+        expr: |
+          quorate_certificate_presented_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A {{ $labels.listener }} that is connected to {{ $labels.instance }} in {{ $labels.job }} has a certificate that expires within 7 days.
+          runbook_url: docs/operations/troubleshooting.md#quoratepresentedcertificateexpiring
+
+      - alert: QuorateCertificateFilesInvalid
+        expr: |
+          quorate_certificate_files_valid == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} could not restart with the files of --{{ $labels.use }}.
+          runbook_url: docs/operations/troubleshooting.md#quoratecertificatefilesinvalid
+
+  - name: quorate-backups
+    rules:
+      - alert: QuorateBackupLagging
+        expr: |
+          min by (cluster, namespace, job) (quorate_backup_lag_seconds) > 60
+          and on (cluster, namespace, job) etcd_server_has_leader == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The continuous backup of {{ $labels.job }} is more than a minute behind.
+          runbook_url: docs/operations/troubleshooting.md#quoratebackuplagging
+
+      - alert: QuorateBackupNotRestorable
+        expr: |
+          max by (cluster, namespace, job) (quorate_backup_window_end_revision) == 0
+        for: 30m
+        labels:
+          severity: critical
+        annotations:
+          summary: The continuous backup of {{ $labels.job }} has no restorable point.
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupnotrestorable
+
+      - alert: QuorateBackupProblem
+        expr: |
+          max by (cluster, namespace, job, kind) (quorate_backup_problem) > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: The continuous backup of {{ $labels.job }} has the problem "{{ $labels.kind }}".
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupproblem
+
+      - alert: QuorateBackupGap
+        expr: |
+          sum by (cluster, namespace, job) (increase(quorate_backup_gaps_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Changes are missing from the continuous backup of {{ $labels.job }}.
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupgap
+
+      - alert: QuorateBackupOperationFailing
+        expr: |
+          sum by (cluster, namespace, job, operation) (increase(quorate_backup_failures_total{operation!="changes"}[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup operation "{{ $labels.operation }}" of {{ $labels.job }} has failed in the last hour.
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupoperationfailing
+
+      - alert: QuorateBackupVerificationFailed
+        expr: |
+          max by (cluster, namespace, job) (quorate_backup_verification_last_timestamp_seconds)
+          > max by (cluster, namespace, job) (quorate_backup_verification_last_success_timestamp_seconds)
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: The last verification of the continuous backup of {{ $labels.job }} failed.
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupverificationfailed
+
+      - alert: QuorateScheduledBackupFailed
+        expr: |
+          increase(quorate_backup_runs_total{result="failure"}[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A scheduled backup on {{ $labels.instance }} in {{ $labels.job }} has failed in the last hour.
+          runbook_url: docs/operations/troubleshooting.md#quoratescheduledbackupfailed
+
+      - alert: QuorateScheduledBackupStale
+        expr: |
+          min by (cluster, namespace, job) (abs(time() - (
+            quorate_backup_last_success_timestamp_seconds > 0
+            or (process_start_time_seconds and quorate_backup_last_success_timestamp_seconds)
+          ))) > 26 * 3600
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }} has no scheduled backup from the last 26 hours.'
+          runbook_url: docs/operations/troubleshooting.md#quoratescheduledbackupstale

@@ -1,0 +1,183 @@
+/**
+ * Input for `promtool test rules`: for each alert, series that raise it and similar series that do not. Values are in promtool's
+ * notation, one sample per minute; alerts are evaluated after 40 minutes.
+ */
+
+/** Series by selector. A selector without `instance` belongs to member `a`. */
+type Series = Readonly<Record<string, string>>;
+
+export interface AlertCase {
+  readonly alert: string;
+  readonly firing: Series;
+  readonly quiet: Series;
+  /** Of the alert, apart from `job`, `cluster` and `severity`. */
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+const day = 86_400;
+const a = { instance: "a" };
+
+function steady(value: number): string {
+  return `${value}+0x40`;
+}
+
+function perMinute(increase: number, start = 0): string {
+  return `${start}+${increase}x40`;
+}
+
+/** A case that differs only in the values of one series. */
+function alertCase(
+  alert: string,
+  selector: string,
+  [firing, quiet]: readonly [string | number, string | number],
+  labels: AlertCase["labels"] = a,
+  common: Series = {},
+): AlertCase {
+  const series = (values: string | number): Series => ({
+    ...common,
+    [selector]: typeof values === "number" ? steady(values) : values,
+  });
+  return { alert: `Quorate${alert}`, firing: series(firing), quiet: series(quiet), labels };
+}
+
+/** Of 1,000 observations a minute, `slow` many are in the upper bucket. */
+function histogramCase(
+  alert: string,
+  name: string,
+  bounds: [number, number],
+  slow: [number, number],
+  to = "",
+): AlertCase {
+  const bucket = (bound: number | string): string => `${name}_bucket{le="${bound}"${to && `, To="${to}"`}}`;
+  const common = { [bucket(bounds[1])]: perMinute(1_000), [bucket("+Inf")]: perMinute(1_000) };
+  const values = [perMinute(1_000 - slow[0]), perMinute(1_000 - slow[1])] as const;
+  return alertCase(alert, bucket(bounds[0]), values, to === "" ? a : { ...a, To: to }, common);
+}
+
+const member = { up: steady(1), etcd_server_id: steady(1) };
+const hasLeader = { etcd_server_has_leader: steady(1) };
+const quota = { etcd_server_quota_backend_bytes: steady(1_000) };
+const handled = (code: string): string =>
+  `grpc_server_handled_total{grpc_service="etcdserverpb.KV", grpc_type="unary", grpc_code="${code}"}`;
+const expiry = (source: string): string =>
+  `quorate_certificate_expiry_timestamp_seconds{use="cert-file", source="${source}"}`;
+const certificate = { ...a, use: "cert-file" };
+const renewed = { [expiry("file")]: steady(365 * day) };
+const lastBackup = "quorate_backup_last_success_timestamp_seconds";
+const startedAt = "process_start_time_seconds";
+const inUse = "etcd_mvcc_db_total_size_in_use_in_bytes";
+const verified = "quorate_backup_verification_last_success_timestamp_seconds";
+
+export const alertCases: readonly AlertCase[] = [
+  // The quiet cluster has an election.
+  alertCase("NoQuorum", "etcd_server_has_leader", [0, "1+0x39 0"], {}, member),
+  // All members have been down for a long time. The quiet job has never had a member.
+  {
+    alert: "QuorateNoQuorum",
+    firing: { up: "1 1 0+0x38", etcd_server_id: "1 1 stale", etcd_server_has_leader: "1 1 stale" },
+    quiet: { up: steady(0) },
+    labels: {},
+  },
+  // The member has never been up; the quiet one is restarting.
+  alertCase("MemberDown", 'up{instance="b"}', [0, "1+0x38 0 0"], { instance: "b" }, member),
+  alertCase("MemberWithoutLeader", 'etcd_server_has_leader{instance="b"}', [1, 0], a, {
+    etcd_server_has_leader: steady(0),
+  }),
+  alertCase("MemberLagging", "etcd_server_proposals_applied_total", [perMinute(100), perMinute(100, 450)], a, {
+    'etcd_server_proposals_committed_total{instance="b"}': perMinute(100, 500),
+  }),
+  // A rolling restart of three members may cause three elections.
+  alertCase("FrequentElections", "etcd_server_leader_changes_seen_total", ["1+0x35 2+1x4", "1+0x37 2+1x2"], {}),
+  alertCase("AlarmRaised", 'etcd_debugging_server_alarms{alarm_type="NOSPACE"}', [1, "1+0x30 0+0x9"], {
+    alarm_type: "NOSPACE",
+  }),
+  alertCase("DifferentHistory", 'quorate_network_isolated_peers{Remote="b"}', [1, 0]),
+  alertCase("DatabaseUnverified", "quorate_server_database_unverified", [1, "0+0x30 1+0x9"]),
+  alertCase("RequestsFailing", handled("Unavailable"), [perMinute(12), perMinute(9)], a, {
+    ...member,
+    [handled("OK")]: perMinute(100),
+    [handled("PermissionDenied")]: perMinute(100),
+  }),
+  alertCase("SlowRequests", "etcd_server_slow_apply_total", [perMinute(70), perMinute(50)]),
+  histogramCase("SlowDisk", "etcd_disk_wal_fsync_duration_seconds", [0.256, 0.512], [20, 5]),
+  histogramCase("SlowPeerLink", "etcd_network_peer_round_trip_time_seconds", [0.0512, 0.2048], [900, 300], "b"),
+  histogramCase("EventLoopStalls", "quorate_event_loop_delay_seconds", [0.064, 0.256], [50, 5]),
+  alertCase("SlowWatchers", "etcd_debugging_mvcc_slow_watcher_total", [1, "1+0x29 0 1+0x9"]),
+  alertCase("DatabaseNearQuota", "etcd_mvcc_db_total_size_in_bytes", [810, 790], a, quota),
+  // A quota of 0 is disabled.
+  alertCase("DatabaseNearQuota", "etcd_server_quota_backend_bytes", [100, 0], a, {
+    etcd_mvcc_db_total_size_in_bytes: steady(90),
+  }),
+  alertCase("DatabaseFillingUp", inUse, [perMinute(2, 500), perMinute(1, 500)], a, quota),
+  // A new database grows quickly too.
+  alertCase("DatabaseFillingUp", inUse, [perMinute(10, 400), perMinute(10)], a, quota),
+  alertCase("WritesRejected", "quorate_space_refused_requests_total", ["0+0x38 1 1", "0+0x10 1+0x29"]),
+  alertCase("VolumeNearlyFull", "quorate_space_volume_free_bytes", [1.2e9, 1.3e9], a, {
+    etcd_mvcc_db_total_size_in_bytes: steady(1e9),
+  }),
+  alertCase("MemoryNearLimit", "quorate_memory_limit_bytes", [1_000, 0], a, {
+    process_resident_memory_bytes: steady(910),
+  }),
+  alertCase("MemoryNearLimit", "process_resident_memory_bytes", [910, 890], a, {
+    quorate_memory_limit_bytes: steady(1_000),
+  }),
+  alertCase("FileDescriptorsNearLimit", "process_open_fds", [81, 79], a, { ...member, process_max_fds: steady(100) }),
+  alertCase("CertificateExpiring", expiry("loaded"), [29 * day, 31 * day], certificate, renewed),
+  alertCase("CertificateExpiryImminent", expiry("loaded"), [6 * day, 8 * day], certificate, renewed),
+  alertCase(
+    "PresentedCertificateExpiring",
+    'quorate_certificate_presented_expiry_timestamp_seconds{listener="client"}',
+    [day, 8 * day],
+    { ...a, listener: "client" },
+  ),
+  // The quiet member is between the writes of a certificate and its key.
+  alertCase(
+    "CertificateFilesInvalid",
+    'quorate_certificate_files_valid{use="cert-file"}',
+    [0, "1+0x39 0"],
+    certificate,
+  ),
+  alertCase(
+    "BackupLagging",
+    "quorate_backup_lag_seconds",
+    [61, 1],
+    {},
+    {
+      ...hasLeader,
+      'quorate_backup_lag_seconds{instance="b"}': steady(300),
+    },
+  ),
+  alertCase("BackupLagging", "etcd_server_has_leader", [1, 0], {}, { quorate_backup_lag_seconds: steady(300) }),
+  alertCase("BackupNotRestorable", "quorate_backup_window_end_revision", [0, "0+0x20 5+0x19"], {}),
+  alertCase("BackupProblem", 'quorate_backup_problem{kind="damaged"}', [1, "0+0x35 1+0x4"], { kind: "damaged" }),
+  alertCase("BackupGap", "quorate_backup_gaps_total", ["0+0x30 1+0x9", 1], {}),
+  // Failed uploads of changes are retried, and appear as lag.
+  alertCase(
+    "BackupOperationFailing",
+    'quorate_backup_failures_total{operation="base"}',
+    ["0+0x30 1+0x9", 0],
+    { operation: "base" },
+    {
+      'quorate_backup_failures_total{operation="changes"}': perMinute(1),
+    },
+  ),
+  // In the quiet cluster, another member has verified the backup since.
+  alertCase(
+    "BackupVerificationFailed",
+    `${verified}{instance="b"}`,
+    [100, 300],
+    {},
+    {
+      quorate_backup_verification_last_timestamp_seconds: steady(200),
+      [verified]: steady(100),
+    },
+  ),
+  alertCase("ScheduledBackupFailed", 'quorate_backup_runs_total{result="failure"}', ["0+0x30 1+0x9", 0], {
+    ...a,
+    result: "failure",
+  }),
+  // The backup is dated in the future.
+  alertCase("ScheduledBackupStale", lastBackup, [2 * day, 60], {}, { [startedAt]: steady(-2 * day) }),
+  // There has never been a backup. The quiet member has only just started.
+  alertCase("ScheduledBackupStale", startedAt, [-2 * day, 0], {}, { [lastBackup]: steady(0) }),
+];

@@ -1,0 +1,27 @@
+/** The links of the alert rules and the layout of the dashboard. test/interop runs their queries. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { readAlerts, readDashboard } from "./support/monitoring-files.ts";
+import { root } from "./support/process.ts";
+
+test("each alert links to its own section of the troubleshooting page, and each section has an alert", () => {
+  const page = "docs/operations/troubleshooting.md";
+  const sections = [...readFileSync(join(root, page), "utf8").matchAll(/^### (Quorate\w+)\n\n\w/gm)];
+  expect(readAlerts().map(({ alert, annotations }) => [alert, annotations.runbook_url])).toEqual(
+    sections.map(([, title]) => [title, `${page}#${title.toLowerCase()}`]),
+  );
+});
+
+test("panels do not overlap, and every selector is limited to the chosen cluster", () => {
+  const { panels } = readDashboard();
+  expect(new Set(panels.map(({ id }) => id)).size).toBe(panels.length);
+  const cells = panels.flatMap(({ gridPos: { x, y, w, h } }) =>
+    Array.from({ length: w * h }, (_, at) => `${x + (at % w)} ${y + Math.floor(at / w)}`),
+  );
+  expect(new Set(cells).size).toBe(cells.length);
+  for (const { expr } of panels.flatMap(({ targets = [] }) => targets)) {
+    const rest = expr.replace(/\w+\{job="\$job", cluster=~"\$cluster", namespace=~"\$namespace".*?\}/g, "");
+    expect(rest).not.toMatch(/\b(up\b|etcd_|quorate_|process_|grpc_server_)/);
+  }
+});
