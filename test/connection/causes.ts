@@ -3,7 +3,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { program } from "../../src/cli/quorate/program.ts";
 import { runInProcess } from "../support/command-line.ts";
-import { defaultTimeoutMs, freePorts, removeFolder, temporaryFolder } from "../support/process.ts";
+import { eventually } from "../support/eventually.ts";
+import { freePorts, removeFolder, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 import { authority, expired, issue, otherAuthority, writePair } from "./pki.ts";
 
@@ -17,7 +18,7 @@ export async function expectCause(args: readonly string[], cause: RegExp): Promi
     const text = `${stdout.toString()}${stderr.toString()}`.replace(/\s+/g, " ");
     return /deadline exceeded|balancer/.test(text) ? `unexplained: ${text.length} characters` : text;
   };
-  await expect.poll(output, { timeout: defaultTimeoutMs / 3 }).toMatch(cause);
+  await eventually("the cause is named", async () => expect(await output()).toMatch(cause));
 }
 
 /** @param command - the `etcd` program. */
