@@ -50,6 +50,7 @@ export async function expectTimeline(cluster: TestCluster, inspector: Inspector)
     await expectOnce("compaction", /^Defragmented/);
     const snapshot = await client.open(methods.snapshot);
     await snapshot.send({});
+    snapshot.halfClose();
     for await (const { blob } of snapshot) expect(blob).not.toHaveLength(0);
     await expectOnce("backup", /^Sent a snapshot/);
     await client.call(methods.alarm, { action: 1, alarm: 1, memberID });
