@@ -45,6 +45,12 @@ test("a backup is verified, listed, and restorable with etcdutl", () => {
   expect(restored.code, restored.stderr).toBe(0);
 });
 
+test("backup save -w json prints the record of the file", () => {
+  const { name, removed, ...facts } = JSON.parse(run("quorate", "backup", "save", "--dir=json", "-w=json").stdout);
+  expect(removed).toEqual([]);
+  expect(facts).toEqual(JSON.parse(readFileSync(join(folder, "json", `${name}.json`), "utf8")));
+});
+
 test("an idle member that is compacted to its last revision can be backed up", () => {
   expect(run("etcdctl", "compaction", "--physical", "4").code).toBe(0);
   const saved = run("quorate", "backup", "save", "--dir=compacted");

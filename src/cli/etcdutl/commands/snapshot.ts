@@ -5,8 +5,14 @@ import type { FlagSpec } from "../../shared/flags.ts";
 
 /** The flags that describe the restored member and its new cluster. */
 export const memberFlags: readonly FlagSpec[] = [
-  { name: "data-dir", type: "string", initial: "", usage: "Path to the output data directory" },
-  { name: "wal-dir", type: "string", initial: "", usage: "Path to the WAL directory (use --data-dir if none given)" },
+  { name: "data-dir", completes: "directory", type: "string", initial: "", usage: "Path to the output data directory" },
+  {
+    name: "wal-dir",
+    completes: "directory",
+    type: "string",
+    initial: "",
+    usage: "Path to the WAL directory (use --data-dir if none given)",
+  },
   {
     name: "initial-cluster",
     type: "string",

@@ -7,6 +7,7 @@ import { humanSize } from "../../../base/human-size.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { publishInBucket } from "../../../backup/publish-snapshot.ts";
+import { wantsJson } from "../output-format.ts";
 import { adoptCommand } from "./adopt-command.ts";
 import { baseCommand } from "./base-command.ts";
 import { encryptCommand } from "./encrypt-command.ts";
@@ -24,12 +25,19 @@ export const backupCommand: Command = {
     {
       name: "save",
       summary: "Saves a snapshot of one member, restores a copy and compares the copy with the member",
+      description:
+        "The file gets its final name only after the HashKV of the restored copy has matched the member's, and has been " +
+        "compared with its peers'. Older backups are removed only then.",
+      example: "quorate backup save --endpoints https://10.0.0.1:2379 --dir /var/backups/etcd --keep 24",
+      exitCodes: { 1: "No verified backup was saved." },
+      ignoresOtherFormats: true,
       flags: [
         directoryFlag,
         ...recipientFlags,
         ...s3WriteFlags,
         {
           name: "scratch-dir",
+          completes: "directory",
           type: "string",
           initial: "",
           usage: "directory for the snapshot before its upload to S3; default: the temporary directory",
@@ -90,6 +98,7 @@ async function save(invocation: Invocation): Promise<void> {
       });
     });
   const { name, facts, removed } = await (location.kind === "s3" ? upload() : saveTo(location.path));
+  if (wantsJson(flags)) return terminal.output.write(`${JSON.stringify({ name, ...facts, removed })}\n`);
   const encrypted = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.length} recipient(s)`;
   terminal.output.write(
     `Saved ${name} (${humanSize(facts.size)}, ${encrypted})\n` +

@@ -21,6 +21,13 @@ export const encryptCommand: Command = {
   name: "encrypt",
   synopsis: "<file> <new file>",
   summary: "Encrypts a snapshot file to age recipients; either file may be s3://bucket/key",
+  description:
+    "The input is left as it is, and an existing output is never overwritten. The age program can decrypt the result.",
+  example: "quorate backup encrypt snapshot.db snapshot.db.age --recipients-file recipients.txt",
+  exitCodes: { 1: "No encrypted file was written." },
+  ignoresOtherFormats: true,
+  isOffline: true,
+  completes: "file",
   flags: [...recipientFlags, ...s3WriteFlags],
   run: encrypt,
 };

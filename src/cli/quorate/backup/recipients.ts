@@ -12,7 +12,13 @@ export const recipientFlags: readonly FlagSpec[] = [
     initial: [],
     usage: "age recipient (age1...) to encrypt to; may be repeated",
   },
-  { name: "recipients-file", type: "string", initial: "", usage: "file with one age recipient per line" },
+  {
+    name: "recipients-file",
+    completes: "file",
+    type: "string",
+    initial: "",
+    usage: "file with one age recipient per line",
+  },
 ];
 
 /** The recipients of both flags. @throws {CommandFailure} if the file is unreadable or empty. */

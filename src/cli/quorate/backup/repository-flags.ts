@@ -41,6 +41,7 @@ export const s3WriteFlags: readonly FlagSpec[] = [
   },
   {
     name: "s3-ca-file",
+    completes: "file",
     type: "string",
     initial: "",
     usage: "CA certificates of the S3 server; default: AWS_CA_BUNDLE, the AWS profile, or the public CAs",
@@ -78,7 +79,13 @@ export const timelineFlag: FlagSpec = {
 };
 
 export const repositoryFlags: readonly FlagSpec[] = [
-  { name: "identity-file", type: "string", initial: "", usage: "file with age identities, for encrypted backups" },
+  {
+    name: "identity-file",
+    completes: "file",
+    type: "string",
+    initial: "",
+    usage: "file with age identities, for encrypted backups",
+  },
   timelineFlag,
   ...s3Flags,
 ];

@@ -24,10 +24,20 @@ export const verifyCommand: Command = {
   name: "verify",
   synopsis: "<file or repository>",
   summary: "Restores a snapshot file, or replays a whole repository, and compares HashKV with the recorded values",
+  description:
+    "Needs no member, but temporary space for one database. The result for a timeline is recorded in the repository, " +
+    "where the members read it for their metrics.",
+  example: `quorate backup verify snapshot.db
+    quorate backup verify s3://backups/production --identity-file key.txt --newest`,
+  exitCodes: { 1: "The backup could not be read, does not restore, or differs from its record." },
+  ignoresOtherFormats: true,
+  isOffline: true,
+  completes: "file",
   flags: [
     directoryFlag,
     {
       name: "scratch-dir",
+      completes: "directory",
       type: "string",
       initial: "",
       usage:

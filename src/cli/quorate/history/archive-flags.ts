@@ -5,6 +5,7 @@ import { repositoryFlags } from "../backup/repository-flags.ts";
 export const archiveFlags: readonly FlagSpec[] = [
   {
     name: "from",
+    completes: "directory",
     type: "string",
     initial: "",
     usage: "backup repository for compacted history: a directory or s3://bucket/prefix",

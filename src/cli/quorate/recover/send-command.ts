@@ -27,6 +27,7 @@ export const sendCommand: Command = {
     ...sshFlags,
     {
       name: "wal-dir",
+      completes: "directory",
       type: "string",
       initial: "",
       usage: "the member's WAL directory on that machine, if not in the data directory",
