@@ -117,3 +117,16 @@ function parseReport(body: Uint8Array): BackupReport | undefined {
     return undefined;
   }
 }
+
+/** Compares two hexadecimal member IDs. */
+export function isLower(id: string, other: string): boolean {
+  return BigInt(`0x${id}`) < BigInt(`0x${other}`);
+}
+
+/** The member with the lowest ID among those that claim the role. */
+export function uploaderIn(reports: ReadonlyMap<string, PeerReport>): { id: string; report: BackupReport } | undefined {
+  const claims = [...reports].flatMap(([id, report]) =>
+    typeof report !== "string" && report.isUploader ? { id, report } : [],
+  );
+  return claims.sort((a, b) => (isLower(a.id, b.id) ? -1 : 1))[0];
+}

@@ -66,3 +66,21 @@ export function reportProblem({ log, member }: BackupContext, message: string, f
   log.error(message, fields);
   member.events.record({ kind: "backup", level: "problem", summary: message[0].toUpperCase() + message.slice(1) });
 }
+
+/** The period of the backup loop. */
+export const tickMs = 100;
+
+/** How long a member leaves the work to others. */
+export interface Waits {
+  readonly isAlone: boolean;
+  /** This member's delay after those with lower IDs. */
+  readonly rankMs: number;
+  /** The lag at which it takes over. */
+  readonly takeoverMs: number;
+}
+
+export function waitsOf({ member, settings }: BackupContext): Waits {
+  const rankMs = rankOf(member) * settings.intervalMs;
+  const isAlone = member.membership.voters().every(({ id }) => id === member.memberId);
+  return { isAlone, rankMs, takeoverMs: 2 * settings.intervalMs + 1_000 + rankMs };
+}

@@ -1,18 +1,11 @@
 /** Starts a new timeline for a member that matches none, after the other members have had their turn. */
-import { type BackupContext, reportProblem } from "./context.ts";
+import { type BackupContext, reportProblem, type Waits, waitsOf } from "./context.ts";
 import type { SegmentWriter } from "./segment-writer.ts";
 import type { Search, TimelineFinder, TimelineHead } from "./timeline-finder.ts";
 import type { Timeline } from "../repository/timeline.ts";
 
 /** A member that lacks entries declares a gap only when no other member has uploaded any for this long. */
 const stalledMsMin = 20_000;
-
-export interface Waits {
-  readonly isAlone: boolean;
-  /** This member's delay after those with lower IDs. */
-  readonly rankMs: number;
-  readonly takeoverMs: number;
-}
 
 export class TimelineStarter {
   readonly #context: BackupContext;
@@ -40,7 +33,8 @@ export class TimelineStarter {
    *
    * @param search - has no match. @returns undefined while the member waits.
    */
-  async attempt(search: Search, waits: Waits): Promise<TimelineHead | undefined> {
+  async attempt(search: Search): Promise<TimelineHead | undefined> {
+    const waits = waitsOf(this.#context);
     const request = await this.#writer.newestRequest();
     if (request === undefined || (!waits.isAlone && this.#mustWait(search, waits))) return undefined;
     if (this.#created === undefined) {
@@ -48,7 +42,7 @@ export class TimelineStarter {
       this.#waitingSinceMs = undefined;
       if (!waits.isAlone) {
         const again = await this.#finder.search("");
-        return again.match ?? this.attempt(again, waits);
+        return again.match ?? this.attempt(again);
       }
     }
     const timeline = this.#created;
