@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { writeNote } from "../../src/backup/repository/bases.ts";
 import { runToCompletion } from "../../src/base/steps.ts";
 import { program as etcdutl } from "../../src/cli/etcdutl/program.ts";
 import { Store } from "../../src/mvcc/store.ts";
@@ -135,6 +136,29 @@ test("a truncated or foreign object is named with the last restorable point, and
   await scenario.succeed(...args);
   expect(readdirSync(dataDir)).toEqual(["member"]);
   expect(await scenario.fail(...args)).toContain("not empty");
+});
+
+test("the loss of the newest segment is an error once a member has recorded it", async () => {
+  await scenario.start();
+  const kept = await scenario.write("kept");
+  const { key, first, index } = await scenario.segmentOf(await scenario.write("lost"));
+  await scenario.stop();
+  await scenario.store.remove(key);
+  await writeNote(scenario.store, await scenario.timeline(), { kind: "gap", first, index });
+  for (const flags of [[], [`--to-time=${new Date().toISOString()}`]])
+    expect(await scenario.failToRestore(...flags)).toMatch(new RegExp(`is missing.* revision ${kept} `));
+  expect(await scenario.restoredKeys(`--to-revision=${kept}`)).toEqual(["kept"]);
+});
+
+test("a base that is ahead of the segments fails only a full verification", async () => {
+  await scenario.start();
+  await scenario.write("uploaded");
+  const pending = await scenario.segmentOf(await scenario.write("pending"));
+  await scenario.takeBase();
+  await scenario.stop();
+  await scenario.store.remove(pending.key);
+  await scenario.succeed("backup", "verify", scenario.target.url, "--newest");
+  expect(await scenario.fail("backup", "verify", scenario.target.url)).toContain("is missing");
 });
 
 test("a corrupt base is replaced by an earlier one, and a wrong recorded hash fails the verification", async () => {

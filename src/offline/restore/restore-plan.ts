@@ -73,6 +73,12 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
   if (summaries.length === 0) throw new Error(noBackup(store, snapshots, target));
   const { summary, warnings } = await selectTimeline(repository, summaries, target);
   const plan = await planInTimeline(repository, summary, target);
+  // A member saw these entries in the repository, so the timeline did not end before them.
+  const lostEnd = summary.notes.findLast(({ kind, index }) => kind === "gap" && index > plan.end.index);
+  if (plan.isLatest && lostEnd !== undefined) {
+    const { id } = summary.timeline;
+    throw new BrokenChainError(missingEntries(store, id, plan.end.index + 1, lostEnd.index), id, plan.end);
+  }
   return { ...plan, warnings: [...warnings, ...plan.warnings], highestRevision };
 }
 
