@@ -1,8 +1,8 @@
 /** Produces the findings that need only one member on a real process. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, renameSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readdirSync, renameSync, truncateSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -13,7 +13,7 @@ import { eventually } from "../support/eventually.ts";
 import { program, removeFolder, runAsync, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 import { PasteShell } from "./paste.ts";
-import { doctor, expectFindings, NamedClient, top } from "./support.ts";
+import { doctor, expectFindings, NamedClient, quorate, top } from "./support.ts";
 
 const folder = temporaryFolder();
 const shell = new PasteShell(folder);
@@ -177,6 +177,30 @@ test("a continuous backup that cannot upload is stale", async () => {
   const summary: unknown = expect.stringContaining("The continuous backup lacks the writes");
   const evidence = [expect.stringMatching(/^default: [1-9]\d* failed operation/)];
   await expectFindings("stale-backup", [{ members: ["default"], summary, evidence }], endpoint, "--max-backup-age=1s");
+});
+
+test("a failed verification ends with a new base, and a second cluster in the repository is reported", async () => {
+  const repository = join(folder, "shared-repository");
+  const flag = `--quorate-backup-url=${repository}`;
+  const endpoint = await start("first", flag);
+  await withClient(endpoint, (client) => put(client, "key", "value"));
+  const { url, revision } = await eventually("a base is taken", async () => {
+    const { stdout } = await quorate("backup", "base", `--endpoints=${endpoint}`, "-w=json");
+    return JSON.parse(stdout) as { url: string; revision: number };
+  });
+  expect(revision).toBe(2);
+  truncateSync(url, 100);
+  expect((await quorate("backup", "verify", repository)).exit).toBe(1);
+  const failed = await expectFindings("stale-backup", [{ summary: expect.stringContaining("verification") }], endpoint);
+  await eventually("the member has replaced the base", () =>
+    readdirSync(dirname(url)).some((name) => name.endsWith(".json") && name > `${basename(url)}.json`),
+  );
+  expect((await shell.paste(failed, "stale-backup")).output).toMatch(/^Uploaded /m);
+  await expectFindings("stale-backup", [], endpoint);
+
+  const second = await start("second", flag);
+  await withClient(second, (client) => put(client, "key", "other"));
+  await expectFindings("stale-backup", [{ summary: expect.stringContaining("another cluster") }], second);
 });
 
 test.skipIf(certificatesMissing)(

@@ -31,6 +31,7 @@ export class BaseKeeper {
   readonly #sinceMs: number;
   #sinceBase = { segments: 0, bytes: 0 };
   #isBaseWanted = false;
+  #isVerificationDue = false;
   /** The time of the last failed verification that led to a full check. */
   #examinedFailureMs = 0;
   #running: Promise<unknown> | undefined;
@@ -128,8 +129,9 @@ export class BaseKeeper {
       let timelines = await summarizeReadable(store, state.signal);
       this.#noteRivals(timelines);
       this.#checkDueMs = member.platform.clock.monotonic() + checkIntervalMs;
-      if (this.#isBaseDue(head)) {
-        await this.#takeBase(head);
+      if (this.#isBaseDue(head)) await this.#takeBase(head);
+      if (this.#isVerificationDue) {
+        this.#isVerificationDue = false;
         await this.#verifyNewest();
         timelines = await summarizeReadable(store, state.signal);
       }
@@ -195,6 +197,7 @@ export class BaseKeeper {
       if (!(await isBaseIntact(store, key, facts, signal))) await this.#discard(key);
       this.#checker.markIntact({ key, size });
       this.#isBaseWanted = false;
+      this.#isVerificationDue = true;
       this.#sinceBase.segments -= sinceBase.segments;
       this.#sinceBase.bytes -= sinceBase.bytes;
       await this.#state.refresh();

@@ -1,8 +1,10 @@
 /** Backups that are too old or failing: continuous ones, scheduled snapshots, and those in a directory that the user names. */
 import { printableText } from "../../../base/printable-text.ts";
 import { isRunning, nowOf, type Observation, type ObservedMember, startedAtOf } from "../observation.ts";
+import { connected } from "../shell.ts";
 import { counted, duration, listNames, utcTime } from "../text.ts";
-import { backupStep, type Draft } from "./remedies.ts";
+import type { Step } from "../types.ts";
+import { backupStep, change, type Draft, thisMachine } from "./remedies.ts";
 
 export const defaultBackupAgeMs = 86_400_000;
 const uploadLagMaxSeconds = 60;
@@ -71,13 +73,25 @@ function checkContinuous(members: readonly ObservedMember[], observation: Observ
   const problems = Object.entries(problemTexts).filter(([kind]) =>
     members.some(({ metrics }) => metrics?.value("quorate_backup_problem", { kind }) === 1),
   );
-  if (problems.length > 0) return problems.map(([, texts]) => ({ ...finding, ...texts }));
+  const steps = [...finding.steps, baseStep(observation)];
+  if (problems.length > 0)
+    return problems.map(([kind, texts]) => ({ ...finding, ...texts, ...(kind !== "other-cluster" && { steps }) }));
   const latest = (name: string): number => Math.max(...members.map((member) => gauge(member, name) ?? 0));
   if (latest("verification_last_timestamp_seconds") > latest("verification_last_success_timestamp_seconds")) {
-    return [{ ...finding, summary: "The last verification of the continuous backup failed" }];
+    const summary = "The last verification of the continuous backup failed";
+    const again = "If the repository is encrypted, run quorate backup verify --newest with the identity.";
+    const consequence = "Records the result. Members verify an unencrypted repository themselves after each base.";
+    return [{ ...finding, summary, steps: [...steps, change("low", thisMachine, again, consequence)] }];
   }
   const isEmpty = latest("window_end_timestamp_seconds") === 0 && latest("failures_total") > 0;
-  return isEmpty ? [{ ...finding, summary: "The continuous backup has nothing to restore" }] : [];
+  return isEmpty ? [{ ...finding, summary: "The continuous backup has nothing to restore", steps }] : [];
+}
+
+function baseStep(observation: Observation): Step {
+  const consequence =
+    "Uploads a copy of the database, or prints why that fails. The retention may then delete older bases.";
+  const command = connected(observation, "quorate backup base");
+  return change("low", thisMachine, "Add a base to the continuous backup.", consequence, command);
 }
 
 function checkScheduled(member: ObservedMember, observation: Observation, ageMaxMs: number): Draft[] {
