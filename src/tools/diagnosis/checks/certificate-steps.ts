@@ -21,6 +21,9 @@ const kubeadmNames: Readonly<Record<string, string>> = {
 };
 const kubeadmDirectory = "/etc/kubernetes/pki";
 const noRestart = "New connections use it without a restart.";
+/** `sed` scripts that print PEM blocks. */
+const certificateBlocks = "'/BEGIN CERTIFICATE/,/END CERTIFICATE/p'";
+const keyBlocks = "'/BEGIN .*PRIVATE KEY/,/END .*PRIVATE KEY/p'";
 
 export function renewalSteps(member: ObservedMember, expiring: readonly Use[], observation: Observation): Step[] {
   const host = hostOf(member);
@@ -42,7 +45,7 @@ export function renewalSteps(member: ObservedMember, expiring: readonly Use[], o
     }
     const assumed = `${kubeadmDirectory}/etcd/${use.startsWith("--peer-") ? "peer" : "server"}.crt`;
     const isKubeadm = supervisor.kind === "kubeadm" || path?.startsWith(`${kubeadmDirectory}/`) === true;
-    const command = isKubeadm ? kubeadmRenewal(path ?? assumed) : undefined;
+    const command = isKubeadm ? kubeadmRenewal(path ?? assumed, file?.keyPath) : undefined;
     if (command !== undefined) {
       return [
         change("low", host, `Renew ${use} with kubeadm.`, `Replaces the file and its key. ${noRestart}`, command),
@@ -57,26 +60,58 @@ export function renewalSteps(member: ObservedMember, expiring: readonly Use[], o
 /** The key stays the same, so only one file changes. */
 function opensslSteps(host: string, { use, path, keyPath, caPath, caKeyPath }: ConfiguredCertificate): Step[] {
   const [cert, renewed, key] = [path, `${path}.new`, keyPath].map(shellWord);
-  const install = `cp ${cert} ${shellWord(`${path}.old`)} && cp ${renewed} ${cert}`;
+  const install = (certificates: string): string => replaceCertificates(path, `${path}.old`, certificates);
   const consequence = `Keeps the key, and the previous file as ${printableText(path)}.old. ${noRestart}`;
   const request = `openssl x509 -x509toreq -copy_extensions copy -in ${cert} -signkey ${key}`;
   if (caKeyPath !== "") {
     const authority = `-CA ${shellWord(caPath)} -CAkey ${shellWord(caKeyPath)} -set_serial "0x$(openssl rand -hex 16)"`;
     // OpenSSL 3.0 signs a certificate directly only if it is self-signed.
     const sign = `${request} | openssl x509 -req -copy_extensions copy ${authority} -days 365 -out ${renewed}`;
-    return [change("low", host, `Sign --${use} again for a year.`, consequence, `${sign} && ${install}`)];
+    return [
+      change("low", host, `Sign --${use} again for a year.`, consequence, `${sign} && ${install(`cat ${renewed}`)}`),
+    ];
   }
-  const matches = `test "$(openssl x509 -in ${renewed} -noout -pubkey)" = "$(openssl pkey -in ${key} -pubout)"`;
+  // OpenSSL reads the first certificate of a file, which in a hand-assembled chain may be an issuer.
+  const isLeafFirst = matchesKey(path, keyPath);
+  // Removes a byte order mark, and adds a missing last line break.
+  const signed = `openssl crl2pkcs7 -nocrl -certfile ${renewed} | openssl pkcs7 -print_certs | sed -n ${certificateBlocks}`;
+  const hasChain = `test "$(grep -c 'BEGIN CERTIFICATE' ${renewed})" -gt 1`;
+  const issuers = `sed '1,/END CERTIFICATE/d' ${cert} | sed -n ${certificateBlocks}`;
+  const parses = `openssl crl2pkcs7 -nocrl -certfile ${renewed} >/dev/null`;
   return [
-    inspect(host, `Print a signing request for --${use} (OpenSSL 3), and have your CA sign it.`, request),
+    inspect(
+      host,
+      `Print a signing request for --${use} (OpenSSL 3), and have your CA sign it. In a chain, the member's certificate must be first.`,
+      `${isLeafFirst} && ${request}`,
+    ),
     change(
       "low",
       host,
       `Save the result as ${printableText(path)}.new. This installs it only if it matches the key.`,
-      consequence,
-      `${matches} && ${install}`,
+      `${consequence} The intermediate certificates stay, unless the new file has its own.`,
+      [
+        isLeafFirst,
+        matchesKey(`${path}.new`, keyPath),
+        parses,
+        install(`${signed} && { ${hasChain} || ${issuers}; }`),
+      ].join(" && "),
     ),
   ];
+}
+
+function matchesKey(path: string, keyPath: string): string {
+  return `test "$(openssl x509 -in ${shellWord(path)} -noout -pubkey)" = "$(openssl pkey -in ${shellWord(keyPath)} -pubout)"`;
+}
+
+/**
+ * The file may hold a private key too, so it keeps its keys, owner and mode, and no temporary file is used.
+ *
+ * @param certificates - a command that prints the new ones.
+ */
+function replaceCertificates(path: string, copyPath: string, certificates: string): string {
+  const [cert, copy] = [path, copyPath].map(shellWord);
+  const content = `pem=$(sed -n ${keyBlocks} ${cert} && echo && ${certificates})`;
+  return `(${content} && cp -p ${cert} ${copy} && printf '%s\\n' "$pem" >${cert})`;
 }
 
 export function ownRenewalSteps(expiring: readonly Use[]): Step[] {
@@ -123,13 +158,13 @@ export function repairSteps(
     if (!keyMatchesLoaded || listener === undefined) {
       const wanted =
         rejection === "" ? "a certificate and the key that belongs to it" : "a certificate that peers accept";
-      const command = supervisorOf(member, observation).kind === "kubeadm" ? kubeadmRenewal(path) : undefined;
+      const command = supervisorOf(member, observation).kind === "kubeadm" ? kubeadmRenewal(path, keyPath) : undefined;
       return change("low", host, printableText(`Put ${wanted} into ${path} and ${keyPath}.`), noRestart, command);
     }
-    const [cert, served, rejected] = [path, `${path}.served`, `${path}.rejected`].map(shellWord);
+    const [cert, served] = [path, `${path}.served`].map(shellWord);
     const address = shellWord(`${listener.host}:${listener.port}`);
     const fetch = `openssl s_client -connect ${address} -showcerts </dev/null 2>/dev/null | sed -n '/^-----BEGIN CERT/,/^-----END CERT/p' >${served}`;
-    const matches = `test "$(openssl x509 -in ${served} -noout -pubkey)" = "$(openssl pkey -in ${shellWord(keyPath)} -pubout)"`;
+    const install = replaceCertificates(path, `${path}.rejected`, `cat ${served}`);
     return change(
       "low",
       host,
@@ -137,13 +172,15 @@ export function repairSteps(
         `Copy the new certificate's key to ${keyPath}, or else put back the certificate that the member serves.`,
       ),
       printableText(`The member can restart again. The present file is kept as ${path}.rejected.`),
-      `${fetch} && ${matches} && { test ! -e ${cert} || cp ${cert} ${rejected}; } && cp ${served} ${cert}`,
+      `${fetch} && ${matchesKey(`${path}.served`, keyPath)} && touch ${cert} && ${install}`,
     );
   });
   return steps.length > 0 ? steps : [logStep(member, observation)];
 }
 
-function kubeadmRenewal(path: string): string | undefined {
+/** @param keyPath - if known. kubeadm writes a new key into the `.key` file, which the member must then be reading. */
+function kubeadmRenewal(path: string, keyPath?: string): string | undefined {
+  if (keyPath !== undefined && keyPath !== path.replace(/\.crt$/, ".key")) return undefined;
   const [, directory, file] = /^(.*\/pki)\/(.+?\.crt)$/.exec(path) ?? [];
   if (file === undefined || !Object.hasOwn(kubeadmNames, file)) return undefined;
   const option = directory === kubeadmDirectory ? "" : ` --cert-dir ${shellWord(directory)}`;
