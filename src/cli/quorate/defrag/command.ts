@@ -93,6 +93,10 @@ export const defragCommand: Command = {
 interface Report {
   readonly isDryRun: boolean;
   compactedRevision?: number;
+  /** In a dry run: the revision before which `--compaction` would discard the history. */
+  plannedCompactionRevision?: number;
+  /** In a dry run with `--auto-disalarm`. */
+  isDisarmPlanned?: boolean;
   /** In the order of processing. */
   readonly members: MemberResult[];
   error?: string;
@@ -103,6 +107,8 @@ interface MemberResult {
   readonly result: "defragmented" | "skipped" | "planned" | "failed";
   readonly sizeBefore?: number;
   readonly sizeAfter?: number;
+  /** In a dry run with `--move-leader`, for the leader. */
+  readonly isTransferPlanned?: boolean;
   readonly error?: string;
 }
 
@@ -150,13 +156,17 @@ async function defragment(invocation: Invocation, report: Report, print: Print):
   // The leader goes last: if it blocks and loses leadership, its successor has already been defragmented.
   const ordered = [...members.filter((member) => !isLeader(member)), ...members.filter(isLeader)];
   const endpoints = ordered.map(({ endpoint }) => endpoint);
-  if (flags.bool("compaction") && !flags.bool("dry-run")) {
-    report.compactedRevision = await compact(invocation, context, print);
+  if (flags.bool("compaction")) {
+    const revision = await compact(invocation, context, print);
+    report[report.isDryRun ? "plannedCompactionRevision" : "compactedRevision"] = revision;
   }
   print(`${endpoints.length} endpoint(s) need to be defragmented: [${endpoints.join(" ")}]`);
   report.members.push(...(await defragmentAll({ flags, context, endpoints, rule, quota, print })));
   const failures = report.members.filter(({ result }) => result === "failed").length;
-  if (flags.bool("auto-disalarm") && !flags.bool("dry-run")) {
+  if (flags.bool("auto-disalarm") && report.isDryRun) {
+    print("[Dry run] Disarming NOSPACE alarms if every member is below the threshold");
+    report.isDisarmPlanned = true;
+  } else if (flags.bool("auto-disalarm")) {
     await disarm(context, { endpoints: context.endpoints, quota, threshold }, print);
   }
   if (failures > 0) throw new CommandFailure(ExitCode.Error, `${failures} endpoint(s) failed to be defragmented.`);
@@ -182,6 +192,11 @@ async function compact(invocation: Invocation, { connect, timeoutMs }: Context, 
   const client = await connect();
   const { header } = await request(client.call(methods.range, { key: Buffer.from("health") }, { timeoutMs }));
   const revision = header?.revision ?? 0n;
+  if (invocation.flags.bool("dry-run")) {
+    print(`[Dry run] Running compaction until revision: ${revision}, which discards the history that undelete needs`);
+    client.close();
+    return Number(revision);
+  }
   await confirmOnTerminal(
     invocation,
     `This discards the history before revision ${revision}, which undelete needs, and then defragments.\nContinue?`,
@@ -226,11 +241,13 @@ async function defragmentOne({ flags, context, rule, quota, print }: Work, endpo
     print(`Evaluation result is false, so skipping endpoint: ${endpoint}`);
     return { endpoint, result: "skipped", sizeBefore };
   }
+  const movesLeader = flags.bool("move-leader") && isLeader(member);
   if (flags.bool("dry-run")) {
+    if (movesLeader) print(`[Dry run] Transferring the leadership from ${hex(member.memberId)}`);
     print(`[Dry run] Defragmenting endpoint: ${endpoint}`);
-    return { endpoint, result: "planned", sizeBefore };
+    return { endpoint, result: "planned", sizeBefore, ...(movesLeader && { isTransferPlanned: true }) };
   }
-  if (flags.bool("move-leader") && isLeader(member)) await transferLeadership(context, member, print);
+  if (movesLeader) await transferLeadership(context, member, print);
   print(`Defragmenting endpoint: ${endpoint}`);
   const client = await context.connect([endpoint]);
   try {
