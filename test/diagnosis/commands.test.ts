@@ -114,6 +114,25 @@ test("doctor exits with 3 for a certificate file that it cannot read", async () 
   expect(stderr).toContain("absent.crt");
 });
 
+test("space rejects an empty list of endpoints", async () => {
+  expect(await quorate("space", "--endpoints=")).toMatchObject({ exit: 128, stdout: "" });
+});
+
+test("a dry run of defrag plans the compaction and the disarming, and performs neither", async () => {
+  const flags = ["--compaction", "--auto-disalarm", "--dry-run", `--endpoints=${server.endpoint}`];
+  await withClient(server.endpoint, (client) => put(client, "/planned", "v"));
+  const { header } = await withClient(server.endpoint, (client) => client.call(methods.status, {}));
+  const { stdout, stderr } = await quorate("defrag", ...flags, "-w=json");
+  expect(JSON.parse(stdout)).toEqual({
+    isDryRun: true,
+    plannedCompactionRevision: Number(header?.revision),
+    isDisarmPlanned: true,
+    members: [expect.objectContaining({ result: "planned" })],
+  });
+  expect(stderr).toContain(`[Dry run] Running compaction until revision: ${header?.revision},`);
+  await withClient(server.endpoint, (client) => client.call(methods.range, { key: bytes("/planned"), revision: 1n }));
+});
+
 test("the help names every command", () => {
   const { stdout } = runSync(programPath("quorate"), ["--help"]);
   const commands = program.root.commands?.map(({ name }) => name) ?? [];
@@ -163,6 +182,9 @@ test("with authentication only root reads the statistics, and the bundle has no 
     exit: 3,
     stdout: "",
   });
+
+  const space = ["space", `--endpoints=${endpoint}`, "--user=root:wrong"];
+  expect([(await quorate(...space)).exit, (await quorate(...space, "--cluster")).exit]).toEqual([1, 2]);
 
   const path = join(folder, "bundle.tar.gz");
   const withPassword = endpoint.replace("//", "//someone:url-password@");

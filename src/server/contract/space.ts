@@ -75,7 +75,7 @@ export interface SpaceShortage {
   readonly until: string;
   /** Seconds until the automatic compaction that frees enough space, if one is scheduled. */
   readonly secondsLeft?: number;
-  /** A command that ends the shortage immediately. */
+  /** A command that ends the shortage immediately; empty if the volume needs free space first. */
   readonly command: string;
 }
 

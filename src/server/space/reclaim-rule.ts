@@ -18,6 +18,8 @@ const RETRIES_DOUBLED_MAX = 5;
  * pages.
  */
 const COPY_FACTOR_MAX = 2;
+/** Disk space that a copy needs beyond the data in use, for concurrent writes. */
+const COPY_SPARE_BYTES = 32 << 20;
 
 export interface ReclaimNeed {
   readonly nowMs: number;
@@ -53,6 +55,11 @@ export function cooldownAfter(
   if (failures > 0) return RETRY_MS * 2 ** Math.min(failures - 1, RETRIES_DOUBLED_MAX);
   const factor = isAlarmRaised ? COPY_COOLDOWN_FACTOR_ALARM : COPY_COOLDOWN_FACTOR;
   return method === "copy" ? Math.max(COOLDOWN_MIN_MS, tookMs * factor) : COOLDOWN_MIN_MS;
+}
+
+/** @param freeBytes - of the volume; undefined if unknown. */
+export function fitsCopy(freeBytes: number | undefined, bytesToCopy: number): boolean {
+  return freeBytes === undefined || freeBytes > bytesToCopy + COPY_SPARE_BYTES;
 }
 
 export interface ReclaimCosts {

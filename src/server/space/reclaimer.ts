@@ -7,11 +7,9 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { EventLog } from "../contract/event-log.ts";
-import { cheaperMethod, type LastReclamation, shouldReclaim, WORTHWHILE_SHARE } from "./reclaim-rule.ts";
+import { cheaperMethod, fitsCopy, type LastReclamation, shouldReclaim, WORTHWHILE_SHARE } from "./reclaim-rule.ts";
 import type { VolumeMonitor } from "./volume-monitor.ts";
 
-/** Disk space that a copy needs beyond the data in use, for concurrent writes. */
-const COPY_SPARE_BYTES = 32 << 20;
 /** Free space that stays in the file, so that it does not grow again immediately: 5% of the data in use. */
 const SPARE_SHARE = 0.05;
 
@@ -70,7 +68,7 @@ export class Reclaimer {
     const startedMs = clock.monotonic();
     const { size } = backend;
     const { bytesToMove, bytesToCopy } = backend.planShrink(this.#spareBytes);
-    const hasSpaceForCopy = volume.freeBytes === undefined || volume.freeBytes > bytesToCopy + COPY_SPARE_BYTES;
+    const hasSpaceForCopy = fitsCopy(volume.freeBytes, bytesToCopy);
     let method = cheaperMethod({ isAlarmRaised, isStuck: this.#isStuck, hasSpaceForCopy, bytesToMove, bytesToCopy });
     let failures = 0;
     try {

@@ -7,7 +7,9 @@ import type { MemberConfig } from "../contract/config.ts";
 import type { SpaceShortage } from "../contract/space.ts";
 import type { RevisionHistory } from "./revision-history.ts";
 import type { Headroom } from "./headroom.ts";
+import { fitsCopy } from "./reclaim-rule.ts";
 import { explainShortage } from "./shortage.ts";
+import type { VolumeMonitor } from "./volume-monitor.ts";
 
 const LOG_INTERVAL_MS = 60_000;
 
@@ -15,6 +17,7 @@ export interface ShortageMonitorParts {
   readonly config: MemberConfig;
   readonly state: Pick<MemberState, "alarms" | "backend" | "quota" | "store">;
   readonly headroom: Headroom;
+  readonly volume: Pick<VolumeMonitor, "freeBytes">;
   readonly history: RevisionHistory;
   readonly clock: Clock;
   readonly log: Logger;
@@ -38,7 +41,7 @@ export class ShortageMonitor {
 
   /** Undefined if a large ordinary write would be accepted. */
   current(): SpaceShortage | undefined {
-    const { config, state, headroom, history, clock } = this.#parts;
+    const { config, state, headroom, volume, history, clock } = this.#parts;
     const { alarms, backend, quota, store } = state;
     const { compacts, reclaims, disarms } = config.space;
     const costBytes = Math.max(this.#rejectedBytes, Math.min(config.maxRequestBytes, quota.reserveBytes / 4));
@@ -52,6 +55,7 @@ export class ShortageMonitor {
       obstacle,
       isAlarmRaised,
       isFileAtQuota: headroom.isFileAtQuota(costBytes),
+      hasSpaceForCopy: fitsCopy(volume.freeBytes, backend.sizeNeeded),
       reclaims,
       disarms,
       excessBytes,

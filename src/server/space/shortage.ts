@@ -9,6 +9,8 @@ export interface ShortageFacts {
   readonly obstacle: Obstacle | undefined;
   readonly isAlarmRaised: boolean;
   readonly isFileAtQuota: boolean;
+  /** Whether the volume can hold the copy that a defragmentation makes. */
+  readonly hasSpaceForCopy: boolean;
   readonly reclaims: boolean;
   readonly disarms: boolean;
   /** The bytes that must be freed. */
@@ -25,9 +27,24 @@ export interface ShortageFacts {
   readonly compactionInMs: number | undefined;
 }
 
+/** No command helps: a compaction does not shrink the file, and a defragmentation needs space for a copy. */
+const fullVolume: SpaceShortage = {
+  cause: "volume",
+  reason: "the volume of the data directory is nearly full",
+  until: "the volume is enlarged, or files outside the data directory are deleted from it",
+  command: "",
+};
+
 export function explainShortage(facts: ShortageFacts): SpaceShortage {
+  if (facts.obstacle === "volume") return fullVolume;
+  const shortage = explainQuota(facts);
+  if (facts.hasSpaceForCopy || !shortage.command.includes("defrag")) return shortage;
+  const reason = `${shortage.reason}; the volume has too little free space for a defragmentation, so enlarge it first`;
+  return { ...shortage, reason, command: "" };
+}
+
+function explainQuota(facts: ShortageFacts): SpaceShortage {
   const { obstacle, historyBytes, excessBytes } = facts;
-  if (obstacle === "volume") return fullVolume(facts);
   if (obstacle === "file") return freePages(facts);
   if (obstacle === undefined) return alarmOnly(facts);
   return historyBytes > excessBytes ? history(facts) : liveData(facts);
@@ -76,15 +93,6 @@ function alarmOnly(facts: ShortageFacts): SpaceShortage {
       ? "all members have been below 70 % of their quota for a minute, or below 90 % for five (longer after repeated alarms)"
       : "the alarm is disarmed",
     command: defrag(facts),
-  };
-}
-
-function fullVolume(facts: ShortageFacts): SpaceShortage {
-  return {
-    cause: "volume",
-    reason: "the volume of the data directory is nearly full",
-    until: "files on the volume are deleted, the volume is enlarged, or the database shrinks",
-    command: `${compaction(facts)} && ${defrag(facts)}`,
   };
 }
 

@@ -69,6 +69,7 @@ export class SpaceComponents {
       config,
       state: parts.state,
       headroom,
+      volume: this.#volume,
       history: this.#history,
       clock,
       log,

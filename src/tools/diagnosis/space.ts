@@ -48,9 +48,11 @@ export async function readMemberSpace(
   const common = { endpoint, status, quotaBytes };
   try {
     const usage = await client.call(usageMethod, { limit }, { timeoutMs, mayBeMissing: true });
+    // Earlier releases suggest a compaction and a defragmentation, which fails on a full volume.
+    const shortage = usage.shortage?.cause === "volume" ? { ...usage.shortage, command: "" } : usage.shortage;
     return {
       ...common,
-      usage,
+      usage: { ...usage, shortage },
       counts: undefined,
       summary: summarize(usage, remainingBytes(status, quotaBytes, usage)),
     };

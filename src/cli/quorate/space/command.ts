@@ -18,7 +18,10 @@ export const spaceCommand: Command = {
     "Separates live data from history and free pages, and explains why writes are rejected, if they are. For upstream " +
     "members it shows only the file size and key counts.",
   example: "quorate space\nquorate space --cluster --limit 20 -w json",
-  exitCodes: { 1: "A member did not respond.", 2: "Authentication failed." },
+  exitCodes: {
+    1: "A member did not respond, or rejected the credentials.",
+    2: "With --cluster, authentication failed before the members were listed.",
+  },
   sharedFlags: [clusterFlag],
   flags: [{ name: "limit", type: "unsigned", initial: 10n, usage: "number of prefixes and keys to list, 1 to 100" }],
   run,
@@ -30,6 +33,7 @@ async function run(invocation: Invocation): Promise<void> {
   const limit = flags.integer("limit");
   if (limit < 1n || limit > limitMax) throw badArguments(`--limit must be from 1 to ${limitMax}, not ${limit}`);
   const context = await openContext(invocation);
+  if (context.endpoints.length === 0) throw badArguments("--endpoints must name at least one endpoint");
   const isJson = wantsJson(flags);
   const members: MemberSpace[] = [];
   for (const endpoint of context.endpoints) {

@@ -10,6 +10,8 @@ import { columns } from "../columns.ts";
 const keyWidth = 60;
 const compactionWarning =
   "  Consequence:    a compaction discards the history that undelete needs; run quorate backup save first\n";
+const volumeWarning =
+  "  Caution:        a defragmentation, or a backup to this volume, would fill it; never delete WAL or snapshot files\n";
 
 /** @param members - not empty. */
 export function spaceText(members: readonly MemberSpace[]): string {
@@ -40,7 +42,9 @@ function shortages(members: readonly MemberSpace[]): string[] {
       `Writes that add data are rejected by ${affected.map(({ endpoint }) => endpoint).join(", ")}.\n` +
       `  Why:            ${shortage.reason}\n` +
       `  Until:          ${shortage.until}\n` +
-      `  ${shortage.cause === "live-data" ? "After deleting: " : "To end it now:  "}${shortage.command}\n` +
+      (shortage.command === ""
+        ? volumeWarning
+        : `  ${shortage.cause === "live-data" ? "After deleting: " : "To end it now:  "}${shortage.command}\n`) +
       (shortage.command.includes("compaction") ? compactionWarning : "")
     );
   });
