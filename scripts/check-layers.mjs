@@ -175,7 +175,7 @@ const allowed = {
     "offline/restore",
     "offline/unpack",
   ],
-  "tools/diagnosis": [...member, "client", "server/contract", "server/statistics"],
+  "tools/diagnosis": [...member, "client", "server/contract", "server/space", "server/statistics"],
   "tools/console": ["base", "tools/diagnosis"],
   "tools/console/page": ["base", "tools/diagnosis", "tools/console"],
   "tools/console/server": [

@@ -11,7 +11,8 @@ import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { freePorts, program } from "../support/process.ts";
 import { PasteShell } from "./paste.ts";
-import { expectFindings, expectHealthy, quorate, top } from "./support.ts";
+import { expectFindings } from "./quick-doctor.ts";
+import { expectHealthy, quorate, top } from "./support.ts";
 
 let cluster: TestCluster;
 let shell: PasteShell;
@@ -88,6 +89,22 @@ test.skipIf(!hasScript).each([
   expect(screen.includes("Running compaction")).toBe(answer === "y");
   expect((await withClient(m1.endpoint, (client) => client.call(methods.memberList, {}))).members).toHaveLength(3);
 });
+
+test.skipIf(!hasScript)(
+  "a script that was started from a terminal is not asked if it redirects output or agrees",
+  async () => {
+    const defrag = `'${program("quorate")}' defrag --compaction --endpoints=${m1.endpoint}`;
+    const write = `'${program("etcdctl")}' put key value --endpoints=${m1.endpoint}`;
+    const command = `${write} && ${defrag} | cat && ${write} && QUORATE_YES=1 ${defrag}`;
+    const child = spawn("script", ["--quiet", "--return", "--command", command, join(cluster.folder, "typescript")]);
+    onTestFinished(() => void child.kill("SIGKILL"));
+    let screen = "";
+    child.stdout.on("data", (chunk: Buffer) => (screen += chunk.toString()));
+    child.stdin.end();
+    await once(child, "close");
+    expect(screen.match(/\[y\/N]|Running compaction/g)).toEqual(["Running compaction", "Running compaction"]);
+  },
+);
 
 test("defrag and member print one JSON document", async () => {
   const json = async (...args: string[]): Promise<unknown> =>

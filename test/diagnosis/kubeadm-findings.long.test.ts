@@ -9,7 +9,8 @@ import { eventually } from "../support/eventually.ts";
 import { freePorts, removeFolder, temporaryFolder } from "../support/process.ts";
 import { clientFlags, etcdctl, httpsRequest, TlsMember } from "../support/tls-member.ts";
 import { PasteShell } from "./paste.ts";
-import { doctor, expectFindings, expectHealthy } from "./support.ts";
+import { expectFindings } from "./quick-doctor.ts";
+import { doctor, expectHealthy } from "./support.ts";
 
 describe.skipIf(certificatesMissing)("on kubeadm nodes", () => {
   const server = { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"], days: 300 };

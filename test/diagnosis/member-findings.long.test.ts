@@ -13,7 +13,8 @@ import { eventually } from "../support/eventually.ts";
 import { program, removeFolder, runAsync, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { TlsMember } from "../support/tls-member.ts";
 import { PasteShell } from "./paste.ts";
-import { doctor, expectFindings, NamedClient, quorate, top } from "./support.ts";
+import { expectFindings } from "./quick-doctor.ts";
+import { doctor, NamedClient, quorate, top } from "./support.ts";
 
 const folder = temporaryFolder();
 const shell = new PasteShell(folder);
@@ -82,7 +83,7 @@ test("missing compaction, a nearly full quota and an alarm are reported, and the
     withClient(endpoint, async (client) => {
       for (let index = 0; index < count; index++) await put(client, key(index), value);
     });
-  await write(20, () => "/registry/leases/one");
+  await write(20, () => "/leases/one");
   await withClient(endpoint, async (client) => {
     await put(client, "/deleted", "precious");
     await client.call(methods.deleteRange, { key: bytes("/deleted") });
@@ -113,22 +114,16 @@ test("missing compaction, a nearly full quota and an alarm are reported, and the
   const corrupt = [{ severity: "critical", summary: "The CORRUPT alarm is raised for default" }];
   await shell.paste(await expectFindings("alarm", corrupt, endpoint), "alarm");
   await expectFindings("alarm", [], endpoint);
-  const all = { key: bytes("/registry/"), rangeEnd: bytes("/registry0"), countOnly: true };
-  expect(await withClient(endpoint, (client) => client.call(methods.range, all))).toMatchObject({ count: 21n });
+  const all = { key: bytes("/"), rangeEnd: bytes("0"), countOnly: true };
+  expect(await withClient(endpoint, (client) => client.call(methods.range, all))).toMatchObject({ count: 22n });
 });
 
-test("under Kubernetes no manual compaction is suggested, and a stopped service is started", async () => {
-  const options = { dataDir: join(folder, "kubernetes"), args: ["--quota-backend-bytes=8000000"] };
+test("a stopped service is started", async () => {
+  const options = { dataDir: join(folder, "service") };
   const server = await ServerProcess.start(options);
   onTestFinished(() => server.kill());
   const { endpoint } = server;
-  await withClient(endpoint, async (client) => {
-    await put(client, "compact_rev_key", "0");
-    for (let index = 0; index < 20; index++) await put(client, "/registry/leases/one", value);
-  });
-  const commands = [`quorate space --endpoints=${endpoint}`];
-  await expectFindings("missing-compaction", [{ commands }], endpoint);
-
+  await withClient(endpoint, (client) => put(client, "key", "kept"));
   await server.kill();
   const units = join(folder, "units");
   mkdirSync(units);
@@ -141,7 +136,7 @@ test("under Kubernetes no manual compaction is suggested, and a stopped service 
   const ports = { client: server.port, peer: Number(new URL(server.peerUrl).port) };
   const restarted = await ServerProcess.start({ ...options, ports });
   onTestFinished(() => restarted.kill());
-  expect(await doctor(endpoint)).toMatchObject({ hasQuorum: true, members: [{ revision: 22 }] });
+  expect(await doctor(endpoint)).toMatchObject({ hasQuorum: true, members: [{ revision: 2 }] });
 });
 
 test("stale backups are reported for a directory and for a member's schedule", async () => {

@@ -4,18 +4,27 @@ import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import { expect } from "vitest";
 import { program } from "../../src/cli/quorate/program.ts";
+import type { Program } from "../../src/cli/shared/command.ts";
 import type { Method } from "../../src/client/methods.ts";
 import type { CheckName, Diagnosis, Finding, LoadReport } from "../../src/tools/diagnosis/types.ts";
 import { runInProcess } from "../support/command-line.ts";
 import { eventually } from "../support/eventually.ts";
 
-export async function quorate(...args: string[]): Promise<{ exit: number; stdout: string; stderr: string }> {
-  const { exit, stdout, stderr } = await runInProcess(program, ["--dial-timeout=20s", ...args]);
+export function quorate(...args: string[]): ReturnType<typeof run> {
+  return run(program, args);
+}
+
+async function run(which: Program, args: string[]): Promise<{ exit: number; stdout: string; stderr: string }> {
+  const { exit, stdout, stderr } = await runInProcess(which, ["--dial-timeout=20s", ...args]);
   return { exit, stdout: stdout.toString(), stderr: stderr.toString() };
 }
 
-export async function doctor(endpoint: string, ...flags: string[]): Promise<Diagnosis & { exit: number }> {
-  const { exit, stdout, stderr } = await quorate("doctor", "-w=json", `--endpoints=${endpoint}`, ...flags);
+export function doctor(endpoint: string, ...flags: string[]): Promise<Diagnosis & { exit: number }> {
+  return diagnosisOf(program, endpoint, flags);
+}
+
+async function diagnosisOf(which: Program, endpoint: string, flags: string[]): Promise<Diagnosis & { exit: number }> {
+  const { exit, stdout, stderr } = await run(which, ["doctor", "-w=json", `--endpoints=${endpoint}`, ...flags]);
   expect(stderr).toBe("");
   return { ...(JSON.parse(stdout) as Diagnosis), exit };
 }
@@ -32,12 +41,24 @@ export async function top(endpoint: string, ...flags: string[]): Promise<LoadRep
  */
 export function expectFindings(
   check: CheckName,
-  expected: readonly Partial<Record<keyof Finding, unknown>>[],
+  expected: ExpectedFindings,
   endpoint: string,
   ...flags: string[]
 ): Promise<Diagnosis & { exit: number }> {
-  return eventually(`doctor reports ${check} as expected`, async () => {
-    const diagnosis = await doctor(endpoint, ...flags);
+  return expectFindingsOf(program, check, expected, endpoint, flags);
+}
+
+export type ExpectedFindings = readonly Partial<Record<keyof Finding, unknown>>[];
+
+export function expectFindingsOf(
+  which: Program,
+  check: CheckName,
+  expected: ExpectedFindings,
+  endpoint: string,
+  flags: string[],
+): Promise<Diagnosis & { exit: number }> {
+  const attempt = async (): Promise<Diagnosis & { exit: number }> => {
+    const diagnosis = await diagnosisOf(which, endpoint, flags);
     const findings = diagnosis.findings.filter((finding) => finding.check === check);
     expect(findings, JSON.stringify(diagnosis.findings)).toMatchObject(expected);
     for (const finding of findings) {
@@ -46,16 +67,18 @@ export function expectFindings(
       expect(diagnosis.exit).toBeGreaterThanOrEqual({ info: 0, warning: 1, critical: 2 }[severity]);
     }
     return diagnosis;
-  });
+  };
+  return eventually(`doctor reports ${check} as expected`, attempt, { pauseMs: 300 });
 }
 
-function expectUsableSteps({ steps, commands }: Finding): void {
+export function expectUsableSteps({ steps, commands }: Finding): void {
   const risks = steps.map(({ risk }) => ["none", "low", "disruptive", "destructive"].indexOf(risk));
   expect(risks).not.toEqual([]);
   expect(risks).toEqual(risks.toSorted((one, other) => one - other));
   for (const { action, host, consequence } of steps) expect([action, host, consequence]).not.toContain("");
   const script = commands.join("\n");
   expect(script).not.toMatch(/\.\.\.|[ =][A-Z]+_(DIR|URL|ID|FILE|PORT|CERT|POINT)\b| (PID|REVISION)\b/);
+  expect(script).not.toMatch(/member remove|member replace(?!.* --dry-run)/);
   expect(spawnSync("bash", ["-n", "-c", script]).status, script).toBe(0);
 }
 

@@ -51,9 +51,7 @@ export async function compareMembers(
     const revision = Number(status.header?.revision ?? 0n);
     return [{ name, endpoint, revision, bytes: Number(status.dbSize), hasLeader: status.leader !== 0n }];
   });
-  const clusterIds = new Set(members.flatMap(({ status }) => status?.header?.clusterId ?? []));
-  if (voters.length < 2 || clusterIds.size > 1)
-    return { newest: undefined, behind: [], differing: [], limitation: undefined };
+  if (voters.length < 2) return { newest: undefined, behind: [], differing: [], limitation: undefined };
   const newest = voters.reduce((one, other) => (other.revision > one.revision ? other : one));
   const current = await Promise.all(voters.map((voter) => afterLinearizableRead(connections, voter)));
   const behind = current.filter((voter) => voter !== undefined).filter(({ revision }) => revision < newest.revision);

@@ -7,6 +7,7 @@ import { checkConsistency, checkHistories, type ConsistencyOptions } from "./che
 import { checkCpu } from "./checks/cpu.ts";
 import { checkDisks } from "./checks/disks.ts";
 import { checkElections } from "./checks/elections.ts";
+import { checkClusterIds, checkEndpoints } from "./checks/endpoints.ts";
 import { checkCompaction } from "./checks/history.ts";
 import { checkLinks } from "./checks/links.ts";
 import { checkLag, checkLearners, checkVersions } from "./checks/members.ts";
@@ -23,6 +24,7 @@ export type CheckOptions = BackupOptions & CertificateOptions & ConsistencyOptio
 
 /** Causes come before their symptoms. */
 const checks: readonly ((observation: Observation, options: CheckOptions) => Draft[])[] = [
+  checkClusterIds,
   checkHistories,
   checkConsistency,
   checkCertificateFiles,
@@ -30,6 +32,7 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkQuorum,
   checkAlarms,
   checkReachability,
+  checkEndpoints,
   checkDisks,
   checkCpu,
   checkLinks,

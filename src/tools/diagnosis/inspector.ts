@@ -3,7 +3,7 @@
  * permits it, and `/metrics` elsewhere. Nothing here needs a quorum or writes to the cluster.
  */
 import { methods } from "../../client/methods.ts";
-import { kubernetesCompactionKey, probeKey } from "../../wire/diagnostic-header.ts";
+import { probeKey } from "../../wire/diagnostic-header.ts";
 import { defaultQuotaBytes, historyQuotaShareMax } from "./checks/history.ts";
 import { slowProbeMs } from "./checks/symptoms.ts";
 import { type ClusterAccess, isDenied } from "./connections.ts";
@@ -11,6 +11,7 @@ import { compareMembers, type Consistency } from "./consistency.ts";
 import { type CheckOptions, diagnose } from "./diagnose.ts";
 import { DiagnosticConnections } from "./diagnostic-connections.ts";
 import { mergeHeat } from "./heat-map.ts";
+import { KubernetesDetector } from "./kubernetes-detector.ts";
 import { type LoadSelection, type MemberLoad, mergeLoad } from "./load.ts";
 import { differingMemberLists } from "./member-lists.ts";
 import { Metrics } from "./metrics.ts";
@@ -61,7 +62,7 @@ export class Inspector {
   readonly #surveyor: Surveyor;
   readonly #scraper: Scraper;
   readonly #served: ServedCertificates;
-  #isKubernetes = false;
+  readonly #kubernetes: KubernetesDetector;
   /** Oldest first. */
   #states: (Omit<EarlierState, "ageMs"> & { readonly monotonicMs: number })[] = [];
 
@@ -72,6 +73,7 @@ export class Inspector {
     this.#surveyor = new Surveyor(this.#connections);
     this.#scraper = new Scraper(access, (id) => this.#connections.trafficTo(id));
     this.#served = new ServedCertificates(access);
+    this.#kubernetes = new KubernetesDetector(this.#connections);
   }
 
   /** Lag and the rates of upstream members are measured against an earlier call. @throws only for wrong credentials. */
@@ -94,8 +96,8 @@ export class Inspector {
     const at = clock.now();
     const earlier = this.#remember(members, startedMs);
     const { loginError } = this.#connections;
-    this.#isKubernetes ||= await this.#hasCompactionKey(members);
-    const context = { earlier, loginError, isKubernetes: this.#isKubernetes, shell: this.#access.shell ?? plainShell };
+    const isKubernetes = await this.#isKubernetes(members);
+    const context = { earlier, loginError, isKubernetes, shell: this.#access.shell ?? plainShell };
     const observation = { ...survey, at, windowSeconds, members, load: mergeLoad(loads, at, selection), ...context };
     this.#timeline.note(observation);
     return observation;
@@ -225,15 +227,13 @@ export class Inspector {
     return this.#connections.call(endpoint, methods.range, request).then(() => true, isDenied);
   }
 
-  async #hasCompactionKey(members: readonly ObservedMember[]): Promise<boolean> {
+  async #isKubernetes(members: readonly ObservedMember[]): Promise<boolean> {
     const large = members.find((member) => {
       const { dbBytesInUse = 0, quotaBytes = defaultQuotaBytes } = summarize(member, { members });
       return member.status !== undefined && dbBytesInUse >= quotaBytes * historyQuotaShareMax;
     });
-    if (large?.endpoint === undefined) return false;
-    const request = { key: Buffer.from(kubernetesCompactionKey), countOnly: true, serializable: true };
-    const response = await this.#connections.call(large.endpoint, methods.range, request).catch(() => undefined);
-    return response?.count === 1n;
+    if (large?.endpoint !== undefined) await this.#kubernetes.check(large.endpoint);
+    return this.#kubernetes.isDetected;
   }
 
   /** @param observed - saves a second scrape. */

@@ -13,12 +13,11 @@ export interface MemberList {
   readonly members: readonly string[];
 }
 
-/** @returns the lists of all voters that have a quorum, if voters with one cluster ID disagree; otherwise none. */
+/** @param voters - of one cluster ID. @returns the lists of those that have a quorum, if they disagree; otherwise none. */
 export async function differingMemberLists(
   connections: Connections,
   voters: readonly Contact[],
 ): Promise<MemberList[]> {
-  if (new Set(voters.map(({ status }) => status.header?.clusterId)).size > 1) return [];
   const listOf = async ({ endpoint, status }: Contact) => {
     const response = await connections
       .call(endpoint, methods.memberList, { linearizable: true })
@@ -32,7 +31,11 @@ export async function differingMemberLists(
       .join();
     return [{ name: printableText(own?.name ?? "") || printableEndpoint(endpoint), members, ids }];
   };
-  const read = async () => (await Promise.all(voters.map(listOf))).flat();
+  // A voter may have several endpoints, and two processes may have one member ID.
+  const read = async () => {
+    const all = (await Promise.all(voters.map(listOf))).flat();
+    return [...new Map(all.map((list) => [`${list.name} ${list.ids}`, list])).values()];
+  };
   const lists = await read();
   if (lists.every(({ ids }) => ids === lists[0].ids)) return [];
   // A concurrent membership change does not repeat.

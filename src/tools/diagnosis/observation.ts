@@ -10,7 +10,7 @@ import type { Metrics } from "./metrics.ts";
 import type { ClockOffset } from "./scraper.ts";
 import type { ServedCertificate } from "./served-certificates.ts";
 import type { Shell } from "./shell.ts";
-import type { SurveyedMember } from "./survey.ts";
+import type { Survey, SurveyedMember } from "./survey.ts";
 import { printableEndpoint, printableError } from "./text.ts";
 import type { HistoryPoint, LoadReport, MemberSummary, StatisticsAccess } from "./types.ts";
 
@@ -42,18 +42,16 @@ export interface EarlierState {
   readonly positions: ReadonlySet<string>;
 }
 
-export interface Observation {
+export interface Observation extends Survey {
   readonly at: number;
   readonly windowSeconds: number;
   readonly members: readonly ObservedMember[];
-  /** Whether `members` comes from the cluster's member list. */
-  readonly isComplete: boolean;
   /** The last minute, or the window if that is shorter. */
   readonly load: LoadReport;
   readonly earlier: EarlierState | undefined;
   /** Why the user's credentials could not be exchanged for a token. */
   readonly loginError: unknown;
-  /** Whether a Kubernetes API server compacts the cluster. Checked only if the database is large. */
+  /** Whether a Kubernetes API server uses the cluster. Checked only if the database is large. */
   readonly isKubernetes: boolean;
   readonly shell: Shell;
 }
@@ -87,6 +85,16 @@ export function peerAddressOf({ peerUrls }: SurveyedMember): ReturnType<typeof a
 
 export function commitIndexOf(members: readonly SurveyedMember[]): number {
   return Math.max(0, ...members.map(({ status }) => Number(status?.raftIndex ?? 0n)));
+}
+
+/** Infinity if unknown. */
+export function volumeFreeBytesOf({ metrics }: ObservedMember): number {
+  return metrics?.value("quorate_space_volume_free_bytes") ?? Infinity;
+}
+
+/** Whether the member rejects writes because of its volume. */
+export function hasFullVolume({ health }: ObservedMember): boolean {
+  return health?.shortage?.cause === "volume";
 }
 
 export function startedAtOf({ metrics }: ObservedMember): number | undefined {

@@ -4,6 +4,8 @@ import { isTimeout, type SurveyedMember } from "./survey.ts";
 
 /** A member logs a handshake that it rejects, so a caller that polls must not repeat it every time. */
 const reuseMs = 30_000;
+/** A member that has timed out may be paused, and must not cost a second timeout. */
+const silentWaitMs = 1_000;
 
 export interface ServedCertificate extends CertificateExpiry {
   /** The flag that sets it. */
@@ -22,18 +24,29 @@ export class ServedCertificates {
   }
 
   async of({ endpoint, peerUrls, error }: SurveyedMember): Promise<ServedCertificate[]> {
-    if (isTimeout(error)) return [];
+    // An upstream member that cannot join its peers serves only its peer URL.
+    const isSilent = isTimeout(error);
     const urls = [
-      ["--cert-file", endpoint],
+      ["--cert-file", isSilent ? undefined : endpoint],
       ["--peer-cert-file", peerUrls.find((url) => url.startsWith("https:"))],
     ] as const;
     const served = await Promise.all(
       urls.map(async ([use, url]) => {
-        const expiry = url === undefined ? undefined : await this.#read(url);
+        const expiry = url === undefined ? undefined : await (isSilent ? this.#readBriefly(url) : this.#read(url));
         return expiry === undefined ? [] : [{ use, ...expiry }];
       }),
     );
     return served.flat();
+  }
+
+  /** A handshake that takes longer continues, and the next call gets its result. */
+  #readBriefly(url: string): Promise<CertificateExpiry | undefined> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#access.clock.setTimer(() => resolve(undefined), silentWaitMs);
+      void this.#read(url)
+        .then(resolve, reject)
+        .finally(() => timer.cancel());
+    });
   }
 
   #read(url: string): Promise<CertificateExpiry | undefined> {

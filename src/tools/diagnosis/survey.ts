@@ -1,11 +1,13 @@
 /** Finds the members of a cluster and an endpoint that works for each, with requests that need no quorum. */
 import { printableText } from "../../base/printable-text.ts";
 import { ClientError } from "../../client/client-error.ts";
+import { parseEndpoint } from "../../client/endpoint.ts";
 import { methods } from "../../client/methods.ts";
 import { formatId } from "../../membership/member.ts";
 import { NetworkError } from "../../platform/network.ts";
 import { Code } from "../../wire/errors.ts";
 import type { Member, StatusResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { chooseView, clusterIdIn, type ClusterView } from "./cluster-choice.ts";
 import { type Connections, isDenied } from "./connections.ts";
 import { duration, printableEndpoint } from "./text.ts";
 
@@ -33,6 +35,10 @@ export interface Survey {
   readonly members: readonly SurveyedMember[];
   /** False if no member has provided the member list: `members` then stands for the user's endpoints. */
   readonly isComplete: boolean;
+  /** Endpoints that serve another cluster ID: the user's, and the client URLs of members that were not found. */
+  readonly foreign: readonly SurveyedMember[];
+  /** The user's other endpoints that belong to none of `members`, whether they respond or not. */
+  readonly unlisted: readonly SurveyedMember[];
 }
 
 export interface Contact {
@@ -42,8 +48,9 @@ export interface Contact {
 
 export class Surveyor {
   readonly #connections: Connections;
-  /** The last member list, for when the user's endpoints stop responding. */
+  /** The last member list, for when the user's endpoints stop responding or serve another cluster. */
   #known: readonly Member[] = [];
+  #clusterId: bigint | undefined;
   /** Every endpoint of the last survey, also those that the chosen member list lacks. */
   #contacts = new Map<string, Promise<Contact>>();
 
@@ -51,35 +58,73 @@ export class Surveyor {
     this.#connections = connections;
   }
 
-  /** The endpoints of the last survey at which a voter knew a leader, one for each member. */
+  /** The endpoints of the last survey at which a voter with the chosen cluster ID knew a leader. */
   async votersWithLeader(): Promise<Contact[]> {
     const contacts = await Promise.all([...this.#contacts.values()].map((contact) => contact.catch(() => undefined)));
-    const voters = contacts
+    return contacts
       .filter((contact) => contact !== undefined)
-      .filter(({ status }) => status.leader !== 0n && !status.isLearner);
-    return [...new Map(voters.map((contact) => [contact.status.header?.memberId, contact])).values()];
+      .filter((contact) => clusterIdIn(contact) === this.#clusterId)
+      .filter(({ status }) => status.leader !== 0n && !status.isLearner)
+      .sort((one, other) => one.endpoint.localeCompare(other.endpoint, "en"));
   }
 
   async survey(): Promise<Survey> {
     await this.#connections.ready();
-    const given = this.#connections.access.endpoints;
+    const given = [...new Set(this.#connections.access.endpoints)];
     const contacts = new Map<string, Promise<Contact>>();
     this.#contacts = contacts;
     const contact = (endpoint: string): Promise<Contact> => {
       if (!contacts.has(endpoint)) contacts.set(endpoint, this.#contact(endpoint));
       return contacts.get(endpoint)!;
     };
-    const listFrom = async (endpoint: string): Promise<readonly Member[]> => {
-      await contact(endpoint);
-      return (await this.#connections.call(endpoint, methods.memberList, { linearizable: false })).members;
-    };
-    const sources = new Set([...given, ...this.#known.flatMap(({ clientURLs }) => clientURLs)]);
-    this.#known = await Promise.any([...sources].map(listFrom)).catch(() => this.#known);
-    if (this.#known.length === 0) {
-      return { members: await Promise.all(given.map((one) => surveyEndpoint(one, contact(one)))), isComplete: false };
+    const { clusterId, listed } = await this.#findCluster(given, contact);
+    const surveyAll = (endpoints: readonly string[]): Promise<SurveyedMember[]> =>
+      Promise.all(endpoints.map((endpoint) => surveyEndpoint(endpoint, contact(endpoint))));
+    const isForeign = ({ status }: SurveyedMember): boolean =>
+      status !== undefined && clusterIdIn({ status }) !== clusterId;
+    const atGiven = await surveyAll(given);
+    const own = atGiven.filter((one) => !isForeign(one));
+    if (listed.length === 0) {
+      return { members: own, isComplete: false, foreign: atGiven.filter(isForeign), unlisted: [] };
     }
-    const members = await Promise.all(this.#known.map((member) => surveyListedMember(member, given, contact)));
-    return { members: members.sort((one, other) => one.name.localeCompare(other.name, "en")), isComplete: true };
+    const members = await Promise.all(listed.map((member) => surveyListedMember(member, clusterId, atGiven, contact)));
+    const missingUrls = clientUrlsOf(listed.filter((_, at) => members[at].status === undefined));
+    const foreign = [...atGiven, ...(await surveyAll(missingUrls))].filter(isForeign);
+    const identityOf = ({ id, status }: SurveyedMember): string => `${status?.header?.clusterId} ${id}`;
+    const addresses = new Set(clientUrlsOf(listed).map(addressKeyOf));
+    return {
+      members: members.sort((one, other) => one.name.localeCompare(other.name, "en")),
+      isComplete: true,
+      foreign: foreign.filter((one) => foreign.find((other) => identityOf(other) === identityOf(one)) === one),
+      unlisted: own.filter(({ id, name, status }) =>
+        status === undefined ? !addresses.has(addressKeyOf(name)) : !members.some((member) => member.id === id),
+      ),
+    };
+  }
+
+  /** Waits for every given endpoint, because the first one to respond may serve another cluster or a stale member list. */
+  async #findCluster(given: readonly string[], contact: (endpoint: string) => Promise<Contact>) {
+    const viewAt = async (endpoint: string): Promise<ClusterView> => {
+      const { status } = await contact(endpoint);
+      const list = this.#connections.call(endpoint, methods.memberList, { linearizable: false });
+      const members = (await list.catch(() => undefined))?.members ?? [];
+      // The timeouts of members and given endpoints overlap.
+      for (const url of clientUrlsOf(members)) contact(url).catch(() => undefined);
+      return { status, members };
+    };
+    const viewsAt = async (endpoints: readonly string[]): Promise<ClusterView[]> =>
+      (await Promise.all(endpoints.map((endpoint) => viewAt(endpoint).catch(() => [])))).flat();
+    const knownUrls = clientUrlsOf(this.#known).filter((url) => !given.includes(url));
+    for (const url of knownUrls) contact(url).catch(() => undefined);
+    const views = await viewsAt(given);
+    const first = chooseView(views);
+    const isKnown = first !== undefined && first.members.length > 0 && clusterIdIn(first) === this.#clusterId;
+    const others = isKnown ? [] : (await viewsAt(knownUrls)).filter(({ members }) => members.length > 0);
+    const chosen = chooseView([...views, ...others]);
+    if (chosen !== undefined && (chosen.members.length > 0 || clusterIdIn(chosen) !== this.#clusterId)) {
+      [this.#clusterId, this.#known] = [clusterIdIn(chosen), chosen.members];
+    }
+    return { clusterId: this.#clusterId, listed: this.#known };
   }
 
   async #contact(endpoint: string): Promise<Contact> {
@@ -112,10 +157,20 @@ export class Surveyor {
   }
 }
 
-/** The user's endpoints count too: an advertised URL may not be reachable from here. */
+function clientUrlsOf(members: readonly Member[]): string[] {
+  return members.flatMap(({ clientURLs }) => clientURLs);
+}
+
+/** The same for an endpoint with and without its scheme. */
+function addressKeyOf(endpoint: string): string {
+  return JSON.stringify(parseEndpoint(printableEndpoint(endpoint)).address);
+}
+
+/** The user's endpoints come first: an advertised URL may not be reachable from here. */
 async function surveyListedMember(
   { ID, name, clientURLs, peerURLs: peerUrls, isLearner }: Member,
-  given: readonly string[],
+  clusterId: bigint | undefined,
+  atGiven: readonly SurveyedMember[],
   contact: (endpoint: string) => Promise<Contact>,
 ): Promise<SurveyedMember> {
   const id = formatId(ID);
@@ -124,14 +179,21 @@ async function surveyListedMember(
     return { ...known, endpoint: undefined, status: undefined, error: "it has never started" };
   const reach = async (endpoint: string): Promise<Contact> => {
     const reached = await contact(endpoint);
+    const url = printableEndpoint(endpoint);
+    // A member that bootstraps again with the same peer URL and token keeps its member ID.
+    const cluster = clusterIdIn(reached);
+    if (cluster !== clusterId) throw new WrongCluster(`${url} belongs to another cluster, ${formatId(cluster)}`);
     const other = reached.status.header?.memberId ?? 0n;
-    if (other !== ID) throw new WrongMember(`${printableEndpoint(endpoint)} belongs to member ${formatId(other)}`);
+    if (other !== ID) throw new WrongMember(`${url} belongs to member ${formatId(other)}`);
     return reached;
   };
+  const given = atGiven.flatMap((one) => (one.id === id ? (one.endpoint ?? []) : []));
   try {
-    return { ...known, ...(await Promise.any([...clientURLs, ...given].map(reach))), error: undefined };
-  } catch (error) {
-    return { ...known, endpoint: clientURLs[0], status: undefined, error: (error as AggregateError).errors[0] };
+    // The given endpoints have responded already, so the first one that matches is the result.
+    return { ...known, ...(await Promise.any([...given, ...clientURLs].map(reach))), error: undefined };
+  } catch (failure) {
+    const errors: unknown[] = (failure as AggregateError).errors;
+    return { ...known, endpoint: clientURLs[0], status: undefined, error: errors.find(isOtherCluster) ?? errors[0] };
   }
 }
 
@@ -151,7 +213,16 @@ function hasOtherCause({ connectionCauses }: ClientError): boolean {
 }
 
 class WrongMember extends Error {
-  override readonly name = "WrongMember";
+  override readonly name: string = "WrongMember";
+}
+
+class WrongCluster extends WrongMember {
+  override readonly name = "WrongCluster";
+}
+
+/** Whether a process with another cluster ID responds in place of the member. */
+export function isOtherCluster(error: unknown): boolean {
+  return error instanceof WrongCluster;
 }
 
 export function isTimeout(error: unknown): boolean {

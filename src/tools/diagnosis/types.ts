@@ -10,6 +10,7 @@ export type CheckName =
   | "inconsistent-data"
   | "different-history"
   | "unreachable-member"
+  | "unknown-endpoint"
   | "lagging-member"
   | "slow-disk"
   | "slow-link"

@@ -60,10 +60,11 @@ export const doctorCommand: Command = {
       usage: "report a certificate that expires sooner",
     },
   ],
-  run,
+  run: (invocation) => runDoctor(invocation, observeTwice),
 };
 
-async function run(invocation: Invocation): Promise<void> {
+/** @param observe - takes the observation that the checks judge. */
+export async function runDoctor(invocation: Invocation, observe: typeof observeTwice): Promise<void> {
   const { args, flags, terminal } = invocation;
   if (args.length > 0) throw badArguments("doctor takes no arguments");
   const windowSeconds = windowSecondsOf(flags);
@@ -83,7 +84,7 @@ async function run(invocation: Invocation): Promise<void> {
   const disk = new NodeDisk(new ConsoleLogger(terminal.error, "doctor/command.ts"));
   const inspector = openInspector(context);
   const examine = async (): Promise<Severity> => {
-    const observation = await observeTwice(inspector, { windowSeconds });
+    const observation = await observe(inspector, { windowSeconds });
     const directory = flags.text("dir");
     const diagnosis = diagnose(observation, {
       consistency: await inspector.compare(observation),

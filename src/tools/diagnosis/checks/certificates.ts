@@ -2,7 +2,7 @@
 import { printableText } from "../../../base/printable-text.ts";
 import type { ConfiguredCertificate, PresentedCertificate } from "../../../wire/gen/quoratepb/host.ts";
 import type { CertificateExpiry } from "../connections.ts";
-import type { Observation, ObservedMember } from "../observation.ts";
+import { type Observation, type ObservedMember, peerAddressOf } from "../observation.ts";
 import { duration, listNames, utcTime } from "../text.ts";
 import type { Step } from "../types.ts";
 import { clientRenewalSteps, ownRenewalSteps, renewalSteps, repairSteps } from "./certificate-steps.ts";
@@ -83,12 +83,26 @@ function presentedFinding(group: readonly Sighting[], observation: Observation):
   const state = ({ isRejected, member, address }: Sighting): string =>
     printableText(`${address} ${isRejected ? "was rejected by" : "is connected to"} ${member}`);
   const what = `The certificate of the ${listener === "peer" ? "peer" : "client"} ${printableText(subject)}`;
+  const owners = listener === "peer" ? rejectedMembers(group, observation) : [];
+  const peerFile = [{ use: "--peer-cert-file", path: undefined }];
   return {
     ...expiryFinding(what, group, observation.at),
-    members: [],
+    members: owners.map(({ name }) => name),
     evidence: [`valid until ${utcTime(notAfter)}`, ...group.slice(0, listedClientsMax).map(state)],
-    steps: clientRenewalSteps(subject, listNames(addresses.slice(0, listedClientsMax)), observation),
+    steps:
+      owners.length === 1
+        ? renewalSteps(owners[0], peerFile, observation)
+        : clientRenewalSteps(subject, listNames(addresses.slice(0, listedClientsMax)), observation),
   };
+}
+
+/** The members outside the quorum whose peer URL has a rejected address, or else the only one whose URL has a DNS name. */
+function rejectedMembers(group: readonly Sighting[], { members }: Observation): ObservedMember[] {
+  const absent = members.filter(({ hasQuorum }) => !hasQuorum);
+  const hostOf = (member: ObservedMember): string => peerAddressOf(member)?.host.replace(/^\[|]$/g, "") ?? "";
+  const matching = absent.filter((member) => group.some(({ address }) => address === hostOf(member)));
+  if (matching.length > 0) return matching;
+  return absent.length === 1 && !/^[\d.]+$|:/.test(hostOf(absent[0])) ? absent : [];
 }
 
 /** A connection between peers outlives the rotation of its certificate, so only a rejected peer counts. */

@@ -69,7 +69,7 @@ export function checkCompaction(observation: Observation): Draft[] {
           `${size(bytes)}, ${percent(bytes / quotaBytes)} of the quota`,
       ],
       advice: isKubernetes
-        ? "The API server compacts this cluster. A manual compaction would also make its watchers list again."
+        ? "Under Kubernetes the API server should compact. A manual compaction would also make its watchers list again."
         : "Set up regular compaction, unless a client compacts, as Kubernetes does.",
       steps: [spaceStep(observation), ...(isKubernetes ? [apiServer] : [retention, ...compactSteps(observation)])],
     },

@@ -59,12 +59,14 @@ export function checkLearners(observation: Observation): Draft[] {
     .map((member) => {
       const { id, name, status, error } = member;
       const finding = { check: "learner", severity: "warning", members: [name] } as const;
+      // The command only lists the members: by the time it is pasted, the learner may have started and been promoted.
+      const removal = connected(observation, `etcdctl member remove ${id}`);
       const remove = change(
         "destructive",
         thisMachine,
-        "If it is no longer needed, remove it.",
-        "Its data directory can never be used again. The quorum is not affected.",
-        connected(observation, `etcdctl member remove ${id}`),
+        `Only if it is no longer needed, and the list below still shows it as a learner, remove it with: ${removal}`,
+        "Its data directory can never be used again. Removing a learner does not affect the quorum.",
+        connected(observation, "etcdctl member list -w table"),
       );
       if (status === undefined) {
         const advice = "Start it or remove it: it counts toward --max-learners.";

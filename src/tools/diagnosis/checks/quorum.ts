@@ -5,7 +5,7 @@ import { isDenied } from "../connections.ts";
 import { isRunning, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, listNames, printableEndpoint, printableError } from "../text.ts";
 import { connected } from "../shell.ts";
-import { isTimeout } from "../survey.ts";
+import { isOtherCluster, isTimeout } from "../survey.ts";
 import type { Step } from "../types.ts";
 import {
   change,
@@ -125,6 +125,7 @@ function noQuorum(observation: Observation, voters: readonly ObservedMember[]): 
 function reviveSteps(members: readonly ObservedMember[], observation: Observation): Step[] {
   const steps = members.flatMap((member): Step[] => {
     const log = logStep(member, observation);
+    if (isOtherCluster(member.error)) return [log];
     const replace = (condition: string): Step[] =>
       hasQuorum(observation) ? [replaceStep(member, observation, condition)] : [];
     if (isRunning(member)) {
@@ -155,7 +156,7 @@ export function checkReachability(observation: Observation): Draft[] {
     const { name, isLearner, endpoint } = member;
     // The learner check covers a learner that has never started.
     if (member.hasQuorum || (isLearner && endpoint === undefined)) return [];
-    if (isRunning(member) && !hasQuorum(observation)) return [];
+    if (isOtherCluster(member.error) || (isRunning(member) && !hasQuorum(observation))) return [];
     const peers = connectedPeers(member, observation);
     const link = peers.length === 0 ? "no peer reports a connection to it" : `connected to ${listNames(peers)}`;
     const evidence = [describeState(member), link];

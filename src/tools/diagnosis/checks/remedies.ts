@@ -1,15 +1,17 @@
 /** Steps that several checks suggest, and the rules that keep one finding's remedy from making another problem worse. */
 import {
   addressOf,
+  hasFullVolume,
   isLeader,
   isRunning,
   type Observation,
   type ObservedMember,
   peerAddressOf,
+  volumeFreeBytesOf,
 } from "../observation.ts";
 import { connected } from "../shell.ts";
 import { controlsOf, supervisorOf } from "../supervisor.ts";
-import { shellWord } from "../text.ts";
+import { shellWord, size } from "../text.ts";
 import type { Finding, Risk, Step } from "../types.ts";
 
 /** What a check returns. */
@@ -18,6 +20,8 @@ export type Draft = Omit<Finding, "commands">;
 export const thisMachine = "this machine";
 /** Relative to the user's working directory. */
 export const defaultBackupDirectory = "quorate-backups";
+/** The space that a copy of the database must leave on a member's volume: two WAL segments. */
+export const walReserveBytes: number = 128 << 20;
 
 export function hostOf(member: ObservedMember): string {
   const address = peerAddressOf(member)?.host;
@@ -118,7 +122,14 @@ export function moveLeaderSteps(
 export function backupCommand(observation: Observation, directory: string = defaultBackupDirectory): string {
   const { members } = observation;
   const source = members.find(isLeader) ?? members.find(isRunning);
-  return connected(observation, `quorate backup save --dir ${shellWord(directory)}`, source?.endpoint);
+  const save = connected(observation, `quorate backup save --dir ${shellWord(directory)}`, source?.endpoint);
+  const bytes = Number(source?.status?.dbSize ?? 0n) + walReserveBytes;
+  if (members.every((member) => !hasFullVolume(member) && volumeFreeBytesOf(member) >= bytes)) return save;
+  // The directory may be on a member's volume, where the copy would take the space that its WAL needs.
+  const path = shellWord(directory);
+  const hasSpace = `test "$(df -Pk ${path} | awk 'NR == 2 { print $4 }')" -gt ${Math.ceil(bytes / 1024)}`;
+  const complaint = shellWord(`The backup needs a volume with ${size(bytes)} free.`);
+  return `mkdir -p -m 700 ${path} && { ${hasSpace} || { echo ${complaint} >&2; false; }; } && ${save}`;
 }
 
 export function backupStep(observation: Observation, directory?: string): Step {
@@ -131,17 +142,21 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
   const named = (wanted: (draft: Draft) => boolean): Set<string> =>
     new Set(drafts.filter(wanted).flatMap(({ members }) => members));
   const isolated = named(({ check }) => check === "different-history");
-  const differs = isolated.size + named(({ check }) => check === "inconsistent-data").size > 0;
+  const differs = drafts.some(({ check }) => check === "different-history" || check === "inconsistent-data");
   const unloadable = named(({ check }) => check === "certificate-files");
   const expired = named(({ check, summary }) => check === "expiring-certificate" && / expired .* ago$/.test(summary));
   const hosts = (names: Set<string>): string[] => observation.members.filter(({ name }) => names.has(name)).map(hostOf);
   return drafts.map((draft) => {
     const { check, members } = draft;
     let { advice, steps } = draft;
-    const isAbsence = check === "quorum" || check === "unreachable-member" || check === "lagging-member";
+    const isAbsence = ["quorum", "unreachable-member", "lagging-member"].includes(check);
     if (isAbsence && expired.size > 0 && members.every((name) => expired.has(name))) {
       advice = "Renew the expired certificate first.";
       steps = steps.filter(({ risk }) => risk === "none");
+    } else if (isAbsence && members.some((name) => expired.has(name))) {
+      advice = `Renew the expired certificate first. ${advice}`;
+      const isUseful = ({ risk, host }: Step): boolean => risk !== "destructive" && !hosts(expired).includes(host);
+      steps = steps.filter((step) => step.risk === "none" || isUseful(step));
     }
     if (isAbsence && members.some((name) => isolated.has(name))) {
       advice = "Resolve the difference between the members first.";

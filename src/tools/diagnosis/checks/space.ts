@@ -2,7 +2,14 @@
 import { printableText } from "../../../base/printable-text.ts";
 import { formatId } from "../../../membership/member.ts";
 import { describeMinutes } from "../../../mvcc/usage/summary.ts";
-import { nameOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
+import {
+  hasFullVolume,
+  nameOf,
+  type Observation,
+  type ObservedMember,
+  summarize,
+  volumeFreeBytesOf,
+} from "../observation.ts";
 import { listNames, percent, shellWord, size } from "../text.ts";
 import { type ConsistencyOptions, keepHistoryAdvice, keepHistorySteps } from "./consistency.ts";
 import { connected } from "../shell.ts";
@@ -17,6 +24,7 @@ import {
   replaceStep,
   restartStep,
   thisMachine,
+  walReserveBytes,
 } from "./remedies.ts";
 
 export const quotaShareMax = 0.8;
@@ -104,23 +112,24 @@ function alarmsOf({ status, metrics }: ObservedMember): { id: string; type: stri
 }
 
 export function checkSpace(observation: Observation): Draft[] {
-  return [...checkQuota(observation), ...observation.members.flatMap(checkVolume)];
+  return [...observation.members.flatMap(checkVolume), ...checkQuota(observation)];
 }
 
 function checkQuota(observation: Observation): Draft[] {
   const full = observation.members
     .map((member) => {
       const { dbBytes = 0, dbBytesInUse = 0, quotaBytes = Infinity } = summarize(member, observation);
-      return { ...member, dbBytes, dbBytesInUse, quotaBytes, share: dbBytes / quotaBytes };
+      const shortage = hasFullVolume(member) ? undefined : member.health?.shortage;
+      return { ...member, dbBytes, dbBytesInUse, quotaBytes, shortage, share: dbBytes / quotaBytes };
     })
-    .filter(({ share, health }) => {
+    .filter(({ share, health, shortage }) => {
       const isFillingFast = share > forecastQuotaShare && (health?.minutesUntilFull ?? Infinity) < forecastMinutesMin;
-      return share > quotaShareMax || isFillingFast || health?.shortage !== undefined;
+      return share > quotaShareMax || isFillingFast || shortage !== undefined;
     });
   if (full.length === 0) return [];
   const members = full.map(({ name }) => name);
   const share = Math.max(...full.map((member) => member.share));
-  const shortage = full.find(({ health }) => health?.shortage !== undefined)?.health?.shortage;
+  const shortage = full.find((member) => member.shortage !== undefined)?.shortage;
   const minutes = Math.min(...full.map(({ health }) => health?.minutesUntilFull ?? Infinity));
   const forecast = minutes < forecastMinutesMin ? ` and will be full in ${describeMinutes(minutes)}` : "";
   const contents = full.find(({ health }) => health !== undefined)?.health?.spaceSummary;
@@ -139,8 +148,7 @@ function checkQuota(observation: Observation): Draft[] {
         }),
         ...[contents, shortage?.reason].flatMap((text) => (text ? [printableText(text)] : [])),
       ],
-      advice:
-        shortage?.cause === "volume" ? "Free space on the volume, or enlarge it." : "Free space, or raise the quota.",
+      advice: "Free space, or raise the quota.",
       steps: freeSpaceSteps(
         observation,
         observation.members.flatMap(alarmsOf).some(({ type }) => type === "NOSPACE"),
@@ -150,33 +158,43 @@ function checkQuota(observation: Observation): Draft[] {
 }
 
 function checkVolume(member: ObservedMember): Draft[] {
-  const { name, metrics, status, host } = member;
-  const freeBytes = metrics?.value("quorate_space_volume_free_bytes") ?? Infinity;
-  const neededBytes = Math.max(volumeFreeBytesMin, Number(status?.dbSizeInUse ?? 0n));
-  if (freeBytes >= neededBytes) return [];
+  const { name } = member;
+  const freeBytes = volumeFreeBytesOf(member);
+  const neededBytes = Math.max(volumeFreeBytesMin, defragBytesOf(member));
+  const isFull = hasFullVolume(member);
+  if (freeBytes >= neededBytes && !isFull) return [];
+  const state = `has only ${size(freeBytes)} free`;
   return [
     {
       check: "space",
-      severity: "warning",
-      summary: `The volume of ${name} has only ${size(freeBytes)} free`,
+      severity: isFull ? "critical" : "warning",
+      summary: isFull ? `Writes are rejected for lack of space on ${name}` : `The volume of ${name} ${state}`,
       members: [name],
-      evidence: [`new WAL segments, a snapshot or a defragmentation need up to ${size(neededBytes)}`],
-      advice: "Enlarge the volume, or remove other files from it.",
-      steps: [
-        inspect(
-          hostOf(member),
-          "Find the largest directories on the volume.",
-          host ? `du -xh --max-depth=3 "$(stat -c %m ${shellWord(host.dataDir)})" | sort -h | tail` : "df -h",
-        ),
-        change(
-          "low",
-          hostOf(member),
-          "Enlarge the volume, or move other files away.",
-          "Never delete a WAL or snapshot file: the member would not start.",
-        ),
+      evidence: [
+        ...(isFull ? [`the volume of its data directory ${state}`] : []),
+        `new WAL segments, a snapshot or a defragmentation need up to ${size(neededBytes)}`,
       ],
+      advice: "Enlarge the volume, or remove other files from it. Until then, do not defragment, or back up to it.",
+      steps: [largestDirectoriesStep(member), enlargeStep(member, "")],
     },
   ];
+}
+
+/** A defragmentation copies the pages in use. */
+function defragBytesOf({ status }: ObservedMember): number {
+  return Number(status?.dbSizeInUse ?? 0n) + walReserveBytes;
+}
+
+function largestDirectoriesStep(member: ObservedMember): Step {
+  const { host } = member;
+  const command = host ? `du -xh --max-depth=3 "$(stat -c %m ${shellWord(host.dataDir)})" | sort -h | tail` : "df -h";
+  return inspect(hostOf(member), "Find the largest directories on the volume.", command);
+}
+
+/** @param purpose - continues the sentence. */
+function enlargeStep(member: ObservedMember, purpose: string): Step {
+  const consequence = "Never delete a WAL or snapshot file: the member would not start.";
+  return change("low", hostOf(member), `Enlarge the volume, or move other files away${purpose}.`, consequence);
 }
 
 /** @param hasAlarm - the NOSPACE alarm is disarmed once there is space. */
@@ -188,17 +206,23 @@ function freeSpaceSteps(observation: Observation, hasAlarm: boolean): Step[] {
     const { dbBytesInUse = 0 } = summarize(member, observation);
     return (measuredHistoryOf(member) ?? Infinity) >= dbBytesInUse * usefulHistoryShare;
   });
+  const release = change(
+    blocks ? "disruptive" : "low",
+    thisMachine,
+    `Release the free pages${hasAlarm ? ", and disarm the alarm if that is enough" : ""}.`,
+    `Loses no data or history.${blocks ? " An upstream member serves no requests during its turn." : ""}`,
+    defrag,
+  );
+  // A defragmentation would fill these volumes, and then fail.
+  const short = members.filter((member) => hasFullVolume(member) || volumeFreeBytesOf(member) < defragBytesOf(member));
+  const enlarge = short.map((member) =>
+    enlargeStep(member, `, so that a defragmentation has ${size(defragBytesOf(member))}. Then run doctor again`),
+  );
   return [
     spaceStep(observation),
-    change(
-      blocks ? "disruptive" : "low",
-      thisMachine,
-      `Release the free pages${hasAlarm ? ", and disarm the alarm if that is enough" : ""}.`,
-      `Loses no data or history.${blocks ? " An upstream member serves no requests during its turn." : ""}`,
-      defrag,
-    ),
+    ...(short.length > 0 ? enlarge : [release]),
     reconfigureStep(observation, "a larger --quota-backend-bytes", "The members need more disk space and memory."),
-    ...(helps ? compactSteps(observation, defrag) : []),
+    ...(helps ? compactSteps(observation, ...(short.length > 0 ? [] : [defrag])) : []),
     change(
       "destructive",
       thisMachine,

@@ -1,0 +1,240 @@
+/** Findings on members in virtual time: endpoints of several clusters, and remedies that depend on the circumstances. */
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { explainShortage, type ShortageFacts } from "../../src/server/space/shortage.ts";
+import type { ClusterAccess } from "../../src/tools/diagnosis/connections.ts";
+import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
+import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
+import { Metrics } from "../../src/tools/diagnosis/metrics.ts";
+import type { Observation, ObservedMember } from "../../src/tools/diagnosis/observation.ts";
+import type { Diagnosis, Finding } from "../../src/tools/diagnosis/types.ts";
+import { NetworkError } from "../../src/platform/network.ts";
+import { DescribeResponse } from "../../src/wire/gen/quoratepb/host.ts";
+import { memberOf, write } from "../support/lost-volumes.ts";
+import { put } from "../support/member.ts";
+import { removeFolder, temporaryFolder } from "../support/process.ts";
+import { VirtualFleet } from "../support/virtual-fleet.ts";
+import { PasteShell } from "./paste.ts";
+import { expectUsableSteps } from "./support.ts";
+
+let fleet: VirtualFleet;
+
+/** @param slow - the member that responds last. */
+function inspectorOf(names: readonly string[], slow?: string, overrides: Partial<ClusterAccess> = {}): Inspector {
+  const access = fleet.access(...names);
+  return new Inspector({
+    ...access,
+    async connect(endpoint) {
+      const delayMs = slow !== undefined && endpoint === fleet.machine(slow).clientUrl ? 200 : 0;
+      await new Promise<void>((resolve) => void access.clock.setTimer(resolve, delayMs));
+      return access.connect([endpoint]);
+    },
+    logIn: () => Promise.resolve(undefined),
+    httpGet: () => Promise.reject(new NetworkError("ETIMEDOUT", "timeout")),
+    serverCertificate: () => Promise.resolve(undefined),
+    ...overrides,
+  });
+}
+
+async function observe(inspector: Inspector): Promise<Observation> {
+  return fleet.run(inspector.observe()).finally(() => inspector.close());
+}
+
+async function examine(inspector: Inspector): Promise<Diagnosis> {
+  await fleet.run(inspector.observe());
+  await fleet.advance(1_100);
+  const observation = await fleet.run(inspector.observe());
+  const consistency = await fleet.run(inspector.compare(observation));
+  inspector.close();
+  return diagnose(observation, { consistency });
+}
+
+function problemsOf({ findings }: Diagnosis): Finding[] {
+  const problems = findings.filter(({ severity }) => severity !== "info");
+  problems.forEach(expectUsableSteps);
+  return problems;
+}
+
+/** The member keeps its ID, because that depends only on its peer URL and the token. */
+async function bootstrapAlone(name: string): Promise<void> {
+  fleet.wipe(name);
+  await fleet.run(fleet.restart(name, [`--initial-cluster=${name}=${fleet.machine(name).peerUrl}`]));
+  await write(fleet, name, "other", 30);
+}
+
+describe("a member that has bootstrapped its own cluster", () => {
+  const orders = ["m1", "m1 m3", "m3 m1", "m1 m2 m3", "m3 m2 m1"].map((names) => names.split(" "));
+  let clusterId: string | undefined;
+  let polling: Inspector;
+
+  beforeAll(async () => {
+    fleet = await VirtualFleet.bootstrap(3);
+    polling = inspectorOf(["m3"]);
+    ({ clusterId } = await fleet.run(polling.diagnose()));
+    await bootstrapAlone("m3");
+  });
+
+  afterAll(() => fleet.close());
+
+  test("is reported to a caller that has been polling only this member", async () => {
+    expect(problemsOf(await examine(polling))[0]).toMatchObject({ check: "different-history", members: ["m3"] });
+  });
+
+  test.each([true, false])("is critical whichever endpoint responds first (quorum: %s)", async (hasQuorum) => {
+    if (!hasQuorum) fleet.kill("m2");
+    await fleet.advance(5_000);
+    for (const names of orders) {
+      for (const slow of ["m1", "m3"]) {
+        const diagnosis = await examine(inspectorOf(names, slow));
+        const context = `endpoints ${names.join()}, ${slow} is slow`;
+        expect(diagnosis, context).toMatchObject({ clusterId, hasQuorum });
+        const problems = problemsOf(diagnosis);
+        expect(problems, context).toMatchObject([
+          { check: "different-history", severity: "critical", members: ["m3"] },
+          { check: "quorum", severity: hasQuorum ? "warning" : "critical" },
+          ...(hasQuorum ? [] : [{ check: "unreachable-member", members: ["m2"] }]),
+        ]);
+        expect(problems.flatMap(({ steps }) => steps.map(({ risk }) => risk))).not.toContain("destructive");
+      }
+    }
+  });
+});
+
+describe("a cluster of three", () => {
+  beforeAll(async () => {
+    fleet = await VirtualFleet.bootstrap(3);
+    await fleet.advance(6_000);
+  });
+
+  afterAll(() => fleet.close());
+
+  test("accounts for every given endpoint", async () => {
+    const endpoints = ["10.0.0.1:2379", "http://10.0.0.1:2379", "10.0.0.2:2379"];
+    expect(problemsOf(await examine(inspectorOf([], undefined, { endpoints })))).toEqual([]);
+    expect(problemsOf(await examine(inspectorOf(["m8", "m1"])))).toMatchObject([{ check: "unknown-endpoint" }]);
+    await bootstrapAlone("m9");
+    const unrelated = [{ check: "different-history", severity: "critical", members: [] }];
+    expect(problemsOf(await examine(inspectorOf(["m9", "m1"], "m1")))).toMatchObject(unrelated);
+  });
+
+  test("gets no command that removes a learner, which may be promoted before it is pasted", async () => {
+    const { changes } = memberOf(fleet, "m1");
+    await fleet.run(changes.add([fleet.machine("m4").peerUrl], true));
+    const [learner] = problemsOf(await examine(inspectorOf(["m1"])));
+    expect(learner).toMatchObject({ check: "learner", commands: ["etcdctl member list -w table"] });
+    expect(learner.steps.at(-1)?.action).toContain(`etcdctl member remove ${learner.members[0]}`);
+  });
+
+  describe("with a member whose client URL times out", () => {
+    const expired = { subject: "CN=peer", notAfter: 0 };
+    const expectRenewal = (observation: Observation): void => {
+      const problems = problemsOf(diagnose(observation)).filter(({ members }) => members.includes("m3"));
+      expect(problems.map(({ check }) => check)).toEqual(["expiring-certificate", "quorum", "unreachable-member"]);
+      expect(problems[0].steps).toMatchObject([{ host: "m3 (10.0.0.3)", risk: "low" }]);
+      expect(problems.slice(1).flatMap(({ steps }) => steps.filter(({ risk }) => risk !== "none"))).toEqual([]);
+    };
+    const silenced = (overrides: Partial<ClusterAccess> = {}): Inspector => {
+      const access = fleet.access();
+      const connect = (endpoint: string) => access.connect([endpoint.replace("10.0.0.3", "10.0.0.7")]);
+      return inspectorOf(["m1"], undefined, { connect, ...overrides });
+    };
+
+    beforeAll(async () => {
+      const { members } = await observe(inspectorOf(["m1"]));
+      const id = BigInt(`0x${members.find(({ name }) => name === "m3")?.id}`);
+      fleet.kill("m3");
+      await fleet.advance(6_000);
+      await fleet.run(memberOf(fleet, "m1").changes.update(id, ["https://10.0.0.3:2380"]));
+      fleet.internet.cut("10.0.1.1", "10.0.0.7");
+    });
+
+    test("names the certificate on its peer URL", async () => {
+      const serverCertificate = async (url: string) => (url === "https://10.0.0.3:2380" ? expired : undefined);
+      const observation = await observe(silenced({ serverCertificate }));
+      expect(observation.members.find(({ name }) => name === "m3")?.error).toMatchObject({ code: "ETIMEDOUT" });
+      expectRenewal(observation);
+    });
+
+    test("attributes the certificate that its peers reject", async () => {
+      const observation = await observe(silenced());
+      const presented = [{ listener: "peer", address: "10.0.0.3", validity: expired, isRejected: true }];
+      const host = DescribeResponse.fromPartial({ presented });
+      expectRenewal({ ...observation, members: observation.members.map((one) => (one.host ? { ...one, host } : one)) });
+    });
+  });
+});
+
+describe("a member with much history", () => {
+  afterEach(() => fleet.close());
+
+  async function withHistory(key: string, value: string): Promise<Observation> {
+    fleet = await VirtualFleet.bootstrap(1, ["--quota-backend-bytes=2000000"]);
+    await fleet.run(put(memberOf(fleet, "m1"), key, value));
+    for (let count = 0; count < 10; count++) await fleet.run(put(memberOf(fleet, "m1"), "z", "v".repeat(50_000)));
+    await fleet.advance(11_000);
+    return observe(inspectorOf(["m1"]));
+  }
+
+  test.each([
+    ["compact_rev_key", "0", false],
+    ["/registry/namespaces/default", "k8s\0", false],
+    ["/kubernetes.io/apiregistration.k8s.io/apiservices/v1.", '{"kind":"APIService"}', false],
+    ["/custom/secrets/default/one", "k8s:enc:aescbc:v1:", false],
+    ["/app/config", '{"port":80}', true],
+  ])("and the key %s is told to compact only outside Kubernetes", async (key, value, compacts) => {
+    const [{ check, commands }] = problemsOf(diagnose(await withHistory(key, value)));
+    expect([check, commands.join().includes("etcdctl compaction")]).toEqual(["missing-compaction", compacts]);
+  });
+
+  test("and little disk space gets no command that fills the volume", async () => {
+    const observation = await withHistory("key", "value");
+    const [member] = observation.members;
+    const health = member.health!;
+    const metrics = new Metrics(
+      `${health.metrics.replace(/^quorate_space_volume_free_bytes.*$/m, "")}\nquorate_space_volume_free_bytes 12000000\n`,
+    );
+    const shortage = (cause: string) => ({ ...health, shortage: { cause, reason: "", until: "", command: "" } });
+    const variants: Partial<ObservedMember>[] = [
+      { health: shortage("volume") },
+      { health: shortage("history") },
+      { status: { ...member.status!, errors: ["memberID:1 alarm:NOSPACE"] } },
+    ];
+    const diagnoses = variants.map((one) => diagnose({ ...observation, members: [{ ...member, metrics, ...one }] }));
+    for (const diagnosis of diagnoses) {
+      const commands = problemsOf(diagnosis).flatMap((finding) => finding.commands);
+      expect(commands.join("\n")).not.toMatch(/defrag|^quorate backup/m);
+    }
+    expect(diagnoses[0].findings.filter(({ check }) => check === "space")).toMatchObject([
+      { severity: "critical", steps: [{ risk: "none" }, { action: expect.stringMatching(/^Enlarge the volume/) }] },
+    ]);
+
+    const folder = temporaryFolder();
+    onTestFinished(() => removeFolder(folder));
+    const shell = new PasteShell(folder);
+    for (const name of ["quorate", "etcdctl"]) shell.standIn(name, "");
+    const compaction = diagnoses[0].findings.find(({ check }) => check === "missing-compaction")!.commands.at(-1);
+    const callsWith = async (kilobytes: number): Promise<string[]> => {
+      shell.standIn("df", `printf 'header\\nvolume 0 0 ${kilobytes}\\n'`);
+      return (await shell.run([`${compaction}; true`])).calls.map((call) => call.split(" ")[0]);
+    };
+    expect(await callsWith(12_000)).toEqual(["df"]);
+    expect(await callsWith(1_000_000)).toEqual(["df", "quorate", "etcdctl"]);
+  });
+});
+
+test.each(["volume", "file", "data", undefined] as const)(
+  "a member suggests no defragmentation that its volume cannot hold (obstacle: %s)",
+  (obstacle) => {
+    const flags = { isAlarmRaised: true, isFileAtQuota: true, reclaims: true, disarms: true };
+    const sizes = { excessBytes: 1, historyBytes: 9, liveBytes: 1, usedBytes: 10, limitBytes: 9 };
+    const facts: Omit<ShortageFacts, "hasSpaceForCopy"> = {
+      obstacle,
+      ...flags,
+      ...sizes,
+      revision: 5,
+      nowMs: 0,
+      compactionInMs: undefined,
+    };
+    expect(explainShortage({ ...facts, hasSpaceForCopy: false }).command).toBe("");
+    expect(explainShortage({ ...facts, hasSpaceForCopy: true }).command.includes("defrag")).toBe(obstacle !== "volume");
+  },
+);
