@@ -1,11 +1,12 @@
 /** Continuous backup of three members in virtual time: which member uploads, and what happens during a store outage. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
+import { writeOrigin } from "../../src/backup/repository/origin.ts";
 import { summarizeTimelines } from "../../src/backup/repository/timeline-summary.ts";
 import { methods } from "../../src/client/methods.ts";
-import type { RestoreTarget } from "../../src/offline/restore/restore-plan.ts";
+import { planRestore, type RestoreTarget } from "../../src/offline/restore/restore-plan.ts";
 import { runPlan } from "../cli/run-seed.ts";
 import { drawPlan } from "../plan/draw.ts";
-import type { Machine } from "../world/machine.ts";
+import { dataDir, type Machine } from "../world/machine.ts";
 import { World } from "../world/world.ts";
 import { flagsOf, initialClusterOf } from "./recover-machines.ts";
 import { restoreTarget, toolPlatform } from "./restored-repository.ts";
@@ -37,8 +38,8 @@ async function startCluster(flags: readonly string[] = [], { seed = 1, boot = bo
     machines,
     uploaders: () => running().filter(({ backup }) => backup?.isUploader),
     timelines: async () => (await scheduler.run(summarizeTimelines(store))).summaries.map(({ timeline }) => timeline),
-    async write(count: number, pauseMs = 0): Promise<void> {
-      const { client } = world.connect([running()[0].clientUrl]);
+    async write(count: number, pauseMs = 0, through = running()[0]): Promise<void> {
+      const { client } = world.connect([through.clientUrl]);
       for (const end = written + count; written < end; written++) {
         await scheduler.run(client.call(methods.put, { key: Buffer.from(`key${written}`) }, { timeoutMs: 5_000 }));
         await scheduler.runFor(pauseMs);
@@ -51,6 +52,7 @@ async function startCluster(flags: readonly string[] = [], { seed = 1, boot = bo
       for (let seconds = 0; seconds < 90 && !isSettled(); seconds++) await scheduler.runFor(1_000);
       expect(isSettled()).toBe(true);
     },
+    plan: (target: RestoreTarget) => scheduler.run(planRestore({ store, identities: [] }, target)),
     async restoredCount(target: RestoreTarget = { kind: "latest" }): Promise<number> {
       return (await scheduler.run(restoreTarget(world, { store, identities: [] }, target))).result.count;
     },
@@ -121,6 +123,9 @@ test("a member that lacks the entries reports the gap and starts a timeline with
   await cluster.write(5);
   await cluster.settle();
   const [first, second, third] = cluster.machines;
+  // The numbers of the timelines in the repository that it was once restored from say nothing about this one.
+  const parent = { timeline: "000009-00000000", index: 1, revision: 1, reason: "restore" } as const;
+  await scheduler.run(writeOrigin(third.platform!.disk, `${dataDir}/member`, { parent }));
   await scheduler.run(third.stop());
   for (const machine of [first, second]) machine.kill();
   for (const machine of [first, second]) machine.flags = machine.flags.filter((flag) => !flag.includes("backup"));
@@ -159,17 +164,61 @@ test("members that still have the entries close the gap that another member decl
   expect(await cluster.restoredCount()).toBe(40);
 });
 
-test("an isolated member does not report that the backup is complete", async () => {
-  const cluster = await startCluster();
-  const { scheduler, backupStore, internet } = cluster.world;
-  const [first, second, isolated] = cluster.machines;
-  backupStore.inject("down");
-  for (const { host } of [first, second]) internet.cut(host, isolated.host);
-  await scheduler.runFor(5_000);
-  await cluster.write(1);
-  for (const { platform } of cluster.machines) platform!.clock.wallOffsetMs -= 3_600_000;
-  await scheduler.runFor(61_000);
-  expect(Math.min(...cluster.machines.map(({ backup }) => backup!.lagMs))).toBeGreaterThan(60_000);
+/** Each makes a member miss the writes of its cluster, and returns the function that ends this. */
+const absences: Record<string, (world: World, machine: Machine) => () => void> = {
+  isolated({ internet, machines }, { host }) {
+    const others = machines.filter((other) => other.host !== host);
+    for (const other of others) internet.cut(other.host, host);
+    return () => others.forEach((other) => internet.heal(other.host, host));
+  },
+  paused(_, { platform }) {
+    platform!.clock.pause();
+    return () => platform!.clock.resume();
+  },
+  "unable to fsync"(_, { platform }) {
+    platform!.disk.times.isSyncStalled = true;
+    return () => platform!.disk.resumeSyncs();
+  },
+};
+
+describe.each(Object.entries(absences))("a member that is %s", (_, begin) => {
+  test("does not report that the backup is complete", async () => {
+    const cluster = await startCluster();
+    const { scheduler, backupStore } = cluster.world;
+    backupStore.inject("down");
+    begin(cluster.world, cluster.machines[2]);
+    await scheduler.runFor(8_000);
+    await cluster.write(1);
+    for (const { platform } of cluster.machines) platform!.clock.wallOffsetMs -= 3_600_000;
+    await scheduler.runFor(72_000);
+    expect(Math.min(...cluster.machines.map(({ backup }) => backup!.lagMs))).toBeGreaterThan(60_000);
+  });
+
+  test.each([true, false])(
+    "does not stamp the writes with the time of its return; takeover: %s",
+    async (isTakenOver) => {
+      const cluster = await startCluster();
+      const { scheduler, backupStore } = cluster.world;
+      await scheduler.runFor(35_000);
+      await cluster.write(1);
+      await cluster.settle();
+      const [uploader] = cluster.uploaders();
+      const other = cluster.machines.find((machine) => machine !== uploader)!;
+      const end = begin(cluster.world, uploader);
+      await scheduler.runFor(15_000);
+      const endOutage = isTakenOver ? undefined : backupStore.inject("down");
+      await cluster.write(5, 1_000, other);
+      const target = { kind: "time", timeMs: other.platform!.clock.now() } as const;
+      await scheduler.runFor(20_000);
+      end();
+      endOutage?.();
+      await scheduler.runFor(10_000);
+      await cluster.write(1, 0, other);
+      await cluster.settle();
+      const { revision, warnings } = await cluster.plan(target);
+      if (isTakenOver || warnings.length === 0) expect(revision).toBe(7);
+    },
+  );
 });
 
 test("under steady writes the members upload once a second, and rarely list the repository", async () => {

@@ -7,7 +7,7 @@ const marksMax = 32_768;
 export interface Mark extends Point {
   /** The same moment on the monotonic clock. */
   readonly monotonicMs: number;
-  /** The entries since the previous mark were applied before a restart, or replaced by a snapshot, at unknown times. */
+  /** The entries since the previous mark were committed at unknown times: before a restart or a snapshot, or while the member was cut off. */
   readonly isLate: boolean;
 }
 
@@ -26,6 +26,10 @@ export class ApplyJournal {
 
   get newest(): Mark | undefined {
     return this.#marks.at(-1);
+  }
+
+  get hasLateMark(): boolean {
+    return this.#marks.some(({ isLate }) => isLate);
   }
 
   /** Indexes must ascend. */
@@ -65,6 +69,15 @@ export class ApplyJournal {
   }
 }
 
+/** A mark is late if one that it replaces was. */
 function lastOfEachStep(marks: readonly Mark[], stepOf: (mark: Mark) => number): Mark[] {
-  return marks.filter((mark, at) => at === marks.length - 1 || mark.isLate || stepOf(mark) !== stepOf(marks[at + 1]));
+  const kept: Mark[] = [];
+  let isLate = false;
+  for (const [at, mark] of marks.entries()) {
+    isLate ||= mark.isLate;
+    if (at < marks.length - 1 && stepOf(mark) === stepOf(marks[at + 1])) continue;
+    kept.push(isLate === mark.isLate ? mark : { ...mark, isLate });
+    isLate = false;
+  }
+  return kept;
 }

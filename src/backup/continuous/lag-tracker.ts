@@ -1,21 +1,22 @@
 /** Follows the applied entries that are not yet in the repository. All durations are monotonic. */
 import type { Member } from "../../server/contract/member.ts";
 import { isRequest } from "../repository/segment.ts";
+import { AbsenceTimer } from "./absence-timer.ts";
 import { ApplyJournal } from "./apply-journal.ts";
 
 /** An election takes less. */
-const leaderlessMsMin = 5_000;
+const absentMsMin = 5_000;
 
 export class LagTracker {
   readonly journal = new ApplyJournal();
   readonly #member: Member;
+  readonly #absence: AbsenceTimer;
   #seenIndex = 0;
   #uploadedIndex = 0;
-  #leaderSeenMs: number;
 
   constructor(member: Member) {
     this.#member = member;
-    this.#leaderSeenMs = member.platform.clock.monotonic();
+    this.#absence = new AbsenceTimer(member);
   }
 
   /** The age of the oldest applied request that is not known to be in the repository. */
@@ -24,18 +25,17 @@ export class LagTracker {
     return oldest === undefined ? 0 : this.#member.platform.clock.monotonic() - oldest.monotonicMs;
   }
 
-  /** A member without a leader does not see the cluster's writes, so it must not report that all are backed up. */
+  /** A member that does not see the cluster's writes must not report that all are backed up. */
   get lagMs(): number {
-    const { raft, platform } = this.#member;
-    const leaderlessMs = raft.leaderId === 0n ? platform.clock.monotonic() - this.#leaderSeenMs : 0;
-    return Math.max(this.backlogMs, leaderlessMs < leaderlessMsMin ? 0 : leaderlessMs);
+    const { absentMs } = this.#absence;
+    return Math.max(this.backlogMs, absentMs < absentMsMin ? 0 : absentMs);
   }
 
   start(): void {
     this.#member.committedLog.onApplied = (entry) => {
-      const isLate = entry.index > this.#seenIndex + 1;
+      const hasSkipped = entry.index > this.#seenIndex + 1;
       this.#seenIndex = entry.index;
-      if (isRequest(entry) || isLate) this.#mark(entry.index, isLate);
+      if (isRequest(entry) || hasSkipped) this.#mark(entry.index, hasSkipped || this.#absence.isCatchingUp);
     };
     this.tick();
   }
@@ -46,8 +46,8 @@ export class LagTracker {
 
   /** Covers the entries from before the start, and those that a received snapshot replaced. */
   tick(): void {
-    const { raft, committedLog, platform } = this.#member;
-    if (raft.leaderId !== 0n) this.#leaderSeenMs = platform.clock.monotonic();
+    const { raft, committedLog } = this.#member;
+    this.#absence.tick();
     if (raft.appliedIndex <= this.#seenIndex || !committedLog.isSettled) return;
     this.#seenIndex = raft.appliedIndex;
     this.#mark(raft.appliedIndex, true);

@@ -141,8 +141,13 @@ export class TimelineFinder {
     if (this.#unreachable === undefined) return origin ?? null;
     const { timeline, head } = this.#unreachable;
     // After a restore that kept the cluster ID, the old timeline's last entry is unknown as well.
-    if (origin !== undefined && timeline.id <= origin.timeline) return origin;
+    if (origin !== undefined && this.#precedes(timeline.id, origin)) return origin;
     return { timeline: timeline.id, index: head.index, revision: head.revision, reason: "gap" };
+  }
+
+  /** Whether a timeline existed before this member was restored. The IDs of two repositories are not comparable. */
+  #precedes(id: string, origin: TimelineParent | undefined): boolean {
+    return origin !== undefined && id <= origin.timeline && this.#ids.includes(origin.timeline);
   }
 
   /** What the new timeline replaces, by position, so that a restore need not compare the clocks of two clusters. */
@@ -156,9 +161,7 @@ export class TimelineFinder {
     const sameId = timelines.filter(({ clusterId }) => clusterId === formatId(member.clusterId)).map(({ id }) => id);
     const continued = timelines.find(({ id }) => parent?.reason === "gap" && id === parent.timeline);
     const isOther = (id: string): boolean =>
-      this.#different.has(id) ||
-      continued?.otherHistories?.includes(id) === true ||
-      id <= (origin.parent?.timeline ?? "");
+      this.#different.has(id) || continued?.otherHistories?.includes(id) === true || this.#precedes(id, origin.parent);
     const otherHistories = sameId.filter(isOther);
     if (continued !== undefined) return { supersedes: continued.supersedes ?? {}, otherHistories };
     const ancestors = timelines.filter(({ clusterId }) => clusterId === origin.clusterId).map(({ id }) => id);

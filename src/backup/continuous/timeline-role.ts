@@ -163,7 +163,9 @@ export class TimelineRole {
     // A standby takes over when it sees such a lag.
     const mayHaveRival = startedMs - this.#tookOverMs < newTimelineMs || lag.backlogMs > takeoverMs - rankMs;
     const periodMs = mayHaveRival && !isAlone ? rivalCheckMs.afterTakeover : rivalCheckMs.usual;
-    if (startedMs - this.#listedMs >= periodMs || failures.isFailing) await this.#yieldToRival();
+    // While this member was away, another may have uploaded the same entries with their true times.
+    const isSuspect = failures.isFailing || (!isAlone && lag.journal.hasLateMark);
+    if (startedMs - this.#listedMs >= periodMs || isSuspect) await this.#yieldToRival();
     if (this.#isClosed || !this.isUploader) return;
     this.#uploadedMs = startedMs;
     await this.#writeSegment();

@@ -133,7 +133,8 @@ async function readAround(
     segments.push(...page);
     next = SegmentPages.after(page);
   }
-  // Two members may have uploaded the same entries, each with its own times.
+  // Two members may have uploaded the same entries. The one that applied them first has the better times.
+  segments.sort((a, b) => a.index - b.index || a.timeMs - b.timeMs);
   return { segments: segments.filter(({ index }, at) => index !== segments[at - 1]?.index), next };
 }
 
