@@ -68,9 +68,9 @@ export class BackupStore {
       async verifyNewest(id, scratch) {
         const [timeline] = (await summarizeTimelines(store, id)).summaries;
         const options = { path: join(scratch, "verified.db"), isNewestOnly: true };
-        const { problems } = await verifyTimeline(platform, { store, identities: [] }, timeline, options);
-        await recordVerification(store, id, { nowMs: platform.clock.now(), error: problems[0] });
-        if (problems.length > 0) throw new Error(problems[0]);
+        const result = await verifyTimeline(platform, { store, identities: [] }, timeline, options);
+        await recordVerification(store, id, result, platform.clock.now());
+        if (result.problems.length > 0) throw new Error(result.problems[0]);
       },
     };
   }

@@ -186,6 +186,19 @@ test("a corrupt base is replaced by an earlier one, and a wrong recorded hash fa
   expect(await scenario.failToRestore()).toContain(`${oldest.key} is missing`);
 });
 
+test("a corrupt base that ends with a change of the membership is replaced, with a warning", async () => {
+  await scenario.start();
+  await scenario.write("a");
+  await scenario.member.changes.add(["http://127.0.0.1:1"], true);
+  await scenario.takeBase();
+  await scenario.stop();
+  const [, newest] = await scenario.bases();
+  expect(newest.index).toBeGreaterThan((await scenario.segments()).at(-1)!.index);
+  await scenario.replace(newest.key, (await scenario.read(newest.key)).fill(7, 9000, 9001));
+  expect((await scenario.run(...scenario.restoreArguments().args)).stderr).toContain("they change no key");
+  expect(await scenario.restoredKeys()).toEqual(["a"]);
+});
+
 test("the history since the base stays readable on request", async () => {
   await scenario.start();
   await scenario.write("key", "old");

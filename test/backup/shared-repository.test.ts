@@ -108,6 +108,21 @@ test("timelines with one cluster ID and different entries remain ambiguous", asy
   await expect(planLatest()).rejects.toThrow("select one with --timeline");
 });
 
+test("the members report an empty bootstrap that an earlier release did not record", async () => {
+  await scenario.start();
+  await scenario.write("a");
+  await scenario.stop();
+  const dataDir = `${scenario.folder}/empty`;
+  await scenario.start({ dataDir });
+  for (const key of ["x", "y", "z"]) await scenario.write(key);
+  await scenario.stop();
+  const [, second] = await scenario.timelines();
+  await writeTimeline(scenario.store, { ...second, supersedes: undefined, otherHistories: undefined });
+  await scenario.start({ dataDir });
+  await expect(planLatest()).rejects.toThrow("select one with --timeline");
+  await eventually("the member reports it", () => scenario.backup.problems.includes("other-cluster"));
+});
+
 test("a second cluster reports the first, and is restored by default only after it was adopted", async () => {
   await scenario.start();
   await scenario.write("first");

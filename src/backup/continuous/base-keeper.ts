@@ -31,7 +31,9 @@ export class BaseKeeper {
   readonly #sinceMs: number;
   #sinceBase = { segments: 0, bytes: 0 };
   #isBaseWanted = false;
-  #isVerificationDue = false;
+  /** The keys of the last base that this member took, and of the last one whose verification had a result. */
+  #takenKey = "";
+  #verifiedKey = "";
   /** The time of the last failed verification that led to a full check. */
   #examinedFailureMs = 0;
   #running: Promise<unknown> | undefined;
@@ -126,17 +128,19 @@ export class BaseKeeper {
       const { hasNewGap, ...sinceBase } = await this.#checker.check(anchor, head);
       this.#sinceBase = sinceBase;
       this.#isBaseWanted ||= hasNewGap;
-      let timelines = await summarizeReadable(store, state.signal);
-      this.#noteRivals(timelines);
+      await this.#noteRivals(await summarizeReadable(store, state.signal));
       this.#checkDueMs = member.platform.clock.monotonic() + checkIntervalMs;
-      if (this.#isBaseDue(head)) await this.#takeBase(head);
-      if (this.#isVerificationDue) {
-        this.#isVerificationDue = false;
-        await this.#verifyNewest();
-        timelines = await summarizeReadable(store, state.signal);
-      }
+      // A full repository has space for a base only after the retention has run.
+      const taking = this.#isBaseDue(head) ? this.#takeBase(head) : undefined;
+      const hasFailed = await taking?.then(
+        () => false,
+        () => true,
+      );
+      const isVerified = await this.#verifyNewest();
       operation = "retention";
-      if (anchor() !== undefined) await this.#prune(timelines);
+      if (anchor() !== undefined) await this.#prune(isVerified);
+      operation = "base";
+      if (hasFailed === true) await taking;
       this.#retryMs = retryMs.min;
     } catch (error) {
       this.#checkDueMs = 0;
@@ -154,9 +158,9 @@ export class BaseKeeper {
     this.#retryMs = Math.min(2 * this.#retryMs, retryMs.max);
   }
 
-  #noteRivals(timelines: readonly TimelineSummary[]): void {
+  async #noteRivals(timelines: readonly TimelineSummary[]): Promise<void> {
     const { timeline } = this.#state;
-    const rivals = rivalsOf(timeline, timelines, this.#hasOtherHistory);
+    const rivals = await rivalsOf(this.#context.store, timeline, timelines, this.#hasOtherHistory);
     for (const { id, clusterId } of rivals.filter((each) => !this.rivals.includes(each.id))) {
       reportProblem(this.#context, "the backup repository holds another cluster, so a restore needs --timeline", {
         timeline: timeline.id,
@@ -197,7 +201,7 @@ export class BaseKeeper {
       if (!(await isBaseIntact(store, key, facts, signal))) await this.#discard(key);
       this.#checker.markIntact({ key, size });
       this.#isBaseWanted = false;
-      this.#isVerificationDue = true;
+      this.#takenKey = key;
       this.#sinceBase.segments -= sinceBase.segments;
       this.#sinceBase.bytes -= sinceBase.bytes;
       await this.#state.refresh();
@@ -220,8 +224,12 @@ export class BaseKeeper {
     throw error;
   }
 
-  /** A member has no age identity, so it can replay only an unencrypted repository. */
-  async #verifyNewest(): Promise<void> {
+  /**
+   * Replays the changes between the last two bases, once. A member has no age identity, so it skips encrypted ones.
+   *
+   * @returns false if the replay could not run.
+   */
+  async #verifyNewest(): Promise<boolean> {
     const { verifyNewest, member, counters, log } = this.#context;
     const { disk } = member.platform;
     const state = this.#state;
@@ -232,11 +240,15 @@ export class BaseKeeper {
     const hasKeyChange = state.notes.some(
       ({ kind, index }) => kind === "recipients" && index > (bases.at(0)?.index ?? 0),
     );
-    if (bases.length < 2 || !bases.every(isReplayable) || hasKeyChange) return;
+    if (bases.length < 2 || !bases.every(isReplayable) || hasKeyChange) return true;
+    const { key, timeMs } = bases[1];
+    const { attemptedMs } = state.verification;
+    if (key === this.#verifiedKey || (key !== this.#takenKey && attemptedMs > timeMs)) return true;
     const scratch = scratchDirOf(member, "base");
     try {
       await disk.makeDirectoryAsync(scratch);
       await verifyNewest(state.timeline.id, scratch, state.signal);
+      this.#verifiedKey = key;
     } catch (error) {
       state.signal.throwIfAborted();
       counters.failures.base++;
@@ -245,15 +257,19 @@ export class BaseKeeper {
       await tryRemoveAsync(disk, scratch, log, { recursive: true });
     }
     await state.refresh();
+    if (state.verification.attemptedMs !== attemptedMs) this.#verifiedKey = key;
+    return key === this.#verifiedKey;
   }
 
-  async #prune(timelines: readonly TimelineSummary[]): Promise<void> {
+  async #prune(isVerified: boolean): Promise<void> {
     const { store, member, settings, log } = this.#context;
     const state = this.#state;
+    if (settings.retention.count === 0 && settings.retention.ageMs === 0) return;
     await state.refresh();
     const objects = await prune({
       store,
-      timelines,
+      timelines: await summarizeReadable(store, state.signal),
+      isUnverified: !isVerified,
       current: state.timeline.id,
       retention: settings.retention,
       agesMs: (bases) => state.ages.lowerBounds(bases),

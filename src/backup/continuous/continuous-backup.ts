@@ -88,8 +88,10 @@ export class ContinuousBackup implements ContinuousBackupCounters {
 
   get problems(): BackupProblem[] {
     const anchor = this.#anchor;
-    const hasRivals = this.#role?.isUploader === true && this.#role.bases.rivals.length > 0;
-    return [...(typeof anchor === "string" ? [anchor] : []), ...(hasRivals ? (["other-cluster"] as const) : [])];
+    const problems: BackupProblem[] = typeof anchor === "string" ? [anchor] : [];
+    if (this.#role?.isUploader === true && this.#role.bases.rivals.length > 0) problems.push("other-cluster");
+    if (this.#role?.state.notes.some(({ kind }) => kind === "mismatch") === true) problems.push("mismatch");
+    return problems;
   }
 
   get lastBaseAt(): number {

@@ -38,6 +38,17 @@ export function writeNote(store: ObjectStore, timeline: string, note: Note, sign
   return store.put(noteKey(timeline, note), bytesBody(Buffer.from("\n")), signal);
 }
 
+export function describeMismatch(
+  store: ObjectStore,
+  timeline: string,
+  note: Note & { readonly kind: "mismatch" },
+): string {
+  return (
+    `a replay from the base at index ${note.index} differed from the member's state at index ${note.laterIndex}, so that base or ` +
+    `the later ones hold corrupt data. When that is resolved, delete ${store.url}/${noteKey(timeline, note)}`
+  );
+}
+
 /** Downloads a base and compares it with its record. It needs no identity. @throws {StoreError} */
 export async function isBaseIntact(
   store: ObjectStore,

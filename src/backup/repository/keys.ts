@@ -32,12 +32,14 @@ export interface Segment extends Point {
   readonly digest: string;
 }
 
-/** An object whose name spares readers a scan of the segments. It is listed with the bases. */
+/** An object whose name spares readers a scan or a replay of the segments. It is listed with the bases. */
 export type Note =
   /** The entries from `first` to `index` were found missing or corrupt. */
   | { readonly kind: "gap"; readonly index: number; readonly first: number }
   /** The clock was set back from `fromMs` to `toMs` before the segment that ends at `index` was complete. */
   | { readonly kind: "clock"; readonly index: number; readonly fromMs: number; readonly toMs: number }
+  /** A replay from the base at `index` differs at `laterIndex` from what the member recorded. */
+  | { readonly kind: "mismatch"; readonly index: number; readonly laterIndex: number }
   /** The segment that ends at `index` is the first for another set of age recipients. */
   | { readonly kind: "recipients"; readonly index: number; readonly digest: string };
 
@@ -50,7 +52,7 @@ const segmentPattern = new RegExp(
   String.raw`^(\d{16})-(\d{1,16})-t(\d{1,16})-r(\d{1,16})-${time}-([0-9a-f]{16})-([0-9a-f]{1,16})-([0-9a-f]{32})\.gz(\.age)?$`,
 );
 const notePattern = new RegExp(
-  String.raw`^(\d{16})-(?:gap-(\d{1,16})|clock-${time}-${time}|recipients-([0-9a-f]{16}))\.note$`,
+  String.raw`^(\d{16})-(?:gap-(\d{1,16})|clock-${time}-${time}|recipients-([0-9a-f]{16})|mismatch-(\d{1,16}))\.note$`,
 );
 
 export const manifestKey = (timeline: string): string => `${timelinesFolder}${timeline}/timeline.json`;
@@ -73,13 +75,15 @@ export function parseBaseKey(timeline: string, key: string, size: number): Base 
 export function noteKey(timeline: string, note: Note): string {
   const start = `${basesFolder(timeline)}${padded(note.index)}-${note.kind}`;
   if (note.kind === "clock") return `${start}-${compactTime(note.fromMs)}-${compactTime(note.toMs)}.note`;
+  if (note.kind === "mismatch") return `${start}-${note.laterIndex}.note`;
   return `${start}-${note.kind === "gap" ? note.first : note.digest}.note`;
 }
 
 export function parseNoteKey(timeline: string, key: string): Note | undefined {
-  const [, digits, first, from, to, digest] = notePattern.exec(key.slice(basesFolder(timeline).length)) ?? [];
+  const [, digits, first, from, to, digest, later] = notePattern.exec(key.slice(basesFolder(timeline).length)) ?? [];
   const [index, fromMs, toMs] = [Number(digits), parseCompactTime(from), parseCompactTime(to)];
   if (first !== undefined) return { kind: "gap", index, first: Number(first) };
+  if (later !== undefined) return { kind: "mismatch", index, laterIndex: Number(later) };
   if (digest !== undefined) return { kind: "recipients", index, digest };
   return Number.isNaN(fromMs + toMs) ? undefined : { kind: "clock", index, fromMs, toMs };
 }

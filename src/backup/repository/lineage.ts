@@ -2,6 +2,8 @@
  * How the timelines of a repository are related. A repository belongs to one cluster and its restored descendants.
  * Restores, retention and the members' health check all decide by these rules, from manifests and Raft positions.
  */
+import type { ObjectStore } from "../store/object-store.ts";
+import { compareHistories } from "./same-history.ts";
 import type { TimelineSummary } from "./timeline-summary.ts";
 import type { Timeline } from "./timeline.ts";
 
@@ -43,17 +45,30 @@ export function familyOf(ids: readonly string[], timelines: readonly Timeline[])
 }
 
 /** The timelines because of which a restore of the latest state would not select `own` without `--timeline`. */
-export function rivalsOf(
+export async function rivalsOf(
+  store: ObjectStore,
   own: Timeline,
   all: readonly TimelineSummary[],
   hasOtherHistory: (id: string) => boolean,
-): Timeline[] {
-  const isRival = (other: TimelineSummary): boolean => {
+): Promise<Timeline[]> {
+  const summary = all.find(({ timeline }) => timeline.id === own.id);
+  const isRival = async (other: TimelineSummary): Promise<boolean> => {
     const { id, clusterId } = other.timeline;
-    if (id < own.id) return ["concurrent", "unrelated"].includes(relate(own, other, all));
-    return id > own.id && (clusterId !== own.clusterId || hasOtherHistory(id));
+    if (id >= own.id) return id > own.id && (clusterId !== own.clusterId || hasOtherHistory(id));
+    const relation = relate(own, other, all);
+    if (relation !== "same-log") return relation !== "superseded";
+    if (summary === undefined || other.bases.length === 0 || !mayHaveRestartedEmpty(summary, other)) return false;
+    return (await compareHistories({ store, identities: [] }, summary, other)) !== "same";
   };
-  return all.filter(isRival).map(({ timeline }) => timeline);
+  const rivals: Timeline[] = [];
+  for (const other of all) if (await isRival(other)) rivals.push(other.timeline);
+  return rivals;
+}
+
+/** Members that lost their disks bootstrap an empty cluster with the old ID. Earlier releases did not record that. */
+export function mayHaveRestartedEmpty({ timeline, bases }: TimelineSummary, older: TimelineSummary): boolean {
+  const isUnrecorded = timeline.parent === null && timeline.otherHistories === undefined;
+  return isUnrecorded && (bases.at(0)?.revision ?? Infinity) < (older.head ?? older.last).revision;
 }
 
 /** A restore and a new bootstrap may keep the cluster ID. The member that created `newer` compared the entries. */

@@ -19,6 +19,8 @@ export interface Pruning {
   readonly agesMs: (bases: readonly Base[]) => readonly number[];
   /** False while an ancestor that still runs would look like one that has stopped. */
   readonly includesAncestors: boolean;
+  /** The newest base has not been compared with a replay from the one before it. */
+  readonly isUnverified?: boolean;
   /** Reports a base that should have become the oldest one, but is corrupt. */
   readonly onDamaged?: (base: Base) => void;
   readonly signal?: AbortSignal;
@@ -44,7 +46,17 @@ export async function prune(pruning: Pruning): Promise<number> {
   const byCount = retention.count === 0 ? Infinity : bases.length - retention.count;
   const inside = pruning.agesMs(bases.map(({ base }) => base)).findIndex((ageMs) => ageMs < retention.ageMs);
   const byAge = retention.ageMs === 0 ? Infinity : (inside < 0 ? bases.length : inside) - 1;
-  let at = Math.max(0, Math.min(byCount, byAge));
+  // Until the operator has resolved a mismatch, the base before it may be the only correct one.
+  const disputed = bases.findIndex(
+    ({ summary, base }) =>
+      summary.timeline.clusterId === lineage.at(-1)?.timeline.clusterId &&
+      summary.notes.some(({ kind, index }) => kind === "mismatch" && index <= base.index),
+  );
+  const byVerification = Math.min(
+    disputed < 0 ? Infinity : disputed,
+    bases.length - (pruning.isUnverified === true ? 2 : 1),
+  );
+  let at = Math.max(0, Math.min(byCount, byAge, byVerification));
   for (; at > 0 && !(await isIntact(pruning, bases[at].base)); at--) pruning.onDamaged?.(bases[at].base);
   const oldest = bases[at];
   let removed = 0;

@@ -1,7 +1,8 @@
 /** The record of a timeline's last verification, which members report in their metrics. */
 import type { ObjectStore } from "../store/object-store.ts";
 import { getJson, putJson } from "../store/transfer.ts";
-import { verificationKey } from "./keys.ts";
+import { writeNote } from "./bases.ts";
+import { type Note, verificationKey } from "./keys.ts";
 import { formatTime, formatVersion } from "./repository.ts";
 
 /** Milliseconds since 1970; 0 means never. */
@@ -23,12 +24,15 @@ export async function readVerification(
   return { attemptedMs: hasFailed ? Math.max(attemptedMs, succeededMs + 1_000) : attemptedMs, succeededMs };
 }
 
-/** @param error - undefined if the verification succeeded. */
+/** Each verification replaces the record, whatever range it covered. The notes keep what was found until it is resolved. */
 export async function recordVerification(
   store: ObjectStore,
   timeline: string,
-  { nowMs, error }: { readonly nowMs: number; readonly error: string | undefined },
+  { problems, notes }: { readonly problems: readonly string[]; readonly notes: readonly Note[] },
+  nowMs: number,
 ): Promise<void> {
+  for (const note of notes) await writeNote(store, timeline, note);
+  const error = problems.at(0);
   const succeededMs = error === undefined ? nowMs : (await readVerification(store, timeline)).succeededMs;
   await putJson(store, verificationKey(timeline), {
     format: formatVersion,

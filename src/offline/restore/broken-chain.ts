@@ -1,18 +1,26 @@
 /** The error for entries that are proven to be lost. A failed request or a wrong identity never leads to it. */
-import { changesFolder } from "../../backup/repository/keys.ts";
+import { changesFolder, type Segment } from "../../backup/repository/keys.ts";
 import { describePoint, type Point } from "../../backup/repository/repository.ts";
 import type { ObjectStore } from "../../backup/store/object-store.ts";
 
 /** The error message ends with the last restorable point. */
 export class BrokenChainError extends Error {
   override readonly name = "BrokenChainError";
+  /** The segment that is listed, but corrupt. */
+  readonly corrupt: Segment | undefined;
 
-  constructor(problem: string, timeline: string, last: Point, options?: ErrorOptions) {
+  constructor(
+    problem: string,
+    timeline: string,
+    last: Point,
+    options?: ErrorOptions & { readonly corrupt?: Segment | undefined },
+  ) {
     super(
       `${problem}. The last restorable point before it is ${describePoint(last)} ` +
         `(--timeline ${timeline} --to-index ${last.index})`,
       options,
     );
+    this.corrupt = options?.corrupt;
   }
 }
 

@@ -7,6 +7,7 @@ import { asError } from "../../base/errors.ts";
 import { DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
+import { BrokenChainError } from "./broken-chain.ts";
 import { openBase } from "./open-base.ts";
 import type { Replay } from "./replay.ts";
 import type { RestorePlan } from "./restore-plan.ts";
@@ -52,7 +53,15 @@ export async function materialize(
       replay = await openUsableBase(platform, repository, plan, base, options);
       const remedy = base.index < plan.base.index ? "an earlier base" : "another base";
       if (failures.length > 0) options.onWarning?.(`${failures[failures.length - 1].message}; starting from ${remedy}`);
-      await replayChanges(repository, plan, toIndex, replay, options);
+      const opened = replay;
+      await replayChanges(repository, plan, toIndex, replay, options).catch((error: unknown) => {
+        // Segments end with a request, so only the corrupt base had the entries after the last one.
+        const hasAllWrites = plan.segments === 0 && opened.point.revision === plan.base.revision;
+        if (!(error instanceof BrokenChainError) || !hasAllWrites || target.kind === "index") throw error;
+        options.onWarning?.(
+          `entries ${opened.point.index + 1} to ${toIndex} are not in the segments; they change no key, but may change leases, users or roles`,
+        );
+      });
       await replay.finish();
       return replay.point;
     } catch (error) {

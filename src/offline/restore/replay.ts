@@ -26,6 +26,11 @@ export interface ReplayLimit {
   readonly revision: number;
 }
 
+/** All objects are intact, but the replay differs from what the member recorded: one of the two states is corrupt. */
+export class MismatchError extends Error {
+  override readonly name = "MismatchError";
+}
+
 export class Replay {
   /** The recorded hashes that were compared and found equal. */
   readonly checkedHashes: KeyValueHash[] = [];
@@ -82,7 +87,7 @@ export class Replay {
       const isMarked = mark?.index === entry.index;
       const isBelowName = entry.index === segment.index && store.currentRevision < segment.revision;
       if (isMarked ? mark.revision !== store.currentRevision : isBelowName) {
-        throw new Error(
+        throw new MismatchError(
           `replaying entry ${entry.index} of ${segment.key} gives revision ${store.currentRevision}, but the member had ${(isMarked ? mark : segment).revision}`,
         );
       }
@@ -111,7 +116,7 @@ export class Replay {
     if (expected.compactRevision !== compactRevision || (!isCurrent && expected.revision <= compactRevision)) return;
     const { hash } = this.#hashAt(isCurrent ? 0 : expected.revision);
     if (hash !== expected.hash)
-      throw new Error(
+      throw new MismatchError(
         `the replay has HashKV ${hash} at revision ${expected.revision}, but ${source} records ${expected.hash}`,
       );
     this.checkedHashes.push(expected);

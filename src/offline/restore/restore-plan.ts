@@ -1,4 +1,5 @@
 /** Selects the timeline, base and segments that lead to a restore point, with a number of requests that does not grow with the retention. */
+import { describeMismatch } from "../../backup/repository/bases.ts";
 import type { Base, Segment } from "../../backup/repository/keys.ts";
 import { describePoint, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
 import { SegmentPages } from "../../backup/repository/segment-listing.ts";
@@ -79,7 +80,11 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
     const { id } = summary.timeline;
     throw new BrokenChainError(missingEntries(store, id, plan.end.index + 1, lostEnd.index), id, plan.end);
   }
-  return { ...plan, warnings: [...warnings, ...plan.warnings], highestRevision };
+  const mismatches = summary.notes
+    .filter((note) => note.kind === "mismatch")
+    .filter(({ index }) => index <= plan.base.index)
+    .map((note) => describeMismatch(store, summary.timeline.id, note));
+  return { ...plan, warnings: [...warnings, ...mismatches, ...plan.warnings], highestRevision };
 }
 
 async function planInTimeline(

@@ -42,7 +42,8 @@ export async function* readChain(repository: Repository, options: ChainOptions):
   /** A segment that may be intact could not be read or decrypted. */
   let unreadable: Error | undefined;
   let searched = 0;
-  const broken = (cause: Error): Error => new BrokenChainError(cause.message, timeline, reached, { cause });
+  const broken = (cause: Error, segment?: Segment): Error =>
+    new BrokenChainError(cause.message, timeline, reached, { cause, corrupt: segment });
   if (reached.index >= toIndex) return;
   const segments = listSegments(store, timeline, reached.index + 1);
   for await (const { segment, stored } of prefetch(repository, segments, () => problem === undefined, toIndex)) {
@@ -60,7 +61,7 @@ export async function* readChain(repository: Repository, options: ChainOptions):
       if (!isDamage(error)) {
         if (isStrict || (error instanceof StoreError && error.isTransient)) throw error;
         unreadable ??= asError(error);
-      } else if (isStrict) throw broken(error);
+      } else if (isStrict) throw broken(error, segment);
       problem = corrupt ??= asError(error);
       continue;
     }

@@ -1,10 +1,10 @@
 /** Selects the timeline of a restore target. An ambiguous target is an error. */
-import { familyOf, relate } from "../../backup/repository/lineage.ts";
+import { familyOf, mayHaveRestartedEmpty, relate } from "../../backup/repository/lineage.ts";
 import { describePoint, type Repository } from "../../backup/repository/repository.ts";
+import { compareHistories } from "../../backup/repository/same-history.ts";
 import { describeLastWrite, describeTimeline, type TimelineSummary } from "../../backup/repository/timeline-summary.ts";
 import type { Timeline } from "../../backup/repository/timeline.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
-import { compareHistories } from "./same-history.ts";
 
 export interface SelectedTimeline {
   /** It has a base at or before the target. */
@@ -126,16 +126,14 @@ function competes(
   target: RestoreTarget,
   all: readonly TimelineSummary[],
 ): boolean {
-  const { parent, otherHistories } = chosen.timeline;
+  const { parent } = chosen.timeline;
   const relation = relate(chosen.timeline, older, all);
   const isContinued = parent?.reason === "gap" && parent.timeline === older.timeline.id;
   // Revisions and indexes repeat after a restore or a new bootstrap.
   if (isPosition(target)) return !isContinued;
   if (relation !== "same-log") return relation !== "superseded";
   if (chosen.last.index < older.last.index || chosen.last.revision < older.last.revision) return true;
-  // Members that lost their disks bootstrap an empty cluster with the old ID. Earlier releases did not record that.
-  const isUnrecorded = parent === null && otherHistories === undefined;
-  return isUnrecorded && chosen.bases[0].revision < (older.head ?? older.last).revision;
+  return mayHaveRestartedEmpty(chosen, older);
 }
 
 /** Whether `next` continues `chosen`, and may lack writes from before `timeMs`. */

@@ -1,7 +1,7 @@
 /** Proves that a timeline restores: replays every window from its oldest base, and compares each recorded HashKV. */
 import type { BackupMetadata } from "../../backup/catalog.ts";
-import { isBaseIntact } from "../../backup/repository/bases.ts";
-import type { Base } from "../../backup/repository/keys.ts";
+import { describeMismatch, isBaseIntact } from "../../backup/repository/bases.ts";
+import type { Base, Note } from "../../backup/repository/keys.ts";
 import { type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
 import type { TimelineSummary } from "../../backup/repository/timeline-summary.ts";
 import { reachOf, type RestorableWindow, scanRuns, windowsOf } from "../../backup/repository/windows.ts";
@@ -13,7 +13,7 @@ import type { Platform } from "../../platform/platform.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import { BrokenChainError, missingEntries } from "./broken-chain.ts";
 import { differsFromRecord, openBase, readRecord } from "./open-base.ts";
-import type { Replay } from "./replay.ts";
+import { MismatchError, type Replay } from "./replay.ts";
 import { readChain } from "./segment-chain.ts";
 
 export interface VerifiedWindow {
@@ -31,6 +31,8 @@ export interface TimelineVerification {
   readonly timeline: string;
   readonly windows: readonly VerifiedWindow[];
   readonly problems: readonly string[];
+  /** For the problems that the members cannot see in the listing. */
+  readonly notes: readonly Note[];
 }
 
 export interface VerifyOptions {
@@ -53,7 +55,8 @@ export async function verifyTimeline(
   const lostBases = summary.lostBases.filter(({ index }) => !isNewestOnly || index >= (bases.at(0)?.index ?? 0));
   const problems = lostBases.map(({ key }) => `${store.url}/${key} is missing`);
   const windows: VerifiedWindow[] = [];
-  if (bases.length === 0) return { timeline: timeline.id, windows, problems };
+  const notes: Note[] = [];
+  if (bases.length === 0) return { timeline: timeline.id, windows, problems, notes };
   const runs = await scanRuns(store, timeline.id, bases[0].index + 1);
   const listed = windowsOf(timeline, bases, runs);
   for (const [at, window] of listed.entries()) {
@@ -75,7 +78,7 @@ export async function verifyTimeline(
       const part = { ...window, from: pointOf(rest[0]), to, bases: rest.filter(({ index }) => index <= to.index) };
       rest = rest.slice(part.bases.length);
       try {
-        windows.push(await verifyWindow(platform, repository, part, path));
+        windows.push(await verifyWindow(platform, repository, part, path, (note) => notes.push(note)));
       } catch (error) {
         if (error instanceof DiskError || (error instanceof StoreError && error.isTransient)) throw error;
         problems.push(messageOf(error));
@@ -84,7 +87,9 @@ export async function verifyTimeline(
       }
     }
   }
-  return { timeline: timeline.id, windows, problems };
+  for (const note of summary.notes)
+    if (note.kind === "mismatch") problems.push(describeMismatch(store, timeline.id, note));
+  return { timeline: timeline.id, windows, problems, notes };
 }
 
 /** Restores a saved snapshot, and compares its HashKV with its metadata. */
@@ -111,6 +116,7 @@ async function verifyWindow(
   repository: Repository,
   { timeline, from, to, bases: [first, ...later] }: RestorableWindow,
   path: string,
+  addNote: (note: Note) => void,
 ): Promise<VerifiedWindow> {
   const bases = 1 + later.length;
   const { store } = repository;
@@ -119,6 +125,7 @@ async function verifyWindow(
     path,
     checksHashes: true,
   });
+  let confirmed = first;
   try {
     if (replay.point.index !== first.index)
       throw new Error(
@@ -132,6 +139,7 @@ async function verifyWindow(
       if (facts === undefined) return;
       if (!(await isBaseIntact(store, base.key, facts))) throw differsFromRecord(`${store.url}/${base.key}`);
       hashes.push(compareWithBase(repository, replay, base, facts));
+      confirmed = base;
     };
     let segments = 0;
     for await (const link of readChain(repository, { timeline, from, toIndex: to.index, isStrict: true })) {
@@ -146,6 +154,12 @@ async function verifyWindow(
     replay.checkRecordedHash();
     const all = [...hashes, ...replay.checkedHashes].sort((a, b) => a.revision - b.revision);
     return { from, to: replay.point, bases, segments, hashesCompared: all.length, lastHash: all[all.length - 1] };
+  } catch (error) {
+    if (error instanceof MismatchError)
+      addNote({ kind: "mismatch", index: confirmed.index, laterIndex: replay.point.index });
+    const corrupt = error instanceof BrokenChainError ? error.corrupt : undefined;
+    if (corrupt !== undefined) addNote({ kind: "gap", first: corrupt.first, index: corrupt.index });
+    throw error;
   } finally {
     await replay.close();
   }
@@ -160,7 +174,7 @@ function compareWithBase(
   const actual = replay.hash();
   if (facts === undefined) return actual;
   if (actual.hash === facts.hash && actual.revision === facts.revision) return actual;
-  throw new Error(
+  throw new MismatchError(
     `the restored state has HashKV ${actual.hash} at revision ${actual.revision}, but ${store.url}/${base.key}.json ` +
       `records ${facts.hash} at revision ${facts.revision}`,
   );

@@ -16,8 +16,9 @@ interface WindowEnd {
  * - `recipients`: no base and its later segments are all encrypted to the current age recipients.
  * - `damaged`: every base is lost or corrupt, or entries after the newest one are.
  * - `other-cluster`: the repository also holds another cluster, so a restore needs `--timeline`.
+ * - `mismatch`: a replay differs from the state that a member recorded.
  */
-export const backupProblems = ["no-base", "recipients", "damaged", "other-cluster"] as const;
+export const backupProblems = ["no-base", "recipients", "damaged", "other-cluster", "mismatch"] as const;
 export type BackupProblem = (typeof backupProblems)[number];
 
 export interface TakenBase {

@@ -9,6 +9,7 @@ import {
   summarizeTimelines,
   type TimelineSummary,
 } from "../../../backup/repository/timeline-summary.ts";
+import type { Note } from "../../../backup/repository/keys.ts";
 import { readVerification, type Verification } from "../../../backup/repository/verification.ts";
 import { sampleWindows, scanWindows, type Windows } from "../../../backup/repository/windows.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
@@ -124,11 +125,17 @@ function timelineText(listed: ListedTimeline): string {
   const body = ranges.join("  gap: changes are missing\n") || "  not restorable: it has no base\n";
   const lines = [
     `verified: ${verifiedText(verification)}`,
+    ...listed.notes.flatMap(noteText),
     `last write: ${describeLastWrite(listed)}`,
     ...(supersededBy === undefined ? [] : [`superseded by ${supersededBy}`]),
     ...(isComplete ? [] : ["only recorded gaps are shown; --scan looks for others"]),
   ];
   return `Timeline ${describeTimeline(timeline)}\n${body}${lines.map((line) => `  ${line}\n`).join("")}`;
+}
+
+function noteText(note: Note): string[] {
+  if (note.kind === "gap") return [`found missing or corrupt: entries ${note.first} to ${note.index}`];
+  return note.kind === "mismatch" ? [`MISMATCH after the base at index ${note.index}; see quorate backup verify`] : [];
 }
 
 export function pointJson({ index, revision, timeMs }: Point): { index: number; revision: number; time: string } {

@@ -76,9 +76,8 @@ async function verifyAll(
     if (windows.length + problems.length === 0) print(`Timeline ${timeline.id} has no base`);
     // A missing or wrong identity is not a failure of the repository, so it is not recorded.
     else if (!problems.some(isIdentityProblem)) {
-      await recordVerification(store, timeline.id, { nowMs: platform.clock.now(), error: problems[0] }).catch(
-        (error: unknown) =>
-          platform.log.warn("cannot record the verification, so the members' metrics do not show it", { error }),
+      await recordVerification(store, timeline.id, result, platform.clock.now()).catch((error: unknown) =>
+        platform.log.warn("cannot record the verification, so the members' metrics do not show it", { error }),
       );
     }
   }

@@ -28,6 +28,11 @@ const stale = { check: "stale-backup", severity: "warning" } as const;
 const problemTexts = {
   recipients: { summary: "No base of the continuous backup is encrypted to the current age recipients" },
   damaged: { summary: "Objects that the continuous backup needs are missing or corrupt" },
+  mismatch: {
+    summary: "A replay of the continuous backup differs from a member's database",
+    advice:
+      "One of them is corrupt. Retention keeps both until you resolve it; see docs/operations/continuous-backup.md#a-mismatch.",
+  },
   "other-cluster": {
     summary: "The backup repository also holds another cluster, so a restore needs --timeline",
     advice: "Give each cluster its own repository. If this cluster replaced the other, run quorate backup adopt.",
@@ -75,7 +80,7 @@ function checkContinuous(members: readonly ObservedMember[], observation: Observ
   );
   const steps = [...finding.steps, baseStep(observation)];
   if (problems.length > 0)
-    return problems.map(([kind, texts]) => ({ ...finding, ...texts, ...(kind !== "other-cluster" && { steps }) }));
+    return problems.map(([, texts]) => ({ ...finding, ...texts, ...(!("advice" in texts) && { steps }) }));
   const latest = (name: string): number => Math.max(...members.map((member) => gauge(member, name) ?? 0));
   if (latest("verification_last_timestamp_seconds") > latest("verification_last_success_timestamp_seconds")) {
     const summary = "The last verification of the continuous backup failed";

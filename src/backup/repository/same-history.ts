@@ -1,10 +1,10 @@
 /** Recognizes timelines that repeat another one's history: two members may each start a timeline when the store is slow. */
-import { downloadSegment, openSegment } from "../../backup/repository/read-segment.ts";
-import type { Repository } from "../../backup/repository/repository.ts";
-import { listSegments } from "../../backup/repository/segment-listing.ts";
-import { fingerprintOf } from "../../backup/repository/segment.ts";
-import type { TimelineSummary } from "../../backup/repository/timeline-summary.ts";
-import { StoreError } from "../../backup/store/object-store.ts";
+import { downloadSegment, openSegment } from "./read-segment.ts";
+import type { Repository } from "./repository.ts";
+import { listSegments } from "./segment-listing.ts";
+import { fingerprintOf } from "./segment.ts";
+import type { TimelineSummary } from "./timeline-summary.ts";
+import { StoreError } from "../store/object-store.ts";
 
 /** Whether `longer` holds the last entry of `shorter`, and with it the same history up to that entry. */
 export async function compareHistories(

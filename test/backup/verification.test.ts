@@ -1,0 +1,98 @@
+/** What a verification finds stays known, and keeps the retention from deleting the last correct base. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { listBasesFolder } from "../../src/backup/repository/bases.ts";
+import { noteKey } from "../../src/backup/repository/keys.ts";
+import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
+import { eventually } from "../support/eventually.ts";
+import { Scenario } from "./scenario.ts";
+
+let scenario: Scenario;
+beforeEach(async () => void (scenario = await Scenario.create()));
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await scenario.close();
+});
+
+const keepOne = { retention: { count: 1, ageMs: 0 } };
+const notes = async () => (await listBasesFolder(scenario.store, await scenario.timeline())).notes;
+const baseCount = (count: number): Promise<unknown> =>
+  eventually(`${count} bases remain`, async () => (await scenario.bases()).length === count);
+
+test("a base of a corrupt member does not displace the correct one until the note is deleted", async () => {
+  await scenario.start();
+  await scenario.write("secret", "GOODGOOD");
+  await scenario.stop();
+  const [correct] = await scenario.bases();
+  const path = join(scenario.folder, "data/member/snap/db");
+  writeFileSync(path, readFileSync(path, "latin1").replaceAll("GOODGOOD", "FOODGOOD"), "latin1");
+  await scenario.start({}, keepOne);
+  await scenario.takeBase();
+  await eventually("the mismatch is reported", () => scenario.backup.problems.includes("mismatch"));
+  for (const key of ["a", "b"]) {
+    await scenario.write(key);
+    await scenario.takeBase();
+  }
+  await scenario.stop();
+  await scenario.prune(keepOne);
+  expect((await scenario.bases())[0]).toEqual(correct);
+  expect(await scenario.fail("backup", "verify", scenario.target.url, "--newest")).toContain("hold corrupt data");
+  expect((await scenario.run(...scenario.restoreArguments().args)).stderr).toMatch(/Warning: .*hold corrupt data/);
+
+  for (const note of await notes()) await scenario.store.remove(noteKey(await scenario.timeline(), note));
+  await scenario.prune(keepOne);
+  await baseCount(1);
+});
+
+test("a base whose verification could not run does not displace the one before it", async () => {
+  await scenario.start();
+  await scenario.write("a");
+  await scenario.stop();
+  vi.spyOn(scenario, "succeed").mockRejectedValue(new Error("the child process was killed"));
+  await scenario.start();
+  await scenario.takeBase();
+  await scenario.write("b");
+  await scenario.takeBase();
+  await scenario.stop();
+  await scenario.start({}, keepOne);
+  await eventually("the retention has run", () => scenario.lines.join().includes("deleted expired backups"));
+  await scenario.stop();
+  await baseCount(2);
+});
+
+test("an old corrupt segment that a verification found is listed, and uploaded again", async () => {
+  await scenario.start();
+  const revision = await scenario.write("a");
+  for (const key of ["b", "c"]) {
+    await scenario.write(key);
+    await scenario.takeBase();
+  }
+  await scenario.stop();
+  const { key, first, index } = await scenario.segmentOf(revision);
+  await scenario.replace(key, (await scenario.read(key)).fill(0, 30, 34));
+  await scenario.fail("backup", "verify", scenario.target.url);
+  await scenario.succeed("backup", "verify", scenario.target.url, "--newest");
+  expect(await scenario.succeed("backup", "list", `--dir=${scenario.target.url}`)).toContain(
+    `corrupt: entries ${first} to ${index}`,
+  );
+  await scenario.start();
+  await eventually("the gap is closed", async () => (await notes()).length === 0);
+  expect(await scenario.restoredKeys(`--to-revision=${revision}`)).toEqual(["a"]);
+});
+
+test("the retention runs although the repository has no space for a base", async () => {
+  await scenario.start();
+  await scenario.write("a");
+  await scenario.takeBase();
+  await scenario.write("b");
+  await scenario.stop();
+  // oxlint-disable-next-line typescript/unbound-method -- It is called with its receiver below.
+  const { put } = DirectoryStore.prototype;
+  vi.spyOn(DirectoryStore.prototype, "put").mockImplementation(function (this: DirectoryStore, key, ...rest) {
+    return key.endsWith(".db") ? Promise.reject(new Error("no space left on device")) : put.call(this, key, ...rest);
+  });
+  await scenario.start({}, { ...keepOne, baseIntervalMs: 1 });
+  await baseCount(1);
+  await eventually("the failure is counted", () => scenario.backup.totals.failures.base > 0);
+});
