@@ -3,6 +3,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { defineConfig, type TestUserConfig } from "vitest/config";
 import { allowedSkips } from "./test/support/allowed-skips.ts";
+import { nightlyFiles } from "./test/support/nightly-files.ts";
 import { reportersFor } from "./test/support/skip-check.ts";
 
 const program = (name: string): string => join(import.meta.dirname, "bin", name);
@@ -19,6 +20,8 @@ const quick = { isolate: false, testTimeout: 120_000 };
 
 /** For suites in which a single file uses every processor. */
 const sequential = { fileParallelism: false, testTimeout: 1_800_000, hookTimeout: 600_000 };
+
+const sampled = { exclude: process.env["QUORATE_SAMPLE"] === "1" ? [...nightlyFiles] : [] };
 
 const suites = [
   {
@@ -38,6 +41,7 @@ const suites = [
   },
   {
     ...common,
+    ...sampled,
     name: "long",
     // Some files measure CPU starvation and elections, which a third worker on two cores distorts.
     maxWorkers: availableParallelism(),
@@ -46,7 +50,7 @@ const suites = [
     // Replays each command of the transcripts in its own process.
     env: { QUORATE_TEST_ETCDCTL: program("etcdctl"), QUORATE_TEST_ETCDUTL: program("etcdutl") },
   },
-  { ...common, name: "interop", include: ["test/interop/**/*.test.ts"] },
+  { ...common, ...sampled, name: "interop", include: ["test/interop/**/*.test.ts"] },
   {
     ...common,
     name: "installation",

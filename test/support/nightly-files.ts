@@ -1,0 +1,33 @@
+/**
+ * The slow files that the default CI run leaves to the nightly steps, to stay within an hour (`QUORATE_SAMPLE=1`). Each
+ * topic keeps a quicker test in the default run, which the comment names.
+ */
+export const nightlyFiles: readonly string[] = [
+  // The differential test
+  "test/interop/mixed-state.test.ts",
+  "test/interop/side-by-side.test.ts",
+  "test/interop/error-precedence.test.ts",
+  // test/etcdctl-transcripts
+  "test/interop/etcdctl.test.ts",
+  // test/interop/mixed-snapshots.test.ts
+  "test/interop/large-puts.test.ts",
+  "test/interop/large-snapshot.test.ts",
+  // test/interop/certificates.test.ts
+  "test/interop/client-certificates.test.ts",
+  // test/interop/member-repair.test.ts, test/cluster/silent-corruption.test.ts
+  "test/interop/corruption.test.ts",
+  // test/interop/proxies.test.ts
+  "test/process/grpc-proxy.long.test.ts",
+  "test/process/gateway.long.test.ts",
+  "test/cluster/proxied-peers.long.test.ts",
+  // The other files in test/crash, and test/interop/power-loss
+  "test/crash/maintenance-operations.long.test.ts",
+  "test/crash/lost-clusters.long.test.ts",
+  "test/crash/overwritten-wal.long.test.ts",
+  // test/interop/lost-volumes.test.ts
+  "test/cluster/second-cluster.long.test.ts",
+  // test/interop/space.test.ts
+  "test/cluster/space.long.test.ts",
+  // test/security/slow-and-endless.long.test.ts
+  "test/security/floods.long.test.ts",
+];
