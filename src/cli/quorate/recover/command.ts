@@ -158,11 +158,12 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
       () => describe({ disk, workspace, flags, terminal }, { from, walDirs }),
     );
   const configFile = flags.text("config-file");
+  const warn = (message: string): void => void terminal.error.write(`Warning: ${message}\n`);
   const session = {
     terminal,
     isJson: flags.text("write-out") === "json",
     confirmedId: flags.text("yes"),
-    tlsFlags: configFile === "" ? undefined : readTlsFlags(configFile),
+    tlsFlags: configFile === "" ? undefined : readTlsFlags(configFile, warn),
   };
   if (await resumeInterrupted(platform, { from, to }, session)) return;
   await withCleanup(

@@ -1,5 +1,5 @@
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { removeFolder, root, temporaryFolder } from "../../../../test/support/process.ts";
 import { readTlsFlags } from "./tls-flags.ts";
@@ -10,7 +10,7 @@ afterAll(() => removeFolder(folder));
 function flagsOf(text: string): readonly string[] {
   const path = join(folder, "settings");
   writeFileSync(path, text);
-  return [...readTlsFlags(path)].sort();
+  return [...readTlsFlags(path, () => undefined)].sort();
 }
 
 const expected = ["--cert-file=/pki/server.crt", "--client-cert-auth=true", "--key-file=/pki/server.key"];
@@ -31,7 +31,7 @@ test("TLS flags are read from configuration files, environment files, units and 
       "[Service]\nExecStart=/usr/bin/etcd --name m1 \\\n  --cert-file /pki/server.crt \\\n  --client-cert-auth \\\n  --key-file='/pki/server.key'\n",
     ),
   ).toEqual(expected);
-  expect(readTlsFlags(join(root, "deploy", "etcd.yaml"))).toHaveLength(8);
+  expect(readTlsFlags(join(root, "deploy", "etcd.yaml"), () => undefined)).toHaveLength(8);
   expect(() => flagsOf("name: m1\n")).toThrow("sets no certificates");
 });
 
@@ -112,4 +112,137 @@ test("members that differ, and a syntax error in a later document, are rejected 
   );
   expect(() => flagsOf(`items:\n${item(pod("a", "/a"))}${item(pod("b", "/b"))}`)).toThrow('Pod "b" (line 7)');
   expect(() => flagsOf(`${service}---\nkind: Pod\n\tspec: 1\n`)).toThrow("settings: yaml: line 6: ");
+});
+
+function write(name: string, text: string): string {
+  const path = join(folder, name);
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
+  return path;
+}
+
+const authFile = write("auth.env", "ETCD_CLIENT_CERT_AUTH=true\n");
+write("export.env", "export ETCD_CLIENT_CERT_AUTH=true\n");
+write("bare.env", "ETCD_CLIENT_CERT_AUTH\n");
+write("loop.sh", ". ./loop.sh\n");
+const start = "etcd --cert-file /a";
+const image = "quay.io/coreos/etcd:v3.6.4";
+const script = (text: string): string => `#!/bin/bash\nset -e\nmkdir -p $DIR /var/lib/etcd\n${text}\n`;
+const compose = (text: string): string => `services:\n  db:\n    image: ${image}\n    command: ${start}\n    ${text}\n`;
+const podWith = (text: string): string =>
+  `kind: Pod\nspec:\n  containers:\n  - name: etcd\n    args: [--cert-file=/a]\n    ${text}\n`;
+const configMap = "kind: ConfigMap\nmetadata: {name: e}\ndata: {CLIENT_CERT_AUTH: 'true'}\n---\n";
+
+test.each([
+  compose("env_file: auth.env"),
+  compose("env_file: [export.env, {path: none.env, required: false}]"),
+  `${compose("env_file: auth.env")}  web: {image: nginx, env_file: none.env}\n  ctl: {image: etcd, command: etcdctl get a}`,
+  `${compose("env_file: bare.env")}    environment: [ETCD_CLIENT_CERT_AUTH=1]`,
+  configMap + podWith("envFrom: [{prefix: ETCD_, configMapRef: {name: e}}]"),
+  script(`. ${authFile}\nexec ${start} >>log 2>&1`),
+  script(`source export.env && etcd --version\nnohup ${start} &`),
+  script(`A=(\n  --name "a b" # c\n)\nA+=(--client-cert-auth)\nexec ${start} "\${A[@]}"`),
+  script(`A="--name $(hostname -f)"\nA+=" --client-cert-auth"\nexec ${start} $A`),
+  script(`A=" --client-cert-auth"\n"$(dirname "$0")/etcd" --cert-file=/a$A`),
+  script(`cd /srv &&\n  export "ETCD_CLIENT_CERT_AUTH=true" && ${start}`),
+  script(`if [ -d x ]; then S=existing; else S=new; fi\n${start} --initial-cluster-state $S --client-cert-auth`),
+  script(`log() { echo "$@"; }\ncat <<E\nit's etcd --key-file /k\nE\n${start} --client-cert-auth`),
+  script(`sudo systemctl stop etcd\nsudo -u etcd env ETCD_CLIENT_CERT_AUTH=true ${start}`),
+  script(
+    `docker rm etcd\ndocker run --name etcd -v $D:/d -e ETCD_CLIENT_CERT_AUTH=true ${image} /usr/local/bin/${start}`,
+  ),
+  script(`podman run --env=ETCD_CERT_FILE=/a --env-file auth.env -- ${image}`),
+  script(`docker run -eETCD_CLIENT_CERT_AUTH=true ${image} sh -c '${start}'`),
+  `[Service]\nExecStart=/usr/bin/docker run --env-file=${authFile} ${image} ${start}`,
+  `[Service]\nEnvironmentFile=${authFile}\nExecStart=/bin/${start} $DAEMON_ARGS`,
+  `ETCD_CERT_FILE=/a\n. ${authFile}\n`,
+  'export DAEMON_ARGS="--cert-file /a"\nDAEMON_ARGS+=" --client-cert-auth"\n',
+])("client authentication is found in %j", (text) => {
+  expect(flagsOf(text)).toEqual(["--cert-file=/a", "--client-cert-auth=true"]);
+});
+
+const conditionalAuth = "ETCD_CLIENT_CERT_AUTH depends on the condition";
+
+test.each([
+  [compose("env_file: none.env"), "none.env: no such file"],
+  [compose("env_file: ${STAGE}.env"), "${STAGE}"],
+  [compose("env_file: bare.env"), "depends on $ETCD_CLIENT_CERT_AUTH"],
+  [compose("environment: [ETCD_CLIENT_CERT_AUTH]"), "depends on $ETCD_CLIENT_CERT_AUTH"],
+  [compose("environment: {ETCD_CLIENT_CERT_AUTH: }"), "depends on $ETCD_CLIENT_CERT_AUTH"],
+  [compose("  ${AUTH:---client-cert-auth}"), "the command line depends on ${AUTH"],
+  [compose("extends: {file: base.yml, service: etcd}"), "depends on extends"],
+  [compose("entrypoint: /entrypoint.sh"), "started by /entrypoint.sh"],
+  [
+    `${compose("")}  b: {build: ., command: ${start} --client-cert-auth}`,
+    'service "db" (line 2), service "b" (line 6)',
+  ],
+  [`${compose("")}  b: {image: etcd}`, "different settings"],
+  [podWith("envFrom: [{secretRef: {name: e}}]"), "depends on envFrom (line 6)"],
+  [configMap + podWith("envFrom: [{configMapRef: {name: other}}]"), "depends on envFrom"],
+  [podWith("command: [etcd, $(AUTH)]"), "depends on $(AUTH)"],
+  [podWith("command: [etcd, [template]]"), "depends on line 6"],
+  [podWith("command: [/start.sh]"), "/start.sh may add flags"],
+  [podWith(`command: [sh, -c, ". ${authFile}; ${start}"]`), "the file is in a container"],
+  [script(`. /none/tls.env\n${start}`), "/none/tls.env: no such file"],
+  [script(`cd /etc\n. ./auth.env\n${start}`), "the working directory is unknown"],
+  [script(`. ./loop.sh\n${start}`), "more than 32 files"],
+  ...[
+    "$AUTH",
+    '"$@"',
+    "$(cat my flags)",
+    '"$(cat "$F")"',
+    "`flags`",
+    "--$AUTH",
+    "--name=a${T:+ --client-cert-auth}",
+  ].map((word) => [script(`${start} ${word}`), "the command line depends on"]),
+  [script(`${start} {{ flags }}`), "is not understood"],
+  [script(`A=\nif [ -f ca ]; then A=--client-cert-auth; else A=; fi\n${start} $A`), "under which A is set"],
+  [script(`A=(x)\nA[0]=--client-cert-auth\n${start} "\${A[@]}"`), "depends on A[0]"],
+  [script(`A=\nread -r A <flags\n${start} $A`), "depends on $A"],
+  ...[
+    "[ -f ca ] || export ETCD_CLIENT_CERT_AUTH=false",
+    "[ -f ca ] && { ETCD_CLIENT_CERT_AUTH=false; }",
+    "case $1 in\n (a|b) :;;\n *) ETCD_CLIENT_CERT_AUTH=false;;\nesac",
+    "( ETCD_CLIENT_CERT_AUTH=false )",
+    "on() {\n ETCD_CLIENT_CERT_AUTH=true\n}\nETCD_CLIENT_CERT_AUTH=false\non",
+    "[ -f auth.env ] && . ./auth.env",
+  ].map((text) => [script(`export ETCD_CLIENT_CERT_AUTH=true\n${text}\n${start}`), conditionalAuth]),
+  [script(`: \${ETCD_CLIENT_CERT_AUTH:=true}\n${start}`), "ETCD_CLIENT_CERT_AUTH depends on"],
+  [script(`function run {\n ${start}\n}\n. ./export.env\nrun`), "the caller of a function"],
+  [script(`export $(xargs <auth.env)\n${start}`), "the environment depends on $(xargs"],
+  [script(`eval "$(tls-settings)"\n${start}`), "the environment depends on eval"],
+  [script(`envdir /etc/env ${start}`), "started by envdir"],
+  [script("export ETCD_CERT_FILE=/a\nexec ./run"), "./run may add flags"],
+  [script(`if [ -f ca ]; then ${start} --client-cert-auth; else ${start}; fi`), "different settings"],
+  [script(`docker run -e ETCD_CERT_FILE=/a ${image} /start.sh`), "started by /start.sh"],
+  [script(`docker run $OPTIONS ${image} ${start}`), "depends on $OPTIONS"],
+  [script(`docker run -e ETCD_CLIENT_CERT_AUTH ${image} ${start}`), "depends on $ETCD_CLIENT_CERT_AUTH"],
+  [`[Service]\nExecStart=/bin/${start} $AUTH`, "depends on $AUTH"],
+  [`[Service]\nEnvironmentFile=-/etc/etcd/*.env\nExecStart=/bin/${start}`, "wildcard"],
+  [`[Service]\nPassEnvironment=ETCD_CLIENT_CERT_AUTH\nExecStart=/bin/${start}`, "depends on $ETCD_CLIENT_CERT_AUTH"],
+  ["[Service]\nEnvironment=ETCD_CERT_FILE=/a\nExecStart=/bin/etcd-start.sh", "etcd-start.sh may add flags"],
+  ['DAEMON_ARGS="$AUTH --cert-file /a"', "depends on $AUTH"],
+])("%j may set client authentication, and is rejected", (text, cause) => {
+  expect(() => flagsOf(text)).toThrow(cause);
+});
+
+test("a unit is read with its drop-ins, and a missing optional file is reported", () => {
+  const unit = write("usr/lib/systemd/system/etcd.service", `[Service]\nExecStart=/bin/${start}\n[Install]\n`);
+  const dropIn = write(
+    "etc/systemd/system/etcd.service.d/tls.conf",
+    "[Service]\nEnvironment=ETCD_CLIENT_CERT_AUTH=true\nEnvironmentFile=-/none/etcd",
+  );
+  for (const path of [unit, dropIn]) {
+    const warnings: string[] = [];
+    expect(readTlsFlags(path, (warning) => warnings.push(warning))).toEqual([
+      "--cert-file=/a",
+      "--client-cert-auth=true",
+    ]);
+    expect(warnings).toEqual([expect.stringContaining("/none/etcd")]);
+  }
+});
+
+test("a Compose file with an override file is rejected", () => {
+  write("project/compose.override.yaml", "");
+  expect(() => readTlsFlags(write("project/compose.yaml", compose("")), () => undefined)).toThrow("compose config");
 });

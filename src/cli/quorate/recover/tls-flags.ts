@@ -1,5 +1,6 @@
 /** The TLS flags for the printed start commands. */
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
+import { terminalText } from "../../../base/terminal-text.ts";
 import { readLaunchFlags } from "../../../tools/recovery/launch/launch-file.ts";
 import { flagNames, flags } from "../../../embed/settings/flags.ts";
 import { readUserText } from "../../../platform/node/user-file.ts";
@@ -7,10 +8,19 @@ import { readUserText } from "../../../platform/node/user-file.ts";
 const tlsFlags = flagNames.filter((name) => flags[name].section === "Security");
 
 /** `--name=value` for each TLS flag that the file sets. @throws {Error} when it cannot be read, or sets none. */
-export function readTlsFlags(path: string): readonly string[] {
-  const given = readLaunchFlags(path, tlsFlags, (file, isOptional) =>
-    isOptional && !existsSync(file) ? undefined : readUserText(file),
-  );
+export function readTlsFlags(path: string, onWarning: (message: string) => void): readonly string[] {
+  const given = readLaunchFlags(path, tlsFlags, {
+    read(file, isOptional) {
+      if (!isOptional || existsSync(file)) return readUserText(file);
+      onWarning(
+        terminalText(
+          `${path} names the optional file ${file}, which is not here; its TLS settings, if any, are missing`,
+        ),
+      );
+      return undefined;
+    },
+    list: (directory) => (existsSync(directory) ? readdirSync(directory) : []),
+  });
   const found = tlsFlags.filter((name) => given.has(name)).map((name) => `--${name}=${String(given.get(name))}`);
   if (found.length > 0) return found;
   throw new Error(`${path} sets no certificates: specify the file that the member is started with`);

@@ -1,144 +1,171 @@
 /**
  * Reads a member's flags from the file that starts it: an etcd configuration file, an environment file, a systemd unit, a pod
  * manifest, a Compose file or a shell script. Each format is reduced to arguments and variables, which the server's parsers read.
+ *
+ * A flag that is overlooked could turn off client authentication, so whatever may set a flag is followed or rejected.
  */
+import { basename, dirname, isAbsolute, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "../../../base/errors.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
-import { variableText } from "../../../base/user-text.ts";
 import { parseConfigFile } from "../../../embed/settings/config-file.ts";
-import { variableOf } from "../../../embed/settings/environment.ts";
-import { type FlagName, flags, isFlagName } from "../../../embed/settings/flags.ts";
-import { parseArguments } from "../../../embed/settings/parse.ts";
+import type { FlagName } from "../../../embed/settings/flags.ts";
 import { YamlSyntaxError } from "../../../embed/settings/yaml-syntax-error.ts";
 import { parseYamlDocuments, type YamlFile } from "../../../embed/settings/yaml-tree.ts";
-import { parseWorkloads, type Workload } from "./containers.ts";
-import { etcdArguments, findUnresolved, type Launch } from "./launch.ts";
+import { type Container, parseContainers } from "./containers.ts";
+import { type CommandFiles, containerFiles, etcdCommands, flagsOf } from "./etcd-command.ts";
+import { displayed, type Files, type Launch, resolved } from "./launch.ts";
 import { parseShellScript } from "./shell-script.ts";
-import { parseEnvironmentFile, parseServiceUnit, type ReadFile, splitWords } from "./systemd.ts";
+import { fieldSeparator } from "./shell-words.ts";
+import { parseEnvironmentFile, parseServiceUnit, splitWords, withDropIns, withoutReferences } from "./systemd.ts";
 
 type Given = ReadonlyMap<FlagName, unknown>;
+
+/** Something in the file that could describe the member. */
+interface Candidate {
+  readonly label: string;
+  readonly given: Given;
+}
+
+/** Commands that cannot start a member, in a script that otherwise only sets variables. */
+const inertCommands = new Set(["set", "[", "[[", "test", ":", "true", "echo", "case", "umask", "ulimit"]);
 
 /**
  * @param names - the flags to read. Others may depend on the member's machine, and are not validated.
  * @throws {Error} that names the file and the cause.
  */
-export function readLaunchFlags(path: string, names: readonly FlagName[], readFile: ReadFile): Given {
-  const read = (file: string, isOptional = false): string => readFile(resolved(file, "a file name"), isOptional) ?? "";
-  const text = read(path);
+export function readLaunchFlags(path: string, names: readonly FlagName[], given: Files): Given {
+  const files: Files = { ...given, read: (file, isOptional) => given.read(resolved(file, "a file name"), isOptional) };
+  const text = files.read(path, false) ?? "";
   try {
-    const launches = parseLaunches(text, read);
-    const given = launches === undefined ? yamlFlags(text, path, names) : memberFlags(launches, names);
-    // A configuration file replaces all flags and variables.
-    const file = given.get("config-file");
-    return typeof file === "string" && file !== "" ? parseConfigFile(read(file), file).given : given;
+    const launches = parseLaunches(text, path, files);
+    const candidates =
+      launches?.map((launch, at) => ({ label: `command ${at + 1}`, given: launchFlags(launch, names, files) })) ??
+      yamlCandidates(text, path, names, files);
+    if (candidates.every(({ given }) => isDeepStrictEqual(given, candidates[0].given)))
+      return candidates.at(0)?.given ?? new Map();
+    const labels = candidates.map(({ label }) => label).join(", ");
+    throw new Error(`several members have different settings: ${labels}; give a file with only this member`);
   } catch (cause) {
     if (messageOf(cause).startsWith(path)) throw cause;
     const line = cause instanceof YamlSyntaxError ? `yaml: line ${cause.line}: ` : "";
-    throw new Error(`${path}: ${line}${messageOf(cause)}`, { cause });
+    throw new Error(`${path}: ${line}${terminalText(messageOf(cause))}`, { cause });
   }
 }
 
-/** A script can mention etcd in several commands. The command that starts the member sets the most flags. */
-function memberFlags(wrapped: readonly Launch[], names: readonly FlagName[]): Given {
-  const launches = wrapped.flatMap(unwrapShell);
-  const candidates = launches.filter(
-    ({ argv }) => launches.length === 1 || argv.length === 0 || etcdArguments(argv) !== undefined,
-  );
-  const sets = candidates.map((launch) => flagsOf(launch, [...names, "config-file"]));
-  return sets.sort((a, b) => b.size - a.size).at(0) ?? new Map();
+/** A configuration file replaces all flags and variables. */
+function launchFlags(launch: Launch, names: readonly FlagName[], files: Files): Given {
+  const given = flagsOf(launch, [...names, "config-file"]);
+  const file = given.get("config-file");
+  if (typeof file !== "string" || file === "") return only(names, given);
+  return only(names, parseConfigFile(files.read(file, false) ?? "", file).given);
 }
 
-/** Searches all documents. @throws {Error} if several of them could describe the member, and they differ. */
-function yamlFlags(text: string, path: string, names: readonly FlagName[]): Given {
+function only(names: readonly FlagName[], given: Given): Given {
+  return new Map([...given].filter(([name]) => names.includes(name)));
+}
+
+/** Searches all documents. */
+function yamlCandidates(text: string, path: string, names: readonly FlagName[], files: Files): Candidate[] {
   const documents = parseYamlDocuments(text);
-  const workloads = documents.flatMap(({ root }) => parseWorkloads(root));
-  const candidates =
-    workloads.length > 0
-      ? (workloads.some(runsEtcd) ? workloads.filter(runsEtcd) : workloads).map(({ label, launches }) => ({
-          label,
-          given: memberFlags(launches, names),
-        }))
-      : configurations(documents, path, names);
-  const found = candidates.filter(({ given }) => given.size > 0);
-  if (found.every(({ given }) => isDeepStrictEqual(given, found[0].given))) return found.at(0)?.given ?? new Map();
-  const labels = terminalText(found.map(({ label }) => label).join(", "));
-  throw new Error(`several members have different settings: ${labels}; give a file with only this member's document`);
+  const containers = parseContainers(
+    documents.map(({ root }) => root),
+    (file, isOptional) => files.read(resolve(dirname(path), file), isOptional),
+  );
+  if (containers.length === 0) return configurations(documents, path, names);
+  if (containers.some(({ isComposeService }) => isComposeService)) rejectComposeOverride(path, files);
+  const members = containers.filter(runsEtcd);
+  const candidates = (members.length > 0 ? members : containers).flatMap(({ label, launch }) =>
+    etcdCommands(launch, containerFiles).map((command) => ({ label, given: launchFlags(command, names, files) })),
+  );
+  if (candidates.length === 0) throw noEtcdCommand((members.at(0) ?? containers[0]).launch);
+  return members.length > 0 ? candidates : candidates.filter(({ given }) => given.size > 0);
 }
 
-function runsEtcd({ namesEtcd, launches }: Workload): boolean {
-  const namesProgram = ({ argv }: Launch): boolean => (etcdArguments(argv) ?? argv).length < argv.length;
-  const hasVariables = ({ environment }: Launch): boolean => variableOf("data-dir") in environment;
-  return namesEtcd || launches.flatMap(unwrapShell).some((launch) => namesProgram(launch) || hasVariables(launch));
+function runsEtcd({ namesEtcd, launch }: Container): boolean {
+  const variables = Object.keys(launch.environment);
+  const hasVariables = variables.some((name) => /^ETCD_(DATA_DIR|LISTEN_\w+_URLS)$/.test(name));
+  const namesProgram = ({ argv }: Launch): boolean => argv.length > 0 && !argv[0].startsWith("-");
+  return namesEtcd || hasVariables || etcdCommands(launch, containerFiles).some(namesProgram);
+}
+
+/** Compose merges an override file without being told to. */
+function rejectComposeOverride(path: string, files: Files): void {
+  if (!/^(docker-)?compose\.ya?ml$/.test(basename(path))) return;
+  const override = files.list(dirname(path)).find((name) => /^(docker-)?compose\.override\.ya?ml$/.test(name));
+  if (override !== undefined)
+    throw new Error(`${override} may change the settings; give the output of "docker compose config" instead`);
+}
+
+function noEtcdCommand({ argv }: Launch): Error {
+  const program = displayed(argv.find((word) => word !== "exec") ?? "");
+  return new Error(`no command starts etcd itself, and ${program} may add flags; give the file that starts etcd`);
 }
 
 /** The documents as etcd configuration files. etcd reads only the first, so that one is decisive if it sets any of the flags. */
-function configurations(
-  documents: readonly YamlFile[],
-  path: string,
-  names: readonly FlagName[],
-): { readonly label: string; readonly given: Given }[] {
-  const read = (document: YamlFile): { label: string; given: Given } => ({
+function configurations(documents: readonly YamlFile[], path: string, names: readonly FlagName[]): Candidate[] {
+  const read = (document: YamlFile): Candidate => ({
     label: `document (line ${document.root.line})`,
-    given: new Map([...parseConfigFile(document, path).given].filter(([name]) => names.includes(name))),
+    given: only(names, parseConfigFile(document, path).given),
   });
   const first = read(documents[0]);
-  return first.given.size > 0 ? [first] : documents.filter(({ root }) => root.kind === "section").map(read);
+  if (first.given.size > 0) return [first];
+  return documents
+    .filter(({ root }) => root.kind === "section")
+    .map(read)
+    .filter(({ given }) => given.size > 0);
 }
 
 /** Detects the format, ignoring comments. Undefined for YAML and JSON. */
-function parseLaunches(text: string, readFile: ReadFile): Launch[] | undefined {
+function parseLaunches(text: string, path: string, files: Files): Launch[] | undefined {
   const lines = text
     .split("\n")
     .map((line) => line.trim())
     .filter((line) => /^[^#;]/.test(line));
   const [first = "---"] = lines;
   if (/^(---|%YAML|\{|\[\s*(\{|$)|(- +)?["']?[\w.-]+["']?\s*:)/.test(first)) return undefined;
+  const near = filesNear(path, files);
   if (lines.some((line) => /^(\[Service\]$|(ExecStart|Environment(File)?)\s*=)/.test(line)))
-    return [parseServiceUnit(text, readFile)];
-  if (first.startsWith("-")) return [{ argv: parseShellScript(text).flatMap(({ argv }) => argv), environment: {} }];
-  const isCommand = (line: string): boolean => /^(export\s|([^\s="']+\s+)*([^\s="']*\/)?etcd(\s|$))/.test(line);
-  if (text.startsWith("#!") || lines.some(isCommand)) return parseShellScript(text);
+    return startingEtcd([parseServiceUnit(withDropIns(text, path, files), files)], near);
+  if (first.startsWith("-")) {
+    const { commands, variables } = parseShellScript(text, {}, near.readSource);
+    return [{ argv: commands.flatMap(({ argv }) => argv), environment: variables }];
+  }
+  const isCommand = (line: string): boolean =>
+    /^((export|source|\.|if|case|eval|declare|readonly|exec|docker|podman)\s|\[\[? |\w+(\+=|=\())/.test(line) ||
+    /^([^\s="']+\s+)*([^\s="']*\/)?etcd(\s|$)/.test(line);
+  if (text.startsWith("#!") || lines.some(isCommand)) {
+    const { commands, variables } = parseShellScript(text, {}, near.readSource);
+    const active = commands.filter(({ argv }) => !inertCommands.has(argv[0]));
+    return active.length === 0 ? [variablesAlone(variables)] : startingEtcd(active, near);
+  }
   const environment = parseEnvironmentFile(text);
   // The YAML parser reports why a file in no known format is invalid.
-  if (Object.keys(environment).length === 0) return undefined;
-  // Distributions pass further flags in a variable such as DAEMON_ARGS.
-  return [
-    {
-      argv: Object.values(environment)
-        .filter((value) => value.trimStart().startsWith("--"))
-        .flatMap(splitWords),
-      environment,
+  return Object.keys(environment).length === 0 ? undefined : [variablesAlone(environment)];
+}
+
+function startingEtcd(launches: readonly Launch[], files: CommandFiles): Launch[] {
+  const commands = launches.flatMap((launch) => etcdCommands(launch, files));
+  if (commands.length === 0) throw noEtcdCommand(launches[launches.length - 1]);
+  return commands;
+}
+
+/** Distributions pass further flags in a variable such as DAEMON_ARGS. */
+function variablesAlone(environment: Launch["environment"]): Launch {
+  const argv = Object.entries(environment)
+    .filter(([name, value]) => /(^|\s)--\w/.test(value) || /(ARGS|OPTS|OPTIONS|FLAGS)$/.test(name))
+    .flatMap(([, value]) => splitWords(withoutReferences(value).replaceAll(fieldSeparator, " ")));
+  return { argv: ["etcd", "--", ...argv], environment };
+}
+
+/** A relative path is taken to be next to the file. */
+function filesNear(path: string, files: Files): CommandFiles {
+  const read = (file: string): string => files.read(resolve(dirname(path), file), false) ?? "";
+  return {
+    readSource(file, hasChangedDirectory) {
+      if (!isAbsolute(file) && hasChangedDirectory) throw new Error("the working directory is unknown");
+      return read(file);
     },
-  ];
-}
-
-function unwrapShell(launch: Launch): Launch[] {
-  const [program = "", ...rest] = launch.argv;
-  const option = /(^|\/)(ba|da)?sh$/.test(program) ? rest.findIndex((word) => /^-[a-z]*c[a-z]*$/.test(word)) : -1;
-  return option < 0 ? [launch] : parseShellScript(rest.at(option + 1) ?? "", launch.environment);
-}
-
-function flagsOf({ argv, environment }: Launch, names: readonly FlagName[]): Map<FlagName, unknown> {
-  const selected = names.flatMap((name) => {
-    const value = variableText(environment[variableOf(name)] ?? "");
-    return value === "" ? [] : [`--${name}=${resolved(value, variableOf(name))}`];
-  });
-  const args = etcdArguments(argv) ?? argv;
-  for (let at = 0; at < args.length && args[at] !== "--"; at++) {
-    const [, name = "", equals] = /^--?([^=]+)(=)?/.exec(args[at]) ?? [];
-    if (!isFlagName(name)) continue;
-    const words = args.slice(at, equals !== undefined || flags[name].kind.isBoolean ? at + 1 : at + 2);
-    at += words.length - 1;
-    if (names.includes(name)) selected.push(...words.map((word) => resolved(word, `--${name}`)));
-  }
-  return parseArguments(selected).given;
-}
-
-function resolved(text: string, what: string): string {
-  const reference = findUnresolved(text);
-  if (reference === undefined) return text;
-  throw new Error(
-    `${what} depends on ${reference}, whose value is not in the file; use a copy that spells the value out`,
-  );
+    readEnvironment: read,
+  };
 }

@@ -1,8 +1,6 @@
 /** Reads systemd's environment files and service units. See systemd.exec(5), systemd.service(5) and systemd.syntax(7). */
-import { type Launch, parseAssignment, unresolved } from "./launch.ts";
-
-/** Returns undefined for an optional file that does not exist. */
-export type ReadFile = (path: string, isOptional: boolean) => string | undefined;
+import { basename, dirname, join, resolve } from "node:path";
+import { containerVariable, type Files, type Launch, parseAssignment, unresolved, type Variables } from "./launch.ts";
 
 const escapes: Readonly<Record<string, string>> = { s: " ", t: "\t", n: "\n", r: "\r" };
 
@@ -25,17 +23,66 @@ export function parseEnvironmentFile(text: string): Record<string, string> {
   return variables;
 }
 
+/** An `env_file` of Compose, or an `--env-file`. Compose interpolates its values, and a bare name takes the caller's value. */
+export function parseContainerEnvironment(file: string): Variables {
+  const text = file.replace(/^[ \t]*export[ \t]+/gm, "").replace(/^([ \t]*\w+):[ \t]/gm, "$1=");
+  const variables: Variables = {};
+  for (const [, name] of text.matchAll(/^[ \t]*(\w+)[ \t]*$/gm)) Object.assign(variables, containerVariable(name));
+  for (const [name, value] of Object.entries(parseEnvironmentFile(text))) variables[name] = withoutReferences(value);
+  return variables;
+}
+
+/** Marks what a shell or Compose would expand. */
+export function withoutReferences(value: string): string {
+  return value.replace(/\$\w+|\$\{[^}]*\}|\$\([^)]*\)|`[^`]*`/g, unresolved);
+}
+
+/** In ascending priority. */
+const unitDirectories = ["lib", "usr/lib", "usr/local/lib", "run", "etc"].map((top) => `${top}/systemd/system`);
+
+/**
+ * The text of a unit followed by its drop-ins, from the directory next to it and from systemd's other directories under
+ * the same root. For a drop-in, it starts with the unit and includes the other drop-ins.
+ */
+export function withDropIns(text: string, given: string, files: Files): string {
+  const path = resolve(given);
+  const isDropIn = dirname(path).endsWith(".service.d") && path.endsWith(".conf");
+  const unit = isDropIn ? dirname(path).slice(0, -2) : path;
+  const name = basename(unit);
+  const root = /^(.*?\/)((usr\/(local\/)?)?lib|run|etc)\/systemd\/system$/.exec(dirname(unit))?.[1];
+  const directories = root === undefined ? [dirname(unit)] : unitDirectories.map((each) => join(root, each));
+  const dropIns = new Map<string, string>();
+  for (const directory of directories.map((each) => join(each, `${name}.d`)))
+    for (const file of files.list(directory)) if (file.endsWith(".conf")) dropIns.set(file, join(directory, file));
+  const home = isDropIn ? directories.findLast((each) => files.list(each).includes(name)) : undefined;
+  const paths = [
+    ...(home === undefined ? [] : [join(home, name)]),
+    ...[...dropIns.keys()].sort().map((file) => dropIns.get(file)!),
+  ];
+  return [...(isDropIn ? [] : [text]), ...paths.map((each) => files.read(each, false))].join("\n\n[Service]\n");
+}
+
 /** `argv` is empty for a drop-in without `ExecStart=`. Environment files override `Environment=`, in any order. */
-export function parseServiceUnit(text: string, readFile: ReadFile): Launch {
+export function parseServiceUnit(text: string, files: Files): Launch {
   const settings = serviceSettings(text);
   const assignments = (settings.get("Environment") ?? []).flatMap(splitWords).map(parseAssignment);
-  const environment = Object.fromEntries(assignments.filter((assignment) => assignment !== undefined));
-  for (const path of settings.get("EnvironmentFile") ?? []) {
-    Object.assign(environment, parseEnvironmentFile(readFile(path.replace(/^-/, ""), path.startsWith("-")) ?? ""));
-  }
+  const environment: Variables = {};
+  for (const name of (settings.get("PassEnvironment") ?? []).flatMap(splitWords))
+    Object.assign(environment, containerVariable(name));
+  Object.assign(environment, Object.fromEntries(assignments.filter((assignment) => assignment !== undefined)));
+  const texts = (settings.get("EnvironmentFile") ?? []).map((setting) => {
+    const path = setting.replace(/^-/, "");
+    if (/[*?[]/.test(path)) throw new Error(`EnvironmentFile=${path} has a wildcard; use a copy that names each file`);
+    return files.read(path, setting.startsWith("-"));
+  });
+  for (const text of texts) Object.assign(environment, parseEnvironmentFile(text ?? ""));
+  for (const word of (settings.get("UnsetEnvironment") ?? []).flatMap(splitWords))
+    environment[word.split("=")[0]] = word.includes("=") ? unresolved("UnsetEnvironment") : "";
+  // Distributions leave a variable such as DAEMON_ARGS undefined. Without the files, it may be defined elsewhere.
+  const hasAllFiles = texts.length > 0 && !texts.includes(undefined);
   const command = (settings.get("ExecStart")?.at(-1) ?? "").replace(/^[-@:+!]+/, "");
   const argv = splitWords(command).flatMap((word) => {
-    if (/^\$\w+$/.test(word)) return splitWords(environment[word.slice(1)] ?? "");
+    if (/^\$\w+$/.test(word)) return splitWords(environment[word.slice(1)] ?? (hasAllFiles ? "" : unresolved(word)));
     return word.replace(/\$\$|\$\{(\w+)\}/g, (whole, name?: string) =>
       name === undefined ? "$" : (environment[name] ?? unresolved(whole)),
     );
