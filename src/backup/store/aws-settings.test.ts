@@ -62,6 +62,12 @@ test.each<[string, Setup]>([
     { config: `[profile a]\n${region}${keys.replace("KEY", "B")}`, variables: { ...staticKeys, AWS_PROFILE: "a" } },
   ],
   [
+    "one file for both",
+    { credentials: `[default]\n${keys}${region}`, variables: { AWS_CONFIG_FILE: "~/credentials" } },
+  ],
+  ["a secret variable without a key ID", { variables: { AWS_SECRET_ACCESS_KEY: "other" } }],
+  ["keys in the credentials file before a process", { config: `[default]\n${region}credential_process = false` }],
+  [
     "paths with ~ and $",
     { variables: { AWS_CONFIG_FILE: "~/config", AWS_SHARED_CREDENTIALS_FILE: '"$HOME/credentials"' } },
   ],
@@ -81,6 +87,7 @@ test.each<[Setup, RegExp]>([
   [{ credentials: "[default]\naws_access_key_id = KEY" }, /credentials has aws_access_key_id but no aws_secret/],
   [{ credentials: `[default]\n${keys.replace("KEY", "KE\u200bY")}` }, /aws_access_key_id holds a quote/],
   [{ credentials: `[a]\n${keys}` }, /no AWS credentials could be loaded: .*config or .*credentials/],
+  [{ variables: { AWS_ACCESS_KEY_ID: "OTHER" } }, /AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not/],
   [{ variables: { AWS_PROFILE: "a" } }, /profile "a" is not in .*config or .*credentials/],
   [{ config: "#".repeat(2 << 20) }, /config.* (large|exceeds)/],
 ])("names the cause and sends nothing (%#)", async (setup, message) => {
@@ -90,6 +97,16 @@ test.each<[Setup, RegExp]>([
   expect(error).toMatchObject({ message: expect.stringMatching(message), isTransient: false });
   expect(String(error)).not.toContain("hunter2");
   expect(mock.requests).toEqual([]);
+});
+
+test.each<Setup>([
+  { credentials: "[default]\ncredential_process = p", config: `[default]\n${keys}` },
+  { credentials: "", config: `[default]\n${keys}credential_process = p` },
+])("a credential process precedes the keys of the config file (%#)", async (setup) => {
+  arrange(setup);
+  const { credentials, sdkFiles } = await loadAwsSettings({ endpoint: "", region: "", addressing: "auto", caFile: "" });
+  expect(credentials.kind).toBe("process");
+  expect(sdkFiles.join()).not.toContain("hunter2");
 });
 
 test.each([

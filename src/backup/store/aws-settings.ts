@@ -56,7 +56,7 @@ export async function loadAwsSettings(options: S3Options): Promise<AwsSettings> 
   const profiles = mergeProfiles(config, secrets);
   const profile = profiles.get(name) ?? new Map<string, string>();
   const files = [config, secrets].filter((file) => file.profiles.has(name)).map(({ path }) => path);
-  const where = `profile ${JSON.stringify(name)} in ${files.join(" and ")}`;
+  const where = `profile ${JSON.stringify(name)} in ${[...new Set(files)].join(" and ")}`;
   const searched = `${config.path} or ${secrets.path}`;
   const keys = keysOfVariables();
   const region = options.region || variable("AWS_REGION") || variable("AWS_DEFAULT_REGION");
@@ -68,9 +68,10 @@ export async function loadAwsSettings(options: S3Options): Promise<AwsSettings> 
   return {
     target: targetOf(options, profile, config, where),
     credentials: usesVariables ? { kind: "variables", keys } : sourceOf(profile, where, searched),
+    // If both variables name one file, the later entry replaces the earlier one.
     sdkFiles: [
-      [config.path, sdkText(profiles, config.others)],
       [secrets.path, ""],
+      [config.path, sdkText(profiles, config.others)],
     ],
     sdkProfile: sdkName(name),
   };
@@ -132,6 +133,11 @@ function mergeProfiles(config: AwsFile, secrets: AwsFile): Map<string, Section> 
     const inherited = [...(profiles.get(name) ?? [])].filter(([key]) => !hasKeys || !keyNames.includes(key));
     profiles.set(name, new Map([...inherited, ...section]));
   }
+  // The CLI tries the keys of the credentials file, a process in either file, and then the keys of the config file.
+  for (const [name, section] of profiles) {
+    if (section.has("credential_process") && secrets.profiles.get(name)?.has("aws_access_key_id") !== true)
+      profiles.set(name, new Map([...section].filter(([key]) => !keyNames.includes(key))));
+  }
   return profiles;
 }
 
@@ -172,7 +178,8 @@ function targetOf(options: S3Options, profile: Section, config: LoadedFile, wher
 
 function keysOfVariables(): AwsKeys | undefined {
   const [accessKeyId, secretAccessKey] = [variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")];
-  if (accessKeyId === "" || secretAccessKey === "") return undefined;
+  if (accessKeyId === "") return undefined;
+  if (secretAccessKey === "") throw new Error("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not");
   checkKeyId(accessKeyId, "AWS_ACCESS_KEY_ID");
   const sessionToken = variable("AWS_SESSION_TOKEN") || variable("AWS_SECURITY_TOKEN");
   return { accessKeyId, secretAccessKey, ...(sessionToken === "" ? {} : { sessionToken }) };
