@@ -117,6 +117,8 @@ test.each([
 const tar = Buffer.from(createTar([entry]));
 const flipped = (bytes: Buffer, at: number): Buffer =>
   Buffer.from(bytes.map((byte, index) => (index === at ? ~byte : byte)));
+const lastPart = zipOf([entry]);
+lastPart.writeUInt16LE(1, lastPart.length - 18);
 const zeros = gzipSync(Buffer.alloc(1 << 20));
 const bomb = Buffer.concat(Array.from({ length: 2000 }, () => zeros));
 
@@ -143,6 +145,13 @@ test.each<[string, Uint8Array, RegExp]>([
   ],
   ["a zip with a wrong CRC", zipOf([{ ...entry, crc: 1 }]), /corrupt.*CRC-32/],
   ["a zip that understates a size", zipOf([{ ...entry, size: 100 }]), /corrupt.*recorded size/],
+  [
+    "the first part of a split zip",
+    Buffer.concat([Buffer.from("PK\x07\x08"), zipOf([entry]).subarray(0, 5000)]),
+    /split zip.*zip -s 0 /,
+  ],
+  ["the last part of a split zip", lastPart.subarray(5000), /split zip.*zip -s 0 /],
+  ["a last part that starts with an entry", lastPart, /split zip.*zip -s 0 /],
   ["a truncated zip", zipOf([entry]).subarray(0, 5000), /truncated zip archive/],
   ["a gzip with a wrong CRC", flipped(gzipped, gzipped.length - 6), /corrupt.*gzip file: incorrect data check/],
   ["a truncated gzip", gzipped.subarray(0, -100), /truncated gzip file: unexpected end/],

@@ -1,4 +1,4 @@
-/** Recognizes by its first bytes how a snapshot file is compressed or encrypted. File names are not consulted. */
+/** Recognizes by its content how a snapshot file is compressed or encrypted. File names are not consulted. */
 import { shellQuote } from "../../base/shell-quote.ts";
 import { terminalText } from "../../base/terminal-text.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
@@ -46,6 +46,8 @@ const formats = {
 export type FileFormat = keyof typeof formats;
 
 const signatureBytes = 512;
+const boltMagic = { offset: 16, value: 0xed0cdaed };
+const zipEnd = { signature: "PK\x05\x06", bytes: 22, commentBytesMax: 0xffff };
 
 /** Undefined for a database, and for anything unknown. */
 export function formatOf(start: Uint8Array): FileFormat | undefined {
@@ -55,7 +57,18 @@ export function formatOf(start: Uint8Array): FileFormat | undefined {
 
 export function formatOfFile(file: DiskFile): FileFormat | undefined {
   const start = new Uint8Array(signatureBytes);
-  return formatOf(start.subarray(0, file.readSync(start, 0)));
+  const format = formatOf(start.subarray(0, file.readSync(start, 0)));
+  if (format !== undefined || Buffer.from(start).readUInt32LE(boltMagic.offset) === boltMagic.value) return format;
+  return endsSplitZip(file) ? "zip" : undefined;
+}
+
+/** The last part of a split archive starts anywhere in the data. It ends with a record that has its number (APPNOTE 4.3.16). */
+function endsSplitZip(file: DiskFile): boolean {
+  const tail = Buffer.alloc(Math.min(file.size(), zipEnd.bytes + zipEnd.commentBytesMax));
+  file.readSync(tail, file.size() - tail.length);
+  const at = tail.lastIndexOf(zipEnd.signature);
+  if (at < 0 || at + zipEnd.bytes > tail.length) return false;
+  return tail.readUInt16LE(at + 4) > 0 && at + zipEnd.bytes + tail.readUInt16LE(at + 20) === tail.length;
 }
 
 export function formatOfPath(disk: Disk, path: string): FileFormat | undefined {
@@ -89,10 +102,20 @@ export function unsupportedFormat(given: GivenFile, layers: readonly FileFormat[
   return new UnpackError(given, `is ${description}; unpack it first: ${unpackCommand(given, layers)}`);
 }
 
+export function splitZipError(given: GivenFile, options: ErrorOptions): UnpackError {
+  const last = asOperand(given.name).replace(/\.z\d+$/, ".zip");
+  const command = `zip -s 0 ${shellQuote(last)} --out ${shellQuote(`${last}.joined.zip`)}`;
+  return new UnpackError(given, `is one part of a split zip archive; join the parts first: ${command}`, options);
+}
+
+/** A leading "-" would start an option, and tar reads "host:file" from another machine. */
+function asOperand(name: string): string {
+  return /^(-|[^/]*:)/.test(name) && !name.includes("://") ? `./${name}` : name;
+}
+
 /** A shell command that undoes `layers`, outermost first. It never writes to the given file. */
 export function unpackCommand({ name, isDecrypted = false }: GivenFile, layers: readonly FileFormat[]): string {
-  // A leading "-" would start an option, and tar reads "host:file" from another machine.
-  let file = /^(-|[^/]*:)/.test(name) && !name.includes("://") ? `./${name}` : name;
+  let file = asOperand(name);
   const steps: readonly FileFormat[] = isDecrypted ? ["age", ...layers] : layers;
   const commands: string[] = [];
   for (const [at, format] of steps.entries()) {

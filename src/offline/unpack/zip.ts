@@ -5,21 +5,22 @@
 import { callbackify } from "node:util";
 import { crc32, createInflateRaw } from "node:zlib";
 import { type Entry, fromRandomAccessReaderPromise, RandomAccessReader, type ZipFile } from "yauzl";
+import { messageOf } from "../../base/errors.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import { chunkBytes, type Chunks, readRange, takeStart, transformed } from "./chunks.ts";
 import { databaseSize, metaPagesBytes } from "./database-size.ts";
-import { type GivenFile, unpackCommand, UnpackError } from "./file-format.ts";
+import { type GivenFile, splitZipError, unpackCommand, UnpackError } from "./file-format.ts";
 
 /** The start of every entry is inflated. */
 const entriesMax = 1000;
 const listedNamesMax = 5;
 const deflate = 8;
+/** Starts the first part of a split archive. */
+const splitMarker = "PK\x07\x08";
 
 /** Yields the snapshot. @throws {Error} at the end, if its size or CRC-32 differs from the archive's directory. */
 export async function* readZippedSnapshot(file: DiskFile, given: GivenFile): Chunks {
-  // With decoding, the library would reject RKE's absolute names.
-  const options = { decodeStrings: false, autoClose: false };
-  const zip = await fromRandomAccessReaderPromise(new Reader(file), file.size(), options);
+  const zip = await openZip(file, given);
   const entry = await findSnapshot(file, zip, given);
   let size = 0;
   let checksum = 0;
@@ -31,6 +32,19 @@ export async function* readZippedSnapshot(file: DiskFile, given: GivenFile): Chu
   }
   if (size !== entry.uncompressedSize) throw new Error(`${namesOf([entry])} does not have the recorded size`);
   if (checksum !== entry.crc32) throw new Error(`${namesOf([entry])} does not have the recorded CRC-32`);
+}
+
+async function openZip(file: DiskFile, given: GivenFile): Promise<ZipFile> {
+  try {
+    // With decoding, the library would reject RKE's absolute names.
+    const options = { decodeStrings: false, autoClose: false };
+    return await fromRandomAccessReaderPromise(new Reader(file), file.size(), options);
+  } catch (cause) {
+    const start = Buffer.alloc(splitMarker.length);
+    await file.read(start, 0);
+    const isPart = start.toString("latin1") === splitMarker || messageOf(cause).startsWith("multi-disk");
+    throw isPart ? splitZipError(given, { cause }) : cause;
+  }
 }
 
 async function findSnapshot(file: DiskFile, zip: ZipFile, given: GivenFile): Promise<Entry> {
