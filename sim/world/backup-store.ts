@@ -113,9 +113,13 @@ export class BackupStore {
         if (bytes === undefined) throw new MissingObjectError(url, key);
         yield bytes;
       },
-      async *list(folder, { after = "", signal } = {}) {
+      async *list(folder, { after = "", namePrefix, signal } = {}) {
         await networkDelay(signal);
-        yield* listed(folder).flatMap((key) => (key > after ? { key, size: objects.get(key)?.length ?? 0 } : []));
+        const isWanted = (key: string): boolean =>
+          key > after && (namePrefix === undefined || !key.includes("/", folder.length));
+        yield* listed(folder + (namePrefix ?? "")).flatMap((key) =>
+          isWanted(key) ? { key, size: objects.get(key)?.length ?? 0 } : [],
+        );
       },
       async children(folder, signal) {
         await networkDelay(signal);

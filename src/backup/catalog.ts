@@ -4,7 +4,8 @@
  *     etcd-<cluster id>-<time>-r<revision>.db[.age]          the snapshot, encrypted or not
  *     etcd-<cluster id>-<time>-r<revision>.db[.age].json     {@link BackupMetadata}
  *
- * Files with other names are never touched.
+ * An operator may compress or encrypt a backup later, which changes its extensions. Such a converted backup is listed and
+ * restored, but retention and monitoring do not count it. Only files with the two names above are ever removed.
  */
 import { join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
@@ -39,7 +40,11 @@ export interface Backup {
   readonly facts: BackupMetadata | undefined;
 }
 
-const namePattern = /^etcd-([0-9a-f]{1,16})-(\d{8}T\d{6}Z)-r(\d+)\.db(\.age)?$/;
+const namePattern = /^(etcd-([0-9a-f]{1,16})-(\d{8}T\d{6}Z)-r(\d+))(\.[^/]+)$/;
+const originalExtensions = /^\.db(\.age)?$/;
+const readableExtensions = /^(\.db)?(\.gz|\.zip)?(\.age)?$/;
+/** Records, checksums, signatures and incomplete files. Any other extension may be a backup, so it is not ignored. */
+const companionExtensions = /\.(json|part|partial|tmp|lock|log|txt|sig|minisig|(sha\d*|md5|b2|check)(sum)?)(\.|$)/i;
 const metadataBytesMax = 64 * 1024;
 
 /** @param createdAt - RFC 3339, UTC. */
@@ -47,9 +52,38 @@ export function backupName(clusterId: string, createdAt: string, revision: numbe
   return `${nameStem(clusterId, createdAt)}-r${revision}.db${isEncrypted ? ".age" : ""}`;
 }
 
-/** The cluster ID in the name of a backup; undefined for any other name. */
-export function clusterOfBackup(name: string): string | undefined {
-  return namePattern.exec(name)?.[1];
+function splitName(name: string): { stem: string; extensions: string } {
+  const match = namePattern.exec(name);
+  return { stem: match?.[1] ?? "", extensions: match?.[5] ?? "" };
+}
+
+/** Whether {@link backupName} gives this name. */
+export function isOriginalName(name: string): boolean {
+  return originalExtensions.test(splitName(name).extensions);
+}
+
+/** Whether the extensions name a format that a restore reads. The content decides in the end. */
+export function isReadableName(name: string): boolean {
+  return readableExtensions.test(splitName(name).extensions);
+}
+
+/** The files that may hold the record of `name`. A converted backup keeps the record of its original. */
+export function recordNames(name: string): string[] {
+  if (isOriginalName(name) || parseBackupName(name) === undefined) return [`${name}.json`];
+  const { stem, extensions } = splitName(name);
+  return [`${stem}${extensions.startsWith(".db.age.") ? ".db.age" : ".db"}.json`, `${name}.json`];
+}
+
+/** The backups among `names`, in the same order. A converted backup is omitted if a more readable copy exists. */
+export function backupsAmong(names: readonly string[]): string[] {
+  const backups = names.filter((name) => parseBackupName(name) !== undefined);
+  const rank = (name: string): number => Number(isOriginalName(name)) + Number(isReadableName(name));
+  const best = new Map<string, number>();
+  for (const name of backups) {
+    const { stem } = splitName(name);
+    best.set(stem, Math.max(rank(name), best.get(stem) ?? 0));
+  }
+  return backups.filter((name) => rank(name) === best.get(splitName(name).stem));
 }
 
 /** What the name of a backup states. */
@@ -62,28 +96,36 @@ export interface BackupName {
   readonly isEncrypted: boolean;
 }
 
-/** The inverse of {@link backupName}; undefined for any other name. */
+/** The inverse of {@link backupName}, also for a converted backup; undefined for any other name. */
 export function parseBackupName(name: string): BackupName | undefined {
-  const [, clusterId, time = "", revision, extension] = namePattern.exec(name) ?? [];
+  const [, , clusterId, time = "", revision, extensions] = namePattern.exec(name) ?? [];
   const timeMs = Date.parse(time.replace(/^(....)(..)(..)T(..)(..)/, "$1-$2-$3T$4:$5:"));
-  if (clusterId === undefined || Number.isNaN(timeMs)) return undefined;
-  return { clusterId, timeMs, revision: Number(revision), isEncrypted: extension !== undefined };
+  if (clusterId === undefined || Number.isNaN(timeMs) || companionExtensions.test(extensions)) return undefined;
+  return { clusterId, timeMs, revision: Number(revision), isEncrypted: extensions.endsWith(".age") };
 }
 
 function nameStem(clusterId: string, createdAt: string): string {
   return `etcd-${clusterId}-${createdAt.slice(0, 19).replace(/[-:]/g, "")}Z`;
 }
 
-/** In the order of their names. */
+/** The backups with their original names, in the order of their names. */
 export function listBackups(disk: Disk, directory: string): Backup[] {
-  if (!disk.exists(directory)) return [];
-  const backups: Backup[] = [];
-  for (const name of disk.list(directory)) {
-    const clusterId = namePattern.exec(name)?.[1];
-    if (clusterId === undefined) continue;
-    backups.push({ name, clusterId, facts: readMetadata(disk, join(directory, `${name}.json`)) });
-  }
-  return backups;
+  return disk.exists(directory) ? withRecords(disk, directory, disk.list(directory).filter(isOriginalName)) : [];
+}
+
+/** As {@link listBackups}, including converted backups. */
+export function listAllBackups(disk: Disk, directory: string): Backup[] {
+  const isFile = (name: string): boolean => isOriginalName(name) || !disk.stat(join(directory, name)).isDirectory;
+  const names = disk.list(directory).filter((name) => parseBackupName(name) !== undefined && isFile(name));
+  return withRecords(disk, directory, backupsAmong(names));
+}
+
+function withRecords(disk: Disk, directory: string, names: readonly string[]): Backup[] {
+  return names.flatMap((name) => {
+    const clusterId = parseBackupName(name)?.clusterId;
+    const records = recordNames(name).map((record) => readMetadata(disk, join(directory, record)));
+    return clusterId === undefined ? [] : { name, clusterId, facts: records.find((facts) => facts !== undefined) };
+  });
 }
 
 /** Writes the metadata file atomically. */

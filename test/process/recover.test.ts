@@ -168,7 +168,7 @@ test("an encrypted backup is used when its identity is given, and no decrypted c
   const withoutIdentity = recover(["--from", backups]);
   expect([withoutIdentity.code, withoutIdentity.stderr]).toEqual([
     1,
-    expect.stringContaining("are encrypted: give --identity-file"),
+    expect.stringContaining(".db.age is encrypted: give --identity-file"),
   ]);
   writeFileSync(join(folder, "other"), `${await generateIdentity()}\n`);
   const wrong = recover(["--from", backups, "--identity-file", join(folder, "other")]);

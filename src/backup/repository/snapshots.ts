@@ -1,15 +1,37 @@
 /** Saved and scheduled backups at the root of a repository, with the names of catalog.ts. */
-import { type Backup, type BackupMetadata, clusterOfBackup, isMetadata } from "../catalog.ts";
+import {
+  type Backup,
+  type BackupMetadata,
+  backupsAmong,
+  isMetadata,
+  isOriginalName,
+  parseBackupName,
+  recordNames,
+} from "../catalog.ts";
 import type { ObjectStore } from "../store/object-store.ts";
 import { getJson } from "../store/transfer.ts";
 
-/** In the order of their names; see backup-order.ts. @param onlyCluster - a cluster ID in hex. */
+/**
+ * The backups with their original names, in the order of their names; see backup-order.ts.
+ *
+ * @param onlyCluster - a cluster ID in hex.
+ */
 export async function listSnapshots(store: ObjectStore, signal?: AbortSignal, onlyCluster?: string): Promise<Backup[]> {
+  const isWanted = (name: string): boolean =>
+    isOriginalName(name) && (onlyCluster === undefined || parseBackupName(name)?.clusterId === onlyCluster);
+  return withRecords(store, (await store.children("", signal)).filter(isWanted), signal);
+}
+
+/** As {@link listSnapshots}, including converted backups. */
+export async function listAllSnapshots(store: ObjectStore): Promise<Backup[]> {
+  return withRecords(store, backupsAmong(await store.children("")));
+}
+
+async function withRecords(store: ObjectStore, names: readonly string[], signal?: AbortSignal): Promise<Backup[]> {
   const backups: Backup[] = [];
-  for (const name of await store.children("", signal)) {
-    const clusterId = clusterOfBackup(name);
-    if (clusterId === undefined || clusterId !== (onlyCluster ?? clusterId)) continue;
-    backups.push({ name, clusterId, facts: await getMetadata(store, name, signal) });
+  for (const name of names) {
+    const clusterId = parseBackupName(name)?.clusterId;
+    if (clusterId !== undefined) backups.push({ name, clusterId, facts: await getMetadata(store, name, signal) });
   }
   return backups;
 }
@@ -20,6 +42,9 @@ export async function getMetadata(
   key: string,
   signal?: AbortSignal,
 ): Promise<BackupMetadata | undefined> {
-  const facts = await getJson(store, `${key}.json`, signal);
-  return isMetadata(facts) ? facts : undefined;
+  for (const record of recordNames(key)) {
+    const facts = await getJson(store, record, signal);
+    if (isMetadata(facts)) return facts;
+  }
+  return undefined;
 }

@@ -41,6 +41,16 @@ test("a write succeeds although another member removes its empty folder", async 
   expect(await store.children("a/")).toEqual(["new"]);
 });
 
+test("a listing by name prefix reads no subfolder, which may be unreadable like lost+found", async () => {
+  const { folder, disk, store } = open();
+  for (const key of ["a", "etcd-1", "etcd-old/etcd-2", "lost+found/x"]) await store.put(key, body);
+  const list = vi.spyOn(disk, "listAsync");
+  const keys: string[] = [];
+  for await (const { key } of store.list("", { namePrefix: "etcd-" })) keys.push(key);
+  expect(keys).toEqual(["etcd-1"]);
+  expect(list.mock.calls).toEqual([[folder]]);
+});
+
 test("only an absent file in a present directory is a missing object", async () => {
   const { folder, disk, store } = open(true);
   const read = (): Promise<Buffer> => getBytes(store, "a", 1);

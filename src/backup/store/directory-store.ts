@@ -75,14 +75,16 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  async *list(folder: string, { after = "", signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
+  async *list(folder: string, { after = "", namePrefix, signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
     for (const name of await this.#names(folder)) {
       const key = folder + name;
+      if (!name.startsWith(namePrefix ?? "")) continue;
       if (key <= after && !after.startsWith(`${key}/`)) continue;
       signal?.throwIfAborted();
       const status = await this.#status(key);
-      if (status?.isDirectory === true) yield* this.list(`${key}/`, { after, signal });
-      else if (status !== undefined) yield { key, size: status.size };
+      if (status === undefined) continue;
+      if (!status.isDirectory) yield { key, size: status.size };
+      else if (namePrefix === undefined) yield* this.list(`${key}/`, { after, signal });
     }
   }
 

@@ -29,6 +29,8 @@ export type Retry = <Result>(request: () => Promise<Result>) => Promise<Result>;
 export interface ListOptions {
   /** Only keys that sort after this one. */
   readonly after?: string | undefined;
+  /** Only objects directly in the folder whose names start with this text. No subfolder is read. */
+  readonly namePrefix?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 

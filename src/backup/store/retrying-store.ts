@@ -90,11 +90,11 @@ class RetryingStore implements ObjectStore {
     }
   }
 
-  async *list(folder: string, { after, signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
+  async *list(folder: string, { after, namePrefix, signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
     const failures = { count: 0, sinceMs: 0 };
     for (let last = after; ;) {
       try {
-        for await (const object of this.#store.list(folder, { after: last, signal })) {
+        for await (const object of this.#store.list(folder, { after: last, namePrefix, signal })) {
           this.#hasResponse = true;
           failures.count = 0;
           last = object.key;

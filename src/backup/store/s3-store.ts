@@ -92,9 +92,10 @@ class S3Store implements ObjectStore {
     }
   }
 
-  async *list(folder: string, { after = "", signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
+  async *list(folder: string, { after = "", namePrefix, signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
     let last = after;
-    for await (const { objects } of this.#pages({ prefix: folder, after, signal })) {
+    const request = { prefix: folder + (namePrefix ?? ""), isShallow: namePrefix !== undefined, after, signal };
+    for await (const { objects } of this.#pages(request)) {
       for (const { key, size } of objects) {
         if (key <= after) continue;
         if (compareKeys(key, last) < 0)

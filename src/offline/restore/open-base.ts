@@ -1,7 +1,8 @@
 /** Downloads a base or a saved snapshot, checks it, and opens it for a replay. */
 import { createHash } from "node:crypto";
+import { dirname } from "node:path";
 import { equalBytes } from "../../base/bytes.ts";
-import type { BackupMetadata } from "../../backup/catalog.ts";
+import { type BackupMetadata, isOriginalName, isReadableName, recordNames } from "../../backup/catalog.ts";
 import { decryptChunks, isIdentityProblem } from "../../backup/encrypt.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { DamageError, isDamage, type Repository } from "../../backup/repository/repository.ts";
@@ -11,6 +12,7 @@ import { writeChunks } from "../../backup/store/transfer.ts";
 import { messageOf } from "../../base/errors.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { formatOfPath, type GivenFile, UnpackError } from "../unpack/file-format.ts";
 import { digestSize, hasDigest } from "./copy-snapshot.ts";
 import { Replay, type ReplayOptions } from "./replay.ts";
 
@@ -59,20 +61,33 @@ export async function openBase(
   const { path, timeline } = options;
   const url = `${repository.store.url}/${base.key}`;
   const record = await readRecord(repository, timeline, base);
-  const { size, sha256 } = await download(disk, repository, base, options);
-  const isConfirmed = sha256 === record?.sha256;
-  const damage = (): DamageError =>
-    record === undefined
+  const stored = await download(disk, repository, base, options);
+  const given = { name: url, isDecrypted: base.isEncrypted };
+  const isPacked = timeline === undefined && formatOfPath(disk, path) !== undefined;
+  const size = isPacked ? await unpackInPlace(disk, path, given) : stored.size;
+  // The record has the SHA-256 of the original file.
+  const isConverted = isPacked || (timeline === undefined && !isOriginalName(base.key));
+  const isConfirmed = !isPacked && stored.sha256 === record?.sha256;
+  const damage = (): Error => {
+    if (isConverted && !isPacked && !isReadableName(base.key))
+      return new UnpackError(
+        given,
+        "is corrupt, or in an unknown format; if it is encrypted or packed, convert it back",
+      );
+    return record === undefined
       ? new DamageError(`${url} is truncated, corrupt or foreign, and has no record`)
       : differsFromRecord(url);
+  };
   if (!hasDigest(size) || !(await removeDigest(disk, path, size - digestSize, !isConfirmed))) throw damage();
   const replay = await Replay.open(platform, path, base.timeMs, options);
   if (isConfirmed) return { replay, record, recordProblem: undefined };
   // The snapshot is intact. Either its record is not, or another snapshot has taken its place.
   const { index, revision } = replay.point;
   const isExpected = revision === base.revision && (timeline === undefined || index === base.index);
-  if (isExpected && (record === undefined || replay.hash().hash === record.hash))
-    return { replay, record, recordProblem: `${url}.json is ${record === undefined ? "missing or " : ""}corrupt` };
+  if (isExpected && (record === undefined || replay.hash().hash === record.hash)) {
+    const problem = `${repository.store.url}/${recordNames(base.key)[0]} is ${record === undefined ? "missing or " : ""}corrupt`;
+    return { replay, record, recordProblem: isConverted && record !== undefined ? undefined : problem };
+  }
   await replay.close();
   throw damage();
 }
@@ -105,6 +120,26 @@ async function download(
     const message = `cannot restore ${url}: ${messageOf(cause)}`;
     // age authenticates every chunk.
     throw isIdentityProblem(message) ? new Error(message, { cause }) : new DamageError(message, { cause });
+  }
+}
+
+/** The packed file is unlinked first, so that the caller has only one file to remove. @returns the new size. */
+async function unpackInPlace(disk: Disk, path: string, given: GivenFile): Promise<number> {
+  const { unpackSnapshot } = await import("../unpack/unpack.ts");
+  const directory = dirname(path);
+  const freeBytes = (await disk.volume(directory))?.freeBytes ?? Infinity;
+  const source = await disk.openAsync(path, "read");
+  try {
+    await disk.removeAsync(path);
+    const file = await disk.openAsync(path, "createNew", 0o600);
+    try {
+      await unpackSnapshot(source, given, { file, directory, freeBytes, spaceAdvice: "choose a larger disk" });
+      return file.size();
+    } finally {
+      await file.closeAsync();
+    }
+  } finally {
+    await source.closeAsync();
   }
 }
 

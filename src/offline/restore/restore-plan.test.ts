@@ -53,11 +53,11 @@ function repositoryOf({ days, entries, timeOf = (second) => startMs + 1_000 * se
       if (key !== manifestKey(id)) throw new MissingObjectError("s3://large", key);
       yield await Promise.resolve(Buffer.from(JSON.stringify(manifest)));
     },
-    async *list(folder, { after = folder } = {}) {
+    async *list(folder, { namePrefix = "", after = folder + namePrefix } = {}) {
       let count = await Promise.resolve(0);
       counter.requests++;
       for (const key of keysAfter(after)) {
-        if (!key.startsWith(folder)) return;
+        if (!key.startsWith(folder + namePrefix)) return;
         if (count > 0 && count % pageKeys === 0) counter.requests++;
         count++;
         yield { key, size: 100 };

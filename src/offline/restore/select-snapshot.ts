@@ -1,5 +1,5 @@
 /** Selects a saved or scheduled snapshot for a restore target. One is used only where no timeline has the target. */
-import { parseBackupName } from "../../backup/catalog.ts";
+import { backupsAmong, isReadableName, parseBackupName } from "../../backup/catalog.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { describePoint } from "../../backup/repository/repository.ts";
 import { getMetadata } from "../../backup/repository/snapshots.ts";
@@ -19,12 +19,12 @@ interface Contents {
 /** By the times in their names, which have whole seconds. Reads no record. */
 export async function listSavedSnapshots(store: ObjectStore): Promise<SavedSnapshot[]> {
   const snapshots: SavedSnapshot[] = [];
-  for await (const { key, size } of store.list("", { after: "etcd-" })) {
-    if (!key.startsWith("etcd-")) break;
+  for await (const { key, size } of store.list("", { namePrefix: "etcd-" })) {
     const name = parseBackupName(key);
     if (name !== undefined) snapshots.push({ ...name, key, size, index: 0 });
   }
-  return snapshots.sort((a, b) => a.timeMs - b.timeMs || a.revision - b.revision);
+  const keys = new Set(backupsAmong(snapshots.map(({ key }) => key)));
+  return snapshots.filter(({ key }) => keys.has(key)).sort((a, b) => a.timeMs - b.timeMs || a.revision - b.revision);
 }
 
 /** @throws {Error} if several clusters may be meant. */
@@ -39,7 +39,12 @@ export async function selectSnapshot(
     if (summaries.some((summary) => containsTarget(summary, target))) return undefined;
     const matches = snapshots.filter(({ revision }) => revision === target.revision);
     const snapshot = matches.at(-1);
-    return snapshot && { snapshot: await withRecord(store, snapshot), warnings: otherClusters(snapshot, matches) };
+    return (
+      snapshot && {
+        snapshot: await withRecord(store, snapshot),
+        warnings: [...otherClusters(snapshot, matches), ...otherFormat(snapshot)],
+      }
+    );
   }
   const timeMs = target.kind === "time" ? target.timeMs : Infinity;
   const earlier = snapshots.filter((each) => each.timeMs <= timeMs);
@@ -66,7 +71,7 @@ export async function selectSnapshot(
   }
   if (isCovered(snapshot, summaries, target)) return undefined;
   rejectAmbiguousCluster(store, snapshot, contents);
-  return { snapshot, warnings };
+  return { snapshot, warnings: [...warnings, ...otherFormat(snapshot)] };
 }
 
 export function noBackup(store: ObjectStore, snapshots: readonly SavedSnapshot[], target: RestoreTarget): string {
@@ -100,6 +105,13 @@ function isCovered(snapshot: SavedSnapshot, summaries: readonly TimelineSummary[
       ? Date.parse(summary.timeline.createdAt) > snapshot.timeMs && summary.timeline.parent?.reason !== "gap"
       : summary.last.timeMs >= snapshot.timeMs,
   );
+}
+
+/** A plan does not read the snapshot, so only the name can show that the restore will fail. */
+function otherFormat({ key }: SavedSnapshot): string[] {
+  return isReadableName(key)
+    ? []
+    : [`${key} may have to be unpacked first: only gzip and zip are read, also inside age`];
 }
 
 function otherClusters(chosen: SavedSnapshot, snapshots: readonly SavedSnapshot[]): string[] {

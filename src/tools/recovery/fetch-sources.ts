@@ -16,7 +16,7 @@ export interface FetchContext {
   readonly disk: Disk;
   readonly workspace: Workspace;
   readonly sshOptions: SshOptions;
-  /** age identities. Without any, encrypted backups are not decrypted. */
+  /** age identities. Without any, an encrypted backup is an error. */
   readonly identities: readonly string[];
   /** Returns the latest state of a backup repository as a database in `directory`. */
   readonly fetchRepository: (url: string, directory: string) => Promise<FetchedSource>;
@@ -69,11 +69,9 @@ export async function decodeBackup(
   context: DecodeContext,
   { path, prefix }: Pick<FetchedSource, "path"> & Partial<FetchedSource>,
 ): Promise<FetchedSource | undefined> {
-  const { disk, identities } = context;
+  const { disk } = context;
   if (!disk.exists(path) || disk.exists(join(path, "member"))) return undefined;
-  const backup = disk.stat(path).isDirectory
-    ? newestBackup(disk, path, { includesEncrypted: identities.length > 0 })
-    : { path, clusterId: undefined };
+  const backup = disk.stat(path).isDirectory ? newestBackup(disk, path) : { path, clusterId: undefined };
   const format = backup && formatOfPath(disk, backup.path);
   if (backup === undefined || format === undefined) return undefined;
   const name = prefix === undefined ? backup.path : backup.path.replace(prefix.local, prefix.original);

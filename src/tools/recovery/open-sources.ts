@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import { inCreationOrder } from "../../backup/backup-order.ts";
-import { listBackups } from "../../backup/catalog.ts";
+import { listAllBackups } from "../../backup/catalog.ts";
 import { parseId } from "../../membership/member.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import { walExists } from "../../storage/wal/segment.ts";
@@ -101,19 +101,18 @@ async function openSource(disk: Disk, name: string, walDir: string | undefined):
   if (isDiskDescriptor(name)) return { source: parseDiskDescriptor(name), release: () => undefined };
   if (!disk.stat(name).isDirectory) return readSnapshot(disk, name, undefined);
   if (disk.exists(join(name, "member"))) return readDataDir(disk, name, walDir);
-  const newest = newestBackup(disk, name, { includesEncrypted: false });
-  if (newest !== undefined) return readSnapshot(disk, newest.path, newest.clusterId);
-  if (newestBackup(disk, name, { includesEncrypted: true }) === undefined) return emptySource(disk, name);
-  throw new Error(`all backups in ${name} are encrypted: give --identity-file`);
+  const newest = newestBackup(disk, name);
+  return newest === undefined ? emptySource(disk, name) : readSnapshot(disk, newest.path, newest.clusterId);
 }
 
-/** The newest backup in a directory. Older backups add nothing to it. */
+/** The newest backup in a directory, even if it cannot be read: an older one would lose writes without notice. */
 export function newestBackup(
   disk: Disk,
   directory: string,
-  { includesEncrypted }: { readonly includesEncrypted: boolean },
 ): { readonly path: string; readonly clusterId: bigint } | undefined {
-  const backups = listBackups(disk, directory).filter(({ name }) => includesEncrypted || !name.endsWith(".age"));
+  const all = listAllBackups(disk, directory);
+  const encryptedCopies = new Set(all.map(({ name }) => `${name}.age`));
+  const backups = all.filter(({ name }) => !encryptedCopies.has(name));
   // Only the time relates the backups of different clusters.
   const newest = [...new Set(backups.map(({ clusterId }) => clusterId))]
     .flatMap((id) => inCreationOrder(backups.filter(({ clusterId }) => clusterId === id)).slice(-1))

@@ -1,7 +1,7 @@
 /** `quorate backup list`: the snapshots and the restorable windows of a repository. */
 import type { Backup } from "../../../backup/catalog.ts";
 import { describePoint, formatTime, type Point } from "../../../backup/repository/repository.ts";
-import { listSnapshots } from "../../../backup/repository/snapshots.ts";
+import { listAllSnapshots } from "../../../backup/repository/snapshots.ts";
 import { relate } from "../../../backup/repository/lineage.ts";
 import {
   describeLastWrite,
@@ -62,7 +62,7 @@ async function list({ args, flags, terminal }: Invocation): Promise<void> {
     flags.text("dir"),
     flags,
     { disk },
-    async ({ store }) => [await listSnapshots(store), await readTimelines(store, flags.bool("scan"))] as const,
+    async ({ store }) => [await listAllSnapshots(store), await readTimelines(store, flags.bool("scan"))] as const,
   );
   const { output } = terminal;
   if (format === "json") output.write(`${JSON.stringify([...timelines.map(timelineJson), ...backups])}\n`);
@@ -98,7 +98,7 @@ async function readTimelines(store: ObjectStore, isScan: boolean): Promise<Liste
 function rowOf({ name, facts }: Backup): string[] {
   if (facts === undefined) return [name, "", "", String(name.endsWith(".age")), "never"];
   const { revision, size, recipients, verifiedAt } = facts;
-  return [name, String(revision), humanSize(size), String(recipients.length > 0), verifiedAt];
+  return [name, String(revision), humanSize(size), String(recipients.length > 0 || name.endsWith(".age")), verifiedAt];
 }
 
 function verifiedText({ attemptedMs, succeededMs }: Verification): string {
