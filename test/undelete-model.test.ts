@@ -72,6 +72,7 @@ test.each([...seeds])("random history %i", async (seed) => {
   const scenario = async (): Promise<void> => {
     for (let step = 0; step < steps; step++) {
       await model.step(client);
+      if (!regressionSeeds.includes(seed) && random.below(2) === 0) await model.stepLock(client);
       if (random.below(6) === 0) await compact();
       const request = { ...model.drawRequest(), writes: random.below(4) === 0 };
       const result = await runUndelete(client, request, backup === "none" ? undefined : archive);

@@ -4,16 +4,28 @@ import { expect, onTestFinished, test } from "vitest";
 import { closeClients } from "../src/cli/etcdctl/connect.ts";
 import { program } from "../src/cli/quorate/program.ts";
 import { methods } from "../src/client/methods.ts";
+import { prefixEnd } from "../src/base/bytes.ts";
 import { bytes, connect, get, put } from "./support/client.ts";
 import { runInProcess } from "./support/command-line.ts";
 import { eventually } from "./support/eventually.ts";
-import { removeFolder, ServerProcess, temporaryFolder } from "./support/process.ts";
+import { program as executable, removeFolder, runAsync, ServerProcess, temporaryFolder } from "./support/process.ts";
 import type { UndeleteJson } from "./support/undelete-cases.ts";
 
-async function startMember(flagsOf: (repository: string) => string[]) {
-  const folder = temporaryFolder();
+interface Origin {
+  readonly folder: string;
+  readonly dataDir: string;
+  readonly ports: { readonly client: number; readonly peer: number };
+}
+
+async function startMember(flagsOf: (repository: string) => string[], origin?: Origin) {
+  const folder = origin?.folder ?? temporaryFolder();
+  const dataDir = origin?.dataDir ?? join(folder, "data");
   const repository = join(folder, "repository");
-  const server = await ServerProcess.start({ dataDir: join(folder, "data"), args: flagsOf(repository) });
+  const server = await ServerProcess.start({
+    dataDir,
+    ...(origin && { ports: origin.ports }),
+    args: flagsOf(repository),
+  });
   const client = connect(server.endpoint);
   onTestFinished(async () => {
     client.close();
@@ -34,6 +46,20 @@ async function startMember(flagsOf: (repository: string) => string[]) {
     Number(new RegExp(`^${name} (\\S+)`, "m").exec(await (await fetch(`${server.endpoint}/metrics`)).text())?.[1]);
   return {
     repository,
+    /** Saves a snapshot outside the repository. */
+    save: async (): Promise<string> => {
+      const file = `${dataDir}.db`;
+      await runAsync(executable("etcdctl"), ["snapshot", "save", file, `--endpoints=${server.endpoint}`]);
+      return file;
+    },
+    /** Stops the member, and restores a snapshot with the same cluster ID and without a bump of the revision. */
+    restore: async (file: string): Promise<Origin> => {
+      await server.kill();
+      const { peerUrl, port } = server;
+      const identity = [`--initial-advertise-peer-urls=${peerUrl}`, `--initial-cluster=default=${peerUrl}`];
+      await runAsync(executable("etcdutl"), ["snapshot", "restore", file, `--data-dir=${dataDir}+`, ...identity]);
+      return { folder, dataDir: `${dataDir}+`, ports: { client: port, peer: Number(new URL(peerUrl).port) } };
+    },
     client,
     quorate,
     metric,
@@ -114,4 +140,83 @@ test("saved snapshots provide the last state before the deletion, but only for t
   const other = await startMember(() => []);
   await other.compact();
   await expect(other.quorate("undelete", "/config/", `--from=${repository}`)).rejects.toThrow("not of this cluster");
+});
+
+type Member = Awaited<ReturnType<typeof startMember>>;
+
+/** `KEY=VALUE` puts below `/c/`, `o` writes another key, and `delete` deletes `/c/`. `save` takes a snapshot. */
+async function play({ client, quorate, repository }: Member, steps: string): Promise<number> {
+  let revision = 0;
+  for (const step of steps.split(" ")) {
+    const [key, value] = step.split("=");
+    if (step === "save") await quorate("backup", "save", `--dir=${repository}`);
+    else if (step === "compact") await client.call(methods.compact, { revision: BigInt(revision), physical: true });
+    else if (step === "delete")
+      await client.call(methods.deleteRange, { key: bytes("/c/"), rangeEnd: prefixEnd(bytes("/c/")) });
+    else revision = await put(client, step === "o" ? "/o" : `/c/${key}`, value ?? "");
+  }
+  return revision;
+}
+
+test.each([
+  // Both histories have the same keys at the compaction, so only the order of the snapshots tells them apart.
+  [
+    "a later snapshot has a lower revision",
+    "a=BAD b=BAD delete o o o save",
+    "a=new save c=new delete o compact",
+    "new",
+    true,
+  ],
+  ["the cluster's keys differ", "a=BAD b=BAD o o o o save", "a=new c=new delete o compact", "old", true],
+  ["only a value differs", "a=BAD o d=BAD save", "a=new o d=new compact", undefined, false],
+  ["a key that outlived the gap differs", "a=BAD b=BAD save", "o a=new delete o o compact", "old", true],
+  [
+    "a later snapshot has passed it",
+    "a=BAD b=BAD delete o o save",
+    "a=new c=new delete o o o save o compact",
+    "new",
+    true,
+  ],
+  [
+    "it ends before the next snapshot begins",
+    "a=BAD b=BAD save",
+    "o a=new delete o o compact save o compact",
+    "old",
+    true,
+  ],
+] as const)("an abandoned snapshot is not read: %s", async (_name, abandoned, current, expected, isDeleted) => {
+  const first = await startMember(() => []);
+  await play(first, "a=old save");
+  const file = await first.save();
+  await play(first, abandoned);
+  const member = await startMember(() => [], await first.restore(file));
+  await play(member, current);
+  const history = await member.quorate("history", "/c/a", `--from=${member.repository}`);
+  expect(history).toContain("+old");
+  expect(history).not.toContain("BAD");
+  if (!isDeleted) return;
+  await member.undelete("/c/");
+  expect([await get(member.client, "/c/a"), await get(member.client, "/c/b")]).toEqual([expected, undefined]);
+});
+
+test("after a restore, --time reads the timeline of that time, and the search only the shared revisions", async () => {
+  const flags = (url: string): string[] => [`--quorate-backup-url=${url}`, "--quorate-backup-interval=100ms"];
+  const first = await startMember(flags);
+  await eventually("there is a base", async () => (await first.metric("quorate_backup_window_end_revision")) > 0);
+  await play(first, "shared=old delete o compact");
+  const file = await first.save();
+  await first.backedUp(await play(first, "a=abandoned"));
+  const time = new Date().toISOString();
+  await first.backedUp(await play(first, "o o o"));
+  const member = await startMember(flags, await first.restore(file));
+  await member.backedUp(await play(member, "o"));
+  await member.backedUp(await play(member, "o compact"));
+  expect(await member.undelete("/c/", "--dry-run")).toMatchObject({ keys: [{ key: "/c/shared" }], warnings: [] });
+  expect(await member.undelete("/c/", `--time=${time}`)).toMatchObject({
+    keys: [{ key: "/c/a" }],
+    warnings: expect.arrayContaining([
+      expect.objectContaining({ message: expect.stringContaining("does not continue") }),
+    ]),
+  });
+  expect(await get(member.client, "/c/a")).toBe("abandoned");
 });

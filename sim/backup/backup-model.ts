@@ -12,6 +12,8 @@ import { methods } from "../../src/client/methods.ts";
 import { planRestore, type RestoreTarget } from "../../src/offline/restore/restore-plan.ts";
 import { defaultBump, restorePoint } from "../../src/offline/restore/restore-point.ts";
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
+import { ClusterHistory } from "../../src/tools/history/cluster-history.ts";
+import { prefixRange } from "../../src/tools/history/history.ts";
 import { RepositoryArchive } from "../../src/tools/history/repository-archive.ts";
 import { runUndelete, UndeleteModel } from "../../test/support/undelete-model.ts";
 import { initialClusterOf } from "../run/recover-machines.ts";
@@ -325,13 +327,15 @@ export class BackupModel {
   }
 
   async #checkUndelete(): Promise<void> {
-    const { client, revision, id } = this.#cluster;
+    const { client, revision } = this.#cluster;
+    const range = prefixRange(new Uint8Array());
     await this.#world.sleep(10_000);
     await client.call(methods.compact, { revision: BigInt(revision) }, { timeoutMs }).catch(() => undefined);
     const archive = new RepositoryArchive({
       platform: toolPlatform(this.#world),
       repository: openRepository(this.#world, this.#identities),
-      clusterId: BigInt(`0x${id}`),
+      cluster: await ClusterHistory.open(client, range.key, timeoutMs),
+      range,
       path: "/history.db",
       report: () => undefined,
     });

@@ -227,6 +227,37 @@ revision ${first}: created (version 1, text, 7 B)
       expect(await pairs("/many/")).toEqual(before);
     });
 
+    test("a lock that was released after the deletion is skipped, unless its revision is given", async () => {
+      const { ID } = await client.call(methods.leaseGrant, { TTL: 600n });
+      await put(client, "/released/config", "x");
+      await put(client, "/released/lock", "", ID);
+      const revision = (await remove("/released/config")) - 1n;
+      await remove("/released/lock");
+      expect(reasons(await undelete("/released/"))).toEqual({ lock: "deleted-later" });
+      expect(await pairs("/released/")).toEqual({ config: "x" });
+      expect(await undelete("/released/", `--rev=${revision}`)).toMatchObject({
+        restored: 1,
+        warnings: [{ code: "lease-alive", keys: ["/released/lock"] }],
+      });
+    });
+
+    test("a value that is too large for a transaction is named, and does not block other keys", async () => {
+      await put(client, "/big/a", "x".repeat(600_000 - 40));
+      for (const name of ["b", "c"]) await put(client, `/big/${name}`, name);
+      await remove("/big/");
+      const { exit, stdout } = await quorate(["undelete", "/big/", "--yes", "-w", "json"]);
+      expect([exit, JSON.parse(stdout)]).toMatchObject([
+        1,
+        { restored: 2, skipped: [{ key: "/big/a", reason: "too-large" }], error: expect.stringContaining("/big/a") },
+      ]);
+      expect(await pairs("/big/")).toEqual({ b: "b", c: "c" });
+      expect(await quorate(["undelete", "/big/", "--yes"])).toMatchObject({
+        exit: 1,
+        stdout: expect.stringContaining("--max-request-bytes"),
+        stderr: expect.stringContaining("/big/a is too large"),
+      });
+    });
+
     function start(...args: string[]): { child: ChildProcessWithoutNullStreams; output: () => string } {
       const child = spawn(program("quorate"), [
         "undelete",
@@ -371,7 +402,11 @@ revision ${first}: created (version 1, text, 7 B)
       expect(revisions[0] < revisions[1] && revisions[1] < revisions[2]).toBe(true);
       await remove("/k8s/pods/large/");
       // One Pod for each revision, or a resumed watch would miss some.
-      expect(await undelete("-n", "large")).toMatchObject({ restored: 150, transactions: 150 });
+      expect(await undelete("-n", "large")).toMatchObject({
+        restored: 150,
+        transactions: 150,
+        warnings: [{ code: "deleted-again" }],
+      });
       expect(await ownerOf("/k8s/pods/large/p149")).toBe((await load("/k8s/replicasets/large/web-1")).metadata.uid);
     });
 
@@ -424,6 +459,28 @@ revision ${first}: created (version 1, text, 7 B)
       await remove(key);
       expect(await undelete("-n", "twice")).toMatchObject({ keys: [{ key }], warnings: [] });
       expect(await load(key)).toEqual(current);
+    });
+
+    test.each<[string, string[], string[], string[]]>([
+      ["finished", ["configmaps/c", "jobs/j", "pods/p"], ["c"], ["j", "p"]],
+      ["collected", ["cronjobs/cron", "write", "jobs/j", "pods/p", "secrets/s"], ["cron", "j", "p", "s"], []],
+      ["series", ["configmaps/c", "secrets/s"], ["c", "s"], []],
+      ["rotated", ["configmaps/c", "write", "secrets/s"], ["c"], ["s"]],
+    ])("later deletions of owned objects: %s", async (namespace, steps, restored, skipped) => {
+      const keyOf = (path: string): string => `/k8s/${path.replace("/", `/${namespace}/`)}`;
+      const cron = manifest("CronJob", "cron");
+      const job = manifest("Job", "j", { owner: cron });
+      await store(`/k8s/namespaces/${namespace}`, manifest("Namespace", namespace));
+      await store(keyOf("configmaps/c"), manifest("ConfigMap", "c"));
+      await store(keyOf("cronjobs/cron"), cron);
+      await store(keyOf("jobs/j"), job);
+      await store(keyOf("pods/p"), manifest("Pod", "p", { owner: job }));
+      await store(keyOf("secrets/s"), manifest("Secret", "s", { owner: cron }));
+      for (const step of steps)
+        await (step === "write" ? store(keyOf("roles/r"), manifest("Role", "r")) : remove(keyOf(step)));
+      const result = await undelete("-n", namespace, "--dry-run");
+      expect(result.keys.map(({ key }) => key.split("/").at(-1))).toEqual(restored);
+      expect(reasons(result)).toEqual(Object.fromEntries(skipped.map((name) => [name, "deleted-later"])));
     });
 
     test("a volume that would be reclaimed is not restored without its claim", async () => {

@@ -93,6 +93,7 @@ const objectKeys = (namespace: string): string[] =>
     "deployments/*/api",
   ].map((path) => `/registry/${path.replace("*", namespace)}`);
 const plainKeys = ["a", "b", "c", "d"].map((name) => `/app/${name}`);
+const lockKeys = ["/app/lock/1", "/app/lock/2"];
 const isEncrypted = (key: string): boolean => key.endsWith("/sealed");
 const namespaceOf = (key: string): string | undefined => (key.startsWith("/app/") ? undefined : key.split("/")[3]);
 const isIn = (scope: string, key: string): boolean =>
@@ -131,6 +132,15 @@ export class UndeleteModel {
     this.#command++;
     const namespace = this.#pick([namespaces[0], ...namespaces, undefined]);
     await (namespace === undefined ? this.#stepApplication(client) : this.#stepKubernetes(client, namespace));
+  }
+
+  /** Acquires or releases a lock. Its lease stays alive. */
+  async stepLock(client: Client): Promise<void> {
+    this.#command++;
+    const key = this.#pick(lockKeys);
+    if (this.#state(key) !== undefined) return this.#remove(client, [key], undefined, "controller");
+    const { ID } = await client.call(methods.leaseGrant, { TTL: 1_000_000n });
+    await this.#put(client, key, { data: ++this.#counter, status: 0, isTerminating: false, lease: ID }, "controller");
   }
 
   /** Forgets the changes after a revision, because the cluster was restored to it. */
@@ -215,6 +225,10 @@ export class UndeleteModel {
       if (revision !== undefined && this.#state(key, revision) === undefined) return `${key} did not exist then`;
       if (revision === undefined && !isInDoubt && deleted < (latest?.earliest ?? 0n))
         return `${key} belongs to an older deletion`;
+      if (last.state!.lease !== 0n && version === last && !isWarned("lease-alive", key))
+        return `${key} gets its lease back, without a warning`;
+      if (revision === undefined && !isInDoubt && latest?.isLasting === true && isReleased(changes, key))
+        return `${key} was released by its holder`;
     }
 
     const keys = changes.map(({ key }) => key);
@@ -227,6 +241,7 @@ export class UndeleteModel {
       const last = changes.findLast((it) => it.key === key && it.state && it.revision <= (revision ?? it.revision))!;
       const reasons = {
         "lease-expired": last.state!.lease !== 0n,
+        "deleted-later": revision === undefined && isReleased(changes, key),
         terminating: last.state!.isTerminating && (revision !== undefined || last.command !== latest?.command),
         "namespace-terminating": this.#state(namespaceKey(namespaceOf(key) ?? ""))?.isTerminating === true,
       };
@@ -242,7 +257,7 @@ export class UndeleteModel {
     if (choice < 4) {
       for (const key of this.#some(plainKeys)) await this.#write(client, key);
     } else if (choice === 4) {
-      await this.#remove(client, existing, "/app/");
+      await this.#remove(client, [...existing, ...lockKeys.filter((key) => this.#state(key))], "/app/");
     } else if (choice === 5) {
       const { ID } = await client.call(methods.leaseGrant, { TTL: 1_000_000n });
       const key = this.#pick(plainKeys);
@@ -351,6 +366,14 @@ export class UndeleteModel {
   }
 }
 
+/** Whether the key had a lease, and the request that last deleted it deleted no key without one. */
+function isReleased(changes: readonly Change[], key: string): boolean {
+  const { revision } = changes.findLast((it) => it.key === key)!;
+  const hadLease = (deleted: Change): boolean =>
+    changes.findLast((it) => it.key === deleted.key && it.revision < revision)?.state?.lease !== 0n;
+  return changes.filter((it) => it.revision === revision).every(hadLease);
+}
+
 /**
  * The last command that began to delete keys without a lease. Undelete must restore `keys`. It cannot tell this command from
  * directly preceding ones, so it may also restore keys that were deleted at or after `earliest`.
@@ -358,7 +381,7 @@ export class UndeleteModel {
 function latestDeletion(
   changes: readonly Change[],
   scope: string,
-): { command: number; keys: string[]; earliest: bigint } | undefined {
+): { command: number; keys: string[]; earliest: bigint; isLasting: boolean } | undefined {
   const before = (change: Change): State | undefined =>
     changes.findLast((it) => it.key === change.key && it.revision < change.revision)?.state;
   const all = changes.filter(
@@ -373,7 +396,12 @@ function latestDeletion(
   if (beginnings[0].key !== namespaceKey(scope)) {
     // A prefix does not show the Namespace, so a write while it is terminating divides its deletion.
     const keys = beginnings.filter(({ revision }) => revision > lastWrite).map(({ key }) => key);
-    return { command: last.command, keys, earliest: lastWrite };
+    return { command: last.command, keys, earliest: lastWrite, isLasting: lasting.length > 0 };
   }
-  return { command: last.command, keys: beginnings.map(({ key }) => key), earliest: beginnings[0].revision };
+  return {
+    command: last.command,
+    keys: beginnings.map(({ key }) => key),
+    earliest: beginnings[0].revision,
+    isLasting: true,
+  };
 }

@@ -34,6 +34,8 @@ export interface History {
 
 /** History that the cluster has compacted. */
 export interface Archive {
+  /** Why the histories that were returned so far may be incomplete, or not those of the cluster. */
+  readonly doubts?: readonly string[];
   /**
    * The history that ends at `revision` or, if the archive has a gap there, at the closest revision before it. It is readable
    * until the next call.

@@ -20,7 +20,6 @@ export interface KeyHistory {
   readonly compactRevision: bigint;
   /** The cluster's current revision. */
   readonly revision: bigint;
-  readonly clusterId: bigint;
 }
 
 export interface KeyHistoryOptions {
@@ -46,13 +45,12 @@ export async function readKeyHistory(client: Client, key: Uint8Array, options: K
     versions.push({ revision: kv.modRevision, kv });
     revision = kv.modRevision - 1n;
   }
-  const { compactRevision, newest, clusterId } = history;
+  const { compactRevision, newest } = history;
   return {
     versions: versions.slice(0, limit),
     more: versions.length > limit,
     compactRevision,
     revision: newest,
-    clusterId,
   };
 }
 

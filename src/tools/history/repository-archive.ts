@@ -1,130 +1,233 @@
 /**
- * Compacted history from a backup repository. A base and the changes after it are rebuilt into a database file that keeps all its
- * revisions. A saved snapshot contributes the revisions that it holds. One such file exists at a time.
+ * Compacted history from a backup repository. After a restore that kept the cluster ID, the repository also holds an abandoned
+ * history with the same revisions. So a backup is used only as far as no later backup supersedes it, and only if it leads to the
+ * cluster's keys, or to those of the newer backup that was read before it.
  */
-import type { Repository } from "../../backup/repository/repository.ts";
-import { summarizeTimelines } from "../../backup/repository/timeline-summary.ts";
-import { type RestorableWindow, sampleWindows } from "../../backup/repository/windows.ts";
-import type { Platform } from "../../platform/platform.ts";
-import { tryRemoveAsync } from "../../platform/try-remove.ts";
-import { materialize } from "../../offline/restore/materialize.ts";
+import { isClientError } from "../../client/client-error.ts";
 import { planRestore } from "../../offline/restore/restore-plan.ts";
-import { listSavedSnapshots } from "../../offline/restore/select-snapshot.ts";
-import { BoltDb } from "../../storage/bbolt/db.ts";
-import type { Tx } from "../../storage/bbolt/tx.ts";
+import { reasons } from "../../wire/errors.ts";
+import { BackupDatabase, type BackupDatabaseOptions } from "./backup-database.ts";
+import { type Checkpoint, leadsTo, readCheckpoint } from "./checkpoint.ts";
 import { FileHistory } from "./file-history.ts";
-import type { Archive, History } from "./history.ts";
+import { type Archive, type History, type KeyRange, prefixRange } from "./history.ts";
+import { findForks, type Fork, listSpans, type Span, type Spans } from "./spans.ts";
 
-export interface RepositoryArchiveOptions {
-  readonly platform: Platform;
-  readonly repository: Repository;
-  /** Backups of other clusters are ignored, unless the repository is restricted to a timeline. */
-  readonly clusterId: bigint;
-  /** A file that does not exist yet. The caller removes it. */
-  readonly path: string;
-  /** Progress and warnings. */
-  readonly report: (message: string) => void;
+export interface RepositoryArchiveOptions extends BackupDatabaseOptions {
+  /** Backups of other clusters and histories are ignored, unless the repository is restricted to a timeline. */
+  readonly cluster: History & { readonly clusterId: bigint };
+  /** The keys that are compared with the cluster if the user may not read all keys. */
+  readonly range: KeyRange;
 }
 
-/** A restorable window, or a saved snapshot, which has no timeline. */
-interface Span {
-  readonly timeline: string | undefined;
-  readonly from: number;
-  readonly to: number;
+/** Revisions of the cluster's history, and the database that holds them. */
+interface Piece {
+  readonly span: Span;
+  /** The revision to which the database is rebuilt. */
+  readonly target: number;
+  readonly oldest: number;
+  readonly newest: number;
 }
+
+const allKeys = prefixRange(new Uint8Array());
 
 export class RepositoryArchive implements Archive {
+  readonly doubts: string[] = [];
   readonly #options: RepositoryArchiveOptions;
-  #spans: Promise<Span[]> | undefined;
-  #loaded: { readonly db: BoltDb; readonly tx: Tx } | undefined;
+  readonly #database: BackupDatabase;
+  #spans: Spans | undefined;
+  #forks: ReadonlyMap<Span, Fork> = new Map();
+  /** The last usable revision of each span that was examined; 0 if there is none. */
+  readonly #limits = new Map<Span, number>();
+  /** Spans whose keys differ from the cluster's. */
+  readonly #contradicted = new Set<Span>();
+  readonly #pieces: Piece[] = [];
+  /** The oldest state that was read from a backup of the cluster's history. */
+  #checkpoint: Checkpoint | undefined;
 
   constructor(options: RepositoryArchiveOptions) {
     this.#options = options;
+    this.#database = new BackupDatabase(options);
   }
 
   async historyUpTo(revision: bigint): Promise<History | undefined> {
-    const loaded = this.#loadedUpTo(revision);
-    if (loaded?.newest === revision) return loaded;
     const wanted = Number(revision);
-    const spans = await (this.#spans ??= this.#listSpans());
-    const covering = spans.findLast(({ from, to }) => from <= wanted && wanted <= to);
-    // The first database after a gap holds the revisions since its own compaction.
-    const next = covering ?? spans.filter(({ from }) => from > wanted).sort((a, b) => a.from - b.from)[0];
-    if (next !== undefined) {
-      await this.#load(next, Math.max(wanted, next.from));
-      const history = this.#loadedUpTo(revision);
-      if (history !== undefined) return history;
+    const { own } = (this.#spans ??= await this.#listSpans());
+    const tooNew = new Set<Span>();
+    // Each round returns, or excludes a span or a part of one.
+    for (;;) {
+      const known = this.#pieces.find(({ oldest, newest }) => oldest <= wanted && wanted <= newest);
+      if (known !== undefined) return this.#read(known, wanted);
+      const usable = own.filter((span) => this.#limitOf(span) > 0);
+      const endOf = (span: Span): number => this.#limitOf(span);
+      const covering = usable.findLast((span) => span.oldest <= wanted && wanted <= endOf(span) && !tooNew.has(span));
+      // The first database after a gap holds the revisions since its own compaction.
+      const later = tooNew.size > 0 ? [] : usable.filter((span) => span.from > wanted && endOf(span) >= wanted);
+      const earlier = usable.filter((span) => endOf(span) < wanted && !tooNew.has(span));
+      const span =
+        covering ??
+        later.reverse().sort((a, b) => a.from - b.from)[0] ??
+        earlier.sort((a, b) => endOf(a) - endOf(b)).at(-1);
+      if (span === undefined) return undefined;
+      if (await this.#resolveFork(span)) continue;
+      const newest = Math.min(wanted, endOf(span));
+      const piece = await this.#examine(span, newest);
+      if (piece === "too new") tooNew.add(span);
+      else if (piece !== "contradicted") return this.#read(piece, newest);
     }
-    const previous = spans.filter(({ to }) => to < wanted).sort((a, b) => b.to - a.to)[0];
-    if (previous === undefined) return undefined;
-    await this.#load(previous, previous.to);
-    return this.#loadedUpTo(revision);
   }
 
-  /** The last revision at or before a time. @throws {Error} if the repository does not cover it. */
-  async revisionAt(timeMs: number): Promise<bigint> {
-    const { repository } = this.#options;
+  /**
+   * The history that ends with the last revision at or before a time, even if a restore has abandoned it since.
+   *
+   * @throws {Error} if the repository does not cover the time.
+   */
+  async historyAtTime(timeMs: number): Promise<History> {
+    const { repository, cluster, report } = this.#options;
     const plan = await planRestore(repository, { kind: "time", timeMs });
     if (!this.#isOwn(plan)) throw this.#foreignClusterError();
-    const { revision, warnings } = plan;
-    for (const warning of warnings) this.#options.report(`Warning: ${warning}`);
-    if (revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
-    return BigInt(revision);
+    for (const warning of plan.warnings) report(`Warning: ${warning}`);
+    if (plan.revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
+    const revision = BigInt(plan.revision);
+    const checkpoint = revision > cluster.newest ? undefined : await this.#readCluster(revision);
+    const history = new FileHistory(await this.#database.openPlan(plan), revision);
+    const name = plan.timeline === undefined ? plan.base.key : `timeline ${plan.timeline.id}`;
+    this.#spans ??= await this.#listSpans();
+    const fork = [...this.#forks].find(([span]) => span.name === name)?.[1];
+    const isSuperseded = fork !== undefined && (fork.revision ?? 0) < revision;
+    if (isSuperseded || checkpoint === undefined || !(await leadsTo(history, checkpoint))) this.#doubtHistory(name);
+    return history;
   }
 
   close(): void {
-    this.#loaded?.tx.rollback();
-    this.#loaded?.db.close();
-    this.#loaded = undefined;
+    this.#database.close();
   }
 
-  #loadedUpTo(revision: bigint): History | undefined {
-    const history = this.#loaded && new FileHistory(this.#loaded.tx, revision);
-    return history !== undefined && history.oldest <= revision ? history : undefined;
+  async #read({ span, target }: Piece, newest: number): Promise<History> {
+    return new FileHistory(await this.#database.openSpan(span, target), BigInt(newest));
   }
 
-  async #load({ timeline }: Span, revision: number): Promise<void> {
-    const { platform, path, report } = this.#options;
-    const repository = { ...this.#options.repository, timeline };
-    this.close();
-    await tryRemoveAsync(platform.disk, path);
-    const plan = await planRestore(repository, { kind: "revision", revision });
-    if (!this.#isOwn(plan)) throw this.#foreignClusterError();
-    report(`Reading the backup up to revision ${revision}`);
-    await materialize(platform, repository, plan, { path, keepHistory: true, onWarning: report });
-    const db = BoltDb.open(platform.disk, path, { readOnly: true });
-    this.#loaded = { db, tx: db.begin(false) };
+  #limitOf(span: Span): number {
+    if (this.#contradicted.has(span)) return 0;
+    return Math.min(span.to, this.#limits.get(span) ?? Infinity, this.#forks.get(span)?.revision ?? Infinity);
   }
 
-  /** Later entries are preferred: windows follow snapshots, and a timeline follows the one it was restored from. */
-  async #listSpans(): Promise<Span[]> {
-    const { store, timeline } = this.#options.repository;
-    const snapshots = timeline === undefined ? await listSavedSnapshots(store) : [];
-    const windows: RestorableWindow[] = [];
-    for (const summary of (await summarizeTimelines(store, timeline)).summaries)
-      windows.push(...(await sampleWindows(store, summary)).windows);
-    const all = [
-      ...snapshots.map(({ clusterId, revision }) => ({ clusterId, timeline: undefined, from: revision, to: revision })),
-      ...windows.map((each) => ({
-        ...each,
-        from: each.from.revision,
-        to: each.to.revision,
-      })),
-    ];
-    if (all.length === 0) throw new Error(`${store.url} holds no backup`);
-    const own = all.filter((span) => this.#isOwn(span));
-    if (own.length === 0) throw this.#foreignClusterError();
-    return own;
+  /**
+   * Decides how much of a superseded span the cluster shares, if the restore did not record it: the revisions before its
+   * successor's history, provided that both have the same keys there.
+   *
+   * @returns false if there was nothing to decide.
+   */
+  async #resolveFork(span: Span): Promise<boolean> {
+    const fork = this.#forks.get(span);
+    if (fork === undefined || fork.revision !== undefined || this.#limits.has(span)) return false;
+    const { successor } = fork;
+    const piece = await this.#examine(successor, successor.from);
+    if (piece === "contradicted") return true;
+    let isShared = false;
+    if (piece !== "too new" && piece.oldest > 1 && piece.oldest <= span.to) {
+      const joint = BigInt(piece.oldest);
+      const checkpoint = await readCheckpoint(await this.#read(piece, piece.newest), allKeys, joint);
+      const history = new FileHistory(await this.#database.openSpan(span, Math.max(span.from, piece.oldest)), joint);
+      isShared = history.oldest <= joint && (await leadsTo(history, checkpoint));
+    }
+    this.#limits.set(span, isShared && piece !== "too new" ? piece.oldest : 0);
+    if (!isShared) this.#warn(`Ignoring ${span.name}: the cluster was restored before ${successor.name} was written.`);
+    return true;
+  }
+
+  /** Rebuilds the database that holds a revision, and compares it with the closest later state of the cluster's history. */
+  async #examine(span: Span, revision: number): Promise<Piece | "too new" | "contradicted"> {
+    const { cluster, repository } = this.#options;
+    const target = Math.max(span.from, revision);
+    const limit = this.#limitOf(span);
+    const isKnown = this.#pieces.some((piece) => piece.span === span && piece.newest >= revision);
+    const previous = this.#checkpoint !== undefined && this.#checkpoint.revision >= revision && this.#checkpoint;
+    // The cluster is read first, because it may be compacted while the database is rebuilt.
+    const checkpoint = isKnown ? undefined : previous || (await this.#readCluster(BigInt(revision), BigInt(target)));
+    const history = new FileHistory(await this.#database.openSpan(span, target), BigInt(Math.min(target, limit)));
+    if (history.oldest > Math.min(revision, limit)) return "too new";
+    if (checkpoint !== undefined && history.oldest <= checkpoint.revision && !(await leadsTo(history, checkpoint))) {
+      if (repository.timeline === undefined) return this.#reject(span);
+      this.#doubtHistory(span.name);
+    } else if (span.snapshot !== undefined && span.to > cluster.newest && limit === span.to) {
+      this.#doubt(
+        `${span.name} is ahead of the cluster, so a restore has abandoned its last revisions. Only those up to ${revision} are used.`,
+      );
+    } else if (checkpoint !== undefined && history.newest + 1n < checkpoint.revision && this.#mayPrecedeRestore(span)) {
+      this.#doubt(
+        `${span.name} may belong to an abandoned history: the cluster was restored, and revisions after ${history.newest} are missing.`,
+      );
+    }
+    const piece = { span, target, oldest: Number(history.oldest), newest: Math.min(revision, limit) };
+    this.#pieces.push(piece);
+    const isOldest = history.oldest < (this.#checkpoint?.revision ?? cluster.oldest);
+    if (isOldest && this.#spans?.own.length !== 1)
+      this.#checkpoint = await readCheckpoint(history, allKeys, history.oldest);
+    return piece;
+  }
+
+  /** Whether there was a restore to an unknown revision, and the span is not known to follow it. */
+  #mayPrecedeRestore(span: Span): boolean {
+    const order = this.#spans?.own ?? [];
+    const forked = [...this.#forks].flatMap(([each, { revision }]) => (revision === undefined ? each : []));
+    return this.#contradicted.size > 0 || forked.some((each) => order.indexOf(each) > order.indexOf(span));
+  }
+
+  #reject(span: Span): "contradicted" {
+    this.#contradicted.add(span);
+    this.#warn(`Ignoring ${span.name}: its keys differ from the cluster's, so a restore has abandoned its history.`);
+    const { own = [], summaries = [] } = this.#spans ?? {};
+    const rest = own.filter((each) => !this.#contradicted.has(each));
+    this.#forks = findForks(rest, summaries);
+    return "contradicted";
+  }
+
+  /** The cluster's keys at the revision that is closest to the given one. */
+  async #readCluster(revision: bigint, writtenBy = revision): Promise<Checkpoint> {
+    const { cluster, range } = this.#options;
+    const at = revision < cluster.oldest ? cluster.oldest : revision > cluster.newest ? cluster.newest : revision;
+    try {
+      return await readCheckpoint(cluster, allKeys, at, writtenBy);
+    } catch (error) {
+      if (!isClientError(error, reasons.permissionDenied.message)) throw error;
+      return readCheckpoint(cluster, range, at, writtenBy);
+    }
+  }
+
+  #doubtHistory(name: string): void {
+    this.#doubt(
+      `The values are from ${name}, which the cluster does not continue. It may never have had them, or had later ones.`,
+    );
+  }
+
+  #doubt(message: string): void {
+    if (this.doubts.includes(message)) return;
+    this.doubts.push(message);
+    this.#warn(message);
+  }
+
+  #warn(message: string): void {
+    this.#options.report(`Warning: ${message}`);
+  }
+
+  async #listSpans(): Promise<Spans> {
+    const { repository } = this.#options;
+    const spans = await listSpans(repository, (backup) => this.#isOwn(backup));
+    if (spans.isEmpty) throw new Error(`${repository.store.url} holds no backup`);
+    if (spans.own.length === 0) throw this.#foreignClusterError();
+    if (repository.timeline === undefined) this.#forks = findForks(spans.own, spans.summaries);
+    return spans;
   }
 
   #isOwn({ clusterId }: { readonly clusterId: string }): boolean {
-    return this.#options.repository.timeline !== undefined || BigInt(`0x${clusterId}`) === this.#options.clusterId;
+    const { repository, cluster } = this.#options;
+    return repository.timeline !== undefined || BigInt(`0x${clusterId}`) === cluster.clusterId;
   }
 
   #foreignClusterError(): Error {
-    const { repository, clusterId } = this.#options;
+    const { repository, cluster } = this.#options;
     return new Error(
-      `the backup in ${repository.store.url} is not of this cluster (${clusterId.toString(16)}); ` +
+      `the backup in ${repository.store.url} is not of this cluster (${cluster.clusterId.toString(16)}); ` +
         `to use it, select a timeline of "quorate backup list" with --timeline`,
     );
   }

@@ -63,6 +63,20 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
       keys: plan.restored.filter(isOfEarlierNamespace).map(({ key }) => key),
     },
     {
+      code: "deleted-again",
+      message:
+        "These objects were created again after the deletion, and deleted once more. They are restored because the deletion " +
+        "removed their owner; a Job that has finished meanwhile would run again.",
+      keys: plan.restored.flatMap(({ key }) => (choice.recreated.has(key) ? key : [])),
+    },
+    {
+      code: "lease-alive",
+      message:
+        "These keys are attached to their leases again. A lock or election key that its holder has released blocks all " +
+        "waiters until the key is deleted or the lease ends.",
+      keys: plan.restored.flatMap(({ key, lease }) => (live.leases.has(lease) ? key : [])),
+    },
+    {
       code: "deletion-unfinished",
       message:
         "These objects are still terminating, and cannot be restored yet. Repeat the command when they are gone.",

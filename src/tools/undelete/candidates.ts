@@ -2,6 +2,7 @@
 import { humanSize } from "../../base/human-size.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import { type Choice, historyAt, type Sources } from "./choose-revision.ts";
+import { unrelatedKeys } from "./later-deletions.ts";
 import { inspectObject, type ObjectFacts } from "./object-facts.ts";
 import { keyText, type Scope } from "./scope.ts";
 import { pinnedUids } from "./uids.ts";
@@ -16,6 +17,8 @@ export interface Candidate {
   /** Undefined unless it is a Kubernetes object. */
   readonly facts: ObjectFacts | undefined;
   readonly pinnedUids: ReadonlySet<string>;
+  /** Its deletion is neither the chosen one nor a consequence of it. */
+  readonly isUnrelated: boolean;
 }
 
 /** The plan is held in memory. */
@@ -35,7 +38,7 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
   for await (const kv of cluster.read(range, cluster.newest, { filter, keysOnly: true })) {
     createRevisions.set(keyText(kv.key), kv.createRevision);
   }
-  const candidates = new Map<string, Candidate>();
+  const candidates = new Map<string, Omit<Candidate, "isUnrelated">>();
   let bytes = 0;
   const add = ({ key: keyBytes, value, createRevision, modRevision, lease }: KeyValue): void => {
     const key = keyText(keyBytes);
@@ -60,7 +63,9 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
   };
   for await (const kv of choice.history.read(range, choice.revision, { filter })) add(kv);
   await visitVersions(scope, choice.laterRevisions, sources, add);
-  return [...candidates.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+  const sorted = [...candidates.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+  const unrelated = unrelatedKeys(sorted, choice);
+  return sorted.map((candidate) => ({ ...candidate, isUnrelated: unrelated.has(candidate.key) }));
 }
 
 /** The last visit of each key is with its version at the wanted revision. Each history is read once, whatever the number of keys. */

@@ -3,6 +3,7 @@ import { type Archive, type History, historyBefore } from "../history/history.ts
 import { type ChangeLog, type Incarnation, joinChangeLogs, readChangeLog } from "./change-log.ts";
 import { type Deletion, type Deletions, findDeletions } from "./deletions.ts";
 import { findLastValues, type LastValues } from "./last-values.ts";
+import { type Extent, findExtent } from "./later-deletions.ts";
 import type { Scope } from "./scope.ts";
 
 export interface Sources {
@@ -10,7 +11,7 @@ export interface Sources {
   readonly archive: Archive | undefined;
 }
 
-export interface Choice extends LastValues {
+export interface Choice extends LastValues, Extent {
   readonly revision: bigint;
   readonly history: History;
   /** Why the keys or their values may not be those of the latest deletion. */
@@ -27,13 +28,15 @@ export interface GivenRevision {
   readonly revision: bigint;
   /** It is a revision of the archive. A restored cluster may have used the same number for another state. */
   readonly isOfArchive: boolean;
+  /** The history that ends at the revision, if the caller has selected one. */
+  readonly history?: History | undefined;
 }
 
 /** @throws {Error} if neither the cluster nor the archive has the revision. */
 export async function givenRevision(scope: Scope, sources: Sources, given: GivenRevision): Promise<Choice> {
   const { cluster, archive } = sources;
   const { revision } = given;
-  const archived = given.isOfArchive ? await archive?.historyUpTo(revision) : undefined;
+  const archived = given.history ?? (given.isOfArchive ? await archive?.historyUpTo(revision) : undefined);
   const history = archived?.newest === revision ? archived : await historyAt(revision, sources);
   const isInCluster = revision >= cluster.oldest && revision <= cluster.newest;
   const log = await readChangeLog(cluster, scope, isInCluster ? revision : cluster.oldest);
@@ -43,6 +46,7 @@ export async function givenRevision(scope: Scope, sources: Sources, given: Given
     revision,
     history,
     ...findLastValues(log, revision, undefined),
+    ...findExtent(log, undefined),
     doubts: revision < cluster.oldest ? [doubt] : [],
     deletion: undefined,
     others: [],
@@ -103,6 +107,7 @@ export async function chooseRevision(scope: Scope, sources: Sources): Promise<Ch
     revision,
     history: await historyAt(revision, sources),
     ...findLastValues(log, revision, deletion),
+    ...findExtent(log, deletion),
     doubts: [...gapDoubts(deletion, log, unboundedAt), ...startDoubts(deletion, found, log, compacted)],
     deletion,
     others: found.passedOver === undefined ? earlier : [found.passedOver, ...earlier],

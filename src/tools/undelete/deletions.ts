@@ -34,7 +34,7 @@ export interface Deletions {
 }
 
 /** More revisions than this between two deleted keys separate their deletions. */
-const gapRevisionsMax = 1000n;
+export const gapRevisionsMax = 1000n;
 
 interface DeletedKey {
   readonly incarnation: Incarnation;

@@ -11,12 +11,16 @@ export interface PlanOptions {
   readonly detachLeases: boolean;
   /** Makes the new UIDs differ from those of any earlier undelete. */
   readonly salt: string;
+  /** Keys that the cluster has rejected as too large. */
+  readonly oversized?: ReadonlySet<string>;
 }
 
 export type SkipReason =
   | "exists"
   | "event"
   | "allocation"
+  | "deleted-later"
+  | "too-large"
   | "lease-expired"
   | "terminating"
   | "namespace-terminating"
@@ -91,13 +95,15 @@ export function makePlan(candidates: readonly Candidate[], live: LiveState, opti
 }
 
 function keyObstacle(
-  { key, value, lease, facts }: Candidate,
+  { key, value, lease, facts, isUnrelated }: Candidate,
   live: LiveState,
   options: PlanOptions,
 ): Obstacle | undefined {
   if (value === undefined || live.objects.has(key)) return { reason: "exists" };
   if (facts?.resource === "events") return { reason: "event" };
   if (facts !== undefined && allocations.has(facts.resource)) return { reason: "allocation" };
+  if (isUnrelated && facts?.isTerminating !== true) return { reason: "deleted-later" };
+  if (options.oversized?.has(key) === true) return { reason: "too-large" };
   if (lease !== 0n && !live.leases.has(lease) && !options.detachLeases) return { reason: "lease-expired" };
   if (facts === undefined) return undefined;
   if (facts.isTerminating) return { reason: "terminating" };

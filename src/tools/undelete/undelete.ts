@@ -47,11 +47,12 @@ export async function selectKeys(
 ): Promise<Selection> {
   const sources = { cluster, archive };
   const choice = await (given === undefined ? chooseRevision(scope, sources) : givenRevision(scope, sources, given));
+  const candidates = await readCandidates(scope, choice, sources);
   return {
     scope,
-    choice,
+    choice: { ...choice, doubts: [...choice.doubts, ...(archive?.doubts ?? [])] },
     isFromRepository: choice.history !== cluster,
-    candidates: await readCandidates(scope, choice, sources),
+    candidates,
     salt: `${cluster.clusterId}/${cluster.newest}`,
   };
 }

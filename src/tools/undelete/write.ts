@@ -1,6 +1,7 @@
 /**
  * Carries out a plan. Each transaction succeeds only if none of its keys exists, so it never overwrites a key and may be repeated.
  * When a key or a Service has appeared meanwhile, or the server's limits are lower than assumed, the remainder is planned again.
+ * A key that exceeds the request limit in a transaction of its own is skipped.
  */
 import { emptyBytes, equalBytes } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
@@ -39,6 +40,7 @@ export class Writer {
   readonly #client: Client;
   readonly #live: LiveState;
   readonly #options: WriteOptions;
+  readonly #oversized = new Set<string>();
   #limits: Limits;
   #conflicts = 0;
   #hasAwaitedAllocations = false;
@@ -52,9 +54,9 @@ export class Writer {
 
   /** @returns the candidates that were not written. @throws {ClientError} */
   async write(candidates: readonly Candidate[]): Promise<Skipped[]> {
-    // The loop terminates, because each further round has fewer absent keys or lower limits, or counts as a conflict.
+    // The loop terminates, because each further round has fewer keys to write or lower limits, or counts as a conflict.
     for (;;) {
-      const plan = makePlan(candidates, this.#live, this.#options);
+      const plan = makePlan(candidates, this.#live, { ...this.#options, oversized: this.#oversized });
       const { contents, namespaces } = makeBatches(plan, this.#limits);
       if (!(await this.#writeAll(contents, plan))) continue;
       if (namespaces.length > 0 && [...this.written].some(({ facts }) => facts?.hasStatus === true)) {
@@ -75,8 +77,10 @@ export class Writer {
       try {
         if (!(await this.#commit(batch, plan))) return false;
       } catch (error) {
-        if (batch.length === 1) throw error;
-        if (isClientError(error, reasons.tooManyOps.message)) {
+        if (batch.length === 1) {
+          if (!isTooLarge(error)) throw error;
+          this.#oversized.add(batch[0].key);
+        } else if (isClientError(error, reasons.tooManyOps.message)) {
           this.#limits = { ...this.#limits, operations: Math.ceil(batch.length / 2) };
         } else if (isTooLarge(error)) this.#limits = { ...this.#limits, bytes: totalSize(batch) / 2 };
         else throw error;

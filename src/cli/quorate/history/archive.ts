@@ -3,6 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { terminalText } from "../../../base/terminal-text.ts";
+import type { ClusterHistory } from "../../../tools/history/cluster-history.ts";
+import type { KeyRange } from "../../../tools/history/history.ts";
 import { RepositoryArchive } from "../../../tools/history/repository-archive.ts";
 import { createNodePlatform } from "../../../platform/node/index.ts";
 import { mute } from "../../../platform/quiet-logger.ts";
@@ -11,10 +13,11 @@ import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { repositoryFlags, withRepository } from "../backup/repository-flags.ts";
 
-/** Calls `use` without an archive if `--from` is not given. */
+/** Calls `use` without an archive if `--from` is not given. @param range - the keys that the command reads. */
 export async function withArchive<Result>(
   { flags, terminal }: Invocation,
-  clusterId: bigint,
+  openCluster: () => Promise<ClusterHistory>,
+  range: KeyRange,
   use: (archive: RepositoryArchive | undefined) => Promise<Result>,
 ): Promise<Result> {
   if (!flags.changed("from")) {
@@ -22,11 +25,19 @@ export async function withArchive<Result>(
     if (stray !== undefined) throw badArguments(`--${stray.name} needs --from`);
     return use(undefined);
   }
+  const cluster = await openCluster();
   const platform = createNodePlatform({ log: mute });
   return withRepository(flags.text("from"), flags, platform, async (repository) => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-history-"));
     const report = (message: string): void => terminal.error.write(`${terminalText(message)}\n`);
-    const archive = new RepositoryArchive({ platform, repository, clusterId, path: join(directory, "db"), report });
+    const archive = new RepositoryArchive({
+      platform,
+      repository,
+      cluster,
+      range,
+      path: join(directory, "db"),
+      report,
+    });
     const cleanUp = (): void => {
       archive.close();
       rmSync(directory, { recursive: true, force: true });

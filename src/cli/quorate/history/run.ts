@@ -1,5 +1,7 @@
 /** Reads and prints the versions of `quorate history`. */
+import { emptyBytes } from "../../../base/bytes.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
+import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import {
   extendKeyHistory,
   type KeyHistory,
@@ -30,8 +32,10 @@ export async function runHistory(invocation: Invocation): Promise<void> {
   const isJson = wantsJson(flags);
   // One more version, as the base of the last diff.
   const options = { limit: limit + 1, timeoutMs, before: flags.integer("before") || undefined };
-  const recent = await readKeyHistory(await connect(), key, options);
-  const history = await withArchive(invocation, recent.clusterId, async (archive) =>
+  const client = await connect();
+  const recent = await readKeyHistory(client, key, options);
+  const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, key, timeoutMs);
+  const history = await withArchive(invocation, openCluster, { key, rangeEnd: emptyBytes }, async (archive) =>
     archive === undefined ? recent : extendKeyHistory(recent, archive, key, options),
   );
 

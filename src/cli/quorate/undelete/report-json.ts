@@ -4,7 +4,7 @@ import type { Deletion } from "../../../tools/undelete/deletions.ts";
 import { keyBytes } from "../../../tools/undelete/scope.ts";
 import type { Outcome, Proposal } from "../../../tools/undelete/undelete.ts";
 import { keyFields } from "../get/value-flags.ts";
-import { restartStep } from "./report.ts";
+import { oversizedError, restartStep } from "./report.ts";
 
 /** @param outcome - undefined if nothing was written. */
 export function reportJson(report: Proposal, outcome: Outcome | undefined): object {
@@ -42,6 +42,6 @@ export function reportJson(report: Proposal, outcome: Outcome | undefined): obje
     ownersKeepingUids: plan.keptOwners.map(({ key }) => fields(key).key),
     requiredStep: report.needsRestart ? restartStep : undefined,
     restored: outcome?.written.size ?? 0,
-    error: outcome?.failure === undefined ? undefined : messageOf(outcome.failure),
+    error: outcome?.failure === undefined ? outcome && oversizedError(outcome) : messageOf(outcome.failure),
   };
 }

@@ -13,6 +13,10 @@ const explanations: Readonly<Record<SkipReason, string>> = {
   exists: "the key exists again, and is never overwritten",
   event: "Events are not restored",
   allocation: "the API server maintains its allocation records and its own leases",
+  "deleted-later":
+    "the key was removed separately, like a released lock or a finished Job; --rev REVISION restores it too",
+  "too-large":
+    "the key and the check that it is absent exceed the request limit; raise the members' --max-request-bytes, or put it with etcdctl",
   "lease-expired": "the lease has expired; --detach-leases restores the key without one",
   terminating: "the object was already being deleted at this revision",
   "namespace-terminating": "the namespace is terminating",
@@ -46,6 +50,14 @@ export function outcomeText({ choice, needsRestart }: Proposal, { written, skipp
     ? ["Unless you just did so, restart kube-controller-manager now, then repeat this command."]
     : [];
   return `\n${sectionsText([skippedLines(skipped, choice), [summary, ...step]])}`;
+}
+
+/** Undefined unless the cluster rejected a planned key as too large. */
+export function oversizedError({ skipped }: Outcome): string | undefined {
+  const keys = skipped.filter(({ reason }) => reason === "too-large").map(({ candidate }) => shown(candidate.key));
+  if (keys.length === 0) return undefined;
+  const names = keys.length === 1 ? `${keys[0]} is` : `${keys[0]} and ${keys.length - 1} more are`;
+  return `${names} too large for a transaction, and not restored`;
 }
 
 function sectionsText(sections: readonly (readonly string[])[]): string {

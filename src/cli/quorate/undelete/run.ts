@@ -23,7 +23,7 @@ import type { Terminal } from "../../shared/terminal.ts";
 import { counted, wantsJson } from "../get/value-flags.ts";
 import { withArchive } from "../history/archive.ts";
 import { reportJson } from "./report-json.ts";
-import { outcomeText, planText } from "./report.ts";
+import { outcomeText, oversizedError, planText } from "./report.ts";
 
 /** A compaction may remove the history while it is being read. */
 const readAttemptsMax = 3;
@@ -57,6 +57,8 @@ export async function runUndelete(invocation: Invocation): Promise<void> {
   const { written, failure } = outcome;
   if (isJson) terminal.output.write(`${jsonText(reportJson(proposal, outcome))}\n`);
   else if (failure === undefined) terminal.output.write(outcomeText(proposal, outcome));
+  const oversized = oversizedError(outcome);
+  if (oversized !== undefined) throw new Error(oversized);
   if (failure === undefined) return;
   const progress = `${written.size} of ${counted(plan.restored.length, "key")}`;
   const advice = `repeat the command to restore the rest, with --rev ${choice.revision} if it selects another deletion`;
@@ -101,11 +103,17 @@ async function select(
   for (let attempt = 1; ; attempt++) {
     const cluster = await openCluster();
     try {
-      return await withArchive(invocation, cluster.clusterId, async (archive) => {
-        const revision = timeMs === undefined ? flags.integer("rev") : ((await archive?.revisionAt(timeMs)) ?? 0n);
-        const isOfArchive = timeMs !== undefined || flags.changed("timeline");
-        return selectKeys(scope, cluster, archive, revision > 0n ? { revision, isOfArchive } : undefined);
-      });
+      return await withArchive(
+        invocation,
+        async () => cluster,
+        scope.range,
+        async (archive) => {
+          const history = timeMs === undefined ? undefined : await archive?.historyAtTime(timeMs);
+          const revision = history?.newest ?? flags.integer("rev");
+          const isOfArchive = flags.changed("timeline");
+          return selectKeys(scope, cluster, archive, revision > 0n ? { revision, isOfArchive, history } : undefined);
+        },
+      );
     } catch (error) {
       if (!isCompacted(error) || attempt === readAttemptsMax) throw error;
     }

@@ -1,0 +1,74 @@
+/** Rebuilds a backup into a database file that keeps all its revisions. One such file exists at a time. */
+import type { Repository } from "../../backup/repository/repository.ts";
+import { materialize } from "../../offline/restore/materialize.ts";
+import { openBase } from "../../offline/restore/open-base.ts";
+import { planRestore, type RestorePlan } from "../../offline/restore/restore-plan.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { tryRemoveAsync } from "../../platform/try-remove.ts";
+import { BoltDb } from "../../storage/bbolt/db.ts";
+import type { Tx } from "../../storage/bbolt/tx.ts";
+import type { Span } from "./spans.ts";
+
+export interface BackupDatabaseOptions {
+  readonly platform: Platform;
+  readonly repository: Repository;
+  /** A file that does not exist yet. The caller removes it. */
+  readonly path: string;
+  /** Progress and warnings. */
+  readonly report: (message: string) => void;
+}
+
+/** A transaction that a method returns is valid until the next call. */
+export class BackupDatabase {
+  readonly #options: BackupDatabaseOptions;
+  #loaded: { readonly db: BoltDb; readonly tx: Tx; readonly source: string | undefined } | undefined;
+
+  constructor(options: BackupDatabaseOptions) {
+    this.#options = options;
+  }
+
+  /** @param revision - one of the span. */
+  async openSpan({ name, snapshot, summary }: Span, revision: number): Promise<Tx> {
+    const source = `${name}@${revision}`;
+    if (this.#loaded?.source === source) return this.#loaded.tx;
+    const { platform, repository, path, report } = this.#options;
+    if (summary !== undefined) {
+      const target = { kind: "revision", revision } as const;
+      return this.openPlan(await planRestore({ ...repository, timeline: summary.timeline.id }, target), source);
+    }
+    // A plan for the revision might select another backup that has the same number.
+    return this.#load(source, revision, async () => {
+      const options = { timeline: undefined, path, keepHistory: true };
+      const { replay, recordProblem } = await openBase(platform, repository, snapshot, options);
+      try {
+        if (recordProblem !== undefined) report(`${recordProblem}; the snapshot's own SHA-256 is correct`);
+        await replay.finish();
+      } finally {
+        await replay.close();
+      }
+    });
+  }
+
+  openPlan(plan: RestorePlan, source?: string): Promise<Tx> {
+    const { platform, repository, path, report } = this.#options;
+    const options = { path, keepHistory: true, onWarning: report };
+    return this.#load(source, plan.revision, () => materialize(platform, repository, plan, options));
+  }
+
+  close(): void {
+    this.#loaded?.tx.rollback();
+    this.#loaded?.db.close();
+    this.#loaded = undefined;
+  }
+
+  async #load(source: string | undefined, revision: number | undefined, build: () => Promise<unknown>): Promise<Tx> {
+    const { platform, path, report } = this.#options;
+    this.close();
+    await tryRemoveAsync(platform.disk, path);
+    report(`Reading the backup up to revision ${revision}`);
+    await build();
+    const db = BoltDb.open(platform.disk, path, { readOnly: true });
+    this.#loaded = { db, tx: db.begin(false), source };
+    return this.#loaded.tx;
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * Separates the keys that a deletion removed from those that merely existed before it. Keys with a lease or an owner are deleted
+ * all the time; restoring a released lock would block its waiters, and a finished Job would run again.
+ */
+import { type ChangeLog, type Incarnation, lastIncarnations } from "./change-log.ts";
+import { type Deletion, gapRevisionsMax } from "./deletions.ts";
+import type { ObjectFacts } from "./object-facts.ts";
+
+export interface Extent {
+  /** Keys that the deletion removed itself. */
+  readonly removed: ReadonlySet<string>;
+  /** Absent keys whose last deletion is another one. The garbage collector may have deleted them as a consequence. */
+  readonly deletedSeparately: ReadonlySet<string>;
+  /** The separately deleted keys that were created after the deletion began. */
+  readonly recreated: ReadonlySet<string>;
+}
+
+/** @param deletion - undefined if the user gave the revision, and therefore asked for all its keys. */
+export function findExtent(log: ChangeLog, deletion: Deletion | undefined): Extent {
+  if (deletion === undefined) return { removed: new Set(), deletedSeparately: new Set(), recreated: new Set() };
+  const members = new Set(deletion.members);
+  const revisions = new Set(deletion.members.map(({ mark, deleted }) => mark?.revision ?? deleted));
+  const nextWrite = log.writes.find((revision) => revision > deletion.ended) ?? log.newest + 1n;
+  const isRemoved = (incarnation: Incarnation): boolean => {
+    const began = incarnation.mark?.revision ?? incarnation.deleted;
+    if (members.has(incarnation)) return true;
+    if (began === undefined || began < deletion.began) return false;
+    const isInSeries = began < nextWrite && began - deletion.ended <= gapRevisionsMax;
+    return revisions.has(began) || (isInSeries && incarnation.last.tenure !== "routine");
+  };
+  const separate = [...lastIncarnations(log).values()].filter((each) => each.deleted !== undefined && !isRemoved(each));
+  return {
+    removed: new Set(log.incarnations.filter(isRemoved).map(({ key }) => key)),
+    deletedSeparately: new Set(separate.map(({ key }) => key)),
+    recreated: new Set(separate.flatMap(({ key, created }) => (created > deletion.began ? key : []))),
+  };
+}
+
+/** The keys that were deleted separately, except the direct and indirect dependents of what the deletion removed. */
+export function unrelatedKeys(
+  objects: readonly { readonly key: string; readonly facts: ObjectFacts | undefined }[],
+  { removed, deletedSeparately }: Extent,
+): Set<string> {
+  const unrelated = new Set(deletedSeparately);
+  const dependents = new Map<string, (typeof objects)[number][]>();
+  for (const object of objects) {
+    for (const { kind, name } of object.facts?.owners ?? []) {
+      // The owner may be cluster-scoped, or encrypted and thus of unknown kind. An earlier undelete may have changed its UID.
+      for (const owner of [object.facts?.namespace, ""].flatMap((it) => [`${it}/${kind}/${name}`, `${it}//${name}`]))
+        (dependents.get(owner) ?? dependents.set(owner, []).get(owner))?.push(object);
+    }
+  }
+  // A set's iterator also visits what is added during the loop.
+  const owners = new Set(objects.filter(({ key }) => removed.has(key)));
+  for (const { facts } of owners) {
+    if (facts === undefined) continue;
+    for (const dependent of dependents.get(`${facts.namespace}/${facts.kind}/${facts.name}`) ?? []) {
+      unrelated.delete(dependent.key);
+      owners.add(dependent);
+    }
+  }
+  return unrelated;
+}
