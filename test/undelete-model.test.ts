@@ -13,7 +13,13 @@ const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
 const seedCount = Number(process.env["QUORATE_SEEDS"] ?? 6);
 /** 127: the only deletion is in a gap of the backup. 146, 174: a compaction divides a deletion while an older one is unfinished. */
 const regressionSeeds = [127, 146, 174];
-const seeds = new Set([...Array.from({ length: seedCount }, (_, index) => firstSeed + index), ...regressionSeeds]);
+/** 31: a gap hides all deletions but those of locks. 33: one request deletes a key together with locks. */
+const lockSeeds = [31, 33];
+const seeds = new Set([
+  ...Array.from({ length: seedCount }, (_, index) => firstSeed + index),
+  ...regressionSeeds,
+  ...lockSeeds,
+]);
 const steps = 60;
 
 /** Copies the cluster's history into memory, as a backup holds it. */

@@ -108,7 +108,7 @@ export async function chooseRevision(scope: Scope, sources: Sources): Promise<Ch
     history: await historyAt(revision, sources),
     ...findLastValues(log, revision, deletion),
     ...findExtent(log, deletion),
-    doubts: [...gapDoubts(deletion, log, unboundedAt), ...startDoubts(deletion, found, log, compacted)],
+    doubts: [...gapDoubts(deletion, found, log, unboundedAt), ...startDoubts(deletion, found, log, compacted)],
     deletion,
     others: found.passedOver === undefined ? earlier : [found.passedOver, ...earlier],
     clusterScoped: deletion.isNamespace ? during.map(({ key }) => key) : [],
@@ -129,9 +129,11 @@ export function terminating(namespace: string): Error {
   );
 }
 
-function gapDoubts({ began }: Deletion, { gaps }: ChangeLog, unboundedAt: bigint): string[] {
+function gapDoubts({ began }: Deletion, found: Deletions, { gaps }: ChangeLog, unboundedAt: bigint): string[] {
+  // The deletion of a lasting key would take precedence, however old it is.
+  const isRoutine = !hasLastingKey(found);
   return gaps
-    .filter(({ last }) => last >= began || last === unboundedAt)
+    .filter(({ last }) => isRoutine || last >= began || last === unboundedAt)
     .map(({ first, last }) =>
       first === began
         ? `The deletion lies in revisions ${first} to ${last}, which the repository lacks. Other changes in them are not restored.`

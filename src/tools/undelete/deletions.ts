@@ -60,10 +60,13 @@ export function findDeletions(log: ChangeLog, namespaceKey: string | undefined):
     ofNamespaces.push({ ...summary(members), start, isNamespace: true });
   }
   const counts = countingRule(rest.sort(byBeginning), ofNamespaces.at(-1));
-  const counted = [...group(rest.filter(counts), log), ...ofNamespaces].sort(byBeginning);
+  // Owned objects that are deleted together with a lasting one may follow the deletion of their owner.
+  const keys = rest.filter((each) => counts(each) || each.incarnation.last.tenure === "routine");
+  const bulks = new Set(keys.flatMap(({ began }, index) => (keys[index + 1]?.began === began ? began : [])));
+  const counted = [...group(rest.filter(counts), log, bulks), ...ofNamespaces].sort(byBeginning);
   const latestEnd = counted.at(-1)?.ended ?? 0n;
   const later = rest.filter((each) => !counts(each) && each.began > latestEnd);
-  return { counted, passedOver: group(later, log).at(-1) };
+  return { counted, passedOver: group(later, log, bulks).at(-1) };
 }
 
 function deletedKey(incarnation: Incarnation): DeletedKey | undefined {
@@ -80,11 +83,10 @@ function countingRule(keys: readonly DeletedKey[], namespace: Deletion | undefin
   return (each) => isLasting(each) || (isLater(each) && each.incarnation.last.tenure === "owned");
 }
 
-/** @param keys - ordered by `began`. */
-function group(keys: readonly DeletedKey[], { oldest, writes }: ChangeLog): Deletion[] {
+/** @param keys - ordered by `began`. @param bulks - the revisions that deleted several keys. */
+function group(keys: readonly DeletedKey[], { oldest, writes }: ChangeLog, bulks: ReadonlySet<bigint>): Deletion[] {
   const groups: { members: DeletedKey[]; start: Deletion["start"] }[] = [];
-  const isBulk = (index: number): boolean =>
-    keys[index - 1]?.began === keys[index].began || keys[index + 1]?.began === keys[index].began;
+  const isBulk = (index: number): boolean => bulks.has(keys[index].began);
   let writeCount = 0;
   for (const [index, key] of keys.entries()) {
     const { began, incarnation } = key;
