@@ -26,8 +26,8 @@ export const nightlyFiles: readonly string[] = [
   "test/crash/overwritten-wal.long.test.ts",
   // test/interop/lost-volumes.test.ts
   "test/cluster/second-cluster.long.test.ts",
-  // test/interop/space.test.ts
-  "test/cluster/space.long.test.ts",
+  // test/cluster/space.long.test.ts
+  "test/interop/space.test.ts",
   // test/security/slow-and-endless.long.test.ts
   "test/security/floods.long.test.ts",
 ];
