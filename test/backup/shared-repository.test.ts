@@ -175,7 +175,10 @@ test("the latest snapshot is that of a restored cluster", async () => {
 
 test("the latest snapshot is ambiguous if another cluster has a higher revision", async () => {
   await addSnapshots(["a", 50], ["b", 5]);
-  await expect(planLatest()).rejects.toThrow('cluster a with "quorate restore --to-revision 50"');
+  await expect(planLatest()).rejects.toThrow(/--cluster-id b" \(revision 5 .* --cluster-id a"/);
+  const plan = await scenario.succeed(...scenario.restoreArguments("--cluster-id=0A", "--dry-run").args);
+  expect(plan).toMatch(/^Revision: +50$/m);
+  expect(await scenario.failToRestore("--cluster-id=c")).toContain("no backup of cluster c");
 });
 
 test("the latest snapshot is ambiguous if two clusters ran at the same time", async () => {

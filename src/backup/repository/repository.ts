@@ -9,6 +9,8 @@ export interface Repository {
   readonly identities: readonly string[];
   /** The ID or number of the only timeline to read. */
   readonly timeline?: string | undefined;
+  /** The only cluster to restore, in hex. */
+  readonly clusterId?: string | undefined;
 }
 
 /** The state after the Raft entry `index`, which was applied no later than `timeMs`. */

@@ -53,9 +53,14 @@ const checkedPages = 3;
 /** @throws {Error} if the target is not restorable, or is ambiguous. */
 export async function planRestore(repository: Repository, target: RestoreTarget): Promise<RestorePlan> {
   const { store } = repository;
-  const { summaries, highestRevision: highestInTimelines } = await summarizeTimelines(store, repository.timeline);
-  const snapshots = repository.timeline === undefined ? await listSavedSnapshots(store) : [];
-  const highestRevision = snapshots.reduce((most, { revision }) => Math.max(most, revision), highestInTimelines);
+  const all = await summarizeTimelines(store, repository.timeline);
+  const saved = repository.timeline === undefined ? await listSavedSnapshots(store) : [];
+  const highestRevision = saved.reduce((most, { revision }) => Math.max(most, revision), all.highestRevision);
+  const isWanted = ({ clusterId }: { readonly clusterId: string }): boolean =>
+    clusterId === (repository.clusterId ?? clusterId);
+  const [summaries, snapshots] = [all.summaries.filter(({ timeline }) => isWanted(timeline)), saved.filter(isWanted)];
+  if (repository.clusterId !== undefined && summaries.length + snapshots.length === 0)
+    throw new Error(`${store.url} holds no backup of cluster ${repository.clusterId}`);
   const selected = await selectSnapshot(store, { snapshots, summaries }, target);
   if (selected !== undefined) {
     const { snapshot: base, warnings } = selected;

@@ -135,13 +135,10 @@ function rejectAmbiguousCluster(store: ObjectStore, chosen: SavedSnapshot, { sna
   const isEarlier = summaries.every(
     (each) => Date.parse(each.timeline.createdAt) > chosen.timeMs || each.timeline.clusterId === chosen.clusterId,
   );
-  const other =
-    timeline !== undefined && !isEarlier
-      ? { clusterId: timeline.clusterId, flag: `--timeline ${timeline.id}` }
-      : snapshot && { clusterId: snapshot.clusterId, flag: `--to-revision ${snapshot.revision}` };
+  const other = timeline !== undefined && !isEarlier ? timeline : snapshot;
   if (other === undefined) return;
   throw new Error(
-    `${store.url} holds backups of several clusters: select cluster ${chosen.clusterId} with ` +
-      `"quorate restore --to-revision ${chosen.revision}", or cluster ${other.clusterId} with "quorate restore ${other.flag}"`,
+    `${store.url} holds backups of several clusters: select one with "quorate restore --cluster-id ${chosen.clusterId}" ` +
+      `(${describePoint(chosen)}) or "quorate restore --cluster-id ${other.clusterId}"`,
   );
 }

@@ -40,6 +40,12 @@ export const restoreCommand: Command = {
       initial: 0n,
       usage: "restore the state after this Raft entry, as printed for the other members",
     },
+    {
+      name: "cluster-id",
+      type: "string",
+      initial: "",
+      usage: "use only the backups of this cluster, by hexadecimal ID",
+    },
     { name: "dry-run", type: "bool", initial: false, usage: "print the plan and change nothing" },
     ...memberFlags,
     {

@@ -51,6 +51,7 @@ function pinnedFlags({ plan, bumpRevision }: PlanReport, { point }: RestoredPoin
   const target =
     plan.timeline === undefined
       ? [
+          `--cluster-id=${plan.clusterId}`,
           plan.target.kind === "revision"
             ? `--to-revision=${point.revision}`
             : `--to-time=${formatTime(plan.base.timeMs)}`,

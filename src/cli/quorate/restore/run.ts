@@ -38,12 +38,13 @@ export async function runRestore(invocation: Invocation): Promise<void> {
 async function restore(platform: Platform, { flags, terminal }: Invocation): Promise<void> {
   const format = flags.text("write-out");
   const { target, time } = targetOf(flags, platform.clock.now());
+  const clusterId = clusterIdOf(flags);
   const givenBump = bumpOf(flags);
   const member = await memberOf(flags, platform);
   const isDryRun = flags.bool("dry-run");
   if (!isDryRun) checkRestorePaths(platform.disk, member);
   await withRepository(flags.text("from"), flags, platform, async (repository) => {
-    const plan = await planRestore(repository, target);
+    const plan = await planRestore({ ...repository, clusterId }, target);
     const { revision } = plan;
     const bumpRevision = givenBump ?? defaultBump(revision ?? plan.end.revision, plan.highestRevision);
     const warnings: string[] = [];
@@ -85,6 +86,13 @@ function targetOf(flags: FlagSet, nowMs: number): { readonly target: RestoreTarg
       `--to-time is in the future: read in ${time.zone}, it is ${formatTime(time.ms)}, and now is ${formatTime(nowMs)}`,
     );
   return { target: { kind: "time", timeMs: time.ms }, time };
+}
+
+function clusterIdOf(flags: FlagSet): string | undefined {
+  if (!flags.changed("cluster-id")) return undefined;
+  const text = flags.text("cluster-id");
+  if (!/^[0-9a-f]{1,16}$/i.test(text)) throw badArguments("--cluster-id must be hexadecimal, as backup list prints it");
+  return BigInt(`0x${text}`).toString(16);
 }
 
 /** Undefined for the default. */
