@@ -281,6 +281,7 @@ export class EtcdMember implements Member {
       proposalsApplied: this.raft.appliedIndex,
       proposalsPending: proposals.count,
       proposalsFailed: proposals.failed,
+      diskWaitMs: this.#loop.diskStall.waitingTicks * this.config.heartbeatIntervalMs,
       slowApplies: this.#entries.slow,
       heartbeatsLate: this.#loop.heartbeats.late,
       heartbeatGapMs: this.#loop.heartbeats.longestGapMs,

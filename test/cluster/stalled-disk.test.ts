@@ -39,6 +39,8 @@ test("a leader whose disk stalls transfers leadership within two election timeou
   expect(await cluster.leader(peers)).toBe(next);
   expect(next.member.raft.term).toBe(term + 1);
   expect(former.isLeader).toBe(false);
+  expect(former.member.counters.diskWaitMs).toBeGreaterThanOrEqual(20 * electionTimeoutMs);
+  expect(next.member.counters.diskWaitMs).toBe(0);
 
   former.platform.disk.resumeSyncs();
   await cluster.run(put(peers[0].member, "after", "5"));
@@ -46,6 +48,7 @@ test("a leader whose disk stalls transfers leadership within two election timeou
   expect(await readOnAll(cluster, "through")).toEqual(["2", "2", "2"]);
   await cluster.scheduler.runFor(electionTimeoutMs);
   expect(former.hasLogged("the disk has recovered from a stall")).toBe(true);
+  expect(former.member.counters.diskWaitMs).toBe(0);
   expect(next.isLeader).toBe(true);
 });
 

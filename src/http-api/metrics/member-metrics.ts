@@ -187,6 +187,11 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
     "1 while the database comes from a snapshot that no second member has confirmed.",
     () => Number(!member.integrity.isVerified),
   );
+  registry.gauge(
+    "quorate_server_disk_wait_seconds",
+    "For how long no pending WAL write has completed, or the database has blocked a full apply backlog; otherwise 0.",
+    () => member.counters.diskWaitMs / 1000,
+  );
   registry.counter(
     "quorate_server_disk_stalls_total",
     "Total number of WAL stalls longer than an election timeout (noticed), and of the actions that this " +

@@ -59,6 +59,11 @@ export class DiskStall {
     return this.#counters;
   }
 
+  /** For how many ticks the disk has made no progress. */
+  get waitingTicks(): number {
+    return this.#ticks;
+  }
+
   get isStalled(): boolean {
     return this.#ticks >= this.#parts.electionTicks;
   }

@@ -76,6 +76,8 @@ export interface MemberCounters {
   /** Gauge. */
   readonly proposalsPending: number;
   readonly proposalsFailed: number;
+  /** For how long the disk has made no progress with pending writes, in whole heartbeat intervals. */
+  readonly diskWaitMs: number;
   readonly slowApplies: number;
   /** Heartbeats sent more than two intervals after the previous heartbeat. */
   readonly heartbeatsLate: number;
