@@ -22,9 +22,9 @@ export interface LoadedCertificates {
 export interface CertificateObserver {
   /** A listener or dialer has loaded the files. `current` reloads them as a handshake does. */
   loaded(material: TlsMaterial, current: () => Promise<LoadedCertificates>): void;
-  /** @returns the function to call when the connection closes. */
+  /** @param chain - ends with the trust anchor. @returns the function to call when the connection closes. */
   accepted(host: string, chain: readonly Certificate[]): () => void;
-  /** A client was rejected whose certificate is from a trusted CA, but has expired. */
+  /** A client was rejected whose certificate is from a trusted CA, because it or the CA has expired. */
   expired(host: string, chain: readonly Certificate[]): void;
 }
 

@@ -57,11 +57,11 @@ describe.skipIf(certificatesMissing)("on kubeadm nodes", () => {
     return socket;
   }
 
-  function expectMetric(pattern: RegExp): Promise<void> {
+  function expectMetric(pattern: RegExp, node = 0): Promise<void> {
     return eventually(
       `/metrics matches ${pattern}`,
       async () => {
-        expect((await httpsRequest({ port: ports[0], path: "/metrics", authority, pair: admin })).text).toMatch(
+        expect((await httpsRequest({ port: ports[node], path: "/metrics", authority, pair: admin })).text).toMatch(
           pattern,
         );
       },
@@ -140,6 +140,7 @@ describe.skipIf(certificatesMissing)("on kubeadm nodes", () => {
     install(2, "etcd/peer", new CertificateAuthority(folder, "third").sign("foreign", server));
     const summary = "The peers of m2 will reject its certificate";
     const found = await expectFindings("certificate-files", [{ summary }], endpoint, ...flags);
+    await expectMetric(/^quorate_certificate_files_valid\{use="peer-cert-file"\} 0$/m, 2);
     prepareRenewal("etcd-peer", "etcd/peer", "trusted", server);
     await shell.paste(found, "certificate-files");
     await expectFindings("certificate-files", [], endpoint, ...flags);

@@ -19,6 +19,16 @@ test("a rejection is listed until the same client is accepted, or for five minut
   expect(presented.list()).toEqual([]);
 });
 
+test("a CA that expires first is listed with the subject of its client", () => {
+  const presented = new PresentedCertificates({ monotonic: () => 0 });
+  presented.accepted("client", "a", [...chain("CN=x", 9), ...chain("CN=ca", 2)]);
+  presented.accepted("client", "a", [...chain("CN=y", 3), ...chain("CN=other", 9)]);
+  expect(presented.list()).toMatchObject([
+    { validity: { subject: "CN=ca", notAfter: 2 }, leafSubject: "CN=x" },
+    { validity: { subject: "CN=y", notAfter: 3 }, leafSubject: "" },
+  ]);
+});
+
 test("among many clients, those that expire first are kept", () => {
   const presented = new PresentedCertificates({ monotonic: () => 0 });
   for (let client = 600; client > 0; client--) presented.accepted("client", "a", chain(`CN=${client}`, client));

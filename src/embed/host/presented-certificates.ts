@@ -13,6 +13,7 @@ interface Entry {
   readonly listener: string;
   readonly address: string;
   readonly validity: Validity;
+  readonly leafSubject: string;
   /** The listener, the address and the subject, which stay the same after a renewal. */
   readonly owner: string;
   connections: number;
@@ -51,19 +52,21 @@ export class PresentedCertificates {
     return [...this.#entries.values()]
       .sort((one, other) => one.validity.notAfter - other.validity.notAfter)
       .map((entry) => {
-        const { listener, address, validity } = entry;
-        return { listener, address, validity, isRejected: this.#isRejected(entry) };
+        const { listener, address, validity, leafSubject } = entry;
+        return { listener, address, validity, leafSubject, isRejected: this.#isRejected(entry) };
       });
   }
 
   #entryOf(listener: string, address: string, chain: readonly Certificate[]): Entry {
     const validity = validityOf(chain);
     const owner = `${listener} ${address} ${chain[0].subject.text.slice(0, subjectCharactersMax)}`;
+    const leaf = validityOf([chain[0]]);
     const key = `${validity.notAfter} ${owner}`;
     const entry = this.#entries.get(key) ?? {
       listener,
       address,
       validity,
+      leafSubject: leaf.notAfter === validity.notAfter ? "" : leaf.subject,
       owner,
       connections: 0,
       rejectedMs: -Infinity,

@@ -16,12 +16,18 @@ export function registerCertificateMetrics(registry: MetricsRegistry, host: Pick
   );
   registry.gauge(
     "quorate_certificate_files_valid",
-    "0 if a restart could not load the certificate file and its key, otherwise 1.",
-    () => host.certificates().certificates.map(({ use, error }) => ({ labels: { use }, value: error === "" ? 1 : 0 })),
+    "0 if a restart could not load the certificate file and its key, or peers would reject the certificate; otherwise 1.",
+    () =>
+      host
+        .certificates()
+        .certificates.map(({ use, error, rejection }) => ({
+          labels: { use },
+          value: error === "" && rejection === "" ? 1 : 0,
+        })),
   );
   registry.gauge(
     "quorate_certificate_presented_expiry_timestamp_seconds",
-    "Earliest expiry among the certificates of connected clients, and of clients and peers just rejected as expired.",
+    "Earliest expiry among the certificates and CAs of connected clients, and of clients and peers just rejected as expired.",
     () => {
       // A connection between peers outlives the rotation of its certificate.
       const presented = host.certificates().presented.filter((one) => one.listener === "client" || one.isRejected);

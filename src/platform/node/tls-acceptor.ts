@@ -21,7 +21,7 @@ import { chainLengthMax, issuersOf } from "./issuers.ts";
 import type { NodeResolver } from "./resolver.ts";
 import { type LoadedTls, RevocationList, TlsContextSource } from "./tls-files.ts";
 import { handshakeText } from "./tls-errors.ts";
-import { presentedCertificates, type Trust } from "./trust.ts";
+import { presentedCertificates, type Trust, type VerifiedChain } from "./trust.ts";
 
 /** For the whole handshake, as in etcd. */
 const handshakeTimeoutMs = 10_000;
@@ -123,10 +123,10 @@ export class TlsAcceptor {
   async #check(handshake: Handshake): Promise<void> {
     const { socket } = handshake;
     let presented: readonly Uint8Array[] = [];
-    let certificates: readonly Certificate[];
+    let certificates: readonly Certificate[], path: readonly Certificate[];
     try {
       if (this.#tls.requiresClientCertificate) presented = presentedCertificates(socket);
-      certificates = await this.#verifyClient(handshake, presented);
+      ({ certificates, path } = await this.#verifyClient(handshake, presented));
       const [certificate] = certificates;
       checkAllowed(certificate, this.#tls);
       if (this.#revoked !== undefined) checkRevoked(certificates, this.#revoked);
@@ -140,7 +140,7 @@ export class TlsAcceptor {
     }
     if (handshake.isFinished) return;
     this.#end(handshake);
-    const closed = certificates.length > 0 && this.#tls.observer?.accepted(hostOf(handshake.remote), certificates);
+    const closed = certificates.length > 0 && this.#tls.observer?.accepted(hostOf(handshake.remote), path);
     if (closed) socket.once("close", closed);
     const alpn =
       typeof socket.alpnProtocol === "string" && socket.alpnProtocol !== "" ? socket.alpnProtocol : undefined;
@@ -153,10 +153,16 @@ export class TlsAcceptor {
    *
    * @throws {Error} if they are untrusted.
    */
-  async #verifyClient({ trust }: Handshake, presented: readonly Uint8Array[]): Promise<readonly Certificate[]> {
-    if (!this.#tls.requiresClientCertificate) return [];
+  async #verifyClient(
+    { trust }: Handshake,
+    presented: readonly Uint8Array[],
+  ): Promise<Pick<VerifiedChain, "certificates" | "path">> {
+    if (!this.#tls.requiresClientCertificate) return { certificates: [], path: [] };
     if (presented.length === 0) throw new Error("tls: client didn't provide a certificate");
-    return slicerOf(clock).run("certificate verification", trust.verify(presented, { name: "client" }, clock.now()));
+    return slicerOf(clock).run(
+      "certificate verification",
+      trust.verifyChain(presented, { name: "client" }, clock.now()),
+    );
   }
 
   /** Any host can present an expired certificate, so only those from a trusted CA are reported. */
@@ -165,8 +171,11 @@ export class TlsAcceptor {
     if (observer === undefined || !(cause instanceof CertificateError) || cause.reason !== "expired") return;
     // The verification has parsed them before.
     const chain = presented.slice(0, chainLengthMax).map((bytes) => parseCertificate(bytes));
-    const isExpired = chain[0].notAfterMs < clock.now();
-    if (isExpired && issuersOf(chain, authorities).length > 0) observer.expired(hostOf(remote), chain.slice(0, 1));
+    const issuer = issuersOf(chain, authorities)
+      .sort((one, other) => other.notAfterMs - one.notAfterMs)
+      .at(0);
+    if (issuer === undefined || Math.min(chain[0].notAfterMs, issuer.notAfterMs) >= clock.now()) return;
+    observer.expired(hostOf(remote), [chain[0], issuer]);
   }
 
   #fail(handshake: Handshake, error: Error): void {

@@ -15,9 +15,10 @@ import {
   makeCertificate,
   type GeneratedCertificate,
 } from "../../../test/support/generated-certificates.ts";
+import type { Certificate } from "../../x509/certificate.ts";
 import type { Logger } from "../logger.ts";
 import type { Connection, Listener } from "../network.ts";
-import type { ClientTls, ServerTls, TlsVersion } from "../tls.ts";
+import type { CertificateObserver, ClientTls, ServerTls, TlsVersion } from "../tls.ts";
 import { NodeNetwork } from "./network.ts";
 
 const log = { warn() {} } as unknown as Logger;
@@ -229,4 +230,22 @@ test("a stalled certificate volume takes one thread, and both ends keep the prev
     closeSync(writer);
   }
   await expect.poll(() => ping(port, leaf({ issuer: otherRoot })), { timeout: 30_000 }).toBe("ping");
+});
+
+test("the observer learns a client's trust anchor, also when the client is rejected because that has expired", async () => {
+  const old = makeCertificate({ name: "old", keyNumber: 2, fromDay: -9, toDay: -1, extensions: [isAuthority()] });
+  const seen: string[] = [];
+  const note = (what: string, chain: readonly Certificate[]): void =>
+    void seen.push(`${what} ${chain.map(({ subject }) => subject.text).join()}`);
+  const observer: CertificateObserver = {
+    loaded() {},
+    accepted(_host, chain) {
+      note("accepted", chain);
+      return () => undefined;
+    },
+    expired: (_host, chain) => note("expired", chain),
+  };
+  const port = await listen({ caFile: write(root.pem + old.pem), observer });
+  for (const issuer of [root, otherRoot, old]) await ping(port, leaf({ issuer }));
+  expect(seen).toEqual(["accepted CN=leaf,CN=root", "expired CN=leaf,CN=old"]);
 });

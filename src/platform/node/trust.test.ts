@@ -30,6 +30,16 @@ test("a cached result expires with the earliest certificate of the chain, and ap
   expect(verifyAt("a.example", nowMs)).toBe(first);
 });
 
+test("the path ends at the trust anchor that expires last", () => {
+  const roots = [1, 9, 2].map((toDay) =>
+    makeCertificate({ name: "root", keyNumber: 1, toDay, extensions: [isAuthority()] }),
+  );
+  const { der } = makeCertificate({ issuer: roots[0], toDay: 30 });
+  const anchors = roots.map((root) => parseCertificate(root.der));
+  const { path } = runToCompletion(new Trust(() => anchors).verifyChain([der], { name: "client" }, Date.now()));
+  expect(path.slice(1)).toEqual([anchors[1]]);
+});
+
 test("an expensive chain is verified in many short steps", () => {
   const root = makeCertificate({ name: "root", extensions: [isAuthority()] });
   const issuers = Array.from({ length: 60 }, (_, keyNumber) =>

@@ -33,8 +33,11 @@ export interface Role {
   readonly host?: string | undefined;
 }
 
-interface VerifiedChain {
+export interface VerifiedChain {
+  /** As presented. */
   readonly certificates: readonly Certificate[];
+  /** From the leaf to the trust anchor. Of several valid paths, the one that expires last. */
+  readonly path: readonly Certificate[];
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
 }
@@ -56,9 +59,14 @@ export class Trust {
    * @throws {RejectedCertificateError} with Go's message.
    */
   *verify(presented: readonly Uint8Array[], role: Role, nowMs: number): Steps<readonly Certificate[]> {
+    return (yield* this.verifyChain(presented, role, nowMs)).certificates;
+  }
+
+  /** Like {@link verify}, but also returns the path to the trust anchor. */
+  *verifyChain(presented: readonly Uint8Array[], role: Role, nowMs: number): Steps<VerifiedChain> {
     const key = keyOf(presented, role);
     const cached = this.#cache.get(key);
-    if (cached !== undefined && cached.notBeforeMs <= nowMs && nowMs <= cached.notAfterMs) return cached.certificates;
+    if (cached !== undefined && cached.notBeforeMs <= nowMs && nowMs <= cached.notAfterMs) return cached;
     const certificates = yield* parseAll(presented, role);
     const [certificate, ...intermediates] = certificates;
     const roots = this.#pool ?? new CertificatePool(this.#roots());
@@ -72,18 +80,22 @@ export class Trust {
       host: role.host,
       isSigned,
     } as const;
-    const [chain] = yield* rejectOnError(
+    const paths = yield* rejectOnError(
       "tls: failed to verify certificate: ",
       certificate,
       verify(certificate, options),
     );
     checkKey(certificate, role);
-    this.#addToCache(key, {
-      certificates,
-      notBeforeMs: Math.max(...chain.map(({ notBeforeMs }) => notBeforeMs)),
-      notAfterMs: Math.min(...chain.map(({ notAfterMs }) => notAfterMs)),
-    });
-    return certificates;
+    const verified = paths
+      .map((path) => ({
+        certificates,
+        path,
+        notBeforeMs: Math.max(...path.map(({ notBeforeMs }) => notBeforeMs)),
+        notAfterMs: Math.min(...path.map(({ notAfterMs }) => notAfterMs)),
+      }))
+      .reduce((one, other) => (other.notAfterMs > one.notAfterMs ? other : one));
+    this.#addToCache(key, verified);
+    return verified;
   }
 
   #addToCache(key: string, verified: VerifiedChain): void {

@@ -191,7 +191,7 @@ function isAuthority(use: string): boolean {
   return use.endsWith("ca-file") || use === "--cacert";
 }
 
-function rotationStep(): Step {
+export function rotationStep(): Step {
   return change(
     "disruptive",
     "every member and client",

@@ -5,7 +5,7 @@ import type { CertificateExpiry } from "../connections.ts";
 import { type Observation, type ObservedMember, peerAddressOf } from "../observation.ts";
 import { duration, listNames, utcTime } from "../text.ts";
 import type { Step } from "../types.ts";
-import { clientRenewalSteps, ownRenewalSteps, renewalSteps, repairSteps } from "./certificate-steps.ts";
+import { clientRenewalSteps, ownRenewalSteps, renewalSteps, repairSteps, rotationStep } from "./certificate-steps.ts";
 import type { Draft } from "./remedies.ts";
 
 const dayMs = 86_400_000;
@@ -78,21 +78,23 @@ function expiryFinding(what: string, certificates: readonly CertificateExpiry[],
 }
 
 function presentedFinding(group: readonly Sighting[], observation: Observation): Draft {
-  const [{ listener, subject, notAfter }] = group;
+  const [{ listener, subject, leafSubject, notAfter }] = group;
   const addresses = [...new Set(group.map(({ address }) => printableText(address) || "a Unix socket"))];
   const state = ({ isRejected, member, address }: Sighting): string =>
     printableText(`${address} ${isRejected ? "was rejected by" : "is connected to"} ${member}`);
-  const what = `The certificate of the ${listener === "peer" ? "peer" : "client"} ${printableText(subject)}`;
+  const owner = `the ${listener === "peer" ? "peer" : "client"} ${leafSubject || subject}`;
+  const what = printableText(leafSubject === "" ? `The certificate of ${owner}` : `The CA ${subject} of ${owner}`);
   const owners = listener === "peer" ? rejectedMembers(group, observation) : [];
   const peerFile = [{ use: "--peer-cert-file", path: undefined }];
+  const renewal =
+    owners.length === 1
+      ? renewalSteps(owners[0], peerFile, observation)
+      : clientRenewalSteps(leafSubject || subject, listNames(addresses.slice(0, listedClientsMax)), observation);
   return {
     ...expiryFinding(what, group, observation.at),
     members: owners.map(({ name }) => name),
     evidence: [`valid until ${utcTime(notAfter)}`, ...group.slice(0, listedClientsMax).map(state)],
-    steps:
-      owners.length === 1
-        ? renewalSteps(owners[0], peerFile, observation)
-        : clientRenewalSteps(subject, listNames(addresses.slice(0, listedClientsMax)), observation),
+    steps: leafSubject === "" ? renewal : [rotationStep(), ...renewal],
   };
 }
 
@@ -150,7 +152,7 @@ export function checkCertificateFiles(observation: Observation): Draft[] {
     // A member that is not ready, or that denies access, still exports this.
     const invalid = (member.host ? [] : (member.metrics?.samples("quorate_certificate_files_valid") ?? []))
       .filter(({ value }) => value === 0)
-      .map(({ labels }) => printableText(`--${labels["use"] ?? ""} cannot be loaded`));
+      .map(({ labels }) => printableText(`--${labels["use"] ?? ""} cannot be loaded, or peers will reject it`));
     if (broken.length + invalid.length === 0) return [];
     const canLoad = invalid.length === 0 && broken.every(({ error }) => error === "");
     return [

@@ -66,8 +66,11 @@ export interface PresentedCertificate {
   /** client or peer. */
   listener: string;
   address: string;
+  /** Of the chain up to and including the trust anchor. */
   validity: Validity | undefined;
   isRejected: boolean;
+  /** The subject of the presented certificate, if `validity` describes one of its CAs. */
+  leafSubject: string;
 }
 
 function createBaseDescribeRequest(): DescribeRequest {
@@ -571,7 +574,7 @@ export const ConfiguredCertificate: MessageFns<ConfiguredCertificate> = {
 };
 
 function createBasePresentedCertificate(): PresentedCertificate {
-  return { listener: "", address: "", validity: undefined, isRejected: false };
+  return { listener: "", address: "", validity: undefined, isRejected: false, leafSubject: "" };
 }
 
 export const PresentedCertificate: MessageFns<PresentedCertificate> = {
@@ -587,6 +590,9 @@ export const PresentedCertificate: MessageFns<PresentedCertificate> = {
     }
     if (message.isRejected !== false) {
       writer.uint32(32).bool(message.isRejected);
+    }
+    if (message.leafSubject !== "") {
+      writer.uint32(42).string(message.leafSubject);
     }
     return writer;
   },
@@ -636,6 +642,14 @@ export const PresentedCertificate: MessageFns<PresentedCertificate> = {
             message.isRejected = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.leafSubject = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -654,6 +668,7 @@ export const PresentedCertificate: MessageFns<PresentedCertificate> = {
       address: isSet(object.address) ? globalThis.String(object.address) : "",
       validity: isSet(object.validity) ? Validity.fromJSON(object.validity) : undefined,
       isRejected: isSet(object.is_rejected) ? globalThis.Boolean(object.is_rejected) : false,
+      leafSubject: isSet(object.leaf_subject) ? globalThis.String(object.leaf_subject) : "",
     };
   },
 
@@ -671,6 +686,9 @@ export const PresentedCertificate: MessageFns<PresentedCertificate> = {
     if (message.isRejected !== false) {
       obj.is_rejected = message.isRejected;
     }
+    if (message.leafSubject !== "") {
+      obj.leaf_subject = message.leafSubject;
+    }
     return obj;
   },
 
@@ -685,6 +703,7 @@ export const PresentedCertificate: MessageFns<PresentedCertificate> = {
       ? Validity.fromPartial(object.validity)
       : undefined;
     message.isRejected = object.isRejected ?? false;
+    message.leafSubject = object.leafSubject ?? "";
     return message;
   },
 };
