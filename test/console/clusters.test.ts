@@ -83,7 +83,7 @@ test("Load and Space show who reads and what is stored, and lead to the keys", a
   expect(await page.getByRole("button", { name: /Edit|Delete|New key/ }).count()).toBe(0);
 });
 
-test("the Overview shows the restorable window of a continuous backup", async () => {
+test("the Overview shows a restorable window, a console that hangs, and isolated samples", async () => {
   const repository = temporaryFolder();
   onTestFinished(() => removeFolder(repository));
   const [, client] = await startCluster([undefined], [`--quorate-backup-url=${repository}`]);
@@ -95,6 +95,33 @@ test("the Overview shows the restorable window of a continuous backup", async ()
   await page.reload();
   await shows(region(page, "Backups"), `revision ${revision}`);
   await shows(region(page, "Backups"), "Restorable for");
+
+  await consoleProcess.whileFrozen(async () => {
+    await shows(region(page, "Findings"), "The state of the cluster is unknown");
+    await shows(page, "The console is not responding");
+  });
+  await shows(region(page, "Findings"), "1 of 1 member reachable");
+
+  // An hour in which every tenth interval has a request.
+  const history = await consoleProcess.call("metrics");
+  const last = history.members[0].points.at(-1)!;
+  const points = Array.from({ length: 360 }, (_, at) => ({
+    ...last,
+    at: last.at - (359 - at) * 10_000,
+    seconds: 10,
+    latencyP99Ms: at % 10 === 5 ? 3 : undefined,
+  }));
+  await page.route("**/api/metrics", (route) =>
+    route.fulfill({ json: { ...history, members: [{ ...history.members[0], points }] } }),
+  );
+  await page.reload();
+  const hasMarks = `(() => {
+    const canvas = document.querySelector('[aria-label^="Request latency"] canvas');
+    const pixels = canvas?.width ? canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height).data : [];
+    // Axes and labels are grey.
+    return pixels.some((red, at) => at % 4 === 0 && pixels[at + 3] > 200 && Math.abs(red - pixels[at + 2]) > 80);
+  })()`;
+  await eventually("the isolated samples are drawn", () => page.evaluate<boolean>(hasMarks));
 });
 
 test("the page follows a killed leader, the loss of quorum, an outage and the recovery", async () => {

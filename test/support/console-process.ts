@@ -76,6 +76,12 @@ export class ConsoleProcess {
     throw new Error(`${kind}: ${message}`);
   }
 
+  /** Keeps the process stopped while `action` runs. */
+  async whileFrozen(action: () => Promise<void>): Promise<void> {
+    this.#child.kill("SIGSTOP");
+    await action().finally(() => this.#child.kill("SIGCONT"));
+  }
+
   /** @returns the exit code. */
   async stop(): Promise<number | null> {
     if (this.#child.exitCode === null && this.#child.signalCode === null) {

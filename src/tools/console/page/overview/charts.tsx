@@ -131,6 +131,13 @@ function dataOf(metric: Metric, members: readonly MemberHistory[]): uPlot.Aligne
   );
 }
 
+/** The indexes of the samples between two gaps, which no line reaches. */
+function isolatedSamples({ data }: uPlot, series: number): number[] {
+  const own = [...data[series]].map((value, index) => ({ value, index })).filter(({ value }) => value !== undefined);
+  const hasValue = (at: number): boolean => typeof own[at]?.value === "number";
+  return own.filter((_, at) => hasValue(at) && !hasValue(at - 1) && !hasValue(at + 1)).map(({ index }) => index);
+}
+
 function optionsOf(
   metric: Metric,
   names: readonly string[],
@@ -181,7 +188,7 @@ function optionsOf(
       {},
       ...names.map((_, index) => {
         const stroke = colour(colourOf(index));
-        return { stroke, width: 1.5, points: { size: 3, fill: stroke } };
+        return { stroke, width: 1.5, points: { size: 4, fill: stroke, show: false, filter: isolatedSamples } };
       }),
     ],
   };

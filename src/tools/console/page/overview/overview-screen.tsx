@@ -21,7 +21,7 @@ export function OverviewScreen() {
       {(diagnosis) => (
         <>
           <section class="card" aria-label="Findings">
-            <Verdict {...diagnosis} />
+            {query.error ? <UnknownVerdict at={diagnosis.at} /> : <Verdict {...diagnosis} />}
             {diagnosis.findings.map((finding, index) => (
               <FindingView key={`${finding.check} ${index}`} {...finding} isFirst={index === 0} />
             ))}
@@ -40,6 +40,16 @@ export function OverviewScreen() {
         </>
       )}
     </Loaded>
+  );
+}
+
+function UnknownVerdict({ at }: { at: number }) {
+  return (
+    <div class="verdict warning">
+      <Icon name="offline" />
+      <h2 aria-live="polite">The state of the cluster is unknown</h2>
+      <span class="muted">last checked at {clockTime(at)}</span>
+    </div>
   );
 }
 
