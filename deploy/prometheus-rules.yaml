@@ -10,6 +10,12 @@ groups:
         expr: |
           up and on (cluster, namespace, job) (etcd_server_id or last_over_time(quorate:member_up[1h]))
 
+      # The IDs in the membership that no target reports as its own.
+      - record: quorate:member_unscraped
+        expr: |
+          max by (cluster, namespace, job, Remote) (etcd_network_known_peers == 1)
+          unless on (cluster, namespace, job, Remote) label_replace(etcd_server_id, "Remote", "$1", "server_id", "(.*)")
+
       - alert: QuorateNoQuorum
         expr: |
           count by (cluster, namespace, job) (quorate:member_up)
@@ -21,6 +27,31 @@ groups:
           summary: No reachable member of {{ $labels.job }} has a leader.
           runbook_url: docs/operations/troubleshooting.md#quoratenoquorum
 
+      - alert: QuorateWritesStalled
+        expr: |
+          count by (cluster, namespace, job) (
+            (etcd_server_proposals_pending > 0 or etcd_server_proposals_failed_total > etcd_server_proposals_failed_total offset 1m)
+            and etcd_server_has_leader == 1
+          )
+          unless on (cluster, namespace, job) etcd_server_proposals_applied_total > etcd_server_proposals_applied_total offset 1m
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Writes to {{ $labels.job }} do not complete, although it has a leader.
+          runbook_url: docs/operations/troubleshooting.md#quoratewritesstalled
+
+      - alert: QuorateClusterMissing
+        expr: |
+          count by (cluster, namespace, job) (last_over_time(quorate:member_up[1h]))
+          unless on (cluster, namespace, job) up
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: All members of {{ $labels.job }} have left service discovery.
+          runbook_url: docs/operations/troubleshooting.md#quorateclustermissing
+
       - alert: QuorateMemberDown
         expr: |
           quorate:member_up == 0
@@ -30,6 +61,41 @@ groups:
         annotations:
           summary: Member {{ $labels.instance }} of {{ $labels.job }} cannot be scraped.
           runbook_url: docs/operations/troubleshooting.md#quoratememberdown
+
+      # A target that is down or starting reports no ID, and accounts for one unscraped member.
+      - alert: QuorateMemberMissing
+        expr: |
+          quorate:member_unscraped
+          unless on (cluster, namespace, job) (
+            count by (cluster, namespace, job) (quorate:member_up unless on (cluster, namespace, job, instance) etcd_server_id)
+            >= count by (cluster, namespace, job) (quorate:member_unscraped)
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.Remote }} of {{ $labels.job }} is in the membership, but not in service discovery.
+          runbook_url: docs/operations/troubleshooting.md#quoratemembermissing
+
+      - alert: QuorateMemberFlapping
+        expr: |
+          count by (cluster, namespace, job, instance) (changes(quorate:member_up[30m]) > 6 or changes(process_start_time_seconds[30m]) > 3)
+          and on (cluster, namespace, job) quorate:member_up
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has restarted or become unreachable four times or more in 30 minutes.
+          runbook_url: docs/operations/troubleshooting.md#quoratememberflapping
+
+      - alert: QuorateDiskStalled
+        expr: |
+          quorate_server_disk_wait_seconds > 10
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} in {{ $labels.job }} has completed no write for more than a minute.
+          runbook_url: docs/operations/troubleshooting.md#quoratediskstalled
 
       - alert: QuorateMemberWithoutLeader
         expr: |
@@ -63,9 +129,15 @@ groups:
           summary: The leader of {{ $labels.job }} has changed five times or more in 15 minutes.
           runbook_url: docs/operations/troubleshooting.md#quoratefrequentelections
 
+      # Upstream's gauge can stay positive after a disarm, so it counts only if no quorate member has a leader.
       - alert: QuorateAlarmRaised
         expr: |
-          max by (cluster, namespace, job, alarm_type) (etcd_debugging_server_alarms) > 0
+          max by (cluster, namespace, job, alarm_type) (
+            etcd_debugging_server_alarms and on (cluster, namespace, job, instance) etcd_server_go_version{server_go_version=~"node.*"}
+            or etcd_debugging_server_alarms unless on (cluster, namespace, job) (
+              etcd_server_go_version{server_go_version=~"node.*"} and on (cluster, namespace, job, instance) etcd_server_has_leader == 1
+            )
+          ) > 0
         for: 1m
         labels:
           severity: critical
@@ -111,6 +183,17 @@ groups:
           summary: Member {{ $labels.instance }} of {{ $labels.job }} fails more than 5 % of its requests.
           runbook_url: docs/operations/troubleshooting.md#quoraterequestsfailing
 
+      # A write that its client stops waiting for has the gRPC code Canceled, which the rule above ignores.
+      - alert: QuorateProposalsFailing
+        expr: |
+          rate(etcd_server_proposals_failed_total[2m]) > 0.05 * rate(etcd_server_proposals_applied_total[2m])
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The proposals that fail on {{ $labels.instance }} in {{ $labels.job }} exceed 5 % of the applied entries.
+          runbook_url: docs/operations/troubleshooting.md#quorateproposalsfailing
+
       - alert: QuorateSlowRequests
         expr: |
           rate(etcd_server_slow_apply_total[5m]) > 1
@@ -141,9 +224,15 @@ groups:
           summary: The median round trip from {{ $labels.instance }} in {{ $labels.job }} to peer {{ $labels.To }} exceeds 100 ms.
           runbook_url: docs/operations/troubleshooting.md#quorateslowpeerlink
 
+      # A long stall is only one sample, but dominates the sum. The sum also grows on a busy member without stalls.
       - alert: QuorateEventLoopStalls
         expr: |
           histogram_quantile(0.99, rate(quorate_event_loop_delay_seconds_bucket[5m])) > 0.1
+          or (
+            rate(quorate_event_loop_delay_seconds_sum[5m]) > 0.1
+            and rate(quorate_event_loop_delay_seconds_count[5m])
+              > ignoring (le) rate(quorate_event_loop_delay_seconds_bucket{le="0.256"}[5m])
+          )
         for: 10m
         labels:
           severity: warning
@@ -213,15 +302,16 @@ groups:
           summary: Member {{ $labels.instance }} of {{ $labels.job }} uses more than 90 % of its memory limit.
           runbook_url: docs/operations/troubleshooting.md#quoratememorynearlimit
 
+      # A member reserves 150 descriptors for its files. Clients get at least 80 % of the rest.
       - alert: QuorateFileDescriptorsNearLimit
         expr: |
-          process_open_fds / process_max_fds > 0.8
+          process_open_fds / (process_max_fds - 150 > 0) > 0.7
           and on (cluster, namespace, job, instance) quorate:member_up
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: Member {{ $labels.instance }} of {{ $labels.job }} uses more than 80 % of its file descriptors.
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} is running out of file descriptors for client connections.
           runbook_url: docs/operations/troubleshooting.md#quoratefiledescriptorsnearlimit
 
   - name: quorate-certificates
@@ -255,7 +345,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A {{ $labels.listener }} that is connected to {{ $labels.instance }} in {{ $labels.job }} has a certificate that expires within 7 days.
+          summary: A {{ $labels.listener }} that is connected to {{ $labels.instance }} in {{ $labels.job }} has a certificate or CA that expires within 7 days.
           runbook_url: docs/operations/troubleshooting.md#quoratepresentedcertificateexpiring
 
       - alert: QuorateCertificateFilesInvalid
@@ -265,7 +355,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Member {{ $labels.instance }} of {{ $labels.job }} could not restart with the files of --{{ $labels.use }}.
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} could not rejoin after a restart with the files of --{{ $labels.use }}.
           runbook_url: docs/operations/troubleshooting.md#quoratecertificatefilesinvalid
 
   - name: quorate-backups
@@ -339,12 +429,13 @@ groups:
           summary: A scheduled backup on {{ $labels.instance }} in {{ $labels.job }} has failed in the last hour.
           runbook_url: docs/operations/troubleshooting.md#quoratescheduledbackupfailed
 
+      # The age of the newest backup or, only if there is none, the longest uptime.
       - alert: QuorateScheduledBackupStale
         expr: |
-          min by (cluster, namespace, job) (abs(time() - (
-            quorate_backup_last_success_timestamp_seconds > 0
-            or (process_start_time_seconds and quorate_backup_last_success_timestamp_seconds)
-          ))) > 26 * 3600
+          (
+            min by (cluster, namespace, job) (abs(time() - (quorate_backup_last_success_timestamp_seconds > 0)))
+            or max by (cluster, namespace, job) (time() - (process_start_time_seconds and quorate_backup_last_success_timestamp_seconds))
+          ) > 26 * 3600
         for: 10m
         labels:
           severity: critical

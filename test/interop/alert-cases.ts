@@ -4,7 +4,7 @@
  */
 
 /** Series by selector. A selector without `instance` belongs to member `a`. */
-type Series = Readonly<Record<string, string>>;
+export type Series = Readonly<Record<string, string>>;
 
 export interface AlertCase {
   readonly alert: string;
@@ -17,11 +17,11 @@ export interface AlertCase {
 const day = 86_400;
 const a = { instance: "a" };
 
-function steady(value: number): string {
+export function steady(value: number): string {
   return `${value}+0x40`;
 }
 
-function perMinute(increase: number, start = 0): string {
+export function perMinute(increase: number, start = 0): string {
   return `${start}+${increase}x40`;
 }
 
@@ -66,6 +66,18 @@ const renewed = { [expiry("file")]: steady(365 * day) };
 const lastBackup = "quorate_backup_last_success_timestamp_seconds";
 const startedAt = "process_start_time_seconds";
 const inUse = "etcd_mvcc_db_total_size_in_use_in_bytes";
+const failed = "etcd_server_proposals_failed_total";
+const applied = "etcd_server_proposals_applied_total";
+const alarm = 'etcd_debugging_server_alarms{alarm_type="NOSPACE"}';
+const quorateB = { 'etcd_server_go_version{instance="b", server_go_version="node20"}': steady(1) };
+const delay = "quorate_event_loop_delay_seconds";
+/** The fewest descriptors that are open when a member starts to reject clients. */
+const descriptorCases = [
+  [256, 95],
+  [1_024, 725],
+  [16_384, 13_300],
+  [65_536, 60_200],
+] as const;
 const verified = "quorate_backup_verification_last_success_timestamp_seconds";
 
 export const alertCases: readonly AlertCase[] = [
@@ -78,6 +90,22 @@ export const alertCases: readonly AlertCase[] = [
     quiet: { up: steady(0) },
     labels: {},
   },
+  alertCase(
+    "WritesStalled",
+    applied,
+    [7, perMinute(1)],
+    {},
+    { ...hasLeader, etcd_server_proposals_pending: steady(1) },
+  ),
+  // The quiet cluster is idle, and one client has given up.
+  alertCase("WritesStalled", failed, [perMinute(1), "0+0x37 1 1 1"], {}, { ...hasLeader, [applied]: steady(7) }),
+  // The quiet member is cut off from an idle cluster.
+  alertCase("WritesStalled", "etcd_server_has_leader", [1, 0], {}, { [failed]: perMinute(1), [applied]: steady(7) }),
+  alertCase("ClusterMissing", "up", ["1 1 stale", "1+0x38 stale"], {}, { etcd_server_id: "1 1 stale" }),
+  // Upstream reports a removed member as 0.
+  alertCase("MemberMissing", 'etcd_network_known_peers{Remote="2"}', [1, 0], { Remote: "2" }, member),
+  alertCase("MemberFlapping", startedAt, [perMinute(60), "0+0x20 1+0x5 2+0x5 3+0x7"], a, member),
+  alertCase("DiskStalled", "quorate_server_disk_wait_seconds", ["0+0x37 20 80 140", "0+0x39 20"]),
   // The member has never been up; the quiet one is restarting.
   alertCase("MemberDown", 'up{instance="b"}', [0, "1+0x38 0 0"], { instance: "b" }, member),
   alertCase("MemberWithoutLeader", 'etcd_server_has_leader{instance="b"}', [1, 0], a, {
@@ -91,6 +119,25 @@ export const alertCases: readonly AlertCase[] = [
   alertCase("AlarmRaised", 'etcd_debugging_server_alarms{alarm_type="NOSPACE"}', [1, "1+0x30 0+0x9"], {
     alarm_type: "NOSPACE",
   }),
+  // Only the upstream member reports the alarm. It is believed while the quorate member has no leader.
+  alertCase(
+    "AlarmRaised",
+    'etcd_server_has_leader{instance="b"}',
+    [0, 1],
+    { alarm_type: "NOSPACE" },
+    { ...quorateB, [alarm]: steady(5) },
+  ),
+  alertCase(
+    "AlarmRaised",
+    'etcd_debugging_server_alarms{instance="b", alarm_type="NOSPACE"}',
+    [1, "1 stale"],
+    { alarm_type: "NOSPACE" },
+    {
+      ...quorateB,
+      'etcd_server_has_leader{instance="b"}': steady(1),
+      [alarm]: steady(5),
+    },
+  ),
   alertCase("DifferentHistory", 'quorate_network_isolated_peers{Remote="b"}', [1, 0]),
   alertCase("DatabaseUnverified", "quorate_server_database_unverified", [1, "0+0x30 1+0x9"]),
   alertCase("RequestsFailing", handled("Unavailable"), [perMinute(12), perMinute(9)], a, {
@@ -98,10 +145,18 @@ export const alertCases: readonly AlertCase[] = [
     [handled("OK")]: perMinute(100),
     [handled("PermissionDenied")]: perMinute(100),
   }),
+  alertCase("ProposalsFailing", failed, [perMinute(6), perMinute(4)], a, { [applied]: perMinute(100) }),
   alertCase("SlowRequests", "etcd_server_slow_apply_total", [perMinute(70), perMinute(50)]),
   histogramCase("SlowDisk", "etcd_disk_wal_fsync_duration_seconds", [0.256, 0.512], [20, 5]),
   histogramCase("SlowPeerLink", "etcd_network_peer_round_trip_time_seconds", [0.0512, 0.2048], [900, 300], "b"),
   histogramCase("EventLoopStalls", "quorate_event_loop_delay_seconds", [0.064, 0.256], [50, 5]),
+  // Five stalls of 4 s a minute. The quiet member is busy: its delays are short, but have the same sum.
+  alertCase("EventLoopStalls", `${delay}_bucket{le="0.256"}`, [perMinute(1_995), perMinute(2_000)], a, {
+    [`${delay}_bucket{le="0.064"}`]: perMinute(1_995),
+    [`${delay}_bucket{le="+Inf"}`]: perMinute(2_000),
+    [`${delay}_count`]: perMinute(2_000),
+    [`${delay}_sum`]: perMinute(20),
+  }),
   alertCase("SlowWatchers", "etcd_debugging_mvcc_slow_watcher_total", [1, "1+0x29 0 1+0x9"]),
   alertCase("DatabaseNearQuota", "etcd_mvcc_db_total_size_in_bytes", [810, 790], a, quota),
   // A quota of 0 is disabled.
@@ -121,7 +176,12 @@ export const alertCases: readonly AlertCase[] = [
   alertCase("MemoryNearLimit", "process_resident_memory_bytes", [910, 890], a, {
     quorate_memory_limit_bytes: steady(1_000),
   }),
-  alertCase("FileDescriptorsNearLimit", "process_open_fds", [81, 79], a, { ...member, process_max_fds: steady(100) }),
+  ...descriptorCases.map(([limit, open]) =>
+    alertCase("FileDescriptorsNearLimit", "process_open_fds", [open, open >> 1], a, {
+      ...member,
+      process_max_fds: steady(limit),
+    }),
+  ),
   alertCase("CertificateExpiring", expiry("loaded"), [29 * day, 31 * day], certificate, renewed),
   alertCase("CertificateExpiryImminent", expiry("loaded"), [6 * day, 8 * day], certificate, renewed),
   alertCase(
@@ -178,6 +238,14 @@ export const alertCases: readonly AlertCase[] = [
   }),
   // The backup is dated in the future.
   alertCase("ScheduledBackupStale", lastBackup, [2 * day, 60], {}, { [startedAt]: steady(-2 * day) }),
+  // A member that has just joined has no backup.
+  alertCase(
+    "ScheduledBackupStale",
+    lastBackup,
+    [2 * day, 60],
+    {},
+    { [`${lastBackup}{instance="b"}`]: steady(0), [`${startedAt}{instance="b"}`]: steady(0) },
+  ),
   // There has never been a backup. The quiet member has only just started.
   alertCase("ScheduledBackupStale", startedAt, [-2 * day, 0], {}, { [lastBackup]: steady(0) }),
 ];

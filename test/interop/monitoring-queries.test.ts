@@ -14,7 +14,13 @@ import { TlsMember } from "../support/tls-member.ts";
 import { requireUpstreamEtcd, upstreamEtcd } from "./upstream-etcd.ts";
 
 /** On a busy machine these may rightly hold for a moment. They fire only after ten minutes. */
-const speedAlerts = ["QuorateSlowRequests", "QuorateSlowDisk", "QuorateSlowPeerLink", "QuorateEventLoopStalls"];
+const speedAlerts = [
+  "QuorateProposalsFailing",
+  "QuorateSlowRequests",
+  "QuorateSlowDisk",
+  "QuorateSlowPeerLink",
+  "QuorateEventLoopStalls",
+];
 /** They have samples only with a diverged peer or a connected TLS client, so only their registration is checked. */
 const conditionalMetrics = ["quorate_network_isolated_peers", "quorate_certificate_presented_expiry_timestamp_seconds"];
 /** The panels that need the configuration of the second cluster. */
@@ -113,6 +119,16 @@ describe.skipIf(isMissing)(
       expect(await prometheus.query('ALERTS{alertstate="firing"}')).toEqual([]);
       const { groups } = await prometheus.get<{ groups: { rules: { health: string }[] }[] }>("rules");
       expect(groups.flatMap(({ rules }) => rules.map(({ health }) => health))).toEqual(readRules().map(() => "ok"));
+    });
+
+    test("the rules match the labels that members export", async () => {
+      const peers = await prometheus.query('count by (instance) (etcd_network_known_peers{job="mixed"} == 1)');
+      expect(peers.map(({ value }) => value[1])).toEqual(["3", "3", "3"]);
+      for (const selector of readRules().flatMap(
+        ({ expr }) => expr.match(/\w+\{(le|server_go_version)=[^}]+\}/g) ?? [],
+      )) {
+        expect(await prometheus.query(selector), selector).not.toEqual([]);
+      }
     });
 
     test("an alarm is detected, and every metric that a rule or a panel names exists", async () => {

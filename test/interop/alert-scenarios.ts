@@ -1,0 +1,97 @@
+/** Forty minutes in a cluster of three, and every alert that fires at any time during them. */
+import { perMinute, type Series, steady } from "./alert-cases.ts";
+
+export interface Scenario {
+  readonly name: string;
+  readonly series: Series;
+  /** Without the prefix `Quorate`. */
+  readonly alerts: readonly string[];
+}
+
+const minutes = 41;
+const metrics = (id: string): Record<string, (minute: number) => number> => ({
+  [`etcd_server_id{instance="${id}", server_id="${id}"}`]: () => 1,
+  [`etcd_server_proposals_applied_total{instance="${id}"}`]: (minute) => 100 * minute,
+  [`etcd_server_proposals_committed_total{instance="${id}"}`]: (minute) => 100 * minute,
+  [`etcd_server_proposals_pending{instance="${id}"}`]: () => 1,
+});
+
+/** Repeats the last character up to the end. */
+function lasting(pattern: string): string {
+  return pattern.padEnd(minutes, pattern.at(-1));
+}
+
+/**
+ * @param members - by ID, one character a minute: `+` healthy, `s` starting, `-` down, `?` not in service discovery, and a
+ *   space for not in the membership either.
+ */
+function cluster(members: Readonly<Record<string, string>>): Series {
+  const series: Record<string, string> = {};
+  for (const [id, pattern] of Object.entries(members)) {
+    const states = lasting(pattern);
+    const add = (selector: string, present: string, value: (minute: number) => number | undefined): void => {
+      const values = states.split("").map((state, minute) => (present.includes(state) ? value(minute) : undefined));
+      series[selector] = values.map((one) => one ?? "stale").join(" ");
+    };
+    add(`up{instance="${id}"}`, "+s-", (minute) => Number(states[minute] !== "-"));
+    add(`etcd_server_has_leader{instance="${id}"}`, "+s", (minute) => Number(states[minute] === "+"));
+    add(`process_start_time_seconds{instance="${id}"}`, "+s", (minute) => 60 * states.lastIndexOf("-", minute));
+    for (const [selector, value] of Object.entries(metrics(id))) add(selector, "+", value);
+    for (const [peer, other] of Object.entries(members)) {
+      const selector = `etcd_network_known_peers{instance="${id}", Local="${id}", Remote="${peer}"}`;
+      add(selector, "+", (minute) => (lasting(other)[minute] === " " ? undefined : 1));
+    }
+  }
+  return series;
+}
+
+function scenario(name: string, members: Record<string, string>, alerts: string[] = [], more: Series = {}): Scenario {
+  return { name, series: { ...cluster({ a: "+", b: "+", c: "+", ...members }), ...more }, alerts };
+}
+
+/** The indexes of these members stop after ten minutes. */
+function stalled(...ids: string[]): Series {
+  return Object.fromEntries(
+    ids.flatMap((id) =>
+      ["applied", "committed"].map((index) => [
+        `etcd_server_proposals_${index}_total{instance="${id}"}`,
+        "0+100x10 1000+0x29",
+      ]),
+    ),
+  );
+}
+
+const failures = 'etcd_server_proposals_failed_total{instance="a"}';
+const hungDisk = (id: string): Series => ({
+  [`quorate_server_disk_wait_seconds{instance="${id}"}`]: "0+0x10 60+60x29",
+});
+
+export const scenarios: readonly Scenario[] = [
+  scenario("healthy", {}, [], { [failures]: steady(0) }),
+  scenario(
+    "two rolling restarts",
+    { a: "++-s+++++++++-s+", b: "+++++--s++++++++-+", c: "+++++++++-s++++++++--+" },
+    [],
+    {
+      [failures]: "0+0x1 50+0x2 100+0x3 150+0x3 200+0x2 250+0x2 300+0x21",
+    },
+  ),
+  scenario("a rolling restart of pods", { a: "++??s+", b: "++++++??s+", c: "++++++++++???+" }),
+  scenario("a replacement that removes first", { c: "+++++ ", d: "       ?????ss+" }),
+  scenario("a replacement that adds first", { c: "+++++++++++++++ ", d: "     ????s+" }),
+  scenario("a member is down", { c: "+++-" }, ["MemberDown"]),
+  scenario("a member never finishes starting", { c: "+++-s" }, ["MemberWithoutLeader"]),
+  scenario("a member leaves discovery", { c: "+++?" }, ["MemberMissing"]),
+  scenario("of five, one is down and one leaves discovery", { d: "+++-", e: "+++?" }, ["MemberDown", "MemberMissing"]),
+  scenario("all members leave discovery", { a: "+++?", b: "+++?", c: "+++?" }, ["ClusterMissing"]),
+  scenario("a crash loop", { c: "+++" + "s--".repeat(12) + "s-" }, ["MemberFlapping"]),
+  scenario("a crash loop that leaves discovery", { c: "+++" + "s?-".repeat(12) + "s-" }, ["MemberFlapping"]),
+  scenario("one follower's disk hangs", {}, ["DiskStalled", "MemberLagging"], { ...stalled("c"), ...hungDisk("c") }),
+  scenario("both followers' disks hang", {}, ["DiskStalled", "ProposalsFailing", "WritesStalled"], {
+    ...stalled("a", "b", "c"),
+    ...hungDisk("b"),
+    ...hungDisk("c"),
+    [failures]: perMinute(1),
+  }),
+  scenario("writes hang for another reason", {}, ["WritesStalled"], stalled("a", "b", "c")),
+];
