@@ -79,7 +79,10 @@ groups:
 
       - alert: QuorateMemberFlapping
         expr: |
-          count by (cluster, namespace, job, instance) (changes(quorate:member_up[30m]) > 6 or changes(process_start_time_seconds[30m]) > 3)
+          count by (cluster, namespace, job, instance) (
+            changes(process_start_time_seconds[30m]) > 3
+            or changes(quorate:member_up[30m]) > 6 and avg_over_time(quorate:member_up[30m]) < 0.8
+          )
           and on (cluster, namespace, job) quorate:member_up
         labels:
           severity: warning

@@ -79,6 +79,10 @@ export const scenarios: readonly Scenario[] = [
   scenario("a rolling restart of pods", { a: "++??s+", b: "++++++??s+", c: "++++++++++???+" }),
   scenario("a replacement that removes first", { c: "+++++ ", d: "       ?????ss+" }),
   scenario("a replacement that adds first", { c: "+++++++++++++++ ", d: "     ????s+" }),
+  scenario("a few scrapes time out", {}, [], { 'up{instance="c"}': "1+0x6 0 ".repeat(5) + "1" }),
+  scenario("a member is often unreachable", {}, ["MemberFlapping"], {
+    'up{instance="c"}': "1 1 0 0 ".repeat(10) + "1",
+  }),
   scenario("a member is down", { c: "+++-" }, ["MemberDown"]),
   scenario("a member never finishes starting", { c: "+++-s" }, ["MemberWithoutLeader"]),
   scenario("a member leaves discovery", { c: "+++?" }, ["MemberMissing"]),
