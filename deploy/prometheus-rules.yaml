@@ -443,5 +443,5 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.job }} has no scheduled backup from the last 26 hours.'
+          summary: "{{ $labels.job }} has no scheduled backup from the last 26 hours."
           runbook_url: docs/operations/troubleshooting.md#quoratescheduledbackupstale

@@ -18,12 +18,10 @@ export function registerCertificateMetrics(registry: MetricsRegistry, host: Pick
     "quorate_certificate_files_valid",
     "0 if a restart could not load the certificate file and its key, or peers would reject the certificate; otherwise 1.",
     () =>
-      host
-        .certificates()
-        .certificates.map(({ use, error, rejection }) => ({
-          labels: { use },
-          value: error === "" && rejection === "" ? 1 : 0,
-        })),
+      host.certificates().certificates.map(({ use, error, rejection }) => ({
+        labels: { use },
+        value: error === "" && rejection === "" ? 1 : 0,
+      })),
   );
   registry.gauge(
     "quorate_certificate_presented_expiry_timestamp_seconds",

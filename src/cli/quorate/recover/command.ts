@@ -158,7 +158,7 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
       () => describe({ disk, workspace, flags, terminal }, { from, walDirs }),
     );
   const configFile = flags.text("config-file");
-  const warn = (message: string): void => void terminal.error.write(`Warning: ${message}\n`);
+  const warn = (message: string): void => terminal.error.write(`Warning: ${message}\n`);
   const session = {
     terminal,
     isJson: flags.text("write-out") === "json",
