@@ -221,6 +221,25 @@ describe.each(Object.entries(absences))("a member that is %s", (_, begin) => {
   );
 });
 
+test.each([600_000, -600_000])("a restore warns of a time during which the clock was off by %i ms", async (byMs) => {
+  const cluster = await startCluster();
+  const { scheduler } = cluster.world;
+  const clocks = cluster.machines.map(({ platform }) => platform!.clock);
+  await cluster.write(2, 2_000);
+  await scheduler.runFor(700_000);
+  const earlyMs = clocks[0].now() - 690_000;
+  await cluster.write(1, 2_000);
+  for (const clock of clocks) clock.wallOffsetMs += byMs;
+  await cluster.write(2, 2_000);
+  const timeMs = clocks[0].now() - byMs;
+  await cluster.write(2, 2_000);
+  for (const clock of clocks) clock.wallOffsetMs -= byMs;
+  await cluster.write(2, 2_000);
+  await cluster.settle();
+  expect((await cluster.plan({ kind: "time", timeMs })).warnings).toEqual([expect.stringContaining("clock jumped")]);
+  expect(await cluster.plan({ kind: "time", timeMs: earlyMs })).toMatchObject({ revision: 3, warnings: [] });
+});
+
 test("under steady writes the members upload once a second, and rarely list the repository", async () => {
   const cluster = await startCluster();
   const { backupStore } = cluster.world;

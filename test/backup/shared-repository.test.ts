@@ -1,5 +1,5 @@
 /** Several histories in one repository: neither retention nor a restore may confuse them. */
-import { renameSync, rmSync } from "node:fs";
+import { cpSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { listTimelineIds, writeTimeline } from "../../src/backup/repository/timeline.ts";
@@ -123,6 +123,50 @@ test("the members report an empty bootstrap that an earlier release did not reco
   await eventually("the member reports it", () => scenario.backup.problems.includes("other-cluster"));
 });
 
+test.each([0, 1, 9])(
+  "a member leaves the timeline to which a copy of it has written, after %i writes",
+  async (count) => {
+    await scenario.start();
+    await scenario.write("shared");
+    await scenario.stop();
+    const shared = (await scenario.segments()).at(-1)!;
+    const [first, copy] = [await scenario.timeline(), `${scenario.folder}/copy`];
+    cpSync(`${scenario.folder}/data`, copy, { recursive: true });
+    await scenario.start({ dataDir: copy });
+    await scenario.write("copy");
+    await scenario.stop();
+    const foreign = (await scenario.segments()).filter(({ index }) => index > shared.index);
+    const contents = await Promise.all(foreign.map(({ key }) => scenario.read(key)));
+    for (const { key } of foreign) await scenario.store.remove(key);
+    await scenario.start();
+    const keys = Array.from({ length: count }, (_, at) => `own${at}`);
+    for (const key of keys) await scenario.write(key);
+    for (const [at, { key }] of foreign.entries()) await scenario.replace(key, contents[at]);
+    // A restart spares the wait for the next check.
+    await scenario.backup.stop();
+    await scenario.startBackup();
+    await eventually("there is a new timeline", async () => (await scenario.timeline()) !== first);
+    await scenario.uploaded();
+    expect(await scenario.restoredKeys("--timeline=2")).toEqual([...keys, "shared"]);
+  },
+);
+
+test("a saved snapshot does not silently replace a timeline that has lost its base", async () => {
+  await scenario.start();
+  for (const key of ["a", "b"]) await scenario.write(key);
+  await scenario.stop();
+  await addSnapshots([(await scenario.timelines())[0].clusterId, 2]);
+  for (const { key } of await scenario.bases()) await scenario.store.remove(key);
+  await expect(planLatest()).rejects.toThrow(/later writes .* revision 3 .* --to-revision 2/);
+});
+
+test("a restore warns of a later timeline that has lost all its data", async () => {
+  await backUpTwo(() => scenario.restore());
+  const newest = await scenario.timeline();
+  for (const name of ["bases", "changes"]) rmSync(folderOf(newest, name), { recursive: true });
+  expect((await planLatest()).warnings).toEqual([expect.stringContaining(`${newest} began later`)]);
+});
+
 test("a second cluster reports the first, and is restored by default only after it was adopted", async () => {
   await scenario.start();
   await scenario.write("first");
@@ -177,7 +221,7 @@ test("the latest snapshot is ambiguous if another cluster has a higher revision"
   await addSnapshots(["a", 50], ["b", 5]);
   await expect(planLatest()).rejects.toThrow(/--cluster-id b" \(revision 5 .* --cluster-id a"/);
   const plan = await scenario.succeed(...scenario.restoreArguments("--cluster-id=0A", "--dry-run").args);
-  expect(plan).toMatch(/^Revision: +50$/m);
+  expect(plan).toMatch(/^Revision: +50;/m);
   expect(await scenario.failToRestore("--cluster-id=c")).toContain("no backup of cluster c");
 });
 

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { listBasesFolder } from "../../src/backup/repository/bases.ts";
 import { noteKey } from "../../src/backup/repository/keys.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
+import { StoreError } from "../../src/backup/store/object-store.ts";
 import { eventually } from "../support/eventually.ts";
 import { Scenario } from "./scenario.ts";
 
@@ -95,4 +96,44 @@ test("the retention runs although the repository has no space for a base", async
   await scenario.start({}, { ...keepOne, baseIntervalMs: 1 });
   await baseCount(1);
   await eventually("the failure is counted", () => scenario.backup.totals.failures.base > 0);
+});
+
+/** Rejects the reads of the matching keys, as a bucket does whose KMS key was disabled. */
+function denyReads(isDenied: (key: string) => boolean): void {
+  // oxlint-disable-next-line typescript/unbound-method -- It is called with its receiver below.
+  const { get } = DirectoryStore.prototype;
+  vi.spyOn(DirectoryStore.prototype, "get").mockImplementation(async function* (this: DirectoryStore, key, ...rest) {
+    if (isDenied(key)) throw new StoreError(`cannot read ${key}: AccessDenied`, false);
+    yield* get.call(this, key, ...rest);
+  });
+}
+
+test("an unreadable base is replaced once, and reported if its replacement is unreadable too", async () => {
+  await scenario.start();
+  await scenario.write("a");
+  await scenario.stop();
+  const [first] = await scenario.bases();
+  denyReads((key) => key === first.key);
+  await scenario.start();
+  await baseCount(2);
+  await eventually("the backup is healthy", () => scenario.backup.problems.length === 0);
+  expect(await scenario.restoredKeys()).toEqual(["a"]);
+  await scenario.stop();
+  vi.restoreAllMocks();
+  denyReads((key) => key.endsWith(".db"));
+  await scenario.start();
+  await baseCount(3);
+  const denials = (): number => scenario.lines.filter((line) => line.includes("cannot read the backup back")).length;
+  await eventually("the new base was tried", () => denials() === 3 && scenario.backup.problems.includes("unreadable"));
+  await scenario.write("b");
+  await scenario.stop();
+  expect(await scenario.bases()).toHaveLength(3);
+});
+
+test.each(["timeline.json", ".db.json"])("a restore does not need to read %s", async (name) => {
+  await scenario.start();
+  await scenario.write("a");
+  await scenario.stop();
+  denyReads((key) => key.endsWith(name));
+  expect(await scenario.restoredKeys()).toEqual(["a"]);
 });

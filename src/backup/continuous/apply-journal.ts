@@ -1,8 +1,15 @@
 /** When the requests that are not yet in the repository were applied, and which revisions they produced. */
+import type { Note } from "../repository/keys.ts";
 import type { Point } from "../repository/repository.ts";
 
 /** During an outage the marks are thinned out to stay below this count, so their times become less precise. */
 const marksMax = 32_768;
+/** Members' clocks differ by less. A search by time finds such a step without a note. */
+export const clockStepMsMin = 1_000;
+/** Further steps of the clock are merged into the last one. */
+const stepsMax = 16;
+
+type Step = Note & { readonly kind: "step" };
 
 export interface Mark extends Point {
   /** The same moment on the monotonic clock. */
@@ -13,6 +20,9 @@ export interface Mark extends Point {
 
 export class ApplyJournal {
   #marks: Mark[] = [];
+  #steps: Step[] = [];
+  /** Outlives its release. */
+  #previous: Mark | undefined;
 
   copy(): ApplyJournal {
     const copy = new ApplyJournal();
@@ -34,6 +44,7 @@ export class ApplyJournal {
 
   /** Indexes must ascend. */
   record(mark: Mark): void {
+    this.#detectStep(mark);
     if (this.#marks.push(mark) < marksMax) return;
     const spanMs = mark.monotonicMs - this.#marks[0].monotonicMs;
     const [oldest] = this.#marks;
@@ -46,6 +57,11 @@ export class ApplyJournal {
   /** Forgets the marks up to `index`. */
   release(index: number): void {
     this.#marks = this.#marks.slice(this.#countUpTo(index));
+    this.#steps = this.#steps.filter((step) => step.index > index);
+  }
+
+  stepsUpTo(index: number): Step[] {
+    return this.#steps.filter((step) => step.index <= index);
   }
 
   /** The marks from `first` to `last`, one for each millisecond. */
@@ -61,6 +77,18 @@ export class ApplyJournal {
 
   atOrAfter(index: number): Mark | undefined {
     return this.#marks[this.#countUpTo(index - 1)];
+  }
+
+  #detectStep(mark: Mark): void {
+    const previous = this.#previous ?? mark;
+    this.#previous = mark;
+    const stepMs = mark.timeMs - previous.timeMs - (mark.monotonicMs - previous.monotonicMs);
+    if (Math.abs(stepMs) <= clockStepMsMin) return;
+    // The time between the two marks, by the old clock and by the new one.
+    const times = [previous.timeMs, mark.timeMs - stepMs, previous.timeMs + stepMs, mark.timeMs];
+    const merged = this.#steps.length < stepsMax ? undefined : this.#steps.pop();
+    if (merged !== undefined) times.push(merged.fromMs, merged.toMs);
+    this.#steps.push({ kind: "step", index: mark.index, fromMs: Math.min(...times), toMs: Math.max(...times) });
   }
 
   #countUpTo(index: number): number {

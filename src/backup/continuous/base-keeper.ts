@@ -10,10 +10,12 @@ import { rivalsOf } from "../repository/lineage.ts";
 import { overlapMsMax, prune } from "../repository/retention.ts";
 import { summarizeReadable, type TimelineSummary } from "../repository/timeline-summary.ts";
 import { manifestOf } from "../repository/timeline.ts";
+import { unlessPermanent } from "../store/object-store.ts";
 import { putFile, putJson } from "../store/transfer.ts";
 import { scratchDirOf, takeBackup } from "../take-backup.ts";
 import { type BackupContext, reportProblem } from "./context.ts";
 import { TimelineChecker } from "./timeline-checker.ts";
+import type { TimelineFinder } from "./timeline-finder.ts";
 import type { TimelineState } from "./timeline-state.ts";
 
 /** A new base is due when a restore would replay this much. The byte limit grows with the database. */
@@ -27,7 +29,7 @@ export class BaseKeeper {
   readonly #context: BackupContext;
   readonly #state: TimelineState;
   readonly #checker: TimelineChecker;
-  readonly #hasOtherHistory: (timeline: string) => boolean;
+  readonly #finder: TimelineFinder;
   readonly #sinceMs: number;
   #sinceBase = { segments: 0, bytes: 0 };
   #isBaseWanted = false;
@@ -41,18 +43,23 @@ export class BaseKeeper {
   #notBeforeMs = 0;
   #retryMs = retryMs.min;
 
-  /** @param hasOtherHistory - whether a timeline's last entry was found to differ from this member's log. */
-  constructor(context: BackupContext, state: TimelineState, hasOtherHistory: (timeline: string) => boolean) {
+  constructor(context: BackupContext, state: TimelineState, finder: TimelineFinder) {
     this.#context = context;
     this.#state = state;
-    this.#checker = new TimelineChecker(context, state);
-    this.#hasOtherHistory = hasOtherHistory;
+    this.#checker = new TimelineChecker(context, state, finder);
+    this.#finder = finder;
     this.#sinceMs = context.member.platform.clock.monotonic();
   }
 
   /** The base that the current recipients can restore the present from, or why there is none. */
   get anchor(): Base | BackupProblem {
     return this.#state.anchor(this.#context.recipients.last?.digest);
+  }
+
+  /** Whether the store denies this member a read that a restore of the present needs. */
+  get isUnreadable(): boolean {
+    const { anchor } = this;
+    return typeof anchor !== "string" && anchor.key === this.#checker.unreadableKey;
   }
 
   /** This member has become the uploader, or the set of timelines has changed. */
@@ -105,6 +112,8 @@ export class BaseKeeper {
     if (this.#isBaseWanted || typeof base === "string" || state.recordOf(base) === undefined) return true;
     if (state.bases.some(({ key, index }) => index >= base.index && state.damaged.has(key) && key > base.key))
       return true;
+    // If this member cannot read its own base either, another one would not help.
+    if (this.isUnreadable && base.key !== this.#takenKey) return true;
     if (head.index <= base.index) return false;
     return (
       state.ages.estimate(base) >= settings.baseIntervalMs ||
@@ -160,7 +169,7 @@ export class BaseKeeper {
 
   async #noteRivals(timelines: readonly TimelineSummary[]): Promise<void> {
     const { timeline } = this.#state;
-    const rivals = await rivalsOf(this.#context.store, timeline, timelines, this.#hasOtherHistory);
+    const rivals = await rivalsOf(this.#context.store, timeline, timelines, (id) => this.#finder.hasOtherHistory(id));
     for (const { id, clusterId } of rivals.filter((each) => !this.rivals.includes(each.id))) {
       reportProblem(this.#context, "the backup repository holds another cluster, so a restore needs --timeline", {
         timeline: timeline.id,
@@ -198,8 +207,10 @@ export class BaseKeeper {
         { ...facts, timeline: timeline.id, index, manifest: manifestOf(timeline) },
         signal,
       );
-      if (!(await isBaseIntact(store, key, facts, signal))) await this.#discard(key);
-      this.#checker.markIntact({ key, size });
+      // The next check reports a denied read.
+      const isIntact = await isBaseIntact(store, key, facts, signal).catch(unlessPermanent);
+      if (isIntact === false) await this.#discard(key);
+      if (isIntact === true) this.#checker.markIntact({ key, size });
       this.#isBaseWanted = false;
       this.#takenKey = key;
       this.#sinceBase.segments -= sinceBase.segments;

@@ -90,6 +90,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     const anchor = this.#anchor;
     const problems: BackupProblem[] = typeof anchor === "string" ? [anchor] : [];
     if (this.#role?.isUploader === true && this.#role.bases.rivals.length > 0) problems.push("other-cluster");
+    if (this.#role?.isUploader === true && this.#role.bases.isUnreadable) problems.push("unreadable");
     if (this.#role?.state.notes.some(({ kind }) => kind === "mismatch") === true) problems.push("mismatch");
     return problems;
   }

@@ -10,7 +10,7 @@ import { type Note, type Segment, segmentKey } from "../repository/keys.ts";
 import type { Point } from "../repository/repository.ts";
 import { encodeSegment, fingerprintOf, isRequest } from "../repository/segment.ts";
 import { bytesBody } from "../store/transfer.ts";
-import type { ApplyJournal } from "./apply-journal.ts";
+import { type ApplyJournal, clockStepMsMin } from "./apply-journal.ts";
 import type { BackupContext } from "./context.ts";
 import { HashSampler } from "./hash-sampler.ts";
 import type { TimelineState } from "./timeline-state.ts";
@@ -19,8 +19,6 @@ const segmentBytes = 4 << 20;
 const segmentEntriesMax = 10_000;
 /** Hashed in one event loop iteration. */
 const sliceBytes = 512 << 10;
-/** Members' clocks differ by less. A search by time finds such a step without a note. */
-const clockStepMsMin = 1_000;
 
 /** The entry that a segment follows. */
 export type Predecessor = Pick<Segment, "index" | "fingerprint" | "revision"> & { readonly timeMs?: number };
@@ -81,7 +79,10 @@ export class SegmentWriter {
     }
     const { newest } = state;
     const isSameBase = this.#lastDigest !== undefined && this.#lastDigest.base === newest?.key;
-    const expectedDigest = isSameBase ? this.#lastDigest?.digest : newest && state.recordOf(newest)?.digest;
+    const knownDigest = isSameBase ? this.#lastDigest?.digest : newest && state.recordOf(newest)?.digest;
+    // Another member may have changed to other recipients, and taken a base that this one has not seen yet.
+    const isHandover = head.member !== formatId(member.memberId) && (await recipients.current()).list.length > 0;
+    const expectedDigest = isHandover ? "" : knownDigest;
     const segment = await this.#upload({
       timeline: state.timeline.id,
       previous: head,
@@ -185,6 +186,7 @@ export class SegmentWriter {
     const fromMs = marks.reduce((latest, mark) => Math.max(latest, mark.timeMs), previous?.timeMs ?? 0);
     if (fromMs - timeMs > clockStepMsMin)
       await upload.addNote({ kind: "clock", index: last.index, fromMs, toMs: timeMs });
+    for (const step of journal.stepsUpTo(last.index)) await upload.addNote(step);
     if (recipients.digest !== (upload.expectedDigest ?? recipients.digest))
       await upload.addNote({ kind: "recipients", index: last.index, digest: recipients.digest });
     const segment = {

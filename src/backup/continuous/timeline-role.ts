@@ -29,6 +29,7 @@ const rivalCheckMs = { usual: 120_000, afterTakeover: 5_000 };
 const baselessMsMax = 600_000;
 /** A backlog of this size is uploaded before the interval ends, while its entries are still in memory. */
 const backlogEntriesMax = 4_000;
+const sharedTimeline = "another cluster with the same ID writes to it";
 
 /** What outlives a timeline. */
 export interface RoleParts {
@@ -72,12 +73,13 @@ export class TimelineRole {
     this.head = head;
     this.isUploader = waitsOf(context).isAlone || head.member === this.#ownId;
     this.sinceMs = this.#tookOverMs = this.#listedMs = this.#clock.monotonic();
-    this.bases = new BaseKeeper(context, state, (id) => finder.hasOtherHistory(id));
+    this.bases = new BaseKeeper(context, state, finder);
     this.#backfill = new Backfill(context, state, writer, lag.journal.copy());
   }
 
   /** Uploads or takes over if that is due, and starts the background work. */
   async step(): Promise<void> {
+    if (this.#parts.finder.hasOtherHistory(this.state.timeline.id)) return this.#parts.leave(sharedTimeline);
     if (!this.isUploader) await this.#standBy();
     if (this.isUploader && !this.#isClosed) await this.#upload();
     if (this.#isClosed) return;
@@ -224,7 +226,7 @@ export class TimelineRole {
   /** Leaves the timeline if `segment` belongs to another history. */
   async #continues(segment: Segment): Promise<boolean> {
     if ((await this.#parts.finder.compare(this.state.timeline.id, segment)) !== "different") return true;
-    this.#parts.leave("another cluster with the same ID writes to it");
+    this.#parts.leave(sharedTimeline);
     return false;
   }
 }

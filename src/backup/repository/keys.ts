@@ -38,9 +38,11 @@ export type Note =
   | { readonly kind: "gap"; readonly index: number; readonly first: number }
   /** The clock was set back from `fromMs` to `toMs` before the segment that ends at `index` was complete. */
   | { readonly kind: "clock"; readonly index: number; readonly fromMs: number; readonly toMs: number }
+  /** The clock was set before the entry at `index`, so it may have skipped or repeated the times from `fromMs` to `toMs`. */
+  | { readonly kind: "step"; readonly index: number; readonly fromMs: number; readonly toMs: number }
   /** A replay from the base at `index` differs at `laterIndex` from what the member recorded. */
   | { readonly kind: "mismatch"; readonly index: number; readonly laterIndex: number }
-  /** The segment that ends at `index` is the first for another set of age recipients. */
+  /** The segment that ends at `index` may be the first for another set of age recipients. */
   | { readonly kind: "recipients"; readonly index: number; readonly digest: string };
 
 export const timelinesFolder = "timelines/";
@@ -52,7 +54,7 @@ const segmentPattern = new RegExp(
   String.raw`^(\d{16})-(\d{1,16})-t(\d{1,16})-r(\d{1,16})-${time}-([0-9a-f]{16})-([0-9a-f]{1,16})-([0-9a-f]{32})\.gz(\.age)?$`,
 );
 const notePattern = new RegExp(
-  String.raw`^(\d{16})-(?:gap-(\d{1,16})|clock-${time}-${time}|recipients-([0-9a-f]{16})|mismatch-(\d{1,16}))\.note$`,
+  String.raw`^(\d{16})-(?:gap-(\d{1,16})|(clock|step)-${time}-${time}|recipients-([0-9a-f]{16})|mismatch-(\d{1,16}))\.note$`,
 );
 
 export const manifestKey = (timeline: string): string => `${timelinesFolder}${timeline}/timeline.json`;
@@ -74,18 +76,20 @@ export function parseBaseKey(timeline: string, key: string, size: number): Base 
 
 export function noteKey(timeline: string, note: Note): string {
   const start = `${basesFolder(timeline)}${padded(note.index)}-${note.kind}`;
-  if (note.kind === "clock") return `${start}-${compactTime(note.fromMs)}-${compactTime(note.toMs)}.note`;
+  if (note.kind === "clock" || note.kind === "step")
+    return `${start}-${compactTime(note.fromMs)}-${compactTime(note.toMs)}.note`;
   if (note.kind === "mismatch") return `${start}-${note.laterIndex}.note`;
   return `${start}-${note.kind === "gap" ? note.first : note.digest}.note`;
 }
 
 export function parseNoteKey(timeline: string, key: string): Note | undefined {
-  const [, digits, first, from, to, digest, later] = notePattern.exec(key.slice(basesFolder(timeline).length)) ?? [];
+  const [, digits, first, kind, from, to, digest, later] =
+    notePattern.exec(key.slice(basesFolder(timeline).length)) ?? [];
   const [index, fromMs, toMs] = [Number(digits), parseCompactTime(from), parseCompactTime(to)];
   if (first !== undefined) return { kind: "gap", index, first: Number(first) };
   if (later !== undefined) return { kind: "mismatch", index, laterIndex: Number(later) };
   if (digest !== undefined) return { kind: "recipients", index, digest };
-  return Number.isNaN(fromMs + toMs) ? undefined : { kind: "clock", index, fromMs, toMs };
+  return Number.isNaN(fromMs + toMs) ? undefined : { kind: kind === "step" ? kind : "clock", index, fromMs, toMs };
 }
 
 /** Sorts before the key of every segment that ends at `index` or later. The folders keep directories small. */

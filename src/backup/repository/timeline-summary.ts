@@ -17,6 +17,8 @@ export interface TimelineSummary extends Omit<BasesFolder, "keys"> {
 export interface RepositorySummary {
   /** Oldest first. */
   readonly summaries: TimelineSummary[];
+  /** The IDs of the selected timelines that have a manifest, but neither a base nor a segment. */
+  readonly emptyIds: readonly string[];
   /** Of all timelines, selected or not. Clients may have seen it. */
   readonly highestRevision: number;
 }
@@ -33,14 +35,17 @@ export async function summarizeTimelines(store: ObjectStore, only?: string): Pro
   if (only !== undefined && !ids.some(isSelected))
     throw new Error(`${store.url} has no timeline ${JSON.stringify(only)}; it has: ${ids.join(", ") || "none"}`);
   const summaries: TimelineSummary[] = [];
+  const emptyIds: string[] = [];
   let highestRevision = 0;
   for (const id of ids) {
     const extent = await readExtent(store, id);
     const timeline = isSelected(id) ? await readTimeline(store, id) : undefined;
     highestRevision = Math.max(highestRevision, extent?.last.revision ?? 0);
-    if (timeline !== undefined && extent !== undefined) summaries.push({ timeline, ...extent });
+    if (timeline === undefined) continue;
+    if (extent === undefined) emptyIds.push(id);
+    else summaries.push({ timeline, ...extent });
   }
-  return { summaries, highestRevision };
+  return { summaries, emptyIds, highestRevision };
 }
 
 /** Like {@link summarizeTimelines}, for a member: a timeline in a newer format is omitted. */

@@ -1,5 +1,5 @@
 /** A timeline is one unbroken history of one cluster: bases, and the Raft entries after them. This file has its manifest. */
-import type { ObjectStore } from "../store/object-store.ts";
+import { isPermanent, type ObjectStore } from "../store/object-store.ts";
 import { getJson, putJson } from "../store/transfer.ts";
 import { type BasesFolder, listBasesFolder } from "./bases.ts";
 import { manifestKey, timelinePattern, timelinesFolder } from "./keys.ts";
@@ -65,10 +65,16 @@ export async function readTimeline(
   id: string,
   signal?: AbortSignal,
 ): Promise<Timeline | undefined> {
-  return (
-    (await readManifest(store, id, signal)) ??
-    recoverManifest(store, id, await listBasesFolder(store, id, signal), signal)
-  );
+  const recover = async (): Promise<Recovered> =>
+    recoverManifest(store, id, await listBasesFolder(store, id, signal), signal);
+  try {
+    return (await readManifest(store, id, signal)) ?? (await recover()).timeline;
+  } catch (error) {
+    // A denied read does not show that the manifest is lost, so only a true copy replaces it.
+    const recovered = isPermanent(error) ? await recover() : undefined;
+    if (recovered?.isCopy !== true) throw error;
+    return recovered.timeline;
+  }
 }
 
 export function manifestOf(timeline: Timeline): object {
@@ -88,21 +94,26 @@ export function isParent(value: Partial<TimelineParent> | null | undefined): val
   );
 }
 
+interface Recovered {
+  readonly timeline: Timeline | undefined;
+  readonly isCopy: boolean;
+}
+
 async function recoverManifest(
   store: ObjectStore,
   id: string,
   { bases, lostBases }: BasesFolder,
   signal: AbortSignal | undefined,
-): Promise<Timeline | undefined> {
+): Promise<Recovered> {
   let clusterId = unknownCluster;
   for (const { key } of [...lostBases, ...bases].slice(-copiesMax).reverse()) {
     const record = (await getJson(store, `${key}.json`, signal)) as Record<string, unknown> | null | undefined;
     const copy = parseManifest(record?.["manifest"], id, `${store.url}/${key}.json`);
-    if (copy !== undefined) return copy;
+    if (copy !== undefined) return { timeline: copy, isCopy: true };
     if (record?.["timeline"] === id && isClusterId(record["clusterId"])) clusterId = record["clusterId"];
   }
   const first = bases[0] ?? lostBases[0] ?? (await findHead(store, id, { signal }));
-  return first && { id, clusterId, createdAt: formatTime(first.timeMs), parent: null };
+  return { timeline: first && { id, clusterId, createdAt: formatTime(first.timeMs), parent: null }, isCopy: false };
 }
 
 function parseManifest(json: unknown, id: string, url: string): Timeline | undefined {

@@ -67,3 +67,14 @@ export class StoreError extends Error {
     this.isTransient = isTransient;
   }
 }
+
+/** Whether the store rejected the request for a reason that a retry does not change, such as a permission or a disabled key. */
+export function isPermanent(error: unknown): error is StoreError {
+  return error instanceof StoreError && !error.isTransient;
+}
+
+/** For `catch`, where a rejected read has a substitute. */
+export function unlessPermanent(error: unknown): undefined {
+  if (!isPermanent(error)) throw error;
+  return undefined;
+}

@@ -7,7 +7,7 @@ import { decryptChunks, isIdentityProblem } from "../../backup/encrypt.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { DamageError, isDamage, type Repository } from "../../backup/repository/repository.ts";
 import { getMetadata } from "../../backup/repository/snapshots.ts";
-import { StoreError } from "../../backup/store/object-store.ts";
+import { StoreError, unlessPermanent } from "../../backup/store/object-store.ts";
 import { writeChunks } from "../../backup/store/transfer.ts";
 import { messageOf } from "../../base/errors.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
@@ -60,7 +60,7 @@ export async function openBase(
   const { disk } = platform;
   const { path, timeline } = options;
   const url = `${repository.store.url}/${base.key}`;
-  const record = await readRecord(repository, timeline, base);
+  const record = await readRecord(repository, timeline, base).catch(unlessPermanent);
   const stored = await download(disk, repository, base, options);
   const given = { name: url, isDecrypted: base.isEncrypted };
   const isPacked = timeline === undefined && formatOfPath(disk, path) !== undefined;
@@ -85,7 +85,7 @@ export async function openBase(
   const { index, revision } = replay.point;
   const isExpected = revision === base.revision && (timeline === undefined || index === base.index);
   if (isExpected && (record === undefined || replay.hash().hash === record.hash)) {
-    const problem = `${repository.store.url}/${recordNames(base.key)[0]} is ${record === undefined ? "missing or " : ""}corrupt`;
+    const problem = `${repository.store.url}/${recordNames(base.key)[0]} is ${record === undefined ? "unreadable, missing or " : ""}corrupt`;
     return { replay, record, recordProblem: isConverted && record !== undefined ? undefined : problem };
   }
   await replay.close();

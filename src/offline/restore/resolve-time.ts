@@ -67,8 +67,9 @@ export async function resolveTime(
     ...inner.map((each) => each.before),
   ];
   const isSetBack = notes.some((note) => note.kind === "clock" && note.toMs <= timeMs && timeMs < note.fromMs);
+  const isStepped = notes.some((note) => note.kind === "step" && note.fromMs <= timeMs && timeMs < note.toMs);
   const warnings: string[] = [];
-  if (isSetBack || others.length > 1) warnings.push(clockWarning(timeMs, point, others));
+  if (isSetBack || isStepped || others.length > 1) warnings.push(clockWarning(timeMs, point, others));
   if (following !== undefined && point.index < untimedIndex)
     warnings.push(
       `the writes after revision ${point.revision} were uploaded without their times: they were made before ` +

@@ -89,7 +89,12 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
     .filter((note) => note.kind === "mismatch")
     .filter(({ index }) => index <= plan.base.index)
     .map((note) => describeMismatch(store, summary.timeline.id, note));
-  return { ...plan, warnings: [...warnings, ...mismatches, ...plan.warnings], highestRevision };
+  const emptied = all.emptyIds
+    .filter((id) => plan.isLatest && id > summary.timeline.id)
+    .map(
+      (id) => `timeline ${id} began later, but holds no base or segment; any writes of its cluster are not included`,
+    );
+  return { ...plan, warnings: [...warnings, ...mismatches, ...emptied, ...plan.warnings], highestRevision };
 }
 
 async function planInTimeline(

@@ -71,6 +71,13 @@ export async function selectSnapshot(
   }
   if (isCovered(snapshot, summaries, target)) return undefined;
   rejectAmbiguousCluster(store, snapshot, contents);
+  const baseless = summaries.findLast((summary) => summary.bases.length === 0 && isAfter(summary, snapshot));
+  if (baseless !== undefined) {
+    const problem = `timeline ${baseless.timeline.id} has later writes than ${snapshot.key}, up to ${describePoint(baseless.last)}, but no base`;
+    if (target.kind === "latest")
+      throw new Error(`${problem}; to restore without them, give --to-revision ${snapshot.revision}`);
+    warnings.push(problem);
+  }
   return { snapshot, warnings: [...warnings, ...otherFormat(snapshot)] };
 }
 
@@ -112,6 +119,10 @@ function otherFormat({ key }: SavedSnapshot): string[] {
   return isReadableName(key)
     ? []
     : [`${key} may have to be unpacked first: only gzip and zip are read, also inside age`];
+}
+
+function isAfter({ timeline, last }: TimelineSummary, snapshot: SavedSnapshot): boolean {
+  return timeline.clusterId === snapshot.clusterId ? last.revision > snapshot.revision : last.timeMs > snapshot.timeMs;
 }
 
 function otherClusters(chosen: SavedSnapshot, snapshots: readonly SavedSnapshot[]): string[] {

@@ -17,8 +17,9 @@ interface WindowEnd {
  * - `damaged`: every base is lost or corrupt, or entries after the newest one are.
  * - `other-cluster`: the repository also holds another cluster, so a restore needs `--timeline`.
  * - `mismatch`: a replay differs from the state that a member recorded.
+ * - `unreadable`: the store denies the uploader a read of the newest base, or of a segment after it.
  */
-export const backupProblems = ["no-base", "recipients", "damaged", "other-cluster", "mismatch"] as const;
+export const backupProblems = ["no-base", "recipients", "damaged", "other-cluster", "mismatch", "unreadable"] as const;
 export type BackupProblem = (typeof backupProblems)[number];
 
 export interface TakenBase {

@@ -28,6 +28,7 @@ const stale = { check: "stale-backup", severity: "warning" } as const;
 const problemTexts = {
   recipients: { summary: "No base of the continuous backup is encrypted to the current age recipients" },
   damaged: { summary: "Objects that the continuous backup needs are missing or corrupt" },
+  unreadable: { summary: "The store denies the members a read of the continuous backup" },
   mismatch: {
     summary: "A replay of the continuous backup differs from a member's database",
     advice:
