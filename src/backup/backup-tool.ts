@@ -47,7 +47,8 @@ export function createBackupTool(program: ProgramCommand = commandOf("quorate"))
 /** Runs `quorate backup verify --newest` on a timeline. The child needs the member's AWS and proxy variables. */
 export function createVerifier(location: RepositoryLocation): TimelineVerifier {
   const program = commandOf("quorate");
-  const isNeeded = (name: string): boolean => /^(AWS_|HOME$|NODE_EXTRA_CA_CERTS$|(https?|no)_proxy$)/i.test(name);
+  const isNeeded = (name: string): boolean =>
+    /^(AWS_|HOME$|NODE_EXTRA_CA_CERTS$|SSL_CERT_FILE$|(https?|no)_proxy$)/i.test(name);
   const s3 =
     location.kind === "directory"
       ? []

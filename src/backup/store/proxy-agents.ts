@@ -16,8 +16,11 @@ import { proxyFor, type TcpAddress } from "../../platform/proxy-environment.ts";
 export interface Agents {
   readonly httpAgent: http.Agent;
   readonly httpsAgent: https.Agent;
+  /** Replaces the SDK's connection timeout if a proxy is configured. */
+  readonly connectionTimeout?: number;
 }
 
+type Trust = Pick<tls.ConnectionOptions, "secureContext">;
 type Connected = (error: Error | null, socket: Duplex) => void;
 
 /** Methods of Node's agents that their types omit. */
@@ -27,18 +30,26 @@ interface AgentMethods {
 }
 
 const poolOptions = { keepAlive: true, maxSockets: 50 };
-/** With the head start, less than the SDK's connection timeout, whose error would not name the proxy. */
-const dialTimeoutMs = 3_500;
+/** For the tunnel and the TLS handshake in it. The SDK's timeout is longer, because its error would not name the proxy. */
+const proxyTimeoutMs = 10_000;
+const directTimeoutMs = 3_500;
 const proxyHeadStartMs = 1_000;
 
 /** @param ca - PEM certificates that replace the system's roots, also for an https proxy. */
 export function createAgents(ca: string | undefined): Agents {
-  return { httpAgent: createHttpAgent(ca), httpsAgent: createHttpsAgent(ca) };
+  // Shared, because parsing a bundle takes tens of milliseconds.
+  const trust = ca === undefined ? {} : { secureContext: tls.createSecureContext({ ca }) };
+  const hasProxy = Object.entries(process.env).some(([name, value]) => /^https?_proxy$/i.test(name) && value !== "");
+  return {
+    httpAgent: createHttpAgent(trust),
+    httpsAgent: createHttpsAgent(trust),
+    ...(hasProxy && { connectionTimeout: proxyTimeoutMs + 1_000 }),
+  };
 }
 
 /** Tunnels through the proxy. Like quorate's other connections, it connects directly if the proxy fails. */
-function createHttpsAgent(ca: string | undefined): https.Agent {
-  const agent = new https.Agent({ ...poolOptions, ...(ca === undefined ? {} : { ca }) });
+function createHttpsAgent(trust: Trust): https.Agent {
+  const agent = new https.Agent({ ...poolOptions, ...trust });
   const methods = agent as unknown as AgentMethods;
   const connect = methods.createConnection.bind(agent);
   methods.createConnection = (options, done) => {
@@ -46,21 +57,25 @@ function createHttpsAgent(ca: string | undefined): https.Agent {
     const proxy = proxyFor("https", target, process.env);
     if (proxy === undefined) return connect(options, done);
     const route = firstRoute({
-      preferred: () => dialProxy(proxy, ca, target),
-      fallback: () => dial(net.connect(target), "connect"),
+      preferred: () => dialProxy(proxy, trust, target),
+      fallback: () => dial(net.connect(target), "connect", directTimeoutMs),
       headStartMs: proxyHeadStartMs,
       discard: (socket) => socket.destroy(),
     });
-    return deliver(
-      route.then((socket) => connect({ ...options, socket: socket.ref() })!),
-      done!,
-    );
+    const deadline = performance.now() + proxyTimeoutMs;
+    const secure = async (socket: net.Socket): Promise<Duplex> => {
+      const secured = connect({ ...options, socket }) as tls.TLSSocket;
+      const timeout = `no TLS handshake in time, with proxy ${proxy.origin} configured`;
+      await dial(secured, "secureConnect", Math.max(1, deadline - performance.now()), undefined, timeout);
+      return secured.ref();
+    };
+    return deliver(route.then(secure), done!);
   };
   return agent;
 }
 
 /** Has an HTTP proxy forward each request, because most allow tunnels only to port 443. */
-function createHttpAgent(ca: string | undefined): http.Agent {
+function createHttpAgent(trust: Trust): http.Agent {
   const agent = new http.Agent(poolOptions);
   const methods = agent as unknown as AgentMethods;
   const [connect, addRequest] = [methods.createConnection.bind(agent), methods.addRequest.bind(agent)];
@@ -78,7 +93,7 @@ function createHttpAgent(ca: string | undefined): http.Agent {
     const proxy = proxyFor("http", target, process.env);
     if (proxy === undefined) return connect(options, done);
     return deliver(
-      dialProxy(proxy, ca, isSocks(proxy) ? target : undefined).then((socket) => socket.ref()),
+      dialProxy(proxy, trust, isSocks(proxy) ? target : undefined).then((socket) => socket.ref()),
       done!,
     );
   };
@@ -99,15 +114,15 @@ function deliver(connecting: Promise<Duplex>, done: Connected): undefined {
 }
 
 /** @param target - the end of the tunnel; undefined for a connection to the proxy itself. */
-async function dialProxy(proxy: Url, ca: string | undefined, target: TcpAddress | undefined): Promise<net.Socket> {
+async function dialProxy(proxy: Url, trust: Trust, target: TcpAddress | undefined): Promise<net.Socket> {
   const isTls = proxy.scheme === "https";
   const address = { host: proxy.hostname, port: Number(proxy.port) || (isSocks(proxy) ? 1080 : isTls ? 443 : 80) };
   const handshake = async (socket: net.Socket): Promise<void> =>
     target && (isSocks(proxy) ? openSocksTunnel : openHttpTunnel)(socket, proxy, target);
   try {
-    if (!isTls) return await dial(net.connect(address), "connect", handshake);
+    if (!isTls) return await dial(net.connect(address), "connect", proxyTimeoutMs, handshake);
     const servername = net.isIP(address.host) === 0 ? address.host : "";
-    return await dial(tls.connect({ ...address, ca, servername }), "secureConnect", handshake);
+    return await dial(tls.connect({ ...address, ...trust, servername }), "secureConnect", proxyTimeoutMs, handshake);
   } catch (cause) {
     throw new NetworkError("EPROXY", `proxy ${proxy.origin}: ${messageOf(cause)}`, { cause });
   }
@@ -117,9 +132,11 @@ async function dialProxy(proxy: Url, ca: string | undefined, target: TcpAddress 
 async function dial(
   socket: net.Socket,
   event: string,
+  timeoutMs: number,
   handshake?: (socket: net.Socket) => Promise<void>,
+  timeoutMessage = "i/o timeout",
 ): Promise<net.Socket> {
-  const timer = setTimeout(() => socket.destroy(new NetworkError("ETIMEDOUT", "i/o timeout")), dialTimeoutMs).unref();
+  const timer = setTimeout(() => socket.destroy(new NetworkError("ETIMEDOUT", timeoutMessage)), timeoutMs).unref();
   try {
     await new Promise((resolve, reject) => socket.unref().once(event, resolve).on("error", reject));
     await handshake?.(socket.setNoDelay());

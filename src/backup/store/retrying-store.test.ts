@@ -37,6 +37,14 @@ test.each([
   expect(retriesMs.length).toBeLessThan(60);
 });
 
+test("the wait for a silent store counts toward its ten seconds", async () => {
+  const { store, clock, run } = wrap({
+    children: () =>
+      new Promise((_, reject) => clock.setTimer(() => reject(new StoreError("timeout", true, false)), 10_000)),
+  });
+  expect(await run(store.children(""))).toMatchObject({ outcome: expect.any(StoreError), atMs: 10_000 });
+});
+
 test("a store that has responded may be unreachable for minutes", async () => {
   const { store, clock, run } = wrap({
     remove: () => Promise.resolve(),

@@ -69,7 +69,7 @@ class RetryingStore implements ObjectStore {
   }
 
   async *get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
-    const failures = { count: 0, sinceMs: 0 };
+    const failures = this.#noFailures();
     for (let position = 0; ;) {
       const held: Uint8Array[] = [];
       let received = position;
@@ -91,7 +91,7 @@ class RetryingStore implements ObjectStore {
   }
 
   async *list(folder: string, { after, namePrefix, signal }: ListOptions = {}): AsyncIterable<ObjectInfo> {
-    const failures = { count: 0, sinceMs: 0 };
+    const failures = this.#noFailures();
     for (let last = after; ;) {
       try {
         for await (const object of this.#store.list(folder, { after: last, namePrefix, signal })) {
@@ -136,7 +136,7 @@ class RetryingStore implements ObjectStore {
   }
 
   async #retry<Result>(request: () => Promise<Result>, signal: AbortSignal | undefined): Promise<Result> {
-    const failures = { count: 0, sinceMs: 0 };
+    const failures = this.#noFailures();
     for (;;) {
       try {
         const result = await request();
@@ -148,6 +148,10 @@ class RetryingStore implements ObjectStore {
     }
   }
 
+  #noFailures(): Failures {
+    return { count: 0, sinceMs: this.#options.clock.monotonic() };
+  }
+
   /** @throws when the operation must not be repeated. */
   async #backOff(error: unknown, failures: Failures, signal: AbortSignal | undefined): Promise<void> {
     if (error instanceof MissingObjectError || (error instanceof StoreError && error.hasResponse))
@@ -156,7 +160,8 @@ class RetryingStore implements ObjectStore {
     const isCanceled = (): boolean => this.#isClosed || signal?.aborted === true;
     if (isCanceled()) throw error;
     const { clock, random, onRetry, limitMs = defaultLimitMs } = this.#options;
-    if (failures.count++ === 0) failures.sinceMs = clock.monotonic();
+    // Until the first response, the wait for the first failure counts too.
+    if (failures.count++ === 0 && this.#hasResponse) failures.sinceMs = clock.monotonic();
     const failingMs = clock.monotonic() - failures.sinceMs;
     const remainingMs = (this.#hasResponse ? limitMs : Math.min(limitMs, firstResponseMsMax)) - failingMs;
     if (remainingMs <= 0) {

@@ -160,6 +160,15 @@ test("STS uses the proxy, and a tunnel does not weaken the verification of the s
   });
 });
 
+test("SSL_CERT_FILE adds to the trusted roots, unless a CA file is given", async () => {
+  const { pair, caFile } = await proxied(staticKeys);
+  const { endpoint } = await startMockS3(emptyListing, pair);
+  vi.stubEnv("SSL_CERT_FILE", caFile);
+  expect(await (await openBucket(endpoint)).children("")).toEqual([]);
+  const other = new CertificateAuthority(isolateAws(staticKeys)).cert;
+  await expect((await openBucket(endpoint, { caFile: other })).children("")).rejects.toThrow("certificate");
+});
+
 test("a command prints one line for several retries", async () => {
   const home = isolateAws({});
   const mock = await startMockS3((response, request) =>
