@@ -158,6 +158,23 @@ async function play({ client, quorate, repository }: Member, steps: string): Pro
   return revision;
 }
 
+test("history reports the revisions that the snapshots lack, unless the key cannot have changed in them", async () => {
+  const member = await startMember(() => []);
+  await play(member, "a=1 b=1 save a=2 a=3 b=2 a=4 compact save a=5 delete o compact");
+  const history = (...args: string[]) => member.quorate("history", `--from=${member.repository}`, ...args);
+  expect((await history("/c/a")).match(/^revision[^(\n]*/gm)).toEqual([
+    "revisions 8 to 10: not in the backups; the key was deleted here, and does not exist now",
+    "revision 7: modified ",
+    "revisions 4 to 6: not in the backups; the key may have changed here",
+    "revision 2: created ",
+  ]);
+  const gaps = async (...args: string[]) => JSON.parse(await history("-w", "json", ...args)).gaps;
+  expect(await gaps("/c/b")).toEqual([{ from: 8, to: 10, deleted: true }]);
+  expect(await gaps("/c/a", "--limit=1")).toEqual([{ from: 8, to: 10, deleted: true }]);
+  expect(await gaps("/c/a", "--before=7")).toEqual([{ from: 4, to: 6, deleted: false }]);
+  await expect(history("/c/none")).rejects.toThrow("the backups lack revisions 8 to 10, revisions 4 to 7");
+});
+
 test.each([
   // Both histories have the same keys at the compaction, so only the order of the snapshots tells them apart.
   [

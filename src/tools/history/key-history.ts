@@ -69,6 +69,19 @@ async function valueAt(history: History, key: Uint8Array, revision: bigint): Pro
   return undefined;
 }
 
+/** Revisions that neither the cluster nor the archive holds, and in which the key may have changed. */
+export interface KeyGap {
+  readonly from: bigint;
+  readonly to: bigint;
+  /** Whether the key is known to have been deleted in these revisions. */
+  readonly deleted: boolean;
+}
+
+export interface ExtendedKeyHistory extends KeyHistory {
+  /** Newest first. */
+  readonly gaps: readonly KeyGap[];
+}
+
 /**
  * Continues a key's history with the versions that compaction has removed from the cluster.
  *
@@ -79,17 +92,37 @@ export async function extendKeyHistory(
   archive: Archive,
   key: Uint8Array,
   { limit, before }: Pick<KeyHistoryOptions, "limit" | "before">,
-): Promise<KeyHistory> {
+): Promise<ExtendedKeyHistory> {
   const versions = [...recent.versions];
+  const gaps: KeyGap[] = [];
   let oldest = recent.compactRevision;
   while (!recent.more && versions.length <= limit) {
-    const history = await historyBefore(archive, before !== undefined && before < oldest ? before : oldest);
+    const isUnread = before !== undefined && before <= oldest;
+    const history = await historyBefore(archive, isUnread ? before : oldest);
     if (history === undefined) break;
-    const known = versions.at(-1)?.revision ?? before;
+    const last = versions.at(-1);
+    const known = last?.revision ?? before;
     const older = await replayVersions(history, key, history.newest, limit + 2 - versions.length);
+    const gap = isUnread
+      ? { from: history.newest + 1n, to: before - 1n, deleted: false }
+      : gapBetween(
+          { revision: history.newest, kv: older.at(0)?.kv },
+          { revision: oldest, kv: last !== undefined && last.revision <= oldest ? last.kv : undefined },
+        );
+    if (gap !== undefined && gap.from <= gap.to) gaps.push(gap);
     versions.push(...older.filter(({ revision }) => known === undefined || revision < known));
     oldest = history.oldest;
   }
   const more = recent.more || versions.length > limit;
-  return { ...recent, versions: versions.slice(0, limit), more, compactRevision: oldest > 1n ? oldest : 0n };
+  return { ...recent, versions: versions.slice(0, limit), gaps, more, compactRevision: oldest > 1n ? oldest : 0n };
+}
+
+/** The arguments are the states of the key at two revisions. Undefined if they show that no change is missing. */
+function gapBetween(earlier: KeyVersion, later: KeyVersion): KeyGap | undefined {
+  const isSameKey = earlier.kv?.createRevision === later.kv?.createRevision;
+  if (isSameKey && earlier.kv !== undefined && later.kv!.version <= earlier.kv.version + 1n) return undefined;
+  const [from, to] = [earlier.revision + 1n, later.kv === undefined ? later.revision : later.kv.modRevision - 1n];
+  // A key cannot be created and deleted in one revision.
+  if (isSameKey && earlier.kv === undefined && from === to) return undefined;
+  return { from, to, deleted: earlier.kv !== undefined && !isSameKey };
 }

@@ -4,6 +4,7 @@ import { terminalText } from "../../../base/terminal-text.ts";
 import { ClusterHistory } from "../../../tools/history/cluster-history.ts";
 import {
   extendKeyHistory,
+  type KeyGap,
   type KeyHistory,
   type KeyVersion,
   readKeyHistory,
@@ -36,7 +37,7 @@ export async function runHistory(invocation: Invocation): Promise<void> {
   const recent = await readKeyHistory(client, key, options);
   const openCluster = (): Promise<ClusterHistory> => ClusterHistory.open(client, key, timeoutMs);
   const history = await withArchive(invocation, openCluster, { key, rangeEnd: emptyBytes }, async (archive) =>
-    archive === undefined ? recent : extendKeyHistory(recent, archive, key, options),
+    archive === undefined ? { ...recent, gaps: [] } : extendKeyHistory(recent, archive, key, options),
   );
 
   const { versions, compactRevision, revision } = history;
@@ -44,6 +45,7 @@ export async function runHistory(invocation: Invocation): Promise<void> {
     .slice(0, limit)
     .map((version, at) => describe(version, versions.at(at + 1), viewOptions(flags)));
   const more = versions.length > limit;
+  const gaps = history.gaps.filter(({ from }) => !more || from > versions[limit - 1].revision);
   if (isJson) {
     const result = {
       ...keyFields(key),
@@ -51,16 +53,32 @@ export async function runHistory(invocation: Invocation): Promise<void> {
       compactRevision,
       more,
       versions: described.map(({ fields }) => fields),
+      ...(flags.changed("from") && { gaps }),
     };
     terminal.output.write(`${jsonText(result)}\n`);
   } else if (versions.length > 0) {
-    terminal.output.write(terminalText([...described.map(({ text }) => text), ...footer(history, limit)].join("\n")));
+    const isLatest = ({ to }: KeyGap): boolean => (options.before ?? Infinity) > revision && to > versions[0].revision;
+    const entries = [
+      ...described.map(({ fields, text }) => ({ at: fields.revision, text })),
+      ...gaps.map((gap) => ({ at: gap.from, text: describeGap(gap, isLatest(gap)) })),
+    ].sort((a, b) => Number(b.at - a.at));
+    terminal.output.write(terminalText([...entries.map(({ text }) => text), ...footer(history, limit)].join("\n")));
   }
   if (versions.length === 0) {
-    throw new Error(
-      `${shownKey(key)} has no versions${compactRevision > 0n ? ` since revision ${compactRevision}, where history begins` : ""}`,
-    );
+    const since = compactRevision > 0n ? ` since revision ${compactRevision}, where history begins` : "";
+    const missing = gaps.length > 0 ? `; the backups lack ${gaps.map(rangeOf).join(", ")}` : "";
+    throw new Error(`${shownKey(key)} has no versions${since}${missing}`);
   }
+}
+
+function rangeOf({ from, to }: KeyGap): string {
+  return from === to ? `revision ${from}` : `revisions ${from} to ${to}`;
+}
+
+/** @param isLatest - no version follows the gap. */
+function describeGap(gap: KeyGap, isLatest: boolean): string {
+  const change = gap.deleted ? "was deleted here" : "may have changed here";
+  return `${rangeOf(gap)}: not in the backups; the key ${change}${isLatest ? ", and does not exist now" : ""}\n`;
 }
 
 function describe({ revision, kv }: KeyVersion, previous: KeyVersion | undefined, options: ViewOptions) {
