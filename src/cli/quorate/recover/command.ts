@@ -158,19 +158,25 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
       () => describe({ disk, workspace, flags, terminal }, { from, walDirs }),
     );
   const configFile = flags.text("config-file");
-  const warn = (message: string): void => terminal.error.write(`Warning: ${message}\n`);
+  const tlsWarnings: string[] = [];
+  const warn = (message: string): void => {
+    tlsWarnings.push(`Warning: ${message}\n`);
+    terminal.error.write(`Warning: ${message}\n`);
+  };
   const session = {
     terminal,
     isJson: flags.text("write-out") === "json",
     confirmedId: flags.text("yes"),
     tlsFlags: configFile === "" ? undefined : readTlsFlags(configFile, warn),
+    tlsWarnings,
   };
   if (await resumeInterrupted(platform, { from, to }, session)) return;
   await withCleanup(
     () => workspace.remove(),
     async () => {
       const identities = identitiesOf(flags);
-      const onProgress = (step: string): void => print(session, `${step}\n`);
+      const onProgress = (step: string): void =>
+        session.isJson ? printIfWarning(terminal, step) : print(session, `${step}\n`);
       const fetchLatest = async (url: string, directory: string): Promise<FetchedSource> =>
         fetchRepository(platform, await openRepository(url, flags, platform), { directory, onProgress });
       const fetched = await fetchSources(
@@ -201,7 +207,8 @@ async function describe(
   { disk, workspace, flags, terminal }: { disk: Disk; workspace: Workspace } & Pick<Invocation, "flags" | "terminal">,
   sources: Sources,
 ): Promise<void> {
-  const context = { disk, workspace, identities: identitiesOf(flags), onProgress: () => undefined };
+  const onProgress = (step: string): void => printIfWarning(terminal, step);
+  const context = { disk, workspace, identities: identitiesOf(flags), onProgress };
   const fetched = new Map<string, FetchedSource>();
   for (const path of sources.from.filter((name) => !isDiskDescriptor(name))) {
     const copy = await decodeBackup(context, { path });
@@ -221,7 +228,7 @@ async function describe(
 async function resumeInterrupted(
   platform: Platform,
   { from, to }: { readonly from: readonly string[]; readonly to: string },
-  { terminal, isJson, tlsFlags }: Session,
+  { terminal, isJson, tlsFlags, tlsWarnings }: Session,
 ): Promise<boolean> {
   const { disk } = platform;
   const root = to || outputDirName;
@@ -238,7 +245,7 @@ async function resumeInterrupted(
   } finally {
     for (const release of releases) release();
   }
-  const text = `An interrupted recovery was found and has been completed.\n\n${describeNext(plan, tlsFlags)}`;
+  const text = `An interrupted recovery was found and has been completed.\n\n${describeNext(plan, tlsFlags)}${tlsWarnings.join("")}`;
   terminal.output.write(isJson ? `${JSON.stringify(planToJson(plan, { isMade: true, tlsFlags }))}\n` : text);
   return true;
 }
@@ -263,6 +270,13 @@ interface Session {
   readonly confirmedId: string;
   /** The TLS flags from `--config-file`. */
   readonly tlsFlags: readonly string[] | undefined;
+  /** Lines that are repeated after the start commands. */
+  readonly tlsWarnings: readonly string[];
+}
+
+/** Machine-readable output omits the progress, but a warning about a source must still be seen. */
+function printIfWarning(terminal: Terminal, step: string): void {
+  if (step.startsWith("warning: ")) terminal.error.write(`${step}\n`);
 }
 
 /** Prints text output and flushes it immediately, because the next step may take long. */
@@ -299,7 +313,10 @@ async function recover(platform: Platform, options: RecoveryOptions, session: Se
     const onProgress = (step: string): void => print(session, `${step}\n`);
     await executeRecovery({ platform, adopt: adopterFor(platform.disk, options), onProgress }, prepared, work);
     printJson(true);
-    print(session, `\nThe new cluster is ready.\n\n${describeNext(work.plan, tlsFlags)}`);
+    print(
+      session,
+      `\nThe new cluster is ready.\n\n${describeNext(work.plan, tlsFlags)}${session.tlsWarnings.join("")}`,
+    );
   } finally {
     prepared.release();
   }

@@ -74,6 +74,7 @@ test.each(
 test.each([
   ["[Service]\nExecStart=/bin/etcd --cert-file=/pki/%H.crt", "--cert-file depends on %H"],
   ["export ETCD_CERT_FILE=$PKI/a.crt", "ETCD_CERT_FILE depends on $PKI"],
+  ["etcd --cert-file ~/a.crt", "--cert-file depends on ~"],
   ['ETCD_CERT_FILE="/a.crt', "unterminated quote"],
   ["ETCD_CLIENT_CERT_AUTH=maybe", "invalid boolean value"],
 ])("%j is rejected with the cause", (text, cause) => {
@@ -156,6 +157,20 @@ test.each([
   `[Service]\nExecStart=/usr/bin/docker run --env-file=${authFile} ${image} ${start}`,
   `[Service]\nEnvironmentFile=${authFile}\nExecStart=/bin/${start} $DAEMON_ARGS`,
   `ETCD_CERT_FILE=/a\n. ${authFile}\n`,
+  ...[
+    "[ -f auth.env ] && . ./auth.env",
+    `test ! -r ${authFile} || source ${authFile}`,
+    `F=${authFile}\nif [[ -f "$F" ]]\nthen\n set -a\n . "$F"\nfi`,
+  ].map((text) => script(`${text}\n${start}`)),
+  ...[
+    "command -v etcd >/dev/null || exit 1",
+    "sudo useradd -r etcd",
+    "(( Q = (4 + 4) << 30 ))",
+    "sudo -n ln -s /opt/etcd /bin/etcd",
+  ].map((text) => script(`${text}\n${start} --client-cert-auth`)),
+  script("export ETCD_CERT_FILE=/a ETCD_CLIENT_CERT_AUTH=1\nexec sudo -E -u etcd nice -n 5 gosu nobody /bin/etcd"),
+  script("HOME=\netcd --client-cert-auth --cert-file ~/a"),
+  `export ETCD_CERT_FILE=/a ETCD_CLIENT_CERT_AUTH=1\nexport NODE_OPTIONS="$NODE_OPTIONS --max-old-space-size=4096"`,
   'export DAEMON_ARGS="--cert-file /a"\nDAEMON_ARGS+=" --client-cert-auth"\n',
 ])("client authentication is found in %j", (text) => {
   expect(flagsOf(text)).toEqual(["--cert-file=/a", "--client-cert-auth=true"]);
@@ -205,7 +220,13 @@ test.each([
     "case $1 in\n (a|b) :;;\n *) ETCD_CLIENT_CERT_AUTH=false;;\nesac",
     "( ETCD_CLIENT_CERT_AUTH=false )",
     "on() {\n ETCD_CLIENT_CERT_AUTH=true\n}\nETCD_CLIENT_CERT_AUTH=false\non",
-    "[ -f auth.env ] && . ./auth.env",
+    "[ -f ca ] && . ./auth.env",
+    "[ -f auth.env ] || . ./auth.env",
+    "[ -f ca ] && [ -f auth.env ] && . ./auth.env",
+    "if ! [ -f auth.env ]; then . ./auth.env; fi",
+    "if [ -f ca ] && [ -f auth.env ]; then . ./auth.env; fi",
+    "if [ -f ca ]; then :; elif [ -f auth.env ]; then . ./auth.env; fi",
+    "if [ -f auth.env ]; then :; else . ./auth.env; fi",
   ].map((text) => [script(`export ETCD_CLIENT_CERT_AUTH=true\n${text}\n${start}`), conditionalAuth]),
   [script(`: \${ETCD_CLIENT_CERT_AUTH:=true}\n${start}`), "ETCD_CLIENT_CERT_AUTH depends on"],
   [script(`function run {\n ${start}\n}\n. ./export.env\nrun`), "the caller of a function"],
@@ -245,4 +266,34 @@ test("a unit is read with its drop-ins, and a missing optional file is reported"
 test("a Compose file with an override file is rejected", () => {
   write("project/compose.override.yaml", "");
   expect(() => readTlsFlags(write("project/compose.yaml", compose("")), () => undefined)).toThrow("compose config");
+});
+
+const complete = `${start} --key-file /k`;
+
+test.each([
+  [script(`exec ${complete} "$@"`), "depends on $@"],
+  [script(`main() {\n ${complete}\n}\nmain`), "the caller of a function"],
+  [script(`[ -f /none/etcd ] && . /none/etcd\n${complete}`), "/none/etcd"],
+  [`[Service]\nExecStart=/usr/bin/flock /run/lock /bin/${complete}`, "started by /usr/bin/flock"],
+  [`[Service]\nEnvironmentFile=-/none/%H\nExecStart=/bin/${complete}`, "/none/%H"],
+])("%j has a certificate and its key, and is read with a warning", (text, cause) => {
+  const warnings: string[] = [];
+  const found = readTlsFlags(write("settings", text), (warning) => warnings.push(warning));
+  expect(found).toEqual(["--cert-file=/a", "--key-file=/k"]);
+  expect(warnings).toEqual([expect.stringContaining(cause)]);
+});
+
+test("%p is the name of the unit", () => {
+  const unit = write(
+    "auth.service",
+    `[Service]\nEnvironmentFile=-${folder}/%p.env\nExecStart=/bin/${start} $DAEMON_ARGS`,
+  );
+  expect(readTlsFlags(unit, expect.unreachable)).toEqual(["--cert-file=/a", "--client-cert-auth=true"]);
+});
+
+test.each([
+  `${start} --experimental-peer-skip-client-san-verification`,
+  "ETCD_CERT_FILE=/a\nETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true",
+])("the spelling of etcd 3.5 is kept: %j", (text) => {
+  expect(flagsOf(text)).toEqual(["--cert-file=/a", "--experimental-peer-skip-client-san-verification=true"]);
 });

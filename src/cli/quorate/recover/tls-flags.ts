@@ -2,14 +2,19 @@
 import { existsSync, readdirSync } from "node:fs";
 import { terminalText } from "../../../base/terminal-text.ts";
 import { readLaunchFlags } from "../../../tools/recovery/launch/launch-file.ts";
-import { flagNames, flags } from "../../../embed/settings/flags.ts";
+import { flagNames, flags, formerNames } from "../../../embed/settings/flags.ts";
 import { readUserText } from "../../../platform/node/user-file.ts";
 
-const tlsFlags = flagNames.filter((name) => flags[name].section === "Security");
+const currentFlags = flagNames.filter((name) => flags[name].section === "Security");
+/** A name of etcd 3.5 is printed as it was given, because that version knows no other. */
+const tlsFlags = [
+  ...currentFlags,
+  ...formerNames.flatMap(([former, name]) => (currentFlags.includes(name) ? former : [])),
+];
 
 /** `--name=value` for each TLS flag that the file sets. @throws {Error} when it cannot be read, or sets none. */
 export function readTlsFlags(path: string, onWarning: (message: string) => void): readonly string[] {
-  const given = readLaunchFlags(path, tlsFlags, {
+  const { given, doubts } = readLaunchFlags(path, tlsFlags, {
     read(file, isOptional) {
       if (!isOptional || existsSync(file)) return readUserText(file);
       onWarning(
@@ -21,6 +26,10 @@ export function readTlsFlags(path: string, onWarning: (message: string) => void)
     },
     list: (directory) => (existsSync(directory) ? readdirSync(directory) : []),
   });
+  for (const doubt of doubts)
+    onWarning(
+      terminalText(`THE TLS FLAGS MAY BE INCOMPLETE, for example without --client-cert-auth. ${path}: ${doubt}`),
+    );
   const found = tlsFlags.filter((name) => given.has(name)).map((name) => `--${name}=${String(given.get(name))}`);
   if (found.length > 0) return found;
   throw new Error(`${path} sets no certificates: specify the file that the member is started with`);

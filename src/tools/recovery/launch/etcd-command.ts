@@ -1,5 +1,6 @@
 /** Recognizes a command that starts a member, also through a shell, `sudo` or a container runtime, and reads its flags. */
 import { basename } from "node:path";
+import { messageOf } from "../../../base/errors.ts";
 import { variableText } from "../../../base/user-text.ts";
 import { variableOf } from "../../../embed/settings/environment.ts";
 import { type FlagName, flags, isFlagName } from "../../../embed/settings/flags.ts";
@@ -17,7 +18,7 @@ const wrappers = new Set([
 ]);
 const printers = new Set(["echo", "printf", "logger", "pgrep", "pkill", "grep"]);
 /** The options of wrappers whose value cannot set a flag. */
-const harmlessOptions = /^(-[uvpgh]|--(user|volume|mount|publish|net|network|hostname|restart|pidfile))$/;
+const harmlessOptions = /^(-[uvVpgh]|--(user|volume|mount|publish|net|network|hostname|restart|pidfile))$/;
 const nestedShellsMax = 4;
 
 export interface CommandFiles {
@@ -79,10 +80,13 @@ function startsEtcd(argv: readonly string[]): boolean {
   if (at < 0 || printers.has(basename(argv[0]))) return false;
   if (isEtcd(argv, 0) || isContainerRun(argv)) return true;
   if (argv.some((_, at) => isEtcd(argv, at) && isFlagName(flagOf(argv.at(at + 1) ?? "").name))) return true;
-  // Without a flag, the word may be a user, a service or a directory.
-  const isCommand = (word: string): boolean => /^(systemctl|service|mkdir|chown|chmod|rm|cp|mv|install)$/.test(word);
-  const isOther = argv.some((word) => isCommand(basename(word)) || printers.has(word) || runtimes.has(basename(word)));
-  return wrappers.has(basename(argv[0])) && !isOther;
+  // Without a flag, the word may be a user, a service or a directory, so only wrappers and their options may precede it.
+  const isWrapping = (word: string, index: number): boolean =>
+    (wrappers.has(basename(word)) && !runtimes.has(basename(word))) ||
+    (index > 0 && /^([-\d\0]|\w+=)/.test(word)) ||
+    takesValue(argv[index - 1] ?? "") ||
+    /^--[^=]+$|(^|\/)(gosu|su-exec)$/.test(argv[index - 1] ?? "");
+  return !harmlessOptions.test(argv[at - 1]) && argv.slice(0, at).every(isWrapping);
 }
 
 /** Moves `env NAME=value`, `-e NAME` and `--env-file` to the environment. The first two override the files. */
@@ -110,9 +114,23 @@ function takesValue(word: string): boolean {
   return isFlagName(name) ? !hasValue && !flags[name].kind.isBoolean : harmlessOptions.test(word);
 }
 
-/** @throws {Error} if the command may set one of the flags in a way that cannot be determined. */
-export function flagsOf({ argv, environment }: Launch, names: readonly FlagName[]): Map<FlagName, unknown> {
-  resolved(environment[otherVariables] ?? "", "the environment");
+export interface CommandFlags {
+  readonly given: ReadonlyMap<FlagName, unknown>;
+  /** Why the command may set further flags. */
+  readonly doubts: readonly string[];
+}
+
+/** @throws {Error} if the value of one of the flags cannot be determined. */
+export function flagsOf({ argv, environment }: Launch, names: readonly FlagName[]): CommandFlags {
+  const doubts: string[] = [];
+  const check = (reject: () => unknown): void => {
+    try {
+      reject();
+    } catch (error) {
+      doubts.push(messageOf(error));
+    }
+  };
+  check(() => resolved(environment[otherVariables] ?? "", "the environment"));
   const selected = names.flatMap((name) => {
     const value = variableText(environment[variableOf(name)] ?? "");
     return value === "" ? [] : [`--${name}=${resolved(value, variableOf(name))}`];
@@ -120,17 +138,15 @@ export function flagsOf({ argv, environment }: Launch, names: readonly FlagName[
   const isKnown = usesImageProgram(argv) || isEtcd(argv, 0) || wrappers.has(basename(argv[0]));
   const starter = isKnown ? argv.find((word, at) => word.endsWith(".sh") && !takesValue(argv[at - 1] ?? "")) : argv[0];
   if (starter !== undefined)
-    throw new Error(
-      `etcd is started by ${displayed(starter)}, which may add flags; use a copy that starts etcd directly`,
-    );
+    doubts.push(`etcd is started by ${displayed(starter)}, which may add flags; use a copy that starts etcd directly`);
   for (let at = 0; at < argv.length; at++) {
     const words = argv.slice(at, takesValue(argv[at]) ? at + 2 : at + 1);
     at += words.length - 1;
     const { name } = flagOf(words[0]);
     if (isFlagName(name) && names.includes(name)) selected.push(...words.map((word) => resolved(word, `--${name}`)));
-    else rejectHiddenFlags(words);
+    else check(() => rejectHiddenFlags(words));
   }
-  return parseArguments(selected).given;
+  return { given: parseArguments(selected).given, doubts };
 }
 
 /** An unknown value is harmless inside a path or another flag's value, but not where a flag could stand. */

@@ -2,18 +2,18 @@
  * Reads a member's flags from the file that starts it: an etcd configuration file, an environment file, a systemd unit, a pod
  * manifest, a Compose file or a shell script. Each format is reduced to arguments and variables, which the server's parsers read.
  *
- * A flag that is overlooked could turn off client authentication, so whatever may set a flag is followed or rejected.
+ * A flag that is overlooked could turn off client authentication, so whatever may set a flag is followed or reported.
  */
 import { basename, dirname, isAbsolute, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "../../../base/errors.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
 import { parseConfigFile } from "../../../embed/settings/config-file.ts";
-import type { FlagName } from "../../../embed/settings/flags.ts";
+import { type FlagName, isFlagName } from "../../../embed/settings/flags.ts";
 import { YamlSyntaxError } from "../../../embed/settings/yaml-syntax-error.ts";
 import { parseYamlDocuments, type YamlFile } from "../../../embed/settings/yaml-tree.ts";
 import { type Container, parseContainers } from "./containers.ts";
-import { type CommandFiles, containerFiles, etcdCommands, flagsOf } from "./etcd-command.ts";
+import { type CommandFiles, type CommandFlags, containerFiles, etcdCommands, flagsOf } from "./etcd-command.ts";
 import { displayed, type Files, type Launch, resolved } from "./launch.ts";
 import { parseShellScript } from "./shell-script.ts";
 import { fieldSeparator } from "./shell-words.ts";
@@ -22,9 +22,8 @@ import { parseEnvironmentFile, parseServiceUnit, splitWords, withDropIns, withou
 type Given = ReadonlyMap<FlagName, unknown>;
 
 /** Something in the file that could describe the member. */
-interface Candidate {
+interface Candidate extends CommandFlags {
   readonly label: string;
-  readonly given: Given;
 }
 
 /** Commands that cannot start a member, in a script that otherwise only sets variables. */
@@ -34,16 +33,22 @@ const inertCommands = new Set(["set", "[", "[[", "test", ":", "true", "echo", "c
  * @param names - the flags to read. Others may depend on the member's machine, and are not validated.
  * @throws {Error} that names the file and the cause.
  */
-export function readLaunchFlags(path: string, names: readonly FlagName[], given: Files): Given {
-  const files: Files = { ...given, read: (file, isOptional) => given.read(resolved(file, "a file name"), isOptional) };
+export function readLaunchFlags(path: string, names: readonly FlagName[], given: Files): CommandFlags {
+  const files: Files = {
+    ...given,
+    read: (file, isOptional) => given.read(isOptional ? displayed(file) : resolved(file, "a file name"), isOptional),
+  };
   const text = files.read(path, false) ?? "";
   try {
     const launches = parseLaunches(text, path, files);
     const candidates =
-      launches?.map((launch, at) => ({ label: `command ${at + 1}`, given: launchFlags(launch, names, files) })) ??
+      launches?.map((launch, at) => ({ label: `command ${at + 1}`, ...launchFlags(launch, names, files) })) ??
       yamlCandidates(text, path, names, files);
     if (candidates.every(({ given }) => isDeepStrictEqual(given, candidates[0].given)))
-      return candidates.at(0)?.given ?? new Map();
+      return {
+        given: candidates.at(0)?.given ?? new Map(),
+        doubts: [...new Set(candidates.flatMap(({ doubts }) => doubts))],
+      };
     const labels = candidates.map(({ label }) => label).join(", ");
     throw new Error(`several members have different settings: ${labels}; give a file with only this member`);
   } catch (cause) {
@@ -53,12 +58,20 @@ export function readLaunchFlags(path: string, names: readonly FlagName[], given:
   }
 }
 
-/** A configuration file replaces all flags and variables. */
-function launchFlags(launch: Launch, names: readonly FlagName[], files: Files): Given {
-  const given = flagsOf(launch, [...names, "config-file"]);
-  const file = given.get("config-file");
-  if (typeof file !== "string" || file === "") return only(names, given);
-  return only(names, parseConfigFile(files.read(file, false) ?? "", file).given);
+/**
+ * A configuration file replaces all flags and variables. Doubts are an error unless a certificate and its key were found:
+ * without them, the TLS settings are probably in the part that cannot be read.
+ */
+function launchFlags(launch: Launch, names: readonly FlagName[], files: Files): CommandFlags {
+  const { given: own, doubts } = flagsOf(launch, [...names, "config-file"]);
+  const file = own.get("config-file");
+  const hasFile = typeof file === "string" && file !== "";
+  const given = only(names, hasFile ? parseConfigFile(files.read(file, false) ?? "", file).given : own);
+  const hasKeyPair = (["", "peer-"] as const).some(
+    (side) => given.has(`${side}auto-tls`) || (given.has(`${side}cert-file`) && given.has(`${side}key-file`)),
+  );
+  if (doubts.length > 0 && !hasKeyPair) throw new Error(doubts[0]);
+  return { given, doubts };
 }
 
 function only(names: readonly FlagName[], given: Given): Given {
@@ -76,7 +89,7 @@ function yamlCandidates(text: string, path: string, names: readonly FlagName[], 
   if (containers.some(({ isComposeService }) => isComposeService)) rejectComposeOverride(path, files);
   const members = containers.filter(runsEtcd);
   const candidates = (members.length > 0 ? members : containers).flatMap(({ label, launch }) =>
-    etcdCommands(launch, containerFiles).map((command) => ({ label, given: launchFlags(command, names, files) })),
+    etcdCommands(launch, containerFiles).map((command) => ({ label, ...launchFlags(command, names, files) })),
   );
   if (candidates.length === 0) throw noEtcdCommand((members.at(0) ?? containers[0]).launch);
   return members.length > 0 ? candidates : candidates.filter(({ given }) => given.size > 0);
@@ -107,6 +120,7 @@ function configurations(documents: readonly YamlFile[], path: string, names: rea
   const read = (document: YamlFile): Candidate => ({
     label: `document (line ${document.root.line})`,
     given: only(names, parseConfigFile(document, path).given),
+    doubts: [],
   });
   const first = read(documents[0]);
   if (first.given.size > 0) return [first];
@@ -126,7 +140,7 @@ function parseLaunches(text: string, path: string, files: Files): Launch[] | und
   if (/^(---|%YAML|\{|\[\s*(\{|$)|(- +)?["']?[\w.-]+["']?\s*:)/.test(first)) return undefined;
   const near = filesNear(path, files);
   if (lines.some((line) => /^(\[Service\]$|(ExecStart|Environment(File)?)\s*=)/.test(line)))
-    return startingEtcd([parseServiceUnit(withDropIns(text, path, files), files)], near);
+    return startingEtcd([parseServiceUnit(withDropIns(text, path, files), path, files)], near);
   if (first.startsWith("-")) {
     const { commands, variables } = parseShellScript(text, {}, near.readSource);
     return [{ argv: commands.flatMap(({ argv }) => argv), environment: variables }];
@@ -153,9 +167,16 @@ function startingEtcd(launches: readonly Launch[], files: CommandFiles): Launch[
 /** Distributions pass further flags in a variable such as DAEMON_ARGS. */
 function variablesAlone(environment: Launch["environment"]): Launch {
   const argv = Object.entries(environment)
-    .filter(([name, value]) => /(^|\s)--\w/.test(value) || /(ARGS|OPTS|OPTIONS|FLAGS)$/.test(name))
+    .filter(([name, value]) => holdsFlags(name, value))
     .flatMap(([, value]) => splitWords(withoutReferences(value).replaceAll(fieldSeparator, " ")));
   return { argv: ["etcd", "--", ...argv], environment };
+}
+
+/** Variables such as NODE_OPTIONS are for other programs. */
+function holdsFlags(name: string, value: string): boolean {
+  if (/^((ETCD|DAEMON|EXTRA)\w*)?(ARGS|OPTS|OPTIONS|FLAGS)$/.test(name)) return true;
+  const words = value.replaceAll(fieldSeparator, " ").matchAll(/(?:^|[\s"'])--?([\w-]+)/g);
+  return [...words].some(([, flag]) => isFlagName(flag));
 }
 
 /** A relative path is taken to be next to the file. */

@@ -2,6 +2,7 @@
  * Follows the variables of a shell script to each of its commands. Nothing is executed, so a variable that a branch, a
  * loop, a function or a command's output may have changed becomes unresolved.
  */
+import { normalize } from "node:path";
 import { messageOf } from "../../../base/errors.ts";
 import { displayed, type Launch, unknownVariables, unresolved, type Variables } from "./launch.ts";
 import { expandFields, expandValue, fieldSeparator, type Token, tokenize } from "./shell-words.ts";
@@ -36,6 +37,15 @@ interface Block {
   readonly kind: string;
   readonly isFunction: boolean;
   readonly assigned: Set<string>;
+  /** The file whose existence alone decides whether the block runs; null after `else` or `elif`. */
+  guard?: string | null;
+}
+
+/** A command such as `[ -f FILE ]`. */
+interface FileTest {
+  readonly path: string;
+  readonly isNegated: boolean;
+  readonly block: Block | undefined;
 }
 
 /** A word, and for `NAME=(...)` the words in parentheses. */
@@ -51,6 +61,9 @@ class ScriptReader {
   readonly #blocks: Block[] = [];
   /** A later call may change these at any time. */
   readonly #setByFunctions = new Set<string>();
+  /** The last command, if it tests a file. */
+  #test: FileTest | undefined;
+  #isNegationNext = false;
   #isFunctionNext = false;
   #hasChangedDirectory = false;
   #sourcedFiles = 0;
@@ -91,6 +104,12 @@ class ScriptReader {
 
   /** @returns whether the word is consumed. */
   #keyword(word: string): boolean {
+    const block = this.#blocks.at(-1);
+    if (word === "!") this.#isNegationNext = true;
+    if (block?.kind === "if" && (word === "else" || word === "elif")) block.guard = null;
+    if (block?.kind === "if" && word === "then" && block.guard !== null && this.#test?.block === block)
+      this.#guard(false);
+    if (openers.has(word) || closers.has(word)) this.#test = undefined;
     if (openers.has(word)) this.#open(word);
     else if (closers.has(word)) this.#close();
     else if (word === "else" || word === "elif") this.#endBranch();
@@ -101,12 +120,21 @@ class ScriptReader {
   /** @param depth - the blocks that enclose this file. */
   #operator(operator: string, depth: number): void {
     if (operator === "(") return this.#open("(");
-    if (operator === "&&") return this.#open("list");
+    if (operator === "&&") return this.#openList(false);
     while (this.#blocks.length > depth && ["list", "|"].includes(this.#blocks.at(-1)!.kind)) this.#close();
-    if (operator === "||") this.#open("list");
+    if (operator === "||") this.#openList(true);
     else if (operator === "|") this.#open("|");
     else if (operator === ")" && this.#blocks.at(-1)?.kind === "(") this.#close();
     else if (/^;./.test(operator)) this.#endBranch();
+  }
+
+  #openList(runsOnFailure: boolean): void {
+    this.#open("list");
+    this.#guard(runsOnFailure);
+  }
+
+  #guard(runsOnFailure: boolean): void {
+    if (this.#test?.isNegated === runsOnFailure) this.#blocks.at(-1)!.guard = this.#test.path;
   }
 
   #open(kind: string): void {
@@ -135,6 +163,9 @@ class ScriptReader {
   }
 
   #command(words: readonly Word[]): void {
+    if (words.length === 0) return;
+    const isNegated = this.#isNegationNext;
+    [this.#test, this.#isNegationNext] = [undefined, false];
     for (const { text } of words)
       for (const [whole, name] of text.matchAll(/\$\{(\w+):?=[^}]*\}/g)) this.#set({ [name]: unresolved(whole) });
     const start = words.findIndex(({ text }) => !assignmentPattern.test(text));
@@ -145,6 +176,9 @@ class ScriptReader {
     if (declarations.has(words[start].text)) return this.#declare(words.slice(start + 1));
     const argv = words.slice(start).flatMap(({ text }) => expandFields(text, this.variables));
     if (argv.length === 0 || this.#builtin(argv)) return;
+    const [, not, path] = /^(?:\[\[?|test) (! )?-[efrs] (.+?)(?: \]\]?)?$/.exec(argv.join(" ")) ?? [];
+    if (path !== undefined)
+      this.#test = { path: normalize(path), isNegated: isNegated !== (not !== undefined), block: this.#blocks.at(-1) };
     const inFunction = this.#blocks.at(-1)?.isFunction === true ? unknownVariables("the caller of a function") : {};
     this.commands.push({ argv, environment: { ...this.variables, ...own, ...inFunction } });
   }
@@ -184,7 +218,10 @@ class ScriptReader {
     } catch (error) {
       return this.#set(unknownVariables(`". ${displayed(path)}" (${messageOf(error)})`));
     }
+    // The file exists, so a block that depends only on that does run.
+    const guarded = this.#blocks.at(-1)?.guard === normalize(path) ? this.#blocks.splice(-1) : [];
     this.read(text);
+    this.#blocks.push(...guarded);
   }
 }
 

@@ -10,7 +10,9 @@ const substitution = String.raw`\$\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)`;
 const reference = String.raw`\$\w+|\$[@*#?!$-]|\$\{(?:[^{}]|\{[^{}]*\})*\}|${substitution}|\x60[^\x60]*\x60`;
 const doubleQuoted = String.raw`"(?:[^"\\$]|\\.|${substitution}|\$(?!\())*"`;
 const wordPart = String.raw`'[^']*'|${doubleQuoted}|\\.|${reference}|[^\s;&|()<>'"\\]`;
-const tokenPattern = String.raw`\\\n|#[^\n]*|(\d*<<<|\d*<<-?|&>>?|\d*[<>][>&|]?)|(;;&?|;&|&&|\|\||[\n;&|()])|((?:${wordPart})+)|(['"])`;
+/** One word, so that a shift is not taken for a here-document. */
+const arithmetic = String.raw`\(\((?:[^()]|\([^()]*\))*\)\)`;
+const tokenPattern = String.raw`\\\n|#[^\n]*|(\d*<<<|\d*<<-?|&>>?|\d*[<>][>&|]?)|(;;&?|;&|&&|\|\||(?!${arithmetic})[\n;&|()])|((?:${wordPart})+|${arithmetic})|(['"])`;
 /** Variables that refer to each other can grow exponentially. */
 const wordLengthMax = 1 << 16;
 
@@ -63,13 +65,18 @@ function expand(word: string, variables: Readonly<Variables>, unquoted: (value: 
     if (length > wordLengthMax) throw new Error(`a word expands to more than ${wordLengthMax} characters`);
     return value;
   };
-  return word.replace(new RegExp(wordPart, "gs"), (part) => {
-    if (part.length === 1) return part;
-    if (part.startsWith("'")) return part.slice(1, -1);
-    if (part.startsWith("\\")) return substitute(part);
-    if (!part.startsWith('"')) return unquoted(substitute(part));
-    return part.slice(1, -1).replace(new RegExp(String.raw`\\["\\$\x60\n]|${reference}`, "g"), substitute);
-  });
+  const tilde = /^~[\w.-]*(?=\/|$)/.exec(word)?.[0] ?? "";
+  const home = tilde && ((tilde === "~" ? valueOf("$HOME", variables) : undefined) ?? unresolved(tilde));
+  return (
+    home +
+    word.slice(tilde.length).replace(new RegExp(wordPart, "gs"), (part) => {
+      if (part.length === 1) return part;
+      if (part.startsWith("'")) return part.slice(1, -1);
+      if (part.startsWith("\\")) return substitute(part);
+      if (!part.startsWith('"')) return unquoted(substitute(part));
+      return part.slice(1, -1).replace(new RegExp(String.raw`\\["\\$\x60\n]|${reference}`, "g"), substitute);
+    })
+  );
 }
 
 function valueOf(reference: string, variables: Readonly<Variables>): string | undefined {

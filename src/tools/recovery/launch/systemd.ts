@@ -63,8 +63,8 @@ export function withDropIns(text: string, given: string, files: Files): string {
 }
 
 /** `argv` is empty for a drop-in without `ExecStart=`. Environment files override `Environment=`, in any order. */
-export function parseServiceUnit(text: string, files: Files): Launch {
-  const settings = serviceSettings(text);
+export function parseServiceUnit(text: string, path: string, files: Files): Launch {
+  const settings = serviceSettings(text, specifiersOf(path));
   const assignments = (settings.get("Environment") ?? []).flatMap(splitWords).map(parseAssignment);
   const environment: Variables = {};
   for (const name of (settings.get("PassEnvironment") ?? []).flatMap(splitWords))
@@ -90,8 +90,18 @@ export function parseServiceUnit(text: string, files: Files): Launch {
   return { argv, environment };
 }
 
+/** The specifiers that the name of a unit, or of its drop-in directory, determines. See systemd.unit(5). */
+function specifiersOf(path: string): Variables {
+  const [, name, prefix, instance] = /\/(([^/@]+)(?:@([^/]*))?)\.service(?:\.d\/[^/]+)?$/.exec(resolve(path)) ?? [];
+  if (name === undefined) return {};
+  // A template has no instance yet.
+  return instance === ""
+    ? { "%p": prefix }
+    : { "%p": prefix, "%N": name, "%n": `${name}.service`, "%i": instance ?? "" };
+}
+
 /** The values of each key in `[Service]`. An empty value resets the list. */
-function serviceSettings(text: string): Map<string, string[]> {
+function serviceSettings(text: string, specifiers: Variables): Map<string, string[]> {
   const settings = new Map<string, string[]>();
   // Comments are removed first, so they may interrupt a continued line.
   const lines = text
@@ -105,7 +115,9 @@ function serviceSettings(text: string): Map<string, string[]> {
     if (line.startsWith("[")) section = line;
     const match = /^(\w+)\s*=\s*(.*)$/.exec(line);
     if (match === null || section !== "[Service]") continue;
-    const value = match[2].replace(/%[%a-z]/gi, (specifier) => (specifier === "%%" ? "%" : unresolved(specifier)));
+    const value = match[2].replace(/%[%a-z]/gi, (specifier) =>
+      specifier === "%%" ? "%" : (specifiers[specifier] ?? unresolved(specifier)),
+    );
     settings.set(match[1], value === "" ? [] : [...(settings.get(match[1]) ?? []), value]);
   }
   return settings;
