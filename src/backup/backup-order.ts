@@ -1,11 +1,14 @@
 /**
  * The order in which one cluster's backups were taken. The time in a name may be wrong, and a restore can lower the
  * revision without changing the cluster ID, so each record has a sequence number. Revision and time order the backups
- * that have none.
+ * that have none. The numbers restart if the earlier records are out of reach when a backup is taken, so they are compared
+ * only within a series.
  */
 import { type Backup, parseBackupName } from "./catalog.ts";
 
 export interface OrderedBackup extends Backup {
+  /** How often the numbers had restarted. */
+  readonly series: number;
   readonly sequence: number;
   readonly revision: number;
   readonly timeMs: number;
@@ -28,18 +31,43 @@ export function inCreationOrder(
     })
     .sort((a, b) => a.timeMs - b.timeMs || a.revision - b.revision);
   let numbered = { sequence: 0, revision: 0 };
+  let highest = numbered;
+  let series = 0;
+  const numbers = byTime.map(sequenceOf);
   const ordered = byTime.map((backup) => {
     const sequence = sequenceOf(backup);
+    const isCurrent = backup.revision <= latest.revision && backup.timeMs <= latest.timeMs;
+    const isRestart =
+      sequence > 0 &&
+      isCurrent &&
+      backup.revision > highest.revision &&
+      hasRestarted(numbers, sequence, highest.sequence);
+    if (isRestart) series++;
+    if (isRestart || (sequence > 0 && sequence >= highest.sequence)) highest = { sequence, revision: backup.revision };
     if (sequence > 0) numbered = { sequence, revision: backup.revision };
     // The record is lost, or an earlier release wrote it. Time and revision may agree on what the backup follows.
     const follows = sequence === 0 && backup.revision > numbered.revision;
-    return { ...backup, sequence: follows ? numbered.sequence : sequence };
+    return { ...backup, series, sequence: follows ? numbered.sequence : sequence };
   });
   const firstIfAfterLatest = (field: "revision" | "timeMs", a: OrderedBackup, b: OrderedBackup): number =>
     Number(b[field] > latest[field]) - Number(a[field] > latest[field]) || a[field] - b[field];
   return ordered.sort(
-    (a, b) => a.sequence - b.sequence || firstIfAfterLatest("revision", a, b) || firstIfAfterLatest("timeMs", a, b),
+    (a, b) =>
+      a.series - b.series ||
+      a.sequence - b.sequence ||
+      firstIfAfterLatest("revision", a, b) ||
+      firstIfAfterLatest("timeMs", a, b),
   );
+}
+
+/**
+ * Decides about a backup that follows the one numbered `highest` by both time and revision. If its number is lower, either the
+ * numbers restarted, or the clock was set back and a restore lowered the revision. The latter leaves consecutive numbers.
+ */
+function hasRestarted(numbers: readonly number[], sequence: number, highest: number): boolean {
+  if (sequence >= highest) return false;
+  const between = numbers.filter((each) => each >= sequence && each <= highest);
+  return sequence === 1 || between.length !== highest - sequence + 1 || new Set(between).size < between.length;
 }
 
 export function sequenceOf({ facts }: Pick<Backup, "facts">): number {

@@ -4,8 +4,9 @@
  *     etcd-<cluster id>-<time>-r<revision>.db[.age]          the snapshot, encrypted or not
  *     etcd-<cluster id>-<time>-r<revision>.db[.age].json     {@link BackupMetadata}
  *
- * An operator may compress or encrypt a backup later, which changes its extensions. Such a converted backup is listed and
- * restored, but retention and monitoring do not count it. Only files with the two names above are ever removed.
+ * An operator may compress or encrypt a backup later, which changes its extensions. Such a converted backup keeps the
+ * record of its original, and is listed and restored. Only files with the names above are counted by retention and monitoring,
+ * or ever removed.
  */
 import { join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
@@ -45,6 +46,9 @@ const originalExtensions = /^\.db(\.age)?$/;
 const readableExtensions = /^(\.db)?(\.gz|\.zip)?(\.age)?$/;
 /** Records, checksums, signatures and incomplete files. Any other extension may be a backup, so it is not ignored. */
 const companionExtensions = /\.(json|part|partial|tmp|lock|log|txt|sig|minisig|(sha\d*|md5|b2|check)(sum)?)(\.|$)/i;
+const packedExtensions = /\.(age|gz(ip)?|zip|zstd?|xz|bz2|lz4|7z|tar|tgz|gpg|pgp|enc)$/i;
+/** No snapshot compresses to this size. */
+const markerBytesMax = 256;
 const metadataBytesMax = 64 * 1024;
 
 /** @param createdAt - RFC 3339, UTC. */
@@ -67,23 +71,47 @@ export function isReadableName(name: string): boolean {
   return readableExtensions.test(splitName(name).extensions);
 }
 
-/** The files that may hold the record of `name`. A converted backup keeps the record of its original. */
+/** The files that may hold the record of `name`, the most likely first. */
 export function recordNames(name: string): string[] {
-  if (isOriginalName(name) || parseBackupName(name) === undefined) return [`${name}.json`];
+  if (parseBackupName(name) === undefined) return [`${name}.json`];
   const { stem, extensions } = splitName(name);
-  return [`${stem}${extensions.startsWith(".db.age.") ? ".db.age" : ".db"}.json`, `${name}.json`];
+  const originals = /^\.db\.age(\.|$)/.test(extensions) ? [".db.age", ".db"] : [".db", ".db.age"];
+  return [...new Set([...originals, extensions])].map((each) => `${stem}${each}.json`);
 }
 
-/** The backups among `names`, in the same order. A converted backup is omitted if a more readable copy exists. */
-export function backupsAmong(names: readonly string[]): string[] {
-  const backups = names.filter((name) => parseBackupName(name) !== undefined);
-  const rank = (name: string): number => Number(isOriginalName(name)) + Number(isReadableName(name));
+/** Whether the record's size and SHA-256 are those of another file: the backup was renamed, encrypted or decrypted since. */
+export function isConverted(name: string, facts: BackupMetadata): boolean {
+  return !isOriginalName(name) || name.endsWith(".age") !== facts.recipients.length > 0;
+}
+
+/** Takes the record from a decrypted copy, and from an encrypted copy next to its original, so that neither counts. */
+export function countedOnce(originals: readonly Backup[]): Backup[] {
+  const names = new Set(originals.map(({ name }) => name));
+  return originals.map((backup) => {
+    const { name, facts } = backup;
+    const isCopy = facts !== undefined && isConverted(name, facts) && names.has(name.replace(/\.age$/, ""));
+    return isCopy ? { ...backup, facts: undefined } : backup;
+  });
+}
+
+/**
+ * The backups among `files`, in the same order. Of several copies of a backup, only the most readable is returned. A marker such
+ * as `NAME.uploaded` is recognized by its size.
+ */
+export function backupsAmong<File extends { readonly key: string; readonly size: number }>(
+  files: readonly File[],
+): File[] {
+  const isMarker = ({ key, size }: File): boolean =>
+    size <= markerBytesMax && !isReadableName(key) && !packedExtensions.test(key);
+  const backups = files.filter((file) => parseBackupName(file.key) !== undefined && !isMarker(file));
+  const rank = (name: string): number =>
+    4 * Number(isOriginalName(name)) + 2 * Number(isReadableName(name)) + Number(!name.endsWith(".age"));
   const best = new Map<string, number>();
-  for (const name of backups) {
-    const { stem } = splitName(name);
-    best.set(stem, Math.max(rank(name), best.get(stem) ?? 0));
+  for (const { key } of backups) {
+    const { stem } = splitName(key);
+    best.set(stem, Math.max(rank(key), best.get(stem) ?? 0));
   }
-  return backups.filter((name) => rank(name) === best.get(splitName(name).stem));
+  return backups.filter(({ key }) => rank(key) === best.get(splitName(key).stem));
 }
 
 /** What the name of a backup states. */
@@ -110,14 +138,20 @@ function nameStem(clusterId: string, createdAt: string): string {
 
 /** The backups with their original names, in the order of their names. */
 export function listBackups(disk: Disk, directory: string): Backup[] {
-  return disk.exists(directory) ? withRecords(disk, directory, disk.list(directory).filter(isOriginalName)) : [];
+  const names = disk.exists(directory) ? disk.list(directory).filter(isOriginalName) : [];
+  return countedOnce(withRecords(disk, directory, names));
 }
 
 /** As {@link listBackups}, including converted backups. */
 export function listAllBackups(disk: Disk, directory: string): Backup[] {
-  const isFile = (name: string): boolean => isOriginalName(name) || !disk.stat(join(directory, name)).isDirectory;
-  const names = disk.list(directory).filter((name) => parseBackupName(name) !== undefined && isFile(name));
-  return withRecords(disk, directory, backupsAmong(names));
+  const files = disk.list(directory).flatMap((key) => {
+    if (parseBackupName(key) === undefined) return [];
+    if (isOriginalName(key)) return { key, size: Infinity };
+    const { isDirectory, size } = disk.stat(join(directory, key));
+    return isDirectory ? [] : { key, size };
+  });
+  const names = backupsAmong(files).map(({ key }) => key);
+  return withRecords(disk, directory, names);
 }
 
 function withRecords(disk: Disk, directory: string, names: readonly string[]): Backup[] {

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { Decrypter, Encrypter } from "age-encryption";
 import { oddCharacterHint } from "../base/odd-characters.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
+import { withoutArmor } from "./age-armor.ts";
 
 const chunkSize = 1 << 20;
 const ageChunkSize = 64 << 10;
@@ -50,7 +51,7 @@ export async function decryptFile(
   target: string,
 ): Promise<FileDigest> {
   const decrypter = createDecrypter(identities);
-  return transformFile(disk, source, target, (ciphertext) => decrypter.decrypt(ciphertext));
+  return transformFile(disk, source, target, (ciphertext) => decrypter.decrypt(withoutArmor(ciphertext)));
 }
 
 /** @throws {Error} that does not repeat the identity, which is a secret. */
@@ -106,7 +107,7 @@ export async function* decryptChunks(
     },
   });
   try {
-    yield* await createDecrypter(identities).decrypt(input);
+    yield* await createDecrypter(identities).decrypt(withoutArmor(input));
   } finally {
     await ciphertext.return(undefined);
   }

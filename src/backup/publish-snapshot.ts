@@ -4,12 +4,11 @@ import { InvariantError } from "../base/assert.ts";
 import { asError } from "../base/errors.ts";
 import type { Disk } from "../platform/disk.ts";
 import { sequenceOf } from "./backup-order.ts";
-import { type BackupMetadata, parseBackupName, writeMetadata } from "./catalog.ts";
-import { getMetadata } from "./repository/snapshots.ts";
+import { type BackupMetadata, isMetadata, parseBackupName, writeMetadata } from "./catalog.ts";
 import { damageOf, keepsAll, removeExpired, type RetentionJob } from "./snapshot-retention.ts";
 import { type DirectoryHost, DirectoryStore } from "./store/directory-store.ts";
 import { type ObjectStore, StoreError } from "./store/object-store.ts";
-import { putFile, putJson } from "./store/transfer.ts";
+import { getJson, putFile, putJson } from "./store/transfer.ts";
 
 export interface Published {
   readonly facts: BackupMetadata;
@@ -67,7 +66,7 @@ async function rejectDamaged(
   throw new Error(`${store.url}/${name} was not stored intact: ${damage}; no earlier backup was removed`, { cause });
 }
 
-/** The highest sequence number is sought among this many backups with the latest times, and with the highest revisions. */
+/** The highest sequence number is sought among this many records with the latest times, and with the highest revisions. */
 const recentRecords = 8;
 
 /** A backup without a number is still usable, and its retention run removes nothing. */
@@ -82,17 +81,19 @@ async function withSequence(store: ObjectStore, job: RetentionJob): Promise<Back
   }
 }
 
-/** 0 for the first backup of a cluster. */
+/** 0 for the first backup of a cluster. A record counts whatever has become of its backup. */
 async function nextSequence(store: ObjectStore, { facts, signal }: RetentionJob): Promise<number> {
   const earlier = (await store.children("", signal)).flatMap((name) => {
-    const parsed = parseBackupName(name);
+    const parsed = parseBackupName(name.replace(/\.json$/, ""));
     return parsed?.clusterId === facts.clusterId ? { name, ...parsed } : [];
   });
   if (earlier.length === 0) return 0;
-  const byRevision = earlier.toSorted((a, b) => a.revision - b.revision);
+  const byTime = earlier.filter(({ name }) => name.endsWith(".json"));
+  const byRevision = byTime.toSorted((a, b) => a.revision - b.revision);
   let highest = 0;
-  for (const { name } of new Set([earlier, byRevision].flatMap((list) => list.slice(-recentRecords)))) {
-    highest = Math.max(highest, sequenceOf({ facts: await getMetadata(store, name, signal) }));
+  for (const { name } of new Set([byTime, byRevision].flatMap((list) => list.slice(-recentRecords)))) {
+    const record = await getJson(store, name, signal);
+    if (isMetadata(record)) highest = Math.max(highest, sequenceOf({ facts: record }));
   }
   return highest + 1;
 }

@@ -7,7 +7,14 @@ import { InvariantError } from "../base/assert.ts";
 import { asError } from "../base/errors.ts";
 import type { Logger } from "../platform/logger.ts";
 import { inCreationOrder, type OrderedBackup } from "./backup-order.ts";
-import { type Backup, type BackupMetadata, parseBackupName, type Retention } from "./catalog.ts";
+import {
+  type Backup,
+  type BackupMetadata,
+  isConverted,
+  parseBackupName,
+  recordNames,
+  type Retention,
+} from "./catalog.ts";
 import { listSnapshots } from "./repository/snapshots.ts";
 import { MissingObjectError, type ObjectStore } from "./store/object-store.ts";
 
@@ -31,7 +38,7 @@ export function keepsAll({ count, ageMs }: Retention): boolean {
 }
 
 /**
- * Reads a backup back, and compares it with its record.
+ * Reads a backup back, and compares it with its record. Of one that was encrypted later, only the least size is known.
  *
  * @returns undefined if it is intact. @throws {Error} if it cannot be read, which says nothing about the backup.
  */
@@ -41,6 +48,7 @@ export async function damageOf(
   facts: BackupMetadata,
   signal?: AbortSignal,
 ): Promise<string | undefined> {
+  const isEncryptedLater = name.endsWith(".db.age") && isConverted(name, facts);
   const hash = createHash("sha256");
   let size = 0;
   try {
@@ -53,6 +61,8 @@ export async function damageOf(
     if (error instanceof MissingObjectError) return "it is missing";
     throw error;
   }
+  if (isEncryptedLater)
+    return size > facts.size ? undefined : `it is too small to hold the recorded ${facts.size} bytes`;
   if (size !== facts.size) return `it does not have the recorded ${facts.size} bytes`;
   return hash.digest("hex") === facts.sha256 ? undefined : "its SHA-256 differs from the recorded one";
 }
@@ -74,7 +84,9 @@ export async function removeExpired(store: ObjectStore, job: RetentionJob): Prom
   for (const old of await selectExpired(backups, job, readerOf(store, job))) {
     try {
       await store.remove(old.name, signal);
-      await store.remove(`${old.name}.json`, signal);
+      const hasOtherRecord = old.facts !== undefined && isConverted(old.name, old.facts);
+      for (const record of hasOtherRecord ? recordNames(old.name) : [`${old.name}.json`])
+        await store.remove(record, signal);
       removed.push(old.name);
     } catch (error) {
       rethrowFatal(error, signal);

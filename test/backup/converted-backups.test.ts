@@ -3,11 +3,13 @@ import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
-import { Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
+import { armor, Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeAll, beforeEach, expect, test } from "vitest";
-import { backupName, type BackupMetadata } from "../../src/backup/catalog.ts";
+import { backupName, type BackupMetadata, parseBackupName } from "../../src/backup/catalog.ts";
 import { publishInDirectory } from "../../src/backup/publish-snapshot.ts";
+import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
 import { program } from "../../src/cli/quorate/program.ts";
+import { listSpans } from "../../src/tools/history/spans.ts";
 import { newestBackup } from "../../src/tools/recovery/open-sources.ts";
 import { runInProcess } from "../support/command-line.ts";
 import { testPlatform } from "../support/member.ts";
@@ -75,6 +77,8 @@ test.each([
   [".db.gz", gzipSync(data)],
   [".zip", zipOf([{ name: "a.db", data }])],
   [".db.gz.age", await encrypted(gzipSync(data))],
+  [".db.age", await encrypted(data)],
+  [".db.age", Buffer.from(armor.encode(await encrypted(data)).replaceAll("\n", "\r\n"))],
   [".db.bak", data],
 ])("the newest backup is listed, verified, restored and recovered as %s", async (extensions, content) => {
   writeFileSync(await save(1), "an older backup, which fails if it is used");
@@ -82,6 +86,7 @@ test.each([
   const key = `--identity-file=${folder}/key`;
   expect((await run("backup", "list", "--dir", directory)).text).toContain(`${name}, ${state.hashRevision}, `);
   expect(await verify(key, "--newest")).toEqual({ exit: 0, text: expect.stringMatching(`${name}: .* as recorded`) });
+  expect((await run("backup", "verify", join(directory, name), key)).text).toContain("as recorded");
   expect(await restore(key)).toEqual({ exit: 0, text: expect.not.stringContaining("corrupt") });
   expect(await recover(key)).toMatchObject({ exit: 0 });
   expect(newestBackup(platform.disk, directory)?.path).toBe(join(directory, name));
@@ -124,4 +129,54 @@ test("retention neither counts nor removes converted backups, and later backups 
   const names = readdirSync(directory);
   expect(names).toHaveLength(10);
   expect(names).toEqual(expect.arrayContaining(converted));
+});
+
+test("a plain copy is preferred to an encrypted one, and a marker is no backup", async () => {
+  const path = await save(1);
+  writeFileSync(`${path}.age`, await encrypted(data));
+  writeFileSync(`${path.replace("0101T", "0102T")}.uploaded`, "");
+  writeFileSync(`${path.replace("0101T", "0103T")}.done`, "2020-01-03\n");
+  expect((await run("backup", "list", "--dir", directory)).text).not.toMatch(/uploaded|done/);
+  for (const command of [restore, verify, recover]) expect(await command()).toMatchObject({ exit: 0 });
+});
+
+test("backups that are encrypted later keep their numbers, and count once toward the retention", async () => {
+  const content = await encrypted(data);
+  for (let day = 1; day <= 11; day++) convert(await save(day, day < 11 ? 0 : 3), ".db.age", content);
+  const days = (): string[] => readdirSync(directory).map((name) => name.replace(/.*202001(..)T[^.]*/, "$1"));
+  expect(days()).toEqual(["09", "10", "11"].flatMap((day) => [`${day}.db.age`, `${day}.db.json`]));
+  const path = await save(12, 3);
+  expect(JSON.parse(readFileSync(`${path}.json`, "utf8"))).toMatchObject({ sequence: 11 });
+  writeFileSync(`${path}.age`, content);
+  writeFileSync(`${path.replace("0112T", "0111T")}.age`, content.subarray(0, 1000));
+  await save(13, 3);
+  expect(days().filter((name) => name.endsWith(".json"))).toEqual([10, 11, 12, 13].map((day) => `${day}.db.json`));
+});
+
+/** Each backup is `day:revision:sequence`, in the order of creation. */
+test.each([
+  ["a restart", "1:2:0 2:3:1 3:4:2 4:5:3 5:6:3 6:7:1", false],
+  ["a restart after retention", "1:2:2 2:3:3 3:4:1", false],
+  ["a restart without a number", "1:2:50 2:3:0 3:4:1 4:5:2", false],
+  ["a restart in an idle cluster", "1:2:50 2:2:1 3:3:2", false],
+  ["two directories that were merged", "1:2:50 2:3:51 3:4:5 4:5:6", false],
+  ["two restarts", "1:2:9 2:3:1 3:4:2 4:5:1", false],
+  ["a clock that was ahead", "9:2:1 2:3:2 3:4:3", false],
+  ["a restore", "1:8:1 2:9:2 3:4:3", true],
+  ["a restore and a clock that was ahead", "8:8:2 9:9:3 3:4:4", true],
+])("the order of creation is found after %s", async (_name, backups, isWarned) => {
+  const original = await save(1);
+  const facts: BackupMetadata = JSON.parse(readFileSync(`${original}.json`, "utf8"));
+  for (const path of [original, `${original}.json`]) rmSync(path);
+  const names = backups.split(" ").map((backup) => {
+    const [day, revision, sequence] = backup.split(":").map(Number);
+    const name = backupName("ab", new Date(Date.UTC(2020, 0, day)).toISOString(), revision, false);
+    writeFileSync(join(directory, name), data);
+    writeFileSync(join(directory, `${name}.json`), JSON.stringify({ ...facts, revision, sequence }));
+    return name;
+  });
+  const { own } = await listSpans({ store: new DirectoryStore(platform, directory), identities: [] }, () => true);
+  expect(own.map(({ to }) => to)).toEqual(names.map((name) => parseBackupName(name)?.revision));
+  expect(newestBackup(platform.disk, directory)?.path).toBe(join(directory, names.at(-1)!));
+  expect((await recover()).text.includes("has a higher revision")).toBe(isWarned);
 });

@@ -3,12 +3,13 @@ import {
   type Backup,
   type BackupMetadata,
   backupsAmong,
+  countedOnce,
   isMetadata,
   isOriginalName,
   parseBackupName,
   recordNames,
 } from "../catalog.ts";
-import type { ObjectStore } from "../store/object-store.ts";
+import type { ObjectInfo, ObjectStore } from "../store/object-store.ts";
 import { getJson } from "../store/transfer.ts";
 
 /**
@@ -19,12 +20,16 @@ import { getJson } from "../store/transfer.ts";
 export async function listSnapshots(store: ObjectStore, signal?: AbortSignal, onlyCluster?: string): Promise<Backup[]> {
   const isWanted = (name: string): boolean =>
     isOriginalName(name) && (onlyCluster === undefined || parseBackupName(name)?.clusterId === onlyCluster);
-  return withRecords(store, (await store.children("", signal)).filter(isWanted), signal);
+  return countedOnce(await withRecords(store, (await store.children("", signal)).filter(isWanted), signal));
 }
 
 /** As {@link listSnapshots}, including converted backups. */
 export async function listAllSnapshots(store: ObjectStore): Promise<Backup[]> {
-  return withRecords(store, backupsAmong(await store.children("")));
+  const files: ObjectInfo[] = [];
+  for await (const file of store.list("", { namePrefix: "etcd-" })) files.push(file);
+  const backups = new Set(backupsAmong(files));
+  const names = files.filter((file) => backups.has(file) || isOriginalName(file.key)).map(({ key }) => key);
+  return withRecords(store, names);
 }
 
 async function withRecords(store: ObjectStore, names: readonly string[], signal?: AbortSignal): Promise<Backup[]> {

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { equalBytes } from "../../base/bytes.ts";
-import { type BackupMetadata, isOriginalName, isReadableName, recordNames } from "../../backup/catalog.ts";
+import { type BackupMetadata, isConverted, isOriginalName, isReadableName, recordNames } from "../../backup/catalog.ts";
 import { decryptChunks, isIdentityProblem } from "../../backup/encrypt.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { DamageError, isDamage, type Repository } from "../../backup/repository/repository.ts";
@@ -66,10 +66,11 @@ export async function openBase(
   const isPacked = timeline === undefined && formatOfPath(disk, path) !== undefined;
   const size = isPacked ? await unpackInPlace(disk, path, given) : stored.size;
   // The record has the SHA-256 of the original file.
-  const isConverted = isPacked || (timeline === undefined && !isOriginalName(base.key));
+  const isRenamed = record === undefined ? !isOriginalName(base.key) : isConverted(base.key, record);
+  const isCopy = isPacked || (timeline === undefined && isRenamed);
   const isConfirmed = !isPacked && stored.sha256 === record?.sha256;
   const damage = (): Error => {
-    if (isConverted && !isPacked && !isReadableName(base.key))
+    if (isCopy && !isPacked && !isReadableName(base.key))
       return new UnpackError(
         given,
         "is corrupt, or in an unknown format; if it is encrypted or packed, convert it back",
@@ -86,7 +87,7 @@ export async function openBase(
   const isExpected = revision === base.revision && (timeline === undefined || index === base.index);
   if (isExpected && (record === undefined || replay.hash().hash === record.hash)) {
     const problem = `${repository.store.url}/${recordNames(base.key)[0]} is ${record === undefined ? "unreadable, missing or " : ""}corrupt`;
-    return { replay, record, recordProblem: isConverted && record !== undefined ? undefined : problem };
+    return { replay, record, recordProblem: isCopy && record !== undefined ? undefined : problem };
   }
   await replay.close();
   throw damage();

@@ -23,8 +23,7 @@ export async function listSavedSnapshots(store: ObjectStore): Promise<SavedSnaps
     const name = parseBackupName(key);
     if (name !== undefined) snapshots.push({ ...name, key, size, index: 0 });
   }
-  const keys = new Set(backupsAmong(snapshots.map(({ key }) => key)));
-  return snapshots.filter(({ key }) => keys.has(key)).sort((a, b) => a.timeMs - b.timeMs || a.revision - b.revision);
+  return backupsAmong(snapshots).sort((a, b) => a.timeMs - b.timeMs || a.revision - b.revision);
 }
 
 /** @throws {Error} if several clusters may be meant. */

@@ -28,8 +28,7 @@ const formats = {
     description: "a zip archive",
     command: (file) => `unzip ${file}`,
   },
-  age: { signature: /^age-encryption\.org\//, description: "encrypted with age", command: decrypt },
-  armor: { signature: /^\s*-----BEGIN AGE/, description: "encrypted with age, in ASCII armor", command: decrypt },
+  age: { signature: /^(age-encryption\.org\/|\s*-----BEGIN AGE)/, description: "encrypted with age", command: decrypt },
   // pzstd starts with a skippable frame.
   zstd: {
     signature: /^(\x28\xb5\x2f\xfd|[P-_]\x2a\x4d\x18)/,
@@ -120,7 +119,7 @@ export function unpackCommand({ name, isDecrypted = false }: GivenFile, layers: 
   const commands: string[] = [];
   for (const [at, format] of steps.entries()) {
     if (format === "gzip" && steps[at + 1] === "tar") return [...commands, `tar -xzf ${shellQuote(file)}`].join(" && ");
-    const output = `${file}.${format === "age" || format === "armor" ? "decrypted" : "unpacked"}`;
+    const output = `${file}.${format === "age" ? "decrypted" : "unpacked"}`;
     commands.push(formats[format].command(shellQuote(file), shellQuote(output)));
     file = output;
   }

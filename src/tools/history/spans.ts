@@ -40,7 +40,7 @@ export async function listSpans(
   const byKey = new Map(snapshots.map((snapshot) => [snapshot.key, snapshot]));
   // Among snapshots without a sequence number, only the time can show that the revision went back.
   const own = inCreationOrder(backups)
-    .sort((a, b) => a.sequence - b.sequence || a.timeMs - b.timeMs)
+    .sort((a, b) => a.series - b.series || a.sequence - b.sequence || a.timeMs - b.timeMs)
     .map(({ name, revision, facts }): Span => ({
       name,
       oldest: facts?.compactRevision ?? revision,

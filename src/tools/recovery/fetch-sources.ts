@@ -71,7 +71,10 @@ export async function decodeBackup(
 ): Promise<FetchedSource | undefined> {
   const { disk } = context;
   if (!disk.exists(path) || disk.exists(join(path, "member"))) return undefined;
-  const backup = disk.stat(path).isDirectory ? newestBackup(disk, path) : { path, clusterId: undefined };
+  const backup = disk.stat(path).isDirectory
+    ? newestBackup(disk, path)
+    : { path, clusterId: undefined, warning: undefined };
+  if (backup?.warning !== undefined) context.onProgress(`warning: ${backup.warning}`);
   const format = backup && formatOfPath(disk, backup.path);
   if (backup === undefined || format === undefined) return undefined;
   const name = prefix === undefined ? backup.path : backup.path.replace(prefix.local, prefix.original);

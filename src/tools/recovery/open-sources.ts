@@ -1,7 +1,7 @@
 /** Opens the values of `--from`: data directories, snapshot files, backup directories and disk descriptors. */
 import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
-import { inCreationOrder } from "../../backup/backup-order.ts";
+import { inCreationOrder, type OrderedBackup } from "../../backup/backup-order.ts";
 import { listAllBackups } from "../../backup/catalog.ts";
 import { parseId } from "../../membership/member.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
@@ -105,20 +105,33 @@ async function openSource(disk: Disk, name: string, walDir: string | undefined):
   return newest === undefined ? emptySource(disk, name) : readSnapshot(disk, newest.path, newest.clusterId);
 }
 
+interface NewestBackup {
+  readonly path: string;
+  readonly clusterId: bigint;
+  /** Set if another backup of the cluster has a higher revision. */
+  readonly warning: string | undefined;
+}
+
 /** The newest backup in a directory, even if it cannot be read: an older one would lose writes without notice. */
-export function newestBackup(
-  disk: Disk,
-  directory: string,
-): { readonly path: string; readonly clusterId: bigint } | undefined {
-  const all = listAllBackups(disk, directory);
-  const encryptedCopies = new Set(all.map(({ name }) => `${name}.age`));
-  const backups = all.filter(({ name }) => !encryptedCopies.has(name));
+export function newestBackup(disk: Disk, directory: string): NewestBackup | undefined {
+  const backups = listAllBackups(disk, directory);
+  const ofCluster = (id: string): OrderedBackup[] =>
+    inCreationOrder(backups.filter(({ clusterId }) => clusterId === id));
   // Only the time relates the backups of different clusters.
   const newest = [...new Set(backups.map(({ clusterId }) => clusterId))]
-    .flatMap((id) => inCreationOrder(backups.filter(({ clusterId }) => clusterId === id)).slice(-1))
+    .flatMap((id) => ofCluster(id).slice(-1))
     .sort((a, b) => a.timeMs - b.timeMs)
     .at(-1);
-  return newest && { path: join(directory, newest.name), clusterId: parseId(newest.clusterId) };
+  if (newest === undefined) return undefined;
+  const highest = ofCluster(newest.clusterId).reduce(
+    (most, each) => (each.revision > most.revision ? each : most),
+    newest,
+  );
+  const warning =
+    highest === newest
+      ? undefined
+      : `${newest.name} seems to be the last backup, but ${highest.name} has a higher revision; to use that one, give its file`;
+  return { path: join(directory, newest.name), clusterId: parseId(newest.clusterId), warning };
 }
 
 /** A directory without data is still reported, because the operator expects data there. */
