@@ -1,9 +1,10 @@
 /** What a verification finds stays known, and keeps the retention from deleting the last correct base. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { listBasesFolder } from "../../src/backup/repository/bases.ts";
-import { noteKey } from "../../src/backup/repository/keys.ts";
+import { noteKey, segmentKey } from "../../src/backup/repository/keys.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
 import { StoreError } from "../../src/backup/store/object-store.ts";
 import { eventually } from "../support/eventually.ts";
@@ -136,4 +137,21 @@ test.each(["timeline.json", ".db.json"])("a restore does not need to read %s", a
   await scenario.stop();
   denyReads((key) => key.endsWith(name));
   expect(await scenario.restoredKeys()).toEqual(["a"]);
+});
+
+test("a member that continues another's segments notes its recipients, which may be outdated", async () => {
+  const recipients = [await identityToRecipient(await generateIdentity())];
+  await scenario.start({}, { recipients });
+  const head = await scenario.segmentOf(await scenario.write("a"));
+  await scenario.backup.stop();
+  expect(await notes()).toEqual([]);
+  await scenario.replace(
+    segmentKey(await scenario.timeline(), { ...head, member: "1" }),
+    await scenario.read(head.key),
+  );
+  await scenario.store.remove(head.key);
+  await scenario.startBackup({ recipients });
+  for (const key of ["b", "c"]) await scenario.write(key);
+  expect(await notes()).toMatchObject([{ kind: "recipients", index: head.index + 1 }]);
+  expect(scenario.backup.problems).toEqual([]);
 });
