@@ -222,3 +222,15 @@ test.each([
     chmodSync(join(root, path), 0o700);
   }
 });
+
+test("a kubeadm node whose member is down uses another initial member", async () => {
+  const [closed] = await freePorts(1);
+  const urls = [
+    `--listen-client-urls=https://127.0.0.1:${closed}`,
+    `--listen-peer-urls=https://127.0.0.1:${closed - 1}`,
+  ];
+  const cluster = `--initial-cluster=a=https://127.0.0.1:${closed - 1},b=https://127.0.0.1:${member.port - 1}`;
+  const { exit, stderr } = await quorate(node({ ...kubeadm(), [manifest]: pod("etcd", [...urls, cluster]) }), read);
+  expect(stderr).toContain(`because this kubeadm node's etcd does not respond: --endpoints=${member.endpoint} `);
+  expect(exit).toBe(0);
+});

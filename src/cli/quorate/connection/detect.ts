@@ -39,11 +39,21 @@ export async function detectConnection({ flags, terminal }: Invocation, root: st
   // An uninstalled distribution may have left its files.
   const serving = usable.length > 1 ? await Promise.all(usable.map((node) => isServing(node.flags, timeoutMs))) : [];
   const chosen = usable[Math.max(serving.indexOf(true), 0)];
-  const values = Object.entries(chosen.flags);
+  const peer = await substitute(chosen.flags, chosen.peers ?? [], timeoutMs);
+  const values = Object.entries({ ...chosen.flags, ...(peer !== undefined && { endpoints: peer }) });
   for (const [name, value] of values) flags.set(name, value);
   const words = values.map(([name, value]) => shellWord(`--${name}=${value}`));
-  terminal.error.write(`Using this ${chosen.distribution} node's etcd: ${printableText(words.join(" "))}\n`);
+  const local = `this ${chosen.distribution} node's etcd`;
+  const used = peer === undefined ? local : `another member, because ${local} does not respond`;
+  terminal.error.write(`Using ${used}: ${printableText(words.join(" "))}\n`);
   return chosen.distribution;
+}
+
+/** The first of `peers` that serves, if the local member does not. */
+async function substitute(local: FlagValues, peers: readonly string[], timeoutMs: number): Promise<string | undefined> {
+  if (peers.length === 0 || (await isServing(local, timeoutMs))) return undefined;
+  const serving = await Promise.all(peers.map((endpoints) => isServing({ ...local, endpoints }, timeoutMs)));
+  return peers.find((_, at) => serving[at]);
 }
 
 /** Whether the first connection attempt to any of the endpoints reaches a gRPC server. */

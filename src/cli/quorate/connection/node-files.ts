@@ -14,8 +14,14 @@ import { readUserText } from "../../../platform/node/user-file.ts";
 /** Values of the connection flags, by name. */
 export type FlagValues = Readonly<Record<string, string>>;
 
+interface Connection {
+  readonly flags: FlagValues;
+  /** The likely client URLs of the other members. */
+  readonly peers?: readonly string[];
+}
+
 export type NodeFiles = { readonly distribution: string } & (
-  | { readonly flags: FlagValues; readonly problem?: undefined }
+  | (Connection & { readonly problem?: undefined })
   | { readonly problem: string }
 );
 
@@ -33,8 +39,8 @@ export async function readNodeFiles(root: string): Promise<NodeFiles[]> {
   const found: NodeFiles[] = [];
   for (const [distribution, read] of Object.entries(readers)) {
     try {
-      const flags = await read();
-      if (flags !== undefined) found.push({ distribution, flags });
+      const connection = await read();
+      if (connection !== undefined) found.push({ distribution, ...connection });
     } catch (error) {
       found.push({ distribution, problem: messageOf(error) });
     }
@@ -42,7 +48,7 @@ export async function readNodeFiles(root: string): Promise<NodeFiles[]> {
   return found;
 }
 
-async function kubeadm(root: string): Promise<FlagValues | undefined> {
+async function kubeadm(root: string): Promise<Connection | undefined> {
   const manifests = join(root, "etc/kubernetes/manifests");
   const pairsNear = (ca: string): Pair[] =>
     ["healthcheck-client", "../apiserver-etcd-client", "server"].map((name) => pairOf(dirname(ca), name));
@@ -50,19 +56,20 @@ async function kubeadm(root: string): Promise<FlagValues | undefined> {
   if (etcd !== undefined) {
     const ca = etcd.path("trusted-ca-file") ?? join(root, "etc/kubernetes/pki/etcd/ca.crt");
     const endpoint = localUrl(etcd.flag("listen-client-urls"));
-    return flagsFor(endpoint, ca, [...pairsNear(ca), ...etcd.pair("cert-file", "key-file")]);
+    const flags = await flagsFor(endpoint, ca, [...pairsNear(ca), ...etcd.pair("cert-file", "key-file")]);
+    return { flags, peers: peerEndpoints(endpoint, etcd.flag("listen-peer-urls"), etcd.flag("initial-cluster")) };
   }
   // With external etcd, or while etcd's manifest has been moved away to stop it.
   const api = readManifest(root, join(manifests, "kube-apiserver.yaml"), "kube-apiserver");
   const servers = api?.flag("etcd-servers");
   if (api !== undefined && servers !== undefined) {
-    return flagsFor(servers, api.path("etcd-cafile"), api.pair("etcd-certfile", "etcd-keyfile"));
+    return { flags: await flagsFor(servers, api.path("etcd-cafile"), api.pair("etcd-certfile", "etcd-keyfile")) };
   }
   const ca = join(root, "etc/kubernetes/pki/etcd/ca.crt");
-  return exists(ca) ? flagsFor(standardEndpoint, ca, pairsNear(ca)) : undefined;
+  return exists(ca) ? { flags: await flagsFor(standardEndpoint, ca, pairsNear(ca)) } : undefined;
 }
 
-async function rancher(root: string, name: "k3s" | "rke2"): Promise<FlagValues | undefined> {
+async function rancher(root: string, name: "k3s" | "rke2"): Promise<Connection | undefined> {
   const server = join(root, configuredDataDir(join(root, "etc/rancher", name)) ?? `/var/lib/rancher/${name}`, "server");
   const config = readYaml(join(server, "db/etcd/config"));
   const trusted = textAt(config, "client-transport-security", "trusted-ca-file");
@@ -71,7 +78,25 @@ async function rancher(root: string, name: "k3s" | "rke2"): Promise<FlagValues |
   const sqlite = join(server, "db/state.db");
   if (config === undefined && exists(sqlite)) throw new Error(`it stores its data in SQLite (${sqlite}), not in etcd`);
   const pairs = ["client", "server-client"].map((pair) => pairOf(join(server, "tls/etcd"), pair));
-  return flagsFor(localUrl(textAt(config, "listen-client-urls")), ca, pairs);
+  const endpoint = localUrl(textAt(config, "listen-client-urls"));
+  const peers = peerEndpoints(endpoint, textAt(config, "listen-peer-urls"), textAt(config, "initial-cluster"));
+  return { flags: await flagsFor(endpoint, ca, pairs), ...(peers.length > 0 && { peers }) };
+}
+
+/**
+ * Assumes that each initial member's client port is as far from its peer port as this member's. A host may have left
+ * the cluster since, so this needs TLS, which verifies it.
+ */
+function peerEndpoints(endpoint: string, listenPeerUrls = "https://localhost:2380", initialCluster = ""): string[] {
+  if (!endpoint.startsWith("https://")) return [];
+  const portOf = (url: string): number => Number(/:(\d+)\/?$/.exec(url)?.[1]);
+  const offset = portOf(endpoint) - portOf(localUrl(listenPeerUrls));
+  const urls = initialCluster.split(",").flatMap((entry) => {
+    const [, host, peerPort] = /=https:\/\/([^/]+):(\d+)\/?$/.exec(entry.trim()) ?? [];
+    const port = Number(peerPort) + offset;
+    return port > 0 && port <= 0xffff ? [`https://${host}:${port}`] : [];
+  });
+  return [...new Set(urls)].filter((url) => url !== endpoint);
 }
 
 /** The last `data-dir` in `config.yaml` and its drop-in files. */
