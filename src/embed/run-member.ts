@@ -117,6 +117,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     member.lifecycle.onFatal = onFatal;
     member.lifecycle.onRemoved = onRemoved;
     tracer?.setMember(member);
+    host.peerUrls = () => member.membership.member(member.memberId)?.peerUrls;
     const health = new HealthService();
     health.register(grpc);
     const services = registerServices(grpc, member, {

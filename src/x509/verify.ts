@@ -78,7 +78,7 @@ function filterValidChains(chains: readonly Chain[], requiredUsage: string): Cha
 }
 
 /** Every certificate that lists extended key usages must list this usage or anyExtendedKeyUsage. */
-function allowsUsage(chain: Chain, requiredUsage: string): boolean {
+export function allowsUsage(chain: readonly Certificate[], requiredUsage: string): boolean {
   return chain.every(
     ({ extendedUsages }) =>
       extendedUsages.length === 0 || extendedUsages.includes(requiredUsage) || extendedUsages.includes(usage.any),

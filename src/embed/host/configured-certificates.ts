@@ -12,6 +12,7 @@ import { ConfiguredCertificate, type Validity } from "../../wire/gen/quoratepb/h
 import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
 import { pemBlocks, toPem } from "../../x509/pem.ts";
 import { timeText } from "../../x509/verify.ts";
+import { type Deployment, unfitnessOf } from "./certificate-fitness.ts";
 import { validityOf } from "./presented-certificates.ts";
 
 const certificatesPerIteration = 8;
@@ -34,7 +35,11 @@ interface CertificateFile {
 }
 
 /** @returns the certificate, then the CA bundle if there is one. */
-export async function inspectFiles(files: FileSet, nowMs: number): Promise<ConfiguredCertificate[]> {
+export async function inspectFiles(
+  files: FileSet,
+  deployment: Deployment,
+  nowMs: number,
+): Promise<ConfiguredCertificate[]> {
   const { use, certFile, keyFile, caUse, caFile } = files;
   const loaded = await Promise.all(files.users.map((current) => current()));
   const { certificates, error } = await readCertificates(certFile);
@@ -50,7 +55,7 @@ export async function inspectFiles(files: FileSet, nowMs: number): Promise<Confi
     loaded: earliest(loaded.map((one) => validityOf(one.chain))),
     file: chain.length === 0 ? undefined : validityOf(chain),
     error: problem,
-    rejection: problem === "" && use.startsWith("peer-") ? rejectionOf(chain, authorities, nowMs) : "",
+    rejection: problem === "" ? rejectionOf(use, chain, authorities, nowMs) || unfitnessOf(use, chain, deployment) : "",
     keyMatchesLoaded: problem !== "" && (await loadPair(loaded[0]?.chain ?? [], keyFile)).error === "",
     ...(problem === "" && caFile !== undefined && (await signingFiles(chain, authorities, caFile))),
   });
@@ -90,9 +95,16 @@ async function loadPair(chain: readonly Certificate[], keyFile: string): Promise
 }
 
 /** Open connections between peers hide this until the next restart. */
-function rejectionOf(chain: readonly Certificate[], authorities: readonly Certificate[], nowMs: number): string {
+function rejectionOf(
+  use: string,
+  chain: readonly Certificate[],
+  authorities: readonly Certificate[],
+  nowMs: number,
+): string {
+  if (use === "client-cert-file") return "";
   if (chain[0].notBeforeMs > nowMs) return `it is not valid before ${timeText(chain[0].notBeforeMs)}`;
-  const isUntrusted = authorities.length > 0 && issuersOf(chain, authorities).length === 0;
+  // Clients may trust another CA than the member does.
+  const isUntrusted = use.startsWith("peer-") && authorities.length > 0 && issuersOf(chain, authorities).length === 0;
   return isUntrusted ? `its issuer ${printableText(chain[0].issuer.text)} is not in --peer-trusted-ca-file` : "";
 }
 

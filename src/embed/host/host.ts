@@ -5,6 +5,7 @@ import { certificateLane } from "../../platform/node/file-lane.ts";
 import type { CertificateObserver, LoadedCertificates, TlsMaterial } from "../../platform/tls.ts";
 import type { CertificateReport, HostSource } from "../../server/contract/host.ts";
 import type { ConfiguredCertificate, DescribeResponse } from "../../wire/gen/quoratepb/host.ts";
+import type { Certificate } from "../../x509/certificate.ts";
 import type { FlagValues } from "../settings/flags.ts";
 import type { FileSet } from "./configured-certificates.ts";
 import { PresentedCertificates } from "./presented-certificates.ts";
@@ -15,7 +16,10 @@ export type CertificateUse = "cert-file" | "client-cert-file" | "peer-cert-file"
 const backgroundIntervalMinMs = 1_000;
 
 export class Host implements HostSource {
+  /** This member's peer URLs. Undefined until the membership is known; the flag may be outdated. */
+  peerUrls: () => readonly string[] | undefined = () => undefined;
   readonly #values: FlagValues;
+  readonly #initial = new Map<CertificateUse, Certificate | undefined>();
   readonly #clock: Clock;
   readonly #fileSets = new Map<CertificateUse, FileSet>();
   readonly #presented: PresentedCertificates;
@@ -65,7 +69,11 @@ export class Host implements HostSource {
     // It loads node:tls, which a member without TLS does not need.
     const { inspectFiles } = await import("./configured-certificates.ts");
     const found: ConfiguredCertificate[] = [];
-    for (const files of this.#fileSets.values()) found.push(...(await inspectFiles(files, this.#clock.now())));
+    for (const [use, files] of this.#fileSets) {
+      if (!this.#initial.has(use)) this.#initial.set(use, (await files.users[0]()).chain.at(0));
+      const deployment = { values: this.#values, peerUrls: this.peerUrls() ?? [], initial: this.#initial.get(use) };
+      found.push(...(await inspectFiles(files, deployment, this.#clock.now())));
+    }
     this.#configured = found.filter(({ use }, at) => found.findIndex((other) => other.use === use) === at);
   }
 

@@ -157,8 +157,12 @@ export function repairSteps(
     const listener = { "cert-file": addressOf(member.endpoint), "peer-cert-file": peerAddressOf(member) }[use];
     if (!keyMatchesLoaded || listener === undefined) {
       const wanted =
-        rejection === "" ? "a certificate and the key that belongs to it" : "a certificate that peers accept";
-      const command = supervisorOf(member, observation).kind === "kubeadm" ? kubeadmRenewal(path, keyPath) : undefined;
+        rejection === ""
+          ? "a certificate and the key that belongs to it"
+          : `a certificate that ${use === "cert-file" ? "clients" : "peers"} accept`;
+      // kubeadm copies the names and key usages from the present certificate.
+      const renews = supervisorOf(member, observation).kind === "kubeadm" && !/ names |key usage/.test(rejection);
+      const command = renews ? kubeadmRenewal(path, keyPath) : undefined;
       return change("low", host, printableText(`Put ${wanted} into ${path} and ${keyPath}.`), noRestart, command);
     }
     const [cert, served] = [path, `${path}.served`].map(shellWord);

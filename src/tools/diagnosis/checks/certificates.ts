@@ -160,7 +160,7 @@ export function checkCertificateFiles(observation: Observation): Draft[] {
         check: "certificate-files",
         severity: "critical",
         summary: canLoad
-          ? `The peers of ${member.name} will reject its certificate`
+          ? `The ${broken.every(({ use }) => use === "cert-file") ? "clients" : "peers"} of ${member.name} will reject its certificate`
           : `${member.name} cannot load its certificate files, and would not start again`,
         members: [member.name],
         evidence: [...broken.map(describeProblem), ...invalid],

@@ -52,7 +52,7 @@ export interface ConfiguredCertificate {
     | undefined;
   /** Why a restart could not load the files. */
   error: string;
-  /** Why peers will reject the certificate in the file, apart from its expiry. */
+  /** Why peers or clients will reject the certificate in the file, apart from its expiry. */
   rejection: string;
   /** Whether the key file belongs to the loaded certificate. */
   keyMatchesLoaded: boolean;
