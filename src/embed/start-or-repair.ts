@@ -122,8 +122,9 @@ function disarm(member: Member, log: Logger): void {
     const fields = { "member-id": formatId(memberId), alarm: "CORRUPT" };
     if (error === undefined) log.info("disarmed the alarm of this member, whose data is consistent again", fields);
     else
-      log.warn("this member's data is repaired, but its alarm is still active; run `etcdctl alarm disarm`", {
+      log.warn("this member's data is repaired, but its alarm is still active; run `quorate disarm`", {
         ...fields,
+        command: `quorate disarm CORRUPT --member=${formatId(memberId)}`,
         error,
       });
   });

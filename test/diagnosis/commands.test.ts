@@ -118,6 +118,30 @@ test("space rejects an empty list of endpoints", async () => {
   expect(await quorate("space", "--endpoints=")).toMatchObject({ exit: 128, stdout: "" });
 });
 
+test("space shows both alarms, and disarm clears only the one that it is given", async () => {
+  const endpoints = `--endpoints=${server.endpoint}`;
+  const raised = () =>
+    withClient(server.endpoint, async (client) => {
+      const { alarms } = await client.call(methods.alarm, { action: 0 });
+      return alarms.map(({ alarm, memberID }) => `${alarm} ${memberID}`).sort();
+    });
+  await withClient(server.endpoint, async (client) => {
+    await client.call(methods.alarm, { action: 1, alarm: 1, memberID: 10n });
+    for (const memberID of [10n, 11n]) await client.call(methods.alarm, { action: 1, alarm: 2, memberID });
+  });
+  const { stdout } = await quorate("space", endpoints);
+  for (const type of ["NOSPACE", "CORRUPT"]) expect(stdout).toContain(`The ${type} alarm is raised`);
+  for (const bad of ["--member=", "--member=m1"]) {
+    expect(await quorate("disarm", "CORRUPT", bad, endpoints)).toMatchObject({ exit: 128 });
+  }
+  await quorate("disarm", "CORRUPT", "--member=a", endpoints);
+  expect(await raised()).toEqual(["1 10", "2 11"]);
+  await quorate("disarm", "NOSPACE", endpoints);
+  expect(await raised()).toEqual(["2 11"]);
+  const last = await quorate("disarm", "CORRUPT", "-w=json", endpoints);
+  expect(JSON.parse(last.stdout)).toEqual({ disarmed: [{ memberId: "b", type: "CORRUPT" }] });
+});
+
 test("a dry run of defrag plans the compaction and the disarming, and performs neither", async () => {
   const flags = ["--compaction", "--auto-disalarm", "--dry-run", `--endpoints=${server.endpoint}`];
   await withClient(server.endpoint, (client) => put(client, "/planned", "v"));

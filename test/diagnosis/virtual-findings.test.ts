@@ -1,16 +1,22 @@
 /** Findings on members in virtual time: endpoints of several clusters, and remedies that depend on the circumstances. */
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { ClientError } from "../../src/client/client-error.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import { explainShortage, type ShortageFacts } from "../../src/server/space/shortage.ts";
+import { checkLatency, checkReadTraffic } from "../../src/tools/diagnosis/checks/symptoms.ts";
 import type { ClusterAccess } from "../../src/tools/diagnosis/connections.ts";
 import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
 import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
 import { Metrics } from "../../src/tools/diagnosis/metrics.ts";
 import type { Observation, ObservedMember } from "../../src/tools/diagnosis/observation.ts";
-import type { Diagnosis, Finding } from "../../src/tools/diagnosis/types.ts";
+import type { Diagnosis, Finding, HistoryPoint } from "../../src/tools/diagnosis/types.ts";
 import { NetworkError } from "../../src/platform/network.ts";
+import { Code, reasons } from "../../src/wire/errors.ts";
+import { AlarmRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { DescribeResponse } from "../../src/wire/gen/quoratepb/host.ts";
+import { flipBit } from "../support/flip-bit.ts";
 import { memberOf, write } from "../support/lost-volumes.ts";
-import { put } from "../support/member.ts";
+import { propose, put } from "../support/member.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 import { PasteShell } from "./paste.ts";
@@ -163,6 +169,114 @@ describe("a cluster of three", () => {
   });
 });
 
+describe("three voters and a learner", () => {
+  const balancer = "http://10.0.0.100:2379";
+  const findingOf = (diagnosis: Diagnosis, name: string): Finding =>
+    problemsOf(diagnosis).find(({ check }) => check === name)!;
+
+  /** Every call through the result is passed to `intercept` first. `balancer` leads to m1. */
+  function intercepted(endpoints: string[], intercept: (endpoint: string, method: string) => unknown): Inspector {
+    const access = fleet.access();
+    const connect = async (endpoint: string): Promise<Client> => {
+      const client = await access.connect([endpoint === balancer ? fleet.machine("m1").clientUrl : endpoint]);
+      const call = client.call.bind(client);
+      client.call = async (method, ...rest) =>
+        (intercept(endpoint, method.path.split("/")[2]) as never) ?? call(method, ...rest);
+      return client;
+    };
+    return inspectorOf([], undefined, { endpoints, connect });
+  }
+
+  function rejecting(host: string, method: string, code: Code, message: string): Inspector {
+    return intercepted([fleet.machine("m1").clientUrl], (endpoint, called) => {
+      if (endpoint.includes(host) && called === method) throw new ClientError(code, message, message);
+    });
+  }
+
+  async function setAlarm(action: 1 | 2): Promise<void> {
+    const member = memberOf(fleet, "m1");
+    const request = AlarmRequest.encode({ action, alarm: 2, memberID: member.memberId }).finish();
+    await fleet.run(propose(member, "alarm", request));
+  }
+
+  beforeAll(async () => {
+    fleet = await VirtualFleet.bootstrap(3);
+    await fleet.advance(6_000);
+    await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine("m4").peerUrl], true));
+    await fleet.run(fleet.start("m4", ["--join=http://10.0.0.1:2380"]));
+    await write(fleet, "m1", "AMOUNT-1000");
+    await write(fleet, "m1", "x".repeat(1_000), 12);
+  });
+
+  afterAll(() => fleet.close());
+
+  test("are addressed by their own URLs behind a load balancer", async () => {
+    const { members } = await examine(intercepted([balancer], () => undefined));
+    expect(members.map(({ endpoint }) => endpoint)).toEqual(members.map(({ name }) => fleet.machine(name).clientUrl));
+  });
+
+  test("are healthy behind a gRPC proxy, which is named", async () => {
+    const list = { members: [{ ID: 0n, name: "proxy", peerURLs: [], clientURLs: [balancer], isLearner: false }] };
+    const proxy = (endpoint: string, method: string) =>
+      endpoint === balancer && method === "MemberList" ? list : undefined;
+    const alone = await examine(intercepted([balancer], proxy));
+    expect(problemsOf(alone)).toEqual([]);
+    expect(alone.limitations.join()).toContain("is a gRPC proxy");
+    const both = await examine(intercepted([balancer, fleet.machine("m2").clientUrl], proxy));
+    expect(problemsOf(both)).toMatchObject([{ check: "learner" }]);
+  });
+
+  test("get a command that disarms CORRUPT only if every voter was hashed", async () => {
+    await setAlarm(1);
+    const permitted = await examine(inspectorOf(["m1"]));
+    expect(findingOf(permitted, "alarm").commands.at(-1)).toMatch(/^quorate disarm CORRUPT --member=[\da-f]+$/);
+    for (const [host, method] of [
+      ["10.0.0.2", "Status"],
+      ["10.0.0.2", "HashKV"],
+      ["10.0.0.", "HashKV"],
+    ]) {
+      const denied = await examine(rejecting(host, method, Code.PermissionDenied, "denied"));
+      expect(findingOf(denied, "alarm").commands.join(), method).not.toContain("disarm");
+      expect(denied.limitations.join()).toContain("were not compared");
+    }
+    // Without credentials, only /metrics responds.
+    const inspector = rejecting("10.0.0.", "Status", Code.PermissionDenied, "denied");
+    const observation = await fleet.run(inspector.observe());
+    const consistency = await fleet.run(inspector.compare(observation)).finally(() => inspector.close());
+    const metrics = new Metrics('etcd_debugging_server_alarms{alarm_type="CORRUPT",server_id="1"} 1\n');
+    const members = observation.members.map((member) => ({ ...member, metrics, hasQuorum: true }));
+    const anonymous = diagnose({ ...observation, members }, { consistency });
+    expect(findingOf(anonymous, "alarm").commands.join()).not.toContain("disarm");
+    expect(anonymous.limitations.join()).toContain("this needs root");
+    await setAlarm(2);
+  });
+
+  test("report slow requests beyond the list of recent ones, and no snapshot as heavy load", async () => {
+    const observation = await observe(inspectorOf(["m1"]));
+    const figures = { errors: 0, receivedBytes: 0, sentBytes: 0, timeMs: 0, maxMs: 0 };
+    const methods = [{ method: "Range", requests: 50_000, ...figures }];
+    const checksWith = (overdueRequests: number, snapshotBytes: number): string[] => {
+      const points = [{ seconds: 1, reads: 1, sentBytes: 30e6, snapshotBytes, fsyncs: 0 } as HistoryPoint];
+      const members = observation.members.map((member) => ({ ...member, health: undefined, points }));
+      const changed = { ...observation, members, load: { ...observation.load, methods, overdueRequests } };
+      return [...checkLatency(changed), ...checkReadTraffic(changed)].map(({ check }) => check);
+    };
+    expect(checksWith(499, 30e6)).toEqual([]);
+    expect(checksWith(500, 0)).toEqual(["high-latency", "heavy-load"]);
+  });
+
+  test("get an unconditional promotion only if the learner's hash is equal", async () => {
+    const actionOf = async (inspector: Inspector) => findingOf(await examine(inspector), "learner").steps[0].action;
+    expect(await actionOf(inspectorOf(["m1"]))).toBe("Promote it.");
+    const upstream = rejecting("10.0.0.4", "HashKV", Code.FailedPrecondition, reasons.notSupportedForLearner.message);
+    expect(await actionOf(upstream)).toContain("was not compared");
+    flipBit(fleet.diskOf("m4"), "/etcd/member/snap/db", "AMOUNT-1000");
+    const diverged = await examine(inspectorOf(["m1"]));
+    expect(findingOf(diverged, "inconsistent-data").members).toEqual(["m1", "m4"]);
+    expect(findingOf(diverged, "learner").commands.join()).not.toContain("promote");
+  });
+});
+
 describe("a member with much history", () => {
   afterEach(() => fleet.close());
 
@@ -234,6 +348,7 @@ test.each(["volume", "file", "data", undefined] as const)(
       nowMs: 0,
       compactionInMs: undefined,
     };
+    expect(explainShortage({ ...facts, hasSpaceForCopy: true }).command).not.toContain("alarm disarm");
     expect(explainShortage({ ...facts, hasSpaceForCopy: false }).command).toBe("");
     expect(explainShortage({ ...facts, hasSpaceForCopy: true }).command.includes("defrag")).toBe(obstacle !== "volume");
   },

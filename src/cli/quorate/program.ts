@@ -10,6 +10,7 @@ import { detectConnection } from "./connection/detect.ts";
 import { createExplainer } from "./connection/explain.ts";
 import { consoleCommand } from "./console/command.ts";
 import { defragCommand } from "./defrag/command.ts";
+import { disarmCommand } from "./disarm/command.ts";
 import { doctorCommand } from "./doctor/command.ts";
 import { getCommand } from "./get/command.ts";
 import { historyCommand } from "./history/command.ts";
@@ -38,6 +39,7 @@ export const program: Program = {
       completionCommand,
       consoleCommand,
       defragCommand,
+      disarmCommand,
       doctorCommand,
       getCommand,
       createHelpCommand(() => program.root),

@@ -11,6 +11,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { ClientBudget } from "../../http2/client-budget.ts";
 import { DiskError } from "../../platform/disk.ts";
+import { diagnosticHeader } from "../../wire/diagnostic-header.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";
 import type { ResponseHeader } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { HeaderEncoder } from "../../wire/hot/response-header.ts";
@@ -54,6 +55,12 @@ const learnerMethods = new Set([
   "/quoratepb.Statistics/Health",
   "/quoratepb.Statistics/Heat",
 ]);
+
+/** Upstream rejects HashKV too, but `quorate doctor` must compare a learner's data before it advises a promotion. */
+function isServedByLearner(call: AnyCall): boolean {
+  if (learnerMethods.has(call.path)) return true;
+  return call.path === "/etcdserverpb.Maintenance/HashKV" && call.metadata(diagnosticHeader) !== undefined;
+}
 
 export class ServiceContext {
   readonly member: Member;
@@ -109,7 +116,7 @@ export class ServiceContext {
 
   /** Returns whether the call may proceed. If not, the call has been failed. */
   admit(call: AnyCall, kind: "unary" | "stream"): boolean {
-    if (this.member.raft.isLearner && !learnerMethods.has(call.path)) {
+    if (this.member.raft.isLearner && !isServedByLearner(call)) {
       this.fail(call, new EtcdError("notSupportedForLearner"));
       return false;
     }

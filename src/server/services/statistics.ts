@@ -77,6 +77,7 @@ function* load(context: ServiceContext, request: LoadRequest, order: keyof typeo
     requests: yield* top(bucket.requests),
     watchers: yield* watchLag.groups(limit),
     slowRequests: slowCalls.reverse().slice(0, limit).map(slowMessage),
+    overdueRequests: requests.overdue.since(context.member.platform.clock.monotonic() - bucket.durationMs),
   }).finish();
 }
 

@@ -27,6 +27,9 @@ export interface ShortageFacts {
   readonly compactionInMs: number | undefined;
 }
 
+/** Disarms only NOSPACE, if every file is below its quota. `etcdctl alarm disarm` would disarm CORRUPT too. */
+export const defragAndDisarm = "quorate defrag --cluster --auto-disalarm --disalarm-threshold=1";
+
 /** No command helps: a compaction does not shrink the file, and a defragmentation needs space for a copy. */
 const fullVolume: SpaceShortage = {
   cause: "volume",
@@ -105,5 +108,5 @@ function compaction({ revision }: ShortageFacts): string {
 }
 
 function defrag({ isAlarmRaised }: ShortageFacts): string {
-  return `etcdctl defrag --cluster${isAlarmRaised ? " && etcdctl alarm disarm" : ""}`;
+  return isAlarmRaised ? defragAndDisarm : "etcdctl defrag --cluster";
 }

@@ -17,6 +17,7 @@ import { type Label, noLabel } from "./label.ts";
 import { Load } from "./load-table.ts";
 import { LoadWindow } from "./load-window.ts";
 import { type Operation, operationOf, rangeOperation, readOnlyTxn } from "./operations.ts";
+import { overdueMs, OverdueRequests } from "./overdue-requests.ts";
 import { type AppliedWrite, failedWritePhases, noPhases, type Phases, readPhases, writePhases } from "./phases.ts";
 import { Recent } from "./recent.ts";
 
@@ -56,6 +57,7 @@ export class CallProfile {
 export class RequestStatistics {
   readonly window: LoadWindow;
   readonly prefixes = new KeyPrefixes();
+  readonly overdue = new OverdueRequests();
   readonly slowCalls = new Recent<SlowCall>(slowRequestsMax);
   /** Totals since the start. */
   readonly total = new Load();
@@ -153,6 +155,7 @@ export class RequestStatistics {
       this.latencyMs.observe(tookMs);
       if (operation.kind === "read") this.reads++;
       else if (operation.kind === "write") this.writes++;
+      if (tookMs >= overdueMs && isPrompt(call, operation)) this.overdue.add(this.#member.platform.clock.monotonic());
     }
     this.#add(call, operation, profile?.prefix ?? noLabel, load);
     if (!operation.isTimed || (tookMs < this.#slowMs && !call.isSending)) return;
@@ -234,6 +237,11 @@ export class RequestStatistics {
     const [at, client] = [this.#member.platform.clock.now(), this.clientOf(call)];
     this.slowCalls.add({ at, client, method: operation.label, prefix, code, receivedBytes, sentBytes, phases });
   }
+}
+
+/** A compaction takes long by design, and a stream as long as its client takes to read. */
+function isPrompt({ method }: HandledCall, { kind }: Operation): boolean {
+  return kind !== "other" && method.method !== "Compact" && method.method !== "RangeStream";
 }
 
 function profileOf(call: MeteredCall): CallProfile {

@@ -69,7 +69,9 @@ export function diagnose(observation: Observation, options: CheckOptions = {}): 
   };
 }
 
-function limitationsOf({ members, isComplete, loginError }: Observation): string[] {
+function limitationsOf({ members: all, isComplete, loginError }: Observation): string[] {
+  const members = all.filter(({ isProxy }) => isProxy !== true);
+  const proxies = all.filter(({ isProxy }) => isProxy === true);
   const loss =
     "CPU starvation, heavy clients, certificate files and client certificates were not checked; the other checks use /metrics";
   const unscraped = members.filter(({ access, metrics }) => access !== "unreachable" && metrics === undefined);
@@ -79,6 +81,10 @@ function limitationsOf({ members, isComplete, loginError }: Observation): string
   return [
     ...(loginError === undefined ? [] : [`Logging in needs a quorum, and failed: ${printableError(loginError)}.`]),
     ...(isComplete ? [] : ["The member list is not available, so only the given endpoints were checked."]),
+    ...proxies.map(
+      ({ name }) =>
+        `${name} is a gRPC proxy, which hides the members: only the quorum, the alarms and one member's size were checked. Pass a member's client URL.`,
+    ),
     ...httpOnly.map(({ name }) => `${name} responds to HTTP but not to gRPC: ${loss}.`),
     ...accessLimitations(others, loss),
     ...(names === ""

@@ -57,6 +57,7 @@ export function mergeLoad(members: readonly MemberLoad[], at: number, selection:
       .flatMap(({ name, response }) => response?.slowRequests.map((slow) => slowRequestOf(name, slow)) ?? [])
       .sort((a, b) => b.at - a.at)
       .slice(0, selection.limit),
+    overdueRequests: members.reduce((count, { response }) => count + (response?.overdueRequests ?? 0), 0),
     limitations: accessLimitations(members, "only totals from /metrics, without clients, prefixes or latency"),
   };
 }

@@ -13,6 +13,8 @@ const sampleIntervalMinMs = 1_000;
 const retentionMs = 3_600_000;
 /** `Date` is truncated to whole seconds, and Go's server may format it a moment early. */
 const dateErrorMs = 500;
+/** The size of a blob of a snapshot, with its header. */
+const snapshotMessageBytes = { upstream: 32 * 1024 + 64, quorate: 128 * 1024 + 64 };
 
 /** The member's clock minus the local clock. */
 export interface ClockOffset {
@@ -35,6 +37,7 @@ interface Counters extends Traffic {
   readonly startedAt: number | undefined;
   readonly fsyncSeconds: Distribution;
   readonly cpuSeconds: number;
+  readonly snapshotBytes: number;
   /** Covers the time since the sample before. */
   point?: HistoryPoint;
 }
@@ -125,7 +128,14 @@ function countersOf(metrics: Metrics, monotonicMs: number): Counters {
     sentBytes: metrics.value("etcd_network_client_grpc_sent_bytes_total") ?? 0,
     fsyncSeconds: metrics.distribution("etcd_disk_wal_fsync_duration_seconds"),
     cpuSeconds: metrics.value("process_cpu_seconds_total") ?? 0,
+    snapshotBytes: snapshotBytesOf(metrics),
   };
+}
+
+function snapshotBytesOf(metrics: Metrics): number {
+  const runtime = metrics.samples("etcd_server_go_version").at(0)?.labels["server_go_version"] ?? "";
+  const messages = metrics.value("grpc_server_msg_sent_total", { grpc_method: "Snapshot" }) ?? 0;
+  return messages * snapshotMessageBytes[runtime.startsWith("node") ? "quorate" : "upstream"];
 }
 
 /** Never less than `last`: `own` includes requests that the member has not counted yet. */
@@ -173,6 +183,7 @@ function pointOf(now: Counters, before: Counters, metrics: Metrics, at: number):
   return {
     at,
     ...increase,
+    snapshotBytes: now.snapshotBytes - before.snapshotBytes,
     reads: counts.read,
     writes: counts.write,
     errors: counts.errors,

@@ -3,6 +3,7 @@ import { asBuffer } from "../../base/bytes.ts";
 import { printableKey } from "../../base/printable-key.ts";
 import { formatId } from "../../membership/member.ts";
 import type { Rows, Shortage, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
+import { alarmsIn, type RaisedAlarm } from "./alarms.ts";
 import type { KeyCounts } from "./count-keys.ts";
 import { type MemberSpace, numberOf } from "./space.ts";
 
@@ -37,6 +38,8 @@ export interface SpaceReport extends Partial<RowsReport> {
   readonly quota?: number | undefined;
   readonly volume?: number | undefined;
   readonly volumeFree?: number | undefined;
+  /** Absent if there is none. */
+  readonly alarms?: readonly RaisedAlarm[];
   readonly shortage?: Shortage | undefined;
   readonly bytesPerMinute?: number | undefined;
   readonly prefixes?: readonly PrefixReport[];
@@ -49,12 +52,14 @@ export interface SpaceReport extends Partial<RowsReport> {
 
 export function spaceReport({ endpoint, status, quotaBytes, usage, counts, summary }: MemberSpace): SpaceReport {
   const size = Number(status.dbSize);
+  const alarms = alarmsIn(status);
   return {
     endpoint,
     memberId: formatId(status.header?.memberId ?? 0n),
     size,
     free: size - Number(status.dbSizeInUse),
     quota: quotaBytes === Infinity ? undefined : quotaBytes,
+    ...(alarms.length === 0 ? {} : { alarms }),
     ...(usage === undefined ? {} : usageReport(usage)),
     minutesUntilFull: summary?.minutesLeft,
     ...(counts === undefined ? {} : countsReport(counts)),

@@ -7,10 +7,18 @@ import type { Client } from "../../client/tools/client.ts";
 import { type Method, methods } from "../../client/methods.ts";
 import { isContainer } from "../../mvcc/usage/main-prefix.ts";
 import { type UsageSummary, summarizeUsage } from "../../mvcc/usage/summary.ts";
+import { defragAndDisarm } from "../../server/space/shortage.ts";
 import { Code } from "../../wire/errors.ts";
 import type { StatusResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
-import { type PrefixUsage, type Rows, UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
+import {
+  type PrefixUsage,
+  type Rows,
+  type Shortage,
+  UsageRequest,
+  UsageResponse,
+} from "../../wire/gen/quoratepb/space.ts";
 import { countKeys, type KeyCounts } from "./count-keys.ts";
+import { listsProxies } from "./proxy.ts";
 
 const usageMethod: Method<UsageRequest, UsageResponse> = {
   path: "/quoratepb.Space/Usage",
@@ -24,6 +32,8 @@ export interface MemberSpace {
   readonly status: StatusResponse;
   /** Infinity if there is no quota; undefined if the member does not report it (before 3.6). */
   readonly quotaBytes: number | undefined;
+  /** Whether the endpoint is a gRPC proxy. The status is then any member's. */
+  readonly isProxy?: boolean;
   /** Exactly one of `usage` and `counts` is set. */
   readonly usage: UsageResponse | undefined;
   readonly counts: KeyCounts | undefined;
@@ -48,8 +58,7 @@ export async function readMemberSpace(
   const common = { endpoint, status, quotaBytes };
   try {
     const usage = await client.call(usageMethod, { limit }, { timeoutMs, mayBeMissing: true });
-    // Earlier releases suggest a compaction and a defragmentation, which fails on a full volume.
-    const shortage = usage.shortage?.cause === "volume" ? { ...usage.shortage, command: "" } : usage.shortage;
+    const shortage = usage.shortage && { ...usage.shortage, command: safeCommand(usage.shortage) };
     return {
       ...common,
       usage: { ...usage, shortage },
@@ -58,8 +67,15 @@ export async function readMemberSpace(
     };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== Code.Unimplemented) throw error;
-    return { ...common, usage: undefined, counts: await countKeys(client, timeoutMs), summary: undefined };
+    const list = await client.call(methods.memberList, { linearizable: false }, { timeoutMs }).catch(() => undefined);
+    const isProxy = listsProxies(list?.members ?? []);
+    return { ...common, isProxy, usage: undefined, counts: await countKeys(client, timeoutMs), summary: undefined };
   }
+}
+
+/** Members of earlier releases suggest a defragmentation on a full volume, and disarming every alarm. */
+function safeCommand({ cause, command }: Shortage): string {
+  return cause === "volume" ? "" : command.replace("etcdctl defrag --cluster && etcdctl alarm disarm", defragAndDisarm);
 }
 
 /** The space left under the quota and on the volume, whichever is less. Free pages are reused before the file grows. */

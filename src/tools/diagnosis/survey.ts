@@ -9,6 +9,7 @@ import { Code } from "../../wire/errors.ts";
 import type { Member, StatusResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { chooseView, clusterIdIn, type ClusterView } from "./cluster-choice.ts";
 import { type Connections, isDenied } from "./connections.ts";
+import { listsProxies } from "./proxy.ts";
 import { duration, printableEndpoint } from "./text.ts";
 
 /** A gRPC call waits for a connection until its deadline. After this long, an HTTP request finds out why there is none. */
@@ -26,6 +27,8 @@ export interface SurveyedMember {
   /** Empty if the member list is not available. */
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
+  /** A gRPC proxy stands for the members if the user gave no other endpoint. Its status is any member's. */
+  readonly isProxy?: boolean;
   readonly status: StatusResponse | undefined;
   /** Why there is no status. */
   readonly error: unknown;
@@ -53,6 +56,10 @@ export class Surveyor {
   #clusterId: bigint | undefined;
   /** Every endpoint of the last survey, also those that the chosen member list lacks. */
   #contacts = new Map<string, Promise<Contact>>();
+  /** The gRPC proxies among the user's endpoints. */
+  readonly #proxies = new Set<string>();
+  /** The endpoints whose last contact failed. A survey does not wait for them if the member responds elsewhere. */
+  readonly #failed = new Set<string>();
 
   constructor(connections: Connections) {
     this.#connections = connections;
@@ -63,7 +70,7 @@ export class Surveyor {
     const contacts = await Promise.all([...this.#contacts.values()].map((contact) => contact.catch(() => undefined)));
     return contacts
       .filter((contact) => contact !== undefined)
-      .filter((contact) => clusterIdIn(contact) === this.#clusterId)
+      .filter((contact) => clusterIdIn(contact) === this.#clusterId && !this.#proxies.has(contact.endpoint))
       .filter(({ status }) => status.leader !== 0n && !status.isLearner)
       .sort((one, other) => one.endpoint.localeCompare(other.endpoint, "en"));
   }
@@ -73,8 +80,17 @@ export class Surveyor {
     const given = [...new Set(this.#connections.access.endpoints)];
     const contacts = new Map<string, Promise<Contact>>();
     this.#contacts = contacts;
+    for (const endpoint of this.#failed)
+      if (!clientUrlsOf(this.#known).includes(endpoint)) this.#failed.delete(endpoint);
     const contact = (endpoint: string): Promise<Contact> => {
-      if (!contacts.has(endpoint)) contacts.set(endpoint, this.#contact(endpoint));
+      if (!contacts.has(endpoint)) {
+        const attempt = this.#contact(endpoint);
+        contacts.set(endpoint, attempt);
+        attempt.then(
+          () => this.#failed.delete(endpoint),
+          () => this.#failed.add(endpoint),
+        );
+      }
       return contacts.get(endpoint)!;
     };
     const { clusterId, listed } = await this.#findCluster(given, contact);
@@ -82,12 +98,19 @@ export class Surveyor {
       Promise.all(endpoints.map((endpoint) => surveyEndpoint(endpoint, contact(endpoint))));
     const isForeign = ({ status }: SurveyedMember): boolean =>
       status !== undefined && clusterIdIn({ status }) !== clusterId;
-    const atGiven = await surveyAll(given);
+    const atGiven = (await surveyAll(given)).map((one, at) =>
+      this.#proxies.has(given[at]) ? { ...one, isProxy: true } : one,
+    );
     const own = atGiven.filter((one) => !isForeign(one));
     if (listed.length === 0) {
       return { members: own, isComplete: false, foreign: atGiven.filter(isForeign), unlisted: [] };
     }
-    const members = await Promise.all(listed.map((member) => surveyListedMember(member, clusterId, atGiven, contact)));
+    const members = await Promise.all(
+      listed.map((member) => {
+        const preferred = ownUrlsOf(member, listed).filter((url) => !this.#failed.has(url));
+        return surveyListedMember(member, preferred, clusterId, atGiven, contact);
+      }),
+    );
     const missingUrls = clientUrlsOf(listed.filter((_, at) => members[at].status === undefined));
     const foreign = [...atGiven, ...(await surveyAll(missingUrls))].filter(isForeign);
     const identityOf = ({ id, status }: SurveyedMember): string => `${status?.header?.clusterId} ${id}`;
@@ -108,6 +131,11 @@ export class Surveyor {
       const { status } = await contact(endpoint);
       const list = this.#connections.call(endpoint, methods.memberList, { linearizable: false });
       const members = (await list.catch(() => undefined))?.members ?? [];
+      if (listsProxies(members)) {
+        this.#proxies.add(endpoint);
+        return { status, members: [] };
+      }
+      if (members.length > 0) this.#proxies.delete(endpoint);
       // The timeouts of members and given endpoints overlap.
       for (const url of clientUrlsOf(members)) contact(url).catch(() => undefined);
       return { status, members };
@@ -166,9 +194,19 @@ function addressKeyOf(endpoint: string): string {
   return JSON.stringify(parseEndpoint(printableEndpoint(endpoint)).address);
 }
 
-/** The user's endpoints come first: an advertised URL may not be reachable from here. */
+/** Several members may also advertise the URL of their load balancer. */
+function ownUrlsOf(member: Member, listed: readonly Member[]): string[] {
+  const shared = clientUrlsOf(listed.filter((other) => other !== member));
+  return member.clientURLs.filter((url) => !shared.includes(url));
+}
+
+/**
+ * @param preferred - advertised URLs. They come first, because a user's endpoint may be a load balancer, which connects
+ * the next command to another member. The user's endpoints serve where no advertised URL is reachable from here.
+ */
 async function surveyListedMember(
   { ID, name, clientURLs, peerURLs: peerUrls, isLearner }: Member,
+  preferred: readonly string[],
   clusterId: bigint | undefined,
   atGiven: readonly SurveyedMember[],
   contact: (endpoint: string) => Promise<Contact>,
@@ -187,10 +225,13 @@ async function surveyListedMember(
     if (other !== ID) throw new WrongMember(`${url} belongs to member ${formatId(other)}`);
     return reached;
   };
-  const given = atGiven.flatMap((one) => (one.id === id ? (one.endpoint ?? []) : []));
+  const given = atGiven.flatMap((one) => (one.id === id && one.isProxy !== true ? (one.endpoint ?? []) : []));
+  const direct = given.filter((endpoint) => preferred.some((url) => addressKeyOf(url) === addressKeyOf(endpoint)));
+  const first = (endpoints: readonly string[]): Promise<Contact> => Promise.any(endpoints.map(reach));
   try {
     // The given endpoints have responded already, so the first one that matches is the result.
-    return { ...known, ...(await Promise.any([...given, ...clientURLs].map(reach))), error: undefined };
+    const reached = await first([...direct, ...preferred]).catch(() => first([...given, ...clientURLs]));
+    return { ...known, ...reached, error: undefined };
   } catch (failure) {
     const errors: unknown[] = (failure as AggregateError).errors;
     return { ...known, endpoint: clientURLs[0], status: undefined, error: errors.find(isOtherCluster) ?? errors[0] };
@@ -230,7 +271,7 @@ export function isTimeout(error: unknown): boolean {
 }
 
 /** Whether `/metrics` is worth trying. A member that restarted without a quorum serves it, but no gRPC. */
-export function mayServeHttp({ endpoint, status, error }: SurveyedMember): boolean {
-  if (endpoint === undefined) return false;
+export function mayServeHttp({ endpoint, status, error, isProxy }: SurveyedMember): boolean {
+  if (endpoint === undefined || isProxy === true) return false;
   return status !== undefined || isDenied(error) || !(error instanceof NetworkError || error instanceof WrongMember);
 }

@@ -202,6 +202,8 @@ export interface LoadReport {
   readonly watchers: readonly WatcherGroup[];
   /** Newest first, from the last hour. */
   readonly slowRequests: readonly SlowRequest[];
+  /** How many key-value and lease requests took a second or more, on the members that count them. */
+  readonly overdueRequests?: number;
   readonly limitations: readonly string[];
 }
 
@@ -214,6 +216,8 @@ export interface HistoryPoint {
   readonly errors: number;
   readonly receivedBytes: number;
   readonly sentBytes: number;
+  /** An upper bound on the snapshots' part of `sentBytes`. Only in points sampled from `/metrics`. */
+  readonly snapshotBytes?: number | undefined;
   /** Covers unary requests; undefined if there were none. */
   readonly latencyMeanMs?: number | undefined;
   readonly latencyP99Ms?: number | undefined;

@@ -32,10 +32,11 @@ function flagWord({ name, value }: ConnectionFlag): string[] {
   return [`--${name}=${shellWord(["cacert", "cert", "key"].includes(name) ? resolve(value) : value)}`];
 }
 
-function localSupervisor({ security, endpoints }: Context): Supervisor | undefined {
+function localSupervisor({ security, endpoints, distribution }: Context): Supervisor | undefined {
   const caFile = security?.caFile === undefined ? "" : resolve(security.caFile);
-  if (caFile.includes("/k3s/server/tls/etcd/")) return { kind: "distribution", unit: "k3s" };
-  if (caFile.includes("/rke2/server/tls/etcd/")) return { kind: "distribution", unit: "rke2-server" };
+  const rancher = distribution?.toLowerCase() ?? rancherDistributionOf(caFile);
+  if (rancher === "k3s") return { kind: "distribution", unit: "k3s" };
+  if (rancher === "rke2") return { kind: "distribution", unit: "rke2-server" };
   const hasManifest = (directory: string): boolean => existsSync(join(directory, "manifests/etcd.yaml"));
   const [, kubeadmDirectory] = /^(.*)\/pki\/etcd\/ca\.crt$/.exec(caFile) ?? [];
   if (kubeadmDirectory !== undefined && hasManifest(kubeadmDirectory)) return { kind: "kubeadm" };
@@ -44,6 +45,14 @@ function localSupervisor({ security, endpoints }: Context): Supervisor | undefin
   const directories = [...(process.env["SYSTEMD_UNIT_PATH"] ?? "").split(":"), ...unitDirectories];
   const hasUnit = directories.some((directory) => directory !== "" && existsSync(join(directory, "etcd.service")));
   return hasUnit ? { kind: "systemd", unit: "etcd.service" } : undefined;
+}
+
+/** A custom data directory need not have the distribution's name, but its configuration directory does. */
+function rancherDistributionOf(caFile: string): string | undefined {
+  const [, dataDirName] = /([^/]*)\/server\/tls\/etcd\//.exec(caFile) ?? [];
+  if (dataDirName === undefined) return undefined;
+  const names = ["k3s", "rke2"];
+  return names.includes(dataDirName) ? dataDirName : names.find((name) => existsSync(join("/etc/rancher", name)));
 }
 
 function isLocal(endpoint: string): boolean {

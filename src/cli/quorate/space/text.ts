@@ -3,6 +3,7 @@ import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
 import { describeUsage, describeMinutes } from "../../../mvcc/usage/summary.ts";
 import type { UsageResponse } from "../../../wire/gen/quoratepb/space.ts";
+import { alarmsIn } from "../../../tools/diagnosis/alarms.ts";
 import { bytesOfRows, type MemberSpace, numberOf } from "../../../tools/diagnosis/space.ts";
 import type { KeyCounts } from "../../../tools/diagnosis/count-keys.ts";
 import { columns } from "../columns.ts";
@@ -21,14 +22,15 @@ export function spaceText(members: readonly MemberSpace[]): string {
   parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]));
   const source = members.length > 1 ? `Reported by ${reporter.endpoint}; all members hold the same data.\n` : "";
   if (reporter.usage !== undefined) parts.push(source + usageText(reporter.usage));
-  else if (reporter.counts !== undefined) parts.push(source + countsText(reporter.counts));
+  else if (reporter.counts !== undefined) parts.push(source + countsText(reporter.counts, reporter.isProxy === true));
   return parts.filter((part) => part !== "").join("\n");
 }
 
 function alarms({ errors }: MemberSpace["status"]): string[] {
-  return errors.some((error) => error.includes("NOSPACE"))
-    ? ["The NOSPACE alarm is raised: writes are rejected.\n"]
-    : [];
+  return alarmsIn({ errors }).map(({ type }) => {
+    const advice = type === "NOSPACE" ? "" : " Freeing space does not end it; run quorate doctor first.";
+    return `The ${type} alarm is raised: writes are rejected.${advice}\n`;
+  });
 }
 
 /** One paragraph for each cause, with the figures of the first member that reports it. */
@@ -114,10 +116,13 @@ function usageText({ total, prefixes, largestKeys, mostRevisedKeys }: UsageRespo
   return tables.filter((table) => table !== "").join("\n");
 }
 
-function countsText({ keys, prefixes, isComplete }: KeyCounts): string {
+function countsText({ keys, prefixes, isComplete }: KeyCounts, isProxy: boolean): string {
+  const server = isProxy
+    ? "This endpoint is a gRPC proxy: the file size is any one member's. Pass a member's client URL for a usage breakdown."
+    : "This member runs upstream etcd: it reports its file size but no usage breakdown.";
   const rows = prefixes.map((each) => [printableKey(each.prefix, keyWidth), `${each.keys}`, percent(each.keys / keys)]);
   return (
-    `This member runs upstream etcd: it reports its file size but no usage breakdown.\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
+    `${server}\nIt has ${keys} keys${isComplete ? "" : "; not all of their prefixes were counted"}.\n\n` +
     columns([["PREFIX", "KEYS", "SHARE"], ...rows])
   );
 }

@@ -3,6 +3,7 @@ import { printableText } from "../../../base/printable-text.ts";
 import { commitIndexOf, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, duration, listNames, printableError } from "../text.ts";
 import { connected } from "../shell.ts";
+import type { ConsistencyOptions } from "./consistency.ts";
 import {
   change,
   type Draft,
@@ -53,7 +54,7 @@ function isLagging({ status }: ObservedMember, { members, earlier }: Observation
   return Number(status.raftAppliedIndex) < Math.min(commitIndex, earlier?.commitIndex ?? commitIndex - lagEntriesMax);
 }
 
-export function checkLearners(observation: Observation): Draft[] {
+export function checkLearners(observation: Observation, { consistency }: ConsistencyOptions): Draft[] {
   return observation.members
     .filter(({ isLearner }) => isLearner)
     .map((member) => {
@@ -86,6 +87,7 @@ export function checkLearners(observation: Observation): Draft[] {
           steps: [statusStep(observation, "Compare its applied index with the leader's.")],
         };
       }
+      const isCompared = consistency?.matching.includes(id) === true;
       const advice = "A learner does not vote. Promote it, or remove it if it is no longer needed.";
       return {
         ...finding,
@@ -96,8 +98,8 @@ export function checkLearners(observation: Observation): Draft[] {
           change(
             "low",
             thisMachine,
-            "Promote it.",
-            "It then counts toward the quorum.",
+            isCompared ? "Promote it." : "Its data was not compared with the voters'. Promote it only if you trust it.",
+            "It then counts toward the quorum, and can become the leader.",
             connected(observation, `etcdctl member promote ${id}`),
           ),
         ],

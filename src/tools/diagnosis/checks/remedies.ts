@@ -143,6 +143,7 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
     new Set(drafts.filter(wanted).flatMap(({ members }) => members));
   const isolated = named(({ check }) => check === "different-history");
   const differs = drafts.some(({ check }) => check === "different-history" || check === "inconsistent-data");
+  const corrupt = named(({ check, summary }) => check === "alarm" && summary.startsWith("The CORRUPT "));
   const unloadable = named(({ check }) => check === "certificate-files");
   const expired = named(({ check, summary }) => check === "expiring-certificate" && / expired .* ago$/.test(summary));
   const hosts = (names: Set<string>): string[] => observation.members.filter(({ name }) => names.has(name)).map(hostOf);
@@ -160,6 +161,10 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
     }
     if (isAbsence && members.some((name) => isolated.has(name))) {
       advice = "Resolve the difference between the members first.";
+    }
+    if (check === "learner" && (differs || corrupt.has(members[0]))) {
+      advice = "Do not promote it while its data may differ from the voters'.";
+      steps = [statusStep(observation, "Compare its revision with the voters'.")];
     }
     // While the members' data differs, any of them may hold the only right copy.
     if (differs) steps = steps.filter(({ risk }) => risk !== "destructive");

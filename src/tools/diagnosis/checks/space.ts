@@ -1,7 +1,7 @@
 /** Alarms, the quota and the volume. */
 import { printableText } from "../../../base/printable-text.ts";
-import { formatId } from "../../../membership/member.ts";
 import { describeMinutes } from "../../../mvcc/usage/summary.ts";
+import { alarmsIn, type RaisedAlarm } from "../alarms.ts";
 import {
   hasFullVolume,
   nameOf,
@@ -40,7 +40,7 @@ const usefulHistoryShare = 0.02;
 export function checkAlarms(observation: Observation, options: ConsistencyOptions): Draft[] {
   const alarms = observation.members.flatMap(alarmsOf);
   return [...new Set(alarms.map(({ type }) => type))].map((type) => {
-    const ids = [...new Set(alarms.filter((alarm) => alarm.type === type).map(({ id }) => id))];
+    const ids = [...new Set(alarms.filter((alarm) => alarm.type === type).map(({ memberId }) => memberId))];
     const members = ids.map((id) => (id === "0" ? "an unidentified member" : nameOf(id, observation))).sort();
     const summary = `The ${type} alarm is raised for ${listNames(members)}`;
     const finding = { check: "alarm", severity: "critical", summary, members } as const;
@@ -54,35 +54,41 @@ export function checkAlarms(observation: Observation, options: ConsistencyOption
       const evidence = ["the cluster rejects writes", "the member has data, but has never started in this cluster"];
       return { ...finding, evidence, advice: keepHistoryAdvice, steps: keepHistorySteps(observation) };
     }
-    const named = observation.members.filter(({ id }) => ids.includes(id));
     const advice = "Find the member whose hash differs and repair it. Disarm the alarm only when the hashes are equal.";
     return {
       ...finding,
       evidence: ["the cluster rejects writes"],
       advice,
-      steps: corruptSteps(named, observation, options),
+      steps: corruptSteps(ids, observation, options),
     };
   });
 }
 
-function corruptSteps(named: readonly ObservedMember[], observation: Observation, options: ConsistencyOptions): Step[] {
+function corruptSteps(ids: readonly string[], observation: Observation, options: ConsistencyOptions): Step[] {
+  const { members, isComplete } = observation;
+  const named = members.filter(({ id }) => ids.includes(id));
   const { consistency } = options;
   const compare = inspect(
     thisMachine,
     "Compare the hashes.",
     connected(observation, "etcdctl endpoint hashkv --cluster"),
   );
+  const relevant = members.filter((member) => !member.isLearner || named.includes(member));
+  const isAlone = relevant.length === 1;
   const isEqual =
+    isComplete &&
     consistency !== undefined &&
-    consistency.limitation === undefined &&
     consistency.behind.length + consistency.differing.length + consistency.memberLists.length === 0 &&
-    observation.members.every(
-      ({ hasQuorum, isLearner }) => hasQuorum && !(isLearner && named.some((one) => one.isLearner)),
-    );
+    relevant.every(({ id, hasQuorum }) => hasQuorum && (isAlone || consistency.matching.includes(id)));
   if (isEqual) {
-    const disarm = connected(observation, "etcdctl alarm disarm");
-    const action = "No member's hash differs now. Disarm the alarm.";
-    return [compare, change("low", thisMachine, action, "The cluster accepts writes again.", disarm)];
+    const disarm = connected(observation, `quorate disarm CORRUPT --member=${ids.join()}`);
+    const action = isAlone
+      ? "There is no other voter to compare with. If the server log reports no corrupt file, disarm the alarm."
+      : "No member's hash differs now. Disarm the alarm.";
+    return [
+      compare,
+      change("low", thisMachine, action, "The cluster accepts writes again, unless NOSPACE is raised too.", disarm),
+    ];
   }
   const repair =
     "if the majority has the right data: it downloads their database, keeps its own, and disarms the alarm";
@@ -96,19 +102,13 @@ function corruptSteps(named: readonly ObservedMember[], observation: Observation
   ];
 }
 
-/** Listing alarms goes through Raft. A status carries them too, as `memberID:123 alarm:NOSPACE`, and needs no quorum. */
-function alarmsOf({ status, metrics }: ObservedMember): { id: string; type: string }[] {
-  if (status === undefined) {
-    const raised = metrics?.samples("etcd_debugging_server_alarms").filter(({ value }) => value > 0) ?? [];
-    return raised.map(({ labels }) => ({
-      id: (labels["server_id"] ?? "0").replace(/[^\da-f]/g, ""),
-      type: printableText(labels["alarm_type"] ?? ""),
-    }));
-  }
-  return status.errors.flatMap((error) => {
-    const [, id = "0", type] = /(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)/.exec(error) ?? [];
-    return type === undefined ? [] : [{ id: formatId(BigInt(id)), type }];
-  });
+function alarmsOf({ status, metrics }: ObservedMember): RaisedAlarm[] {
+  if (status !== undefined) return alarmsIn(status);
+  const raised = metrics?.samples("etcd_debugging_server_alarms").filter(({ value }) => value > 0) ?? [];
+  return raised.map(({ labels }) => ({
+    memberId: (labels["server_id"] ?? "").replace(/[^\da-f]/g, "") || "0",
+    type: printableText(labels["alarm_type"] ?? ""),
+  }));
 }
 
 export function checkSpace(observation: Observation): Draft[] {

@@ -1,5 +1,6 @@
 /** What clients experience, whatever the cause: latency, errors, and the total traffic of reads. */
 import { operationKind } from "../../../server/statistics/operations.ts";
+import { overdueMs } from "../../../server/statistics/overdue-requests.ts";
 import type { Observation, ObservedMember } from "../observation.ts";
 import { connected } from "../shell.ts";
 import { counted, describeClient, duration, listNames, percent, size } from "../text.ts";
@@ -10,7 +11,7 @@ import { type Draft, inspect, logStep, thisMachine } from "./remedies.ts";
 const requestsMin = 10;
 const meanMaxMs = 100;
 /** Also the limit for the mean of lists, which take longer by nature. */
-const slowRequestMs = 1_000;
+const slowRequestMs = overdueMs;
 const slowRequestsMin = 3;
 const slowShareMax = 0.01;
 /** For the inspector's own linearizable read, in two observations. */
@@ -35,7 +36,9 @@ export function checkLatency(observation: Observation): Draft[] {
   const slow = load.slowRequests.filter(
     (one) => isData(one) && one.at > at - load.seconds * 1000 && one.totalMs - one.phases.sendMs >= slowRequestMs,
   );
-  const isFrequent = slow.length >= Math.max(slowRequestsMin, slowShareMax * sum(rows, "requests"));
+  // The list is truncated, but members of earlier releases report nothing else.
+  const slowCount = Math.max(slow.length, load.overdueRequests ?? 0);
+  const isFrequent = slowCount >= Math.max(slowRequestsMin, slowShareMax * sum(rows, "requests"));
   const sampled = members.filter(({ health }) => health === undefined);
   const probed = sampled.filter(({ name, probeMs = 0 }) => probeMs >= slowProbeMs && earlier?.withSlowProbe.has(name));
   const evidence = [
@@ -44,7 +47,7 @@ export function checkLatency(observation: Observation): Draft[] {
         `${method}: ${counted(requests, "request")} in ${period} took ${duration(timeMs / requests)} on average` +
         (maxMs > 0 ? `, at most ${duration(maxMs)}` : ""),
     ),
-    ...(isFrequent ? [`${counted(slow.length, "request")} took over ${duration(slowRequestMs)} in ${period}`] : []),
+    ...(isFrequent ? [`${counted(slowCount, "request")} took over ${duration(slowRequestMs)} in ${period}`] : []),
     ...probed.map(({ name, probeMs = 0 }) => `a linearizable read on ${name} took ${duration(probeMs)}`),
   ];
   if (evidence.length === 0) return [];
@@ -134,7 +137,7 @@ export function checkReadTraffic(observation: Observation): Draft[] {
 
 function sampledRate({ points }: ObservedMember): number {
   const last = points.at(-1);
-  return last === undefined || last.reads === 0 ? 0 : last.sentBytes / last.seconds;
+  return last === undefined || last.reads === 0 ? 0 : (last.sentBytes - (last.snapshotBytes ?? 0)) / last.seconds;
 }
 
 function topStep(observation: Observation, action: string, flags: string): Step {

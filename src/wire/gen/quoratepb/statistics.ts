@@ -44,6 +44,8 @@ export interface LoadResponse {
   watchers: WatcherGroup[];
   /** Newest first. */
   slowRequests: SlowRequest[];
+  /** How many key-value and lease requests of the totals took a second or more. */
+  overdueRequests: number;
 }
 
 export interface ClientIdentity {
@@ -346,6 +348,7 @@ function createBaseLoadResponse(): LoadResponse {
     requests: [],
     watchers: [],
     slowRequests: [],
+    overdueRequests: 0,
   };
 }
 
@@ -377,6 +380,9 @@ export const LoadResponse: MessageFns<LoadResponse> = {
     }
     for (const v of message.slowRequests) {
       SlowRequest.encode(v!, writer.uint32(74).fork()).join();
+    }
+    if (message.overdueRequests !== 0) {
+      writer.uint32(81).double(message.overdueRequests);
     }
     return writer;
   },
@@ -466,6 +472,14 @@ export const LoadResponse: MessageFns<LoadResponse> = {
             message.slowRequests.push(SlowRequest.decode(reader, reader.uint32()));
             continue;
           }
+          case 10: {
+            if (tag !== 81) {
+              break;
+            }
+
+            message.overdueRequests = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -493,6 +507,7 @@ export const LoadResponse: MessageFns<LoadResponse> = {
       slowRequests: globalThis.Array.isArray(object?.slow_requests)
         ? object.slow_requests.map((e: any) => SlowRequest.fromJSON(e))
         : [],
+      overdueRequests: isSet(object.overdue_requests) ? globalThis.Number(object.overdue_requests) : 0,
     };
   },
 
@@ -525,6 +540,9 @@ export const LoadResponse: MessageFns<LoadResponse> = {
     if (message.slowRequests?.length) {
       obj.slow_requests = message.slowRequests.map((e) => SlowRequest.toJSON(e));
     }
+    if (message.overdueRequests !== 0) {
+      obj.overdue_requests = floatToJson(message.overdueRequests);
+    }
     return obj;
   },
 
@@ -546,6 +564,7 @@ export const LoadResponse: MessageFns<LoadResponse> = {
     message.requests = object.requests?.map((e) => LoadRow.fromPartial(e)) || [];
     message.watchers = object.watchers?.map((e) => WatcherGroup.fromPartial(e)) || [];
     message.slowRequests = object.slowRequests?.map((e) => SlowRequest.fromPartial(e)) || [];
+    message.overdueRequests = object.overdueRequests ?? 0;
     return message;
   },
 };
