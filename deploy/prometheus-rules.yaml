@@ -92,12 +92,12 @@ groups:
 
       - alert: QuorateDiskStalled
         expr: |
-          quorate_server_disk_wait_seconds > 10
+          quorate_server_disk_wait_seconds > 10 or quorate_server_commit_age_seconds > 10
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: The disk of {{ $labels.instance }} in {{ $labels.job }} has completed no write for more than a minute.
+          summary: A WAL write or a database commit of {{ $labels.instance }} in {{ $labels.job }} has been waiting for more than a minute.
           runbook_url: docs/operations/troubleshooting.md#quoratediskstalled
 
       - alert: QuorateMemberWithoutLeader
@@ -111,6 +111,31 @@ groups:
           summary: Member {{ $labels.instance }} of {{ $labels.job }} has no leader, although its peers have one.
           runbook_url: docs/operations/troubleshooting.md#quoratememberwithoutleader
 
+      # The peers to which a member with a leader has no connection. A peer that was never connected has no active_peers series.
+      - record: quorate:peer_disconnected
+        expr: |
+          (
+            group by (cluster, namespace, job, instance, Remote) (etcd_network_known_peers == 1 or etcd_network_active_peers == 0)
+            unless on (cluster, namespace, job, instance, Remote) (
+              etcd_network_active_peers > 0 or label_replace(etcd_server_id, "Remote", "$1", "server_id", "(.*)")
+            )
+            and on (cluster, namespace, job, instance) etcd_server_has_leader == 1
+          )
+          * on (cluster, namespace, job, instance) group_left (Local)
+          topk by (cluster, namespace, job, instance) (1, label_replace(etcd_server_id, "Local", "$1", "server_id", "(.*)"))
+
+      # Both ends must report the link, which excludes members that are down or removed.
+      - alert: QuoratePeerLinkDown
+        expr: |
+          label_join(quorate:peer_disconnected, "link", "-", "Local", "Remote")
+          and on (cluster, namespace, job, link) label_join(quorate:peer_disconnected, "link", "-", "Remote", "Local")
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has no connection to peer {{ $labels.Remote }}, although both are running.
+          runbook_url: docs/operations/troubleshooting.md#quoratepeerlinkdown
+
       - alert: QuorateMemberLagging
         expr: |
           etcd_server_proposals_applied_total
@@ -123,9 +148,13 @@ groups:
           summary: Member {{ $labels.instance }} of {{ $labels.job }} is more than a minute behind.
           runbook_url: docs/operations/troubleshooting.md#quoratememberlagging
 
+      # A follower also counts each reconnection to the same leader. An election is counted by most members, and by its winner.
       - alert: QuorateFrequentElections
         expr: |
-          max by (cluster, namespace, job) (increase(etcd_server_leader_changes_seen_total[15m])) > 4.5
+          quantile by (cluster, namespace, job) (0.5, increase(etcd_server_leader_changes_seen_total[15m])) > 4.5
+          and on (cluster, namespace, job) (
+            increase(etcd_server_leader_changes_seen_total[15m]) > 4.5 and max_over_time(etcd_server_is_leader[15m]) == 1
+          )
         labels:
           severity: warning
         annotations:
@@ -217,6 +246,16 @@ groups:
           summary: More than 1 % of the WAL fsyncs of {{ $labels.instance }} in {{ $labels.job }} take over 256 ms.
           runbook_url: docs/operations/troubleshooting.md#quorateslowdisk
 
+      - alert: QuorateSlowCommits
+        expr: |
+          histogram_quantile(0.99, rate(etcd_disk_backend_commit_duration_seconds_bucket[5m])) > 1.024
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: More than 1 % of the database commits of {{ $labels.instance }} in {{ $labels.job }} take over a second.
+          runbook_url: docs/operations/troubleshooting.md#quorateslowcommits
+
       - alert: QuorateSlowPeerLink
         expr: |
           histogram_quantile(0.5, rate(etcd_network_peer_round_trip_time_seconds_bucket[5m])) > 0.1
@@ -265,9 +304,15 @@ groups:
           summary: The database of {{ $labels.instance }} in {{ $labels.job }} exceeds 80 % of its quota.
           runbook_url: docs/operations/troubleshooting.md#quoratedatabasenearquota
 
+      # A new member's database grows while it catches up, so the trend is that of the largest one, and ignores small ones.
       - alert: QuorateDatabaseFillingUp
         expr: |
-          predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes[1h], 4 * 3600) > (etcd_server_quota_backend_bytes > 0)
+          (etcd_server_quota_backend_bytes > 0)
+          < on (cluster, namespace, job) group_left ()
+          predict_linear(
+            max by (cluster, namespace, job) (etcd_mvcc_db_total_size_in_use_in_bytes > etcd_server_quota_backend_bytes / 4)[1h:1m],
+            4 * 3600
+          )
           and etcd_mvcc_db_total_size_in_use_in_bytes > etcd_server_quota_backend_bytes / 2
         for: 15m
         labels:
@@ -295,9 +340,20 @@ groups:
           summary: The data volume of {{ $labels.instance }} in {{ $labels.job }} has no space for a copy of the database.
           runbook_url: docs/operations/troubleshooting.md#quoratevolumenearlyfull
 
+      # Four WAL segments. The rule above covers a WAL on the data volume.
+      - alert: QuorateWalVolumeNearlyFull
+        expr: |
+          quorate_space_wal_volume_free_bytes < 256e6 unless quorate_space_volume_free_bytes < 256e6
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The WAL volume of {{ $labels.instance }} in {{ $labels.job }} has less than 256 MB free. The member exits when it is full.
+          runbook_url: docs/operations/troubleshooting.md#quoratewalvolumenearlyfull
+
       - alert: QuorateMemoryNearLimit
         expr: |
-          process_resident_memory_bytes / (quorate_memory_limit_bytes > 0) > 0.9
+          quorate_memory_anonymous_bytes / (quorate_memory_limit_bytes > 0) > 0.9
         for: 10m
         labels:
           severity: warning
@@ -363,6 +419,25 @@ groups:
 
   - name: quorate-backups
     rules:
+      # The kinds of backup for which a member is configured.
+      - record: quorate:backup_configured
+        expr: |
+          group by (cluster, namespace, job, kind) (
+            label_replace(quorate_backup_lag_seconds, "kind", "continuous", "", "")
+            or label_replace(quorate_backup_last_success_timestamp_seconds, "kind", "scheduled", "", "")
+          )
+
+      - alert: QuorateBackupMissing
+        expr: |
+          max_over_time(quorate:backup_configured[7d]) unless quorate:backup_configured
+          and on (cluster, namespace, job) max_over_time(etcd_server_has_leader[5m]) == 1
+        for: 30m
+        labels:
+          severity: critical
+        annotations:
+          summary: No running member of {{ $labels.job }} is configured for the {{ $labels.kind }} backup any more.
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupmissing
+
       - alert: QuorateBackupLagging
         expr: |
           min by (cluster, namespace, job) (quorate_backup_lag_seconds) > 60

@@ -12,6 +12,8 @@ export interface AlertCase {
   readonly quiet: Series;
   /** Of the alert, apart from `job`, `cluster` and `severity`. */
   readonly labels: Readonly<Record<string, string>>;
+  /** Of a second alert that the same condition raises. */
+  readonly otherLabels?: AlertCase["labels"];
 }
 
 const day = 86_400;
@@ -78,6 +80,14 @@ const descriptorCases = [
   [16_384, 13_300],
   [65_536, 60_200],
 ] as const;
+const linkEnds = {
+  ...hasLeader,
+  'etcd_server_id{server_id="1"}': steady(1),
+  'etcd_network_active_peers{Remote="2"}': steady(0),
+  'etcd_server_has_leader{instance="b"}': steady(1),
+  'etcd_server_id{instance="b", server_id="2"}': steady(1),
+};
+const walVolume = "quorate_space_wal_volume_free_bytes";
 const verified = "quorate_backup_verification_last_success_timestamp_seconds";
 
 export const alertCases: readonly AlertCase[] = [
@@ -106,6 +116,15 @@ export const alertCases: readonly AlertCase[] = [
   alertCase("MemberMissing", 'etcd_network_known_peers{Remote="2"}', [1, 0], { Remote: "2" }, member),
   alertCase("MemberFlapping", startedAt, [perMinute(60), "0+0x20 1+0x5 2+0x5 3+0x7"], a, member),
   alertCase("DiskStalled", "quorate_server_disk_wait_seconds", ["0+0x37 20 80 140", "0+0x39 20"]),
+  alertCase("DiskStalled", "quorate_server_commit_age_seconds", ["0+0x37 20 80 140", "0+0x39 20"]),
+  // The quiet cluster has a connection that only one end reports as lost.
+  {
+    alert: "QuoratePeerLinkDown",
+    firing: { ...linkEnds, 'etcd_network_active_peers{instance="b", Remote="1"}': steady(0) },
+    quiet: { ...linkEnds, 'etcd_network_active_peers{instance="b", Remote="1"}': steady(1) },
+    labels: { ...a, Local: "1", Remote: "2", link: "1-2" },
+    otherLabels: { instance: "b", Local: "2", Remote: "1", link: "2-1" },
+  },
   // The member has never been up; the quiet one is restarting.
   alertCase("MemberDown", 'up{instance="b"}', [0, "1+0x38 0 0"], { instance: "b" }, member),
   alertCase("MemberWithoutLeader", 'etcd_server_has_leader{instance="b"}', [1, 0], a, {
@@ -115,7 +134,13 @@ export const alertCases: readonly AlertCase[] = [
     'etcd_server_proposals_committed_total{instance="b"}': perMinute(100, 500),
   }),
   // A rolling restart of three members may cause three elections.
-  alertCase("FrequentElections", "etcd_server_leader_changes_seen_total", ["1+0x35 2+1x4", "1+0x37 2+1x2"], {}),
+  alertCase(
+    "FrequentElections",
+    "etcd_server_leader_changes_seen_total",
+    ["1+0x35 2+1x4", "1+0x37 2+1x2"],
+    {},
+    { etcd_server_is_leader: steady(1) },
+  ),
   alertCase("AlarmRaised", 'etcd_debugging_server_alarms{alarm_type="NOSPACE"}', [1, "1+0x30 0+0x9"], {
     alarm_type: "NOSPACE",
   }),
@@ -148,6 +173,7 @@ export const alertCases: readonly AlertCase[] = [
   alertCase("ProposalsFailing", failed, [perMinute(6), perMinute(4)], a, { [applied]: perMinute(100) }),
   alertCase("SlowRequests", "etcd_server_slow_apply_total", [perMinute(70), perMinute(50)]),
   histogramCase("SlowDisk", "etcd_disk_wal_fsync_duration_seconds", [0.256, 0.512], [20, 5]),
+  histogramCase("SlowCommits", "etcd_disk_backend_commit_duration_seconds", [1.024, 2.048], [20, 5]),
   histogramCase("SlowPeerLink", "etcd_network_peer_round_trip_time_seconds", [0.0512, 0.2048], [900, 300], "b"),
   histogramCase("EventLoopStalls", "quorate_event_loop_delay_seconds", [0.064, 0.256], [50, 5]),
   // Five stalls of 4 s a minute. The quiet member is busy: its delays are short, but have the same sum.
@@ -170,10 +196,14 @@ export const alertCases: readonly AlertCase[] = [
   alertCase("VolumeNearlyFull", "quorate_space_volume_free_bytes", [1.2e9, 1.3e9], a, {
     etcd_mvcc_db_total_size_in_bytes: steady(1e9),
   }),
+  alertCase("WalVolumeNearlyFull", walVolume, [250e6, 260e6], a, { quorate_space_volume_free_bytes: steady(1e9) }),
+  // The quiet member has its WAL on the data volume.
+  alertCase("WalVolumeNearlyFull", "quorate_space_volume_free_bytes", [1e9, 1e6], a, { [walVolume]: steady(1e6) }),
   alertCase("MemoryNearLimit", "quorate_memory_limit_bytes", [1_000, 0], a, {
-    process_resident_memory_bytes: steady(910),
+    quorate_memory_anonymous_bytes: steady(910),
   }),
-  alertCase("MemoryNearLimit", "process_resident_memory_bytes", [910, 890], a, {
+  alertCase("MemoryNearLimit", "quorate_memory_anonymous_bytes", [910, 890], a, {
+    process_resident_memory_bytes: steady(1_300),
     quorate_memory_limit_bytes: steady(1_000),
   }),
   ...descriptorCases.map(([limit, open]) =>
@@ -196,6 +226,21 @@ export const alertCases: readonly AlertCase[] = [
     'quorate_certificate_files_valid{use="cert-file"}',
     [0, "1+0x39 0"],
     certificate,
+  ),
+  // The other kind of backup continues. The quiet member is being replaced.
+  ...[
+    ["scheduled", lastBackup, "quorate_backup_lag_seconds"],
+    ["continuous", "quorate_backup_lag_seconds", lastBackup],
+  ].map(([kind, lost, kept]) =>
+    alertCase("BackupMissing", lost, ["1 1 stale", "1+0x20 stale"], { kind }, { ...hasLeader, [kept]: steady(1) }),
+  ),
+  // The quiet cluster has been shut down.
+  alertCase(
+    "BackupMissing",
+    "etcd_server_has_leader",
+    [1, "1 1 stale"],
+    { kind: "scheduled" },
+    { [lastBackup]: "1 1 stale" },
   ),
   alertCase(
     "BackupLagging",

@@ -27,12 +27,17 @@ function inputOf(all: Series, job: string, cluster: string): object[] {
 }
 
 /** The firing cluster shares the Prometheus with two quiet ones, which each differ from it in one label. */
-function checkOfCase({ alert, firing, quiet, labels }: AlertCase, index: number): Check {
+function checkOfCase({ alert, firing, quiet, labels, otherLabels }: AlertCase, index: number): Check {
   const [job, other] = [`main${index}`, `other${index}`];
   return {
     input: [...inputOf(firing, job, "east"), ...inputOf(quiet, job, "west"), ...inputOf(quiet, other, "east")],
     expr: `group without (alertname, alertstate) (ALERTS{alertname="${alert}", alertstate="firing", job=~"${job}|${other}"})`,
-    expected: [{ ...labels, ...alerts.get(alert)!.labels, job, cluster: "east" }],
+    expected: (otherLabels ? [labels, otherLabels] : [labels]).map((one) => ({
+      ...one,
+      ...alerts.get(alert)!.labels,
+      job,
+      cluster: "east",
+    })),
   };
 }
 

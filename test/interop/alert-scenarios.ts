@@ -16,6 +16,9 @@ const metrics = (id: string): Record<string, (minute: number) => number> => ({
   [`etcd_server_proposals_pending{instance="${id}"}`]: () => 1,
 });
 
+const link = (from: string, to: string): string =>
+  `etcd_network_active_peers{instance="${from}", Local="${from}", Remote="${to}"}`;
+
 /** Repeats the last character up to the end. */
 function lasting(pattern: string): string {
   return pattern.padEnd(minutes, pattern.at(-1));
@@ -40,6 +43,14 @@ function cluster(members: Readonly<Record<string, string>>): Series {
     for (const [peer, other] of Object.entries(members)) {
       const selector = `etcd_network_known_peers{instance="${id}", Local="${id}", Remote="${peer}"}`;
       add(selector, "+", (minute) => (lasting(other)[minute] === " " ? undefined : 1));
+      if (peer === id) continue;
+      const isActive = (minute: number): number | undefined =>
+        lasting(other)
+          .slice(0, minute + 1)
+          .includes("+")
+          ? Number(lasting(other)[minute] === "+")
+          : undefined;
+      add(link(id, peer), "+", isActive);
     }
   }
   return series;
@@ -65,6 +76,28 @@ const failures = 'etcd_server_proposals_failed_total{instance="a"}';
 const hungDisk = (id: string): Series => ({
   [`quorate_server_disk_wait_seconds{instance="${id}"}`]: "0+0x10 60+60x29",
 });
+
+const followerLink = (values: string): Series => ({ [link("b", "c")]: values, [link("c", "b")]: values });
+
+/** Member `a` leads at the end. Each of `ids` counts six leader changes. */
+function leaderChanges(...ids: string[]): Series {
+  return Object.fromEntries(
+    ["a", "b", "c"].flatMap((id) => [
+      [`etcd_server_leader_changes_seen_total{instance="${id}"}`, ids.includes(id) ? "1+0x19 2+1x5 7+0x14" : steady(1)],
+      [`etcd_server_is_leader{instance="${id}"}`, steady(Number(id === "a"))],
+    ]),
+  );
+}
+
+/** The bytes in use by member, of a quota of 1,000. */
+function databases(sizes: Readonly<Record<string, string>>): Series {
+  return Object.fromEntries(
+    Object.entries(sizes).flatMap(([id, values]) => [
+      [`etcd_mvcc_db_total_size_in_use_in_bytes{instance="${id}"}`, values],
+      [`etcd_server_quota_backend_bytes{instance="${id}"}`, steady(1_000)],
+    ]),
+  );
+}
 
 export const scenarios: readonly Scenario[] = [
   scenario("healthy", {}, [], { [failures]: steady(0) }),
@@ -97,5 +130,23 @@ export const scenarios: readonly Scenario[] = [
     ...hungDisk("c"),
     [failures]: perMinute(1),
   }),
+  scenario("a commit hangs while writes succeed", {}, ["DiskStalled"], {
+    'quorate_server_commit_age_seconds{instance="c"}': "0+0x10 60+60x29",
+  }),
+  scenario("the link between the followers breaks", {}, ["PeerLinkDown"], followerLink("1+0x10 0+0x29")),
+  scenario("the link between the followers has never worked", {}, ["PeerLinkDown"], followerLink("stale")),
+  scenario("the link between the followers breaks briefly", {}, [], followerLink("1+0x10 0 0 1+0x27")),
+  scenario("one follower reconnects often", {}, [], leaderChanges("c")),
+  scenario("both followers reconnect often", {}, [], leaderChanges("b", "c")),
+  scenario("the leader changes often", {}, ["FrequentElections"], leaderChanges("a", "b", "c")),
+  scenario("the leader changes often without one member", {}, ["FrequentElections"], leaderChanges("a", "b")),
+  scenario("a new member installs a snapshot", {}, [], databases({ c: "1 1 750+0x38" })),
+  scenario("a new member replays the log", {}, [], databases({ a: steady(750), c: "0+150x5 750+0x34" })),
+  scenario(
+    "the database grows while a member joins",
+    {},
+    ["DatabaseFillingUp"],
+    databases({ a: perMinute(3, 500), c: "_x30 1 596+3x9" }),
+  ),
   scenario("writes hang for another reason", {}, ["WritesStalled"], stalled("a", "b", "c")),
 ];

@@ -19,6 +19,7 @@ const speedAlerts = [
   "QuorateProposalsFailing",
   "QuorateSlowRequests",
   "QuorateSlowDisk",
+  "QuorateSlowCommits",
   "QuorateSlowPeerLink",
   "QuorateEventLoopStalls",
 ];
@@ -125,6 +126,14 @@ describe.skipIf(isMissing)(
     test("the rules match the labels that members export", async () => {
       const peers = await prometheus.query('count by (instance) (etcd_network_known_peers{job="mixed"} == 1)');
       expect(peers.map(({ value }) => value[1])).toEqual(["3", "3", "3"]);
+      const links = await prometheus.query(
+        'count by (instance) (etcd_network_active_peers{job="mixed", Remote!=""} > 0)',
+      );
+      expect(links.map(({ value }) => value[1])).toEqual(["2", "2", "2"]);
+      expect(await prometheus.query("quorate:peer_disconnected")).toEqual([]);
+      expect(await prometheus.query("0 < quorate_memory_anonymous_bytes < process_resident_memory_bytes")).toHaveLength(
+        3,
+      );
       for (const selector of readRules().flatMap(
         ({ expr }) => expr.match(/\w+\{(le|server_go_version)=[^}]+\}/g) ?? [],
       )) {

@@ -36,6 +36,11 @@ export function registerDiskMetrics(registry: MetricsRegistry, member: Member): 
     "The latency distributions of commit called by backend.",
     () => backend.metrics.commitSeconds,
   );
+  registry.gauge(
+    "quorate_server_commit_age_seconds",
+    "For how long the current database commit has been running; 0 without one.",
+    () => backend.commitAgeMs / 1000,
+  );
   registry.histogram(
     "etcd_debugging_disk_backend_commit_spill_duration_seconds",
     "The latency distributions of commit.spill called by bboltdb backend.",

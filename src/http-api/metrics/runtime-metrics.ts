@@ -64,6 +64,14 @@ export function registerRuntimeMetrics(registry: MetricsRegistry, disk: Disk, st
     "The limit from which the memory budget is derived; 0 without a limit.",
     () => processMetrics.memoryLimitBytes,
   );
+  registry.gauge(
+    "quorate_memory_anonymous_bytes",
+    "Resident memory without the file pages, which the kernel can reclaim. Only on Linux.",
+    () => {
+      const kibibytes = /^RssAnon:\s+(\d+) kB$/m.exec(readProc(disk, "/proc/self/status"))?.[1];
+      return kibibytes === undefined ? [] : [{ value: Number(kibibytes) * 1024 }];
+    },
+  );
 }
 
 function registerProcessMetrics(registry: MetricsRegistry, disk: Disk, startedAt: number): void {

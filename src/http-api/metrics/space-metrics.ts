@@ -34,4 +34,12 @@ export function registerSpaceMetrics(registry: MetricsRegistry, member: Pick<Mem
       return volumeFreeBytes === undefined ? [] : [{ value: volumeFreeBytes }];
     },
   );
+  registry.gauge(
+    "quorate_space_wal_volume_free_bytes",
+    "Free space on the volume of the WAL, if the file system reports it.",
+    () => {
+      const { walVolumeFreeBytes } = member.spaceCounters;
+      return walVolumeFreeBytes === undefined ? [] : [{ value: walVolumeFreeBytes }];
+    },
+  );
 }

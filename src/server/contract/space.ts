@@ -101,4 +101,6 @@ export interface SpaceCounters {
   readonly disarmed: number;
   /** Gauge: undefined if the system does not report it. */
   readonly volumeFreeBytes: number | undefined;
+  /** The same for the volume of the WAL. */
+  readonly walVolumeFreeBytes: number | undefined;
 }

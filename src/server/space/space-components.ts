@@ -39,6 +39,8 @@ export interface SpaceComponentsParts {
 export class SpaceComponents {
   readonly #parts: SpaceComponentsParts;
   readonly #volume: VolumeMonitor;
+  /** Only reported: it does not affect the admission of writes. */
+  readonly #walVolume: VolumeMonitor;
   readonly #headroom: Headroom;
   readonly #gate: QuotaAdmission;
   readonly #monitor: ShortageMonitor;
@@ -60,6 +62,7 @@ export class SpaceComponents {
     this.#parts = parts;
     this.#dialer = new HttpDialer({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
     this.#volume = new VolumeMonitor(disk, dirs.snapDir, log, space.volumeReserveBytes);
+    this.#walVolume = new VolumeMonitor(disk, dirs.walDir, log, -1);
     // The proposals of the peers are unknown here; they are assumed to be as large as this member's.
     const inFlightBytes = (): number => consensus.proposals.pendingBytes * applied.confState.voters.length;
     const headroom = new Headroom({ backend, quota, volume: this.#volume, inFlightBytes });
@@ -141,12 +144,16 @@ export class SpaceComponents {
     const { disarmed } = this.#controller;
     const compactions = this.#controller.compactions + this.#compactor.compactions;
     const rejected = this.#monitor.rejected;
-    return { rejected, reclaimedBytes, compactions, disarmed, volumeFreeBytes: this.#volume.freeBytes };
+    const volumes = { volumeFreeBytes: this.#volume.freeBytes, walVolumeFreeBytes: this.#walVolume.freeBytes };
+    return { rejected, reclaimedBytes, compactions, disarmed, ...volumes };
   }
 
   start(): void {
     const { lifecycle } = this.#parts.base;
-    const pollVolume = (): void => void this.#volume.poll();
+    // In sequence, so that a hung volume that holds both directories occupies only one thread of the pool.
+    const pollVolume = (): void => {
+      if (!this.#volume.isPolling) void this.#volume.poll().then(() => this.#walVolume.poll());
+    };
     pollVolume();
     lifecycle.every(VOLUME_MS, pollVolume);
     lifecycle.every(TICK_MS, () => this.#tick());

@@ -1,4 +1,4 @@
-/** Polls the free space of the data volume. */
+/** Polls the free space of a volume. */
 import { type Disk, DiskError, type VolumeSpace } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 
@@ -34,6 +34,10 @@ export class VolumeMonitor {
     if (this.#space === undefined || this.#configuredBytes < 0) return Infinity;
     const { freeBytes, totalBytes } = this.#space;
     return freeBytes - (this.#configuredBytes || Math.min(RESERVE_BYTES, totalBytes * RESERVE_SHARE));
+  }
+
+  get isPolling(): boolean {
+    return this.#isPolling;
   }
 
   async poll(): Promise<void> {

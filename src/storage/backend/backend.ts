@@ -239,6 +239,11 @@ export class Backend implements BackendReader {
     return this.#pins;
   }
 
+  /** For how long the current commit has been running; 0 without one. */
+  get commitAgeMs(): number {
+    return this.#commits.ageMs;
+  }
+
   /** Number of commits since the backend was opened. */
   get commits(): number {
     return this.#commits.count;

@@ -40,9 +40,9 @@ interface CommitTask extends Waiter {
 type Activity =
   | { readonly kind: "idle" }
   /** A failpoint before the pre-commit hook is sleeping. */
-  | { readonly kind: "held"; readonly ended: Promise<void> }
+  | { readonly kind: "held"; readonly ended: Promise<void>; readonly startedMs: number }
   /** `ended` never rejects. */
-  | { readonly kind: "commit"; readonly ended: Promise<void> }
+  | { readonly kind: "commit"; readonly ended: Promise<void>; readonly startedMs: number }
   /** A defragmented copy is replacing the file. */
   | { readonly kind: "switch" }
   /** Another member's database is replacing the file. */
@@ -102,6 +102,11 @@ export class Commits {
 
   get activity(): Activity {
     return this.#activity;
+  }
+
+  /** @see Backend.commitAgeMs */
+  get ageMs(): number {
+    return "startedMs" in this.#activity ? this.#parts.clock.monotonic() - this.#activity.startedMs : 0;
   }
 
   /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
@@ -213,7 +218,8 @@ export class Commits {
     const { commitBeforePreCommitHook: before, commitAfterPreCommitHook: after } = this.#failpoints;
     const held = [before?.prepare(), after?.prepare()].filter((delay) => delay !== undefined);
     if (held.length === 0) return true;
-    this.#activity = { kind: "held", ended: Promise.all(held).then(() => this.end("held")) };
+    const ended = Promise.all(held).then(() => this.end("held"));
+    this.#activity = { kind: "held", ended, startedMs: this.#parts.clock.monotonic() };
     return false;
   }
 
@@ -262,7 +268,7 @@ export class Commits {
       (tree) => this.#committed(buffers, tree, waiters),
       (error: unknown) => this.fail(error, waiters),
     );
-    this.#activity = { kind: "commit", ended };
+    this.#activity = { kind: "commit", ended, startedMs: this.#parts.clock.monotonic() };
   }
 
   async #commitBuffers(buffers: readonly WriteBuffer[], task: CommitTask | undefined): Promise<TreeReader> {

@@ -1,8 +1,10 @@
 /** Runs every check on an observation. */
 import { type BackupOptions, checkBackups } from "./checks/backups.ts";
+import { checkBrokenLinks } from "./checks/broken-links.ts";
 import { type CertificateOptions, checkCertificateFiles, checkCertificates } from "./checks/certificates.ts";
 import { checkHeavyClients, checkSlowWatchers } from "./checks/clients.ts";
 import { checkClocks } from "./checks/clocks.ts";
+import { checkCommits } from "./checks/commits.ts";
 import { checkConsistency, checkHistories, type ConsistencyOptions } from "./checks/consistency.ts";
 import { checkCpu } from "./checks/cpu.ts";
 import { checkDisks } from "./checks/disks.ts";
@@ -15,6 +17,7 @@ import { checkQuorum, checkReachability, hasQuorum } from "./checks/quorum.ts";
 import { type Draft, finish } from "./checks/remedies.ts";
 import { checkAlarms, checkSpace } from "./checks/space.ts";
 import { checkErrors, checkLatency, checkReadTraffic } from "./checks/symptoms.ts";
+import { checkWalVolumes } from "./checks/wal-volume.ts";
 import { clusterIdOf, type Observation, summarize } from "./observation.ts";
 import { accessLimitations } from "./statistics-methods.ts";
 import { listNames, printableError } from "./text.ts";
@@ -34,12 +37,15 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkReachability,
   checkEndpoints,
   checkDisks,
+  checkCommits,
   checkCpu,
+  checkBrokenLinks,
   checkLinks,
   checkLag,
   checkElections,
   checkClocks,
   checkSpace,
+  checkWalVolumes,
   checkCompaction,
   checkBackups,
   checkLearners,

@@ -24,6 +24,7 @@ export function processOf(member: Source): MemberProcess {
     product: productOf(member),
     quorateVersion: version && printableText(version),
     residentBytes: metrics?.value("process_resident_memory_bytes"),
+    anonymousBytes: metrics?.value("quorate_memory_anonymous_bytes"),
     memoryLimitBytes: metrics?.value("quorate_memory_limit_bytes") || undefined,
     cpuCores: seconds >= cpuSecondsMin ? cpuSeconds / seconds : undefined,
   };

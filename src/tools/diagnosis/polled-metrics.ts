@@ -22,7 +22,7 @@ export const polledMetrics: readonly string[] = [
   "quorate_backup_",
   "quorate_build_info",
   "quorate_certificate_",
-  "quorate_memory_limit_bytes",
+  "quorate_memory_",
   "quorate_network_",
   "quorate_server_",
   "quorate_space_",

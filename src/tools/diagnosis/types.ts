@@ -13,6 +13,8 @@ export type CheckName =
   | "unknown-endpoint"
   | "lagging-member"
   | "slow-disk"
+  | "slow-commit"
+  | "broken-link"
   | "slow-link"
   | "cpu-starvation"
   | "frequent-elections"
@@ -79,6 +81,8 @@ export interface MemberProcess {
   readonly product: "quorate" | "etcd" | undefined;
   readonly quorateVersion: string | undefined;
   readonly residentBytes: number | undefined;
+  /** The part of `residentBytes` that the kernel cannot reclaim. */
+  readonly anonymousBytes: number | undefined;
   readonly memoryLimitBytes: number | undefined;
   /** CPU time per second, over the last half minute. */
   readonly cpuCores: number | undefined;

@@ -10,7 +10,7 @@ const fsyncsMin = 5;
 /** Upstream's alert fires when the 99th percentile exceeds half a second. */
 const slowShareMax = 0.01;
 const slowFsyncsMin = 2;
-const stalledMs = 2_000;
+export const stalledMs = 2_000;
 
 interface Disk {
   readonly member: ObservedMember;

@@ -128,11 +128,11 @@ function Server({ product, quorateVersion, version = "" }: MemberSummary) {
   );
 }
 
-function Memory({ residentBytes, memoryLimitBytes }: MemberSummary) {
+function Memory({ residentBytes, anonymousBytes, memoryLimitBytes }: MemberSummary) {
   if (residentBytes === undefined || memoryLimitBytes === undefined) return size(residentBytes);
   return (
-    <span class="two-lines">
-      {size(residentBytes)} <span class="muted">of {size(memoryLimitBytes)}</span>
+    <span class="two-lines" title={`${size(residentBytes)} resident, including file pages that the kernel can reclaim`}>
+      {size(anonymousBytes ?? residentBytes)} <span class="muted">of {size(memoryLimitBytes)}</span>
     </span>
   );
 }

@@ -1,0 +1,97 @@
+/** Faults that no client notices yet, on members in virtual time. Doctor reports each until it is repaired. */
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { NetworkError } from "../../src/platform/network.ts";
+import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
+import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
+import type { Observation } from "../../src/tools/diagnosis/observation.ts";
+import type { Finding } from "../../src/tools/diagnosis/types.ts";
+import { memberOf } from "../support/lost-volumes.ts";
+import { put } from "../support/member.ts";
+import { VirtualFleet } from "../support/virtual-fleet.ts";
+import { expectUsableSteps } from "./support.ts";
+
+const names = ["m1", "m2", "m3"];
+let fleet: VirtualFleet;
+let leader: string;
+let followers: string[];
+
+beforeAll(async () => {
+  fleet = await VirtualFleet.bootstrap(3, ["--wal-dir=/wal"]);
+  await fleet.advance(11_000);
+  leader = names.find((name) => memberOf(fleet, name).raft.isLeader)!;
+  followers = names.filter((name) => name !== leader);
+});
+
+afterAll(() => fleet.close());
+
+function observe(): Promise<Observation> {
+  const access = fleet.access(leader);
+  const inspector = new Inspector({
+    ...access,
+    connect: (endpoint) => access.connect([endpoint]),
+    logIn: () => Promise.resolve(undefined),
+    httpGet: () => Promise.reject(new NetworkError("ETIMEDOUT", "timeout")),
+    serverCertificate: () => Promise.resolve(undefined),
+  });
+  return fleet.run(inspector.observe({ windowSeconds: 1 })).finally(() => inspector.close());
+}
+
+function problemsOf(observation: Observation): Finding[] {
+  const problems = diagnose(observation).findings.filter(({ severity }) => severity !== "info");
+  problems.forEach(expectUsableSteps);
+  return problems;
+}
+
+/** A write must succeed first. */
+async function problemsAfter(ms: number): Promise<Finding[]> {
+  await fleet.run(put(memberOf(fleet, leader), "key", "value"));
+  await fleet.advance(ms);
+  return problemsOf(await observe());
+}
+
+test.each([
+  [1e9, 0, [{ severity: "critical", summary: expect.stringMatching(/^The WAL volume of m1/) }]],
+  [1e9, 200e6, [{ severity: "warning", summary: expect.stringMatching(/^The WAL volume of m1/) }]],
+  [200e6, 200e6, [{ summary: expect.stringMatching(/^The volume of m1/) }]],
+  [1e9, 300e6, []],
+])("%d bytes free for the data and %d for the WAL", async (data, wal, expected) => {
+  const { disk } = fleet.machine("m1").platform!;
+  disk.volume = (path) => Promise.resolve({ freeBytes: path === "/wal" ? wal : data, totalBytes: 2e9 });
+  expect(await problemsAfter(6_000)).toMatchObject(expected);
+});
+
+test("a database commit that hangs", async () => {
+  const { disk } = fleet.machine(followers[0]).platform!;
+  await fleet.run(put(memberOf(fleet, leader), "key", "value"));
+  await fleet.advance(5);
+  // The WAL is durable, and the commit has not started.
+  disk.times.isSyncStalled = true;
+  await fleet.advance(200);
+  disk.times.isSyncStalled = false;
+  const finding = { check: "slow-commit", members: [followers[0]] };
+  expect(await problemsAfter(6_000)).toMatchObject([{ ...finding, severity: "warning" }]);
+  expect(await problemsAfter(25_000)).toMatchObject([{ ...finding, severity: "critical" }]);
+  disk.resumeSyncs();
+  expect(await problemsAfter(1_000)).toEqual([]);
+});
+
+test("a broken link between the followers, but not a member that is down or restarts", async () => {
+  const [one, other] = followers.map((name) => fleet.machine(name).host);
+  const expected = [{ check: "broken-link", members: followers }];
+  fleet.internet.cut(one, other);
+  expect(await problemsAfter(15_000)).toMatchObject(expected);
+  const observation = await observe();
+  const withoutStatistics = observation.members.map((member) => ({ ...member, health: undefined }));
+  expect(problemsOf({ ...observation, members: withoutStatistics })).toMatchObject(expected);
+
+  fleet.kill(followers[0]);
+  expect((await problemsAfter(6_000)).map(({ check }) => check)).toEqual(["quorum", "unreachable-member"]);
+  await fleet.run(fleet.restart(followers[0]));
+  expect(await problemsAfter(15_000), "never connected since the restart").toMatchObject(expected);
+
+  fleet.internet.heal(one, other);
+  expect(await problemsAfter(15_000)).toEqual([]);
+  fleet.kill(followers[1]);
+  await fleet.run(fleet.restart(followers[1]));
+  expect(await problemsAfter(0)).toEqual([]);
+});
