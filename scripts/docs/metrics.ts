@@ -44,6 +44,7 @@ const notes: readonly (readonly [pattern: RegExp, note: string])[] = [
 const declaredLabels: readonly (readonly [pattern: RegExp, labels: readonly string[]])[] = [
   [/^etcd_server_request_duration_seconds$/, ["success", "type"]],
   [/^quorate_usage_prefix_/, ["prefix"]],
+  [/^quorate_(memory_anonymous|space_wal_volume_free)_bytes$/, []],
   [/^quorate_certificate_expiry_/, ["source", "use"]],
   [/^quorate_certificate_files_/, ["use"]],
   [/^quorate_certificate_presented_/, ["listener"]],

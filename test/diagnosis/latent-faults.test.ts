@@ -56,7 +56,7 @@ test.each([
   [1e9, 300e6, []],
 ])("%d bytes free for the data and %d for the WAL", async (data, wal, expected) => {
   const { disk } = fleet.machine("m1").platform!;
-  disk.volume = (path) => Promise.resolve({ freeBytes: path === "/wal" ? wal : data, totalBytes: 2e9 });
+  disk.volume = (path?: string) => Promise.resolve({ freeBytes: path === "/wal" ? wal : data, totalBytes: 2e9 });
   expect(await problemsAfter(6_000)).toMatchObject(expected);
 });
 
