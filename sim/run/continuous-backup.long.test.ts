@@ -221,6 +221,18 @@ describe.each(Object.entries(absences))("a member that is %s", (_, begin) => {
   );
 });
 
+test("a member that makes progress, but lags, does not report that the backup is complete", async () => {
+  const cluster = await startCluster();
+  const slow = cluster.machines.find(({ member }) => !member!.raft.isLeader)!;
+  slow.platform!.disk.times.syncMs = 8_000;
+  await cluster.write(
+    100,
+    500,
+    cluster.machines.find((machine) => machine !== slow),
+  );
+  expect(slow.backup!.lagMs).toBeGreaterThan(5_000);
+});
+
 test.each([600_000, -600_000])("a restore warns of a time during which the clock was off by %i ms", async (byMs) => {
   const cluster = await startCluster();
   const { scheduler } = cluster.world;

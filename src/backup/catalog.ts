@@ -32,6 +32,8 @@ export interface BackupMetadata {
   readonly endpoint: string;
   /** Counts the backups of this cluster in one directory or bucket; see backup-order.ts. Absent in the first. */
   readonly sequence?: number;
+  /** Of the last entry of a base in a timeline; see repository/segment.ts. */
+  readonly fingerprint?: string;
 }
 
 export interface Backup {

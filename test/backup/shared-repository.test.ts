@@ -6,7 +6,7 @@ import { listTimelineIds, writeTimeline } from "../../src/backup/repository/time
 import { putJson } from "../../src/backup/store/transfer.ts";
 import { planRestore } from "../../src/offline/restore/restore-plan.ts";
 import { eventually } from "../support/eventually.ts";
-import { put } from "../support/member.ts";
+import { put, startReadyMember } from "../support/member.ts";
 import { Scenario } from "./scenario.ts";
 
 let scenario: Scenario;
@@ -150,6 +150,36 @@ test.each([0, 1, 9])(
     expect(await scenario.restoredKeys("--timeline=2")).toEqual([...keys, "shared"]);
   },
 );
+
+test.each([0, 9])(
+  "a member does not continue a timeline whose base holds writes that it lost; %i new ones",
+  async (count) => {
+    await scenario.start();
+    await scenario.write("shared");
+    await scenario.stop();
+    const shared = (await scenario.segments()).at(-1)!;
+    const survivor = `${scenario.folder}/survivor`;
+    cpSync(`${scenario.folder}/data`, survivor, { recursive: true });
+    await scenario.start();
+    for (const key of ["lost1", "lost2", "lost3"]) await scenario.write(key);
+    await scenario.takeBase();
+    await scenario.stop();
+    for (const { key, index } of await scenario.segments()) if (index > shared.index) await scenario.store.remove(key);
+    const member = await startReadyMember({ dataDir: survivor });
+    const keys = Array.from({ length: count }, (_, at) => `new${at}`);
+    for (const key of keys) await put(member, key, key);
+    await member.stop();
+    await scenario.start({ dataDir: survivor });
+    expect(await scenario.restoredKeys("--timeline=2")).toEqual([...keys, "shared"]);
+  },
+);
+
+test("a time after the last write of a superseded timeline has a warning", async () => {
+  let timeMs = 0;
+  await backUpTwo(() => ((timeMs = Date.now()), scenario.restore()));
+  const { warnings } = await planRestore({ store: scenario.store, identities: [] }, { kind: "time", timeMs });
+  expect(warnings).toEqual([expect.stringContaining("may already have replaced it")]);
+});
 
 test("a saved snapshot does not silently replace a timeline that has lost its base", async () => {
   await scenario.start();

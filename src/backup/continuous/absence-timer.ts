@@ -1,28 +1,27 @@
 /**
- * Measures how long a member may have missed the cluster's writes: it was paused, had no leader, or could not write its
- * WAL. A ReadIndex ends the absence, because the member has then applied everything that was committed before it.
+ * Measures how long a member may have missed the cluster's writes: it was paused, had no leader, or lagged.
+ * A ReadIndex ends the absence, because the member has then applied everything that was committed before it.
  */
 import { promised } from "../../base/promised.ts";
 import type { Member } from "../../server/contract/member.ts";
 
 /** Neither a tick nor a ReadIndex of a working member takes this long. */
 const promptMsMax = 2_000;
-/** A member that applies nothing for this long checks whether the cluster is idle. */
-const quietMsMax = 10_000;
+/** Neither silence nor progress shows that a member is up to date, so it asks this often. */
+const probeIntervalMs = 10_000;
 
 export class AbsenceTimer {
   readonly #member: Member;
   /** Monotonic times. The first is undefined while the member is up to date. */
   #sinceMs: number | undefined;
   #tickedMs: number;
-  #progressMs: number;
-  #appliedIndex = 0;
+  #confirmedMs: number;
   #isAsking = false;
   #hasJoined = false;
 
   constructor(member: Member) {
     this.#member = member;
-    this.#sinceMs = this.#tickedMs = this.#progressMs = member.platform.clock.monotonic();
+    this.#sinceMs = this.#tickedMs = this.#confirmedMs = member.platform.clock.monotonic();
   }
 
   get absentMs(): number {
@@ -37,9 +36,8 @@ export class AbsenceTimer {
   tick(): void {
     const { raft, platform } = this.#member;
     const nowMs = platform.clock.monotonic();
-    if (raft.appliedIndex !== this.#appliedIndex) this.#progressMs = nowMs;
-    this.#appliedIndex = raft.appliedIndex;
-    const isInDoubt = raft.leaderId === 0n || this.absentMs > promptMsMax || nowMs - this.#progressMs > quietMsMax;
+    const isInDoubt =
+      raft.leaderId === 0n || this.absentMs > promptMsMax || nowMs - this.#confirmedMs > probeIntervalMs;
     if (isInDoubt) this.#sinceMs ??= this.#tickedMs;
     this.#tickedMs = nowMs;
     if (this.#sinceMs === undefined || this.#isAsking || raft.leaderId === 0n) return;
@@ -59,7 +57,7 @@ export class AbsenceTimer {
   /** The member has everything that was committed by `atMs`. */
   #confirm(atMs: number): void {
     this.#hasJoined = true;
-    this.#progressMs = atMs;
+    this.#confirmedMs = atMs;
     this.#sinceMs = this.#member.platform.clock.monotonic() - atMs > promptMsMax ? atMs : undefined;
   }
 }

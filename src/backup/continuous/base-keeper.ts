@@ -8,6 +8,7 @@ import { isBaseIntact } from "../repository/bases.ts";
 import { type Base, baseKey, type Segment } from "../repository/keys.ts";
 import { rivalsOf } from "../repository/lineage.ts";
 import { overlapMsMax, prune } from "../repository/retention.ts";
+import { fingerprintOf } from "../repository/segment.ts";
 import { summarizeReadable, type TimelineSummary } from "../repository/timeline-summary.ts";
 import { manifestOf } from "../repository/timeline.ts";
 import { unlessPermanent } from "../store/object-store.ts";
@@ -199,14 +200,11 @@ export class BaseKeeper {
       const timeMs = Math.max(taken.timeMs, head.timeMs, ...twins);
       const isEncrypted = recipients.length > 0;
       const key = baseKey(timeline.id, { index, timeMs, revision, member: formatId(member.memberId), isEncrypted });
+      const entry = (await this.#context.readLog(index, 1))?.[0];
+      const position = { timeline: timeline.id, index, fingerprint: entry && fingerprintOf(entry) };
       await putFile(store, key, { disk, path: join(directory, name) }, signal);
       counters.uploadedBytes += size;
-      await putJson(
-        store,
-        `${key}.json`,
-        { ...facts, timeline: timeline.id, index, manifest: manifestOf(timeline) },
-        signal,
-      );
+      await putJson(store, `${key}.json`, { ...facts, ...position, manifest: manifestOf(timeline) }, signal);
       // The next check reports a denied read.
       const isIntact = await isBaseIntact(store, key, facts, signal).catch(unlessPermanent);
       if (isIntact === false) await this.#discard(key);

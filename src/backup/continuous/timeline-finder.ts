@@ -5,12 +5,14 @@
 import { join } from "node:path";
 import { promised } from "../../base/promised.ts";
 import { formatId } from "../../membership/member.ts";
+import { listBasesFolder } from "../repository/bases.ts";
 import type { Segment } from "../repository/keys.ts";
 import { familyOf } from "../repository/lineage.ts";
 import { type Origin, readOrigin } from "../repository/origin.ts";
 import { formatTime } from "../repository/repository.ts";
 import { findHead, listSegments } from "../repository/segment-listing.ts";
 import { fingerprintOf, isRequest } from "../repository/segment.ts";
+import { getMetadata } from "../repository/snapshots.ts";
 import { summarizeReadable } from "../repository/timeline-summary.ts";
 import {
   listTimelineIds,
@@ -21,6 +23,7 @@ import {
   unknownCluster,
   writeTimeline,
 } from "../repository/timeline.ts";
+import { unlessPermanent } from "../store/object-store.ts";
 import type { BackupContext } from "./context.ts";
 
 export interface TimelineHead {
@@ -72,6 +75,8 @@ export class TimelineFinder {
       const timeline = { ...listed, clusterId };
       const head = await findHead(store, id, { signal });
       let verdict = head && (await this.compare(id, head));
+      if (head !== undefined && verdict === "same" && (await this.#hasForeignBaseAfter(id, head)))
+        verdict = "different";
       if (head !== undefined && verdict === "same" && !(await this.#canContinue(head))) verdict = "unknown";
       if (head !== undefined && verdict === "same")
         return { match: { timeline, head }, uncertain, unreachable: undefined };
@@ -83,15 +88,20 @@ export class TimelineFinder {
     return { match: undefined, uncertain, unreachable: unreachable?.head };
   }
 
-  /** Compares a segment's last entry with this member's log. @throws {EtcdError} if that needs a quorum and there is none. */
+  /** Compares the last entry of a segment or a base with this member's log. @throws {EtcdError} if that needs a quorum and there is none. */
   async compare(
     timeline: string,
-    { index, revision, fingerprint }: Segment,
+    {
+      index,
+      revision,
+      fingerprint,
+    }: Pick<Segment, "index" | "revision"> & { readonly fingerprint?: string | undefined },
   ): Promise<"same" | "different" | "unknown"> {
     const { member } = this.#context;
     // After a linearizable read this member has applied everything that any member of its cluster has uploaded.
     if (index > member.raft.appliedIndex) await promised((done) => member.readIndex(done));
     if (index <= member.raft.appliedIndex) {
+      if (fingerprint === undefined) return "unknown";
       const entry = (await this.#context.readLog(index, 1))?.[0];
       if (entry === undefined && (revision <= member.store.currentRevision || !member.committedLog.isSettled))
         return "unknown";
@@ -124,6 +134,15 @@ export class TimelineFinder {
   /** As of the last search, oldest first. */
   get #timelines(): Timeline[] {
     return this.#ids.flatMap((id) => this.#manifests.get(id) ?? []);
+  }
+
+  /** A base may be ahead of the segments, with entries that `--force-new-cluster` on a lagging member has discarded. */
+  async #hasForeignBaseAfter(timeline: string, head: Segment): Promise<boolean> {
+    const { store, signal } = this.#context;
+    const base = (await listBasesFolder(store, timeline, signal)).bases.at(-1);
+    if (base === undefined || base.index <= head.index) return false;
+    const record = await getMetadata(store, base.key, signal).catch(unlessPermanent);
+    return (await this.compare(timeline, { ...base, fingerprint: record?.fingerprint })) === "different";
   }
 
   /** False if a received snapshot replaced the entries between `head` and the next request. */

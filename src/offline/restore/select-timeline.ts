@@ -66,8 +66,20 @@ export async function selectTimeline(
     (other) =>
       other !== chosen && other.last.timeMs > target.timeMs && relate(chosen.timeline, other, all) === "superseded",
   );
-  const warning = `the clocks disagree: the superseded timeline ${overlapping?.timeline.id} also has writes stamped after ${wanted}; select it with --timeline`;
-  return { summary: chosen, warnings: overlapping === undefined ? [] : [warning] };
+  // A successor's manifest shows when it first reached the store, not when it began to serve.
+  const successor = summaries.find(
+    ({ timeline }) => isPastEnd && timeline.id > id && relate(timeline, chosen, all) === "superseded",
+  );
+  const warnings: string[] = [];
+  if (overlapping !== undefined)
+    warnings.push(
+      `the clocks disagree: the superseded timeline ${overlapping.timeline.id} also has writes stamped after ${wanted}; select it with --timeline`,
+    );
+  if (successor !== undefined)
+    warnings.push(
+      `this is the last state of timeline ${id}; the cluster of timeline ${successor.timeline.id} may already have replaced it at ${wanted}`,
+    );
+  return { summary: chosen, warnings };
 }
 
 export function containsTarget({ bases, notes, last }: TimelineSummary, target: RestoreTarget): boolean {
