@@ -14,7 +14,7 @@ import type { UndeleteJson } from "./support/undelete-cases.ts";
 interface Origin {
   readonly folder: string;
   readonly dataDir: string;
-  readonly ports: { readonly client: number; readonly peer: number };
+  readonly ports?: { readonly client: number; readonly peer: number };
 }
 
 async function startMember(flagsOf: (repository: string) => string[], origin?: Origin) {
@@ -23,7 +23,7 @@ async function startMember(flagsOf: (repository: string) => string[], origin?: O
   const repository = join(folder, "repository");
   const server = await ServerProcess.start({
     dataDir,
-    ...(origin && { ports: origin.ports }),
+    ...(origin?.ports && { ports: origin.ports }),
     args: flagsOf(repository),
   });
   const client = connect(server.endpoint);
@@ -140,6 +140,30 @@ test("saved snapshots provide the last state before the deletion, but only for t
   const other = await startMember(() => []);
   await other.compact();
   await expect(other.quorate("undelete", "/config/", `--from=${repository}`)).rejects.toThrow("not of this cluster");
+});
+
+test("--cluster-id selects the snapshots of the cluster that this one was restored from", async () => {
+  const old = await startMember(() => []);
+  await play(old, "a=saved save");
+  const clusterId = (await old.client.call(methods.range, { key: bytes("/") })).header!.clusterId.toString(16);
+  const folder = temporaryFolder();
+  const [from, dataDir] = [`--from=${old.repository}`, join(folder, "data")];
+  await runAsync(executable("quorate"), ["restore", from, `--data-dir=${dataDir}`]);
+  const member = await startMember(() => [], { folder, dataDir });
+  const undelete = (...args: string[]) => member.quorate("undelete", "/c/", "--yes", from, ...args);
+  await play(member, "delete o compact");
+  await expect(undelete()).rejects.toThrow(`to use it, pass --cluster-id ${clusterId}`);
+  await member.quorate("backup", "save", `--dir=${old.repository}`);
+  await expect(undelete()).rejects.toThrow(new RegExp(`found no deleted key.*pass --cluster-id ${clusterId}`));
+  await expect(undelete("--cluster-id=xyz")).rejects.toThrow("must be hexadecimal");
+  await expect(undelete("--cluster-id=1")).rejects.toThrow("is not of cluster 1;");
+  await expect(member.quorate("undelete", "/c/", "--cluster-id=1")).rejects.toThrow("--cluster-id needs --from");
+  const selected = `--cluster-id=${clusterId.toUpperCase()}`;
+  expect(await member.quorate("history", "/c/a", from, selected)).toContain("+saved");
+  for (const point of ["--rev=2", "--time=0s ago"])
+    expect(await undelete(selected, point, "--dry-run")).toContain("Restore 1 key");
+  await undelete(selected);
+  expect(await get(member.client, "/c/a")).toBe("saved");
 });
 
 type Member = Awaited<ReturnType<typeof startMember>>;

@@ -36,6 +36,8 @@ export interface History {
 export interface Archive {
   /** Why the histories that were returned so far may be incomplete, or not those of the cluster. */
   readonly doubts?: readonly string[];
+  /** Names the backups of other clusters that were not searched, and how to select them. */
+  readonly ignored?: string | undefined;
   /**
    * The history that ends at `revision` or, if the archive has a gap there, at the closest revision before it. It is readable
    * until the next call.

@@ -13,7 +13,7 @@ import { type Archive, type History, type KeyRange, prefixRange } from "./histor
 import { findForks, type Fork, listSpans, type Span, type Spans } from "./spans.ts";
 
 export interface RepositoryArchiveOptions extends BackupDatabaseOptions {
-  /** Backups of other clusters and histories are ignored, unless the repository is restricted to a timeline. */
+  /** Backups of other clusters and histories are ignored, unless the repository is restricted to a timeline or cluster. */
   readonly cluster: History & { readonly clusterId: bigint };
   /** The keys that are compared with the cluster if the user may not read all keys. */
   readonly range: KeyRange;
@@ -32,6 +32,7 @@ const allKeys = prefixRange(new Uint8Array());
 
 export class RepositoryArchive implements Archive {
   readonly doubts: string[] = [];
+  ignored: string | undefined;
   readonly #options: RepositoryArchiveOptions;
   readonly #database: BackupDatabase;
   #spans: Spans | undefined;
@@ -84,7 +85,7 @@ export class RepositoryArchive implements Archive {
   async historyAtTime(timeMs: number): Promise<History> {
     const { repository, cluster, report } = this.#options;
     const plan = await planRestore(repository, { kind: "time", timeMs });
-    if (!this.#isOwn(plan)) throw this.#foreignClusterError();
+    if (!this.#isOwn(plan)) throw this.#foreignClusterError([plan.clusterId]);
     for (const warning of plan.warnings) report(`Warning: ${warning}`);
     if (plan.revision === undefined) throw new Error("the repository is encrypted; pass --identity-file");
     const revision = BigInt(plan.revision);
@@ -212,23 +213,37 @@ export class RepositoryArchive implements Archive {
 
   async #listSpans(): Promise<Spans> {
     const { repository } = this.#options;
-    const spans = await listSpans(repository, (backup) => this.#isOwn(backup));
+    const others = new Set<string>();
+    const spans = await listSpans(repository, (backup) => {
+      if (!this.#isOwn(backup)) others.add(backup.clusterId);
+      return this.#isOwn(backup);
+    });
     if (spans.isEmpty) throw new Error(`${repository.store.url} holds no backup`);
-    if (spans.own.length === 0) throw this.#foreignClusterError();
+    if (spans.own.length === 0) throw this.#foreignClusterError([...others]);
+    if (others.size > 0) {
+      this.ignored = `backups of other clusters were ignored; to use them, pass ${clusterFlags([...others])}`;
+      if (repository.clusterId === undefined) this.#warn(this.ignored);
+    }
     if (repository.timeline === undefined) this.#forks = findForks(spans.own, spans.summaries);
     return spans;
   }
 
   #isOwn({ clusterId }: { readonly clusterId: string }): boolean {
     const { repository, cluster } = this.#options;
+    if (repository.clusterId !== undefined) return clusterId === repository.clusterId;
     return repository.timeline !== undefined || BigInt(`0x${clusterId}`) === cluster.clusterId;
   }
 
-  #foreignClusterError(): Error {
+  #foreignClusterError(others: readonly string[]): Error {
     const { repository, cluster } = this.#options;
-    return new Error(
-      `the backup in ${repository.store.url} is not of this cluster (${cluster.clusterId.toString(16)}); ` +
-        `to use it, select a timeline of "quorate backup list" with --timeline`,
-    );
+    const { store, clusterId } = repository;
+    const wanted =
+      clusterId === undefined ? `this cluster (${cluster.clusterId.toString(16)})` : `cluster ${clusterId}`;
+    if (others.length === 0) return new Error(`${store.url} holds no restorable backup of ${wanted}`);
+    return new Error(`the backup in ${store.url} is not of ${wanted}; to use it, pass ${clusterFlags(others)}`);
   }
+}
+
+function clusterFlags(clusterIds: readonly string[]): string {
+  return clusterIds.map((id) => `--cluster-id ${id}`).join(" or ");
 }

@@ -11,4 +11,10 @@ export const archiveFlags: readonly FlagSpec[] = [
     usage: "backup repository for compacted history: a directory or s3://bucket/prefix",
   },
   ...repositoryFlags,
+  {
+    name: "cluster-id",
+    type: "string",
+    initial: "",
+    usage: "use only the backups of this cluster, by hexadecimal ID (default: the running cluster)",
+  },
 ];

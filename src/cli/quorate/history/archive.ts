@@ -11,7 +11,9 @@ import { mute } from "../../../platform/quiet-logger.ts";
 import { withCleanup } from "../../shared/clean-up.ts";
 import type { Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
-import { repositoryFlags, withRepository } from "../backup/repository-flags.ts";
+import { withRepository } from "../backup/repository-flags.ts";
+import { clusterIdOf } from "../restore/run.ts";
+import { archiveFlags } from "./archive-flags.ts";
 
 /** Calls `use` without an archive if `--from` is not given. @param range - the keys that the command reads. */
 export async function withArchive<Result>(
@@ -21,10 +23,11 @@ export async function withArchive<Result>(
   use: (archive: RepositoryArchive | undefined) => Promise<Result>,
 ): Promise<Result> {
   if (!flags.changed("from")) {
-    const stray = repositoryFlags.find(({ name }) => flags.changed(name));
+    const stray = archiveFlags.find(({ name }) => flags.changed(name));
     if (stray !== undefined) throw badArguments(`--${stray.name} needs --from`);
     return use(undefined);
   }
+  const clusterId = clusterIdOf(flags);
   const cluster = await openCluster();
   const platform = createNodePlatform({ log: mute });
   return withRepository(flags.text("from"), flags, platform, async (repository) => {
@@ -32,7 +35,7 @@ export async function withArchive<Result>(
     const report = (message: string): void => terminal.error.write(`${terminalText(message)}\n`);
     const archive = new RepositoryArchive({
       platform,
-      repository,
+      repository: { ...repository, clusterId },
       cluster,
       range,
       path: join(directory, "db"),

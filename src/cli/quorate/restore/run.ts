@@ -88,7 +88,7 @@ function targetOf(flags: FlagSet, nowMs: number): { readonly target: RestoreTarg
   return { target: { kind: "time", timeMs: time.ms }, time };
 }
 
-function clusterIdOf(flags: FlagSet): string | undefined {
+export function clusterIdOf(flags: FlagSet): string | undefined {
   if (!flags.changed("cluster-id")) return undefined;
   const text = flags.text("cluster-id");
   if (!/^[0-9a-f]{1,16}$/i.test(text)) throw badArguments("--cluster-id must be hexadecimal, as backup list prints it");

@@ -110,7 +110,7 @@ async function select(
         async (archive) => {
           const history = timeMs === undefined ? undefined : await archive?.historyAtTime(timeMs);
           const revision = history?.newest ?? flags.integer("rev");
-          const isOfArchive = flags.changed("timeline");
+          const isOfArchive = flags.changed("timeline") || flags.changed("cluster-id");
           return selectKeys(scope, cluster, archive, revision > 0n ? { revision, isOfArchive, history } : undefined);
         },
       );
