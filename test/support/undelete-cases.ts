@@ -461,6 +461,52 @@ revision ${first}: created (version 1, text, 7 B)
       expect(await load(key)).toEqual(current);
     });
 
+    test.each([
+      ["kept", undefined],
+      ["restored", undefined],
+      ["recreated", "ServiceAccount app was recreated"],
+      ["absent", "ServiceAccount app does not exist"],
+    ])("a token Secret needs its ServiceAccount: %s", async (state, detail) => {
+      const namespace = `token-${state}`;
+      const [accountKey, key] = [`/k8s/serviceaccounts/${namespace}/app`, `/k8s/secrets/${namespace}/t`];
+      const account = manifest("ServiceAccount", "app");
+      const annotations = {
+        "kubernetes.io/service-account.name": "app",
+        "kubernetes.io/service-account.uid": account.metadata.uid,
+      };
+      const token = manifest("Secret", "t", { type: "kubernetes.io/service-account-token" });
+      await store(`/k8s/namespaces/${namespace}`, manifest("Namespace", namespace));
+      if (state !== "absent") await store(accountKey, account);
+      await store(key, { ...token, metadata: { ...token.metadata, annotations } });
+      await remove(key);
+      if (state !== "kept") await remove(accountKey);
+      if (state === "recreated") await store(accountKey, manifest("ServiceAccount", "app"));
+      const { skipped } = await undelete("-n", namespace);
+      expect(skipped.find((each) => each.key === key)).toEqual(
+        detail && expect.objectContaining({ reason: "service-account-gone", detail }),
+      );
+      expect((await get(client, key)) === undefined).toBe(detail !== undefined);
+    });
+
+    test("a later deletion that is passed over causes a warning, unless it is routine", async () => {
+      const [old, tls] = ["/k8s/secrets/passed/old", "/k8s/secrets/passed/tls"];
+      const owner = manifest("ConfigMap", "owner");
+      await store("/k8s/namespaces/passed", manifest("Namespace", "passed"));
+      await store(old, manifest("Secret", "old"));
+      await remove(old);
+      await store("/k8s/configmaps/passed/owner", owner);
+      for (const path of ["secrets", "pods", "events", "leases"]) {
+        await store(`/k8s/${path}/passed/tls`, manifest("Object", "tls", { owner }));
+        await remove(`/k8s/${path}/passed/tls`);
+      }
+      expect(await undelete("-n", "passed", "--dry-run")).toMatchObject({
+        keys: [{ key: old }],
+        warnings: [{ code: "later-deletion", keys: [tls] }],
+      });
+      expect(await undelete(tls)).toMatchObject({ keys: [{ key: tls }], restored: 1, warnings: [] });
+      expect((await undelete("-n", "passed", "--dry-run")).warnings).toEqual([]);
+    });
+
     test.each<[string, string[], string[], string[]]>([
       ["finished", ["configmaps/c", "jobs/j", "pods/p"], ["c"], ["j", "p"]],
       ["collected", ["cronjobs/cron", "write", "jobs/j", "pods/p", "secrets/s"], ["cron", "j", "p", "s"], []],

@@ -49,7 +49,17 @@ export function warningsOf(plan: Plan, live: LiveState, choice: Choice): Warning
     isEncryptedService(facts) || facts.addresses.some((it) => hasEncryptedService || !canReserve(it, live));
   const isOfEarlierNamespace = ({ facts, modRevision }: Candidate): boolean =>
     (live.namespaces.get(facts?.namespace ?? "") ?? 0n) > modRevision;
+  const explained = new Set(
+    plan.skipped.flatMap(({ candidate, reason }) => (reason === "deleted-later" ? [] : candidate.key)),
+  );
   const warnings: Warning[] = [
+    {
+      code: "later-deletion",
+      message:
+        "These objects were deleted more recently, and are not restored, because the deletion of an object without an owner " +
+        'takes precedence. If you meant them, run "quorate undelete KEY" for each instead.',
+      keys: choice.laterOwned.filter((key) => !restoredKeys.has(key) && !explained.has(key)),
+    },
     {
       code: "superseded",
       message:

@@ -3,7 +3,7 @@ import { type Archive, type History, historyBefore } from "../history/history.ts
 import { type ChangeLog, type Incarnation, joinChangeLogs, readChangeLog } from "./change-log.ts";
 import { type Deletion, type Deletions, findDeletions } from "./deletions.ts";
 import { findLastValues, type LastValues } from "./last-values.ts";
-import { type Extent, findExtent } from "./later-deletions.ts";
+import { type Extent, findExtent, laterOwnedKeys } from "./later-deletions.ts";
 import type { Scope } from "./scope.ts";
 
 export interface Sources {
@@ -20,6 +20,8 @@ export interface Choice extends LastValues, Extent {
   readonly deletion: Deletion | undefined;
   /** The other deletions in the history that was searched, newest first. */
   readonly others: readonly Deletion[];
+  /** Absent objects with an owner that were deleted later, other than those that controllers delete routinely. */
+  readonly laterOwned: readonly string[];
   /** Cluster-scoped objects that were deleted while the namespace was terminating. */
   readonly clusterScoped: readonly string[];
 }
@@ -50,6 +52,7 @@ export async function givenRevision(scope: Scope, sources: Sources, given: Given
     doubts: revision < cluster.oldest ? [doubt] : [],
     deletion: undefined,
     others: [],
+    laterOwned: [],
     clusterScoped: [],
   };
 }
@@ -80,7 +83,7 @@ export async function chooseRevision(scope: Scope, sources: Sources): Promise<Ch
     found = findDeletions(log, namespace?.key);
   }
   const deletion = latestOf(found);
-  const compacted = `history before revision ${log.oldest} is ${archive === undefined ? "compacted; name a backup repository with --from" : "in neither the cluster nor the repository"}`;
+  const compacted = `history before revision ${log.oldest} is ${absence(archive)}`;
   if (deletion === undefined) {
     const what =
       namespace === undefined ? "with this prefix" : `of namespace ${namespace.name} below ${scope.etcdPrefix}`;
@@ -111,8 +114,16 @@ export async function chooseRevision(scope: Scope, sources: Sources): Promise<Ch
     doubts: [...gapDoubts(deletion, found, log, unboundedAt), ...startDoubts(deletion, found, log, compacted)],
     deletion,
     others: found.passedOver === undefined ? earlier : [found.passedOver, ...earlier],
+    laterOwned: laterOwnedKeys(log, deletion),
     clusterScoped: deletion.isNamespace ? during.map(({ key }) => key) : [],
   };
+}
+
+function absence(archive: Archive | undefined): string {
+  if (archive === undefined) return "compacted; name a backup repository with --from";
+  return archive.ignored === undefined
+    ? "in neither the cluster nor the repository"
+    : `compacted, and ${archive.ignored}`;
 }
 
 /** @throws {Error} if it is terminating. */

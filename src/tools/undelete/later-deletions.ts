@@ -36,6 +36,12 @@ export function findExtent(log: ChangeLog, deletion: Deletion | undefined): Exte
   };
 }
 
+export function laterOwnedKeys(log: ChangeLog, { ended }: Deletion): string[] {
+  return [...lastIncarnations(log).values()].flatMap(({ key, deleted = 0n, last }) =>
+    deleted > ended && last.tenure === "owned" && !last.isRewritten ? key : [],
+  );
+}
+
 /** The keys that were deleted separately, except the direct and indirect dependents of what the deletion removed. */
 export function unrelatedKeys(
   objects: readonly { readonly key: string; readonly facts: ObjectFacts | undefined }[],

@@ -33,6 +33,8 @@ export interface ObjectFacts extends RegistryKey, OwnerReference {
   readonly claimUid: string;
   /** A PersistentVolume whose storage is deleted when its claim is gone. */
   readonly isReclaimed: boolean;
+  /** The ServiceAccount of a token Secret. The UID is empty until the token controller has filled in the Secret. */
+  readonly account: { readonly name: string; readonly uid: string } | undefined;
 }
 
 /** The API server maintains these itself. Old values would corrupt its address allocation or announce stopped servers. */
@@ -77,6 +79,7 @@ export function inspectObject(
     volumeName: stringAt(spec, "volumeName"),
     claimUid: stringAt(spec, "claimRef", "uid"),
     isReclaimed: ["Delete", "Recycle"].includes(stringAt(spec, "persistentVolumeReclaimPolicy")),
+    account: location.resource === "secrets" ? accountOf(object) : undefined,
   };
   return { facts, object };
 }
@@ -84,6 +87,14 @@ export function inspectObject(
 function reference(object: Json): OwnerReference {
   const [kind, name, uid] = ["kind", "name", "uid"].map((field) => stringAt(object, field));
   return { group: stringAt(object, "apiVersion").replace(/\/?[^/]*$/, ""), kind, name, uid };
+}
+
+function accountOf(secret: Json): ObjectFacts["account"] {
+  if (stringAt(secret, "type") !== "kubernetes.io/service-account-token") return undefined;
+  const [name, uid] = ["name", "uid"].map((field) =>
+    stringAt(secret, "metadata", "annotations", `kubernetes.io/service-account.${field}`),
+  );
+  return { name, uid };
 }
 
 function addressesOf(spec: Json | undefined): Address[] {

@@ -26,6 +26,7 @@ export type SkipReason =
   | "namespace-terminating"
   | "address-taken"
   | "claim-gone"
+  | "service-account-gone"
   | "owner-gone"
   | "owner-recreated";
 
@@ -64,10 +65,16 @@ export function makePlan(candidates: readonly Candidate[], live: LiveState, opti
   for (const facts of live.objects.values())
     for (const address of facts?.addresses ?? []) addresses.set(addressText(address), facts!);
   const resolver = new Owners(candidates, restored, live);
+  const byKey = new Map(candidates.map((candidate) => [candidate.key, candidate]));
+  const restoredOrLive = (path: string): ObjectFacts | undefined => {
+    const key = `${live.etcdPrefix}/${path}`;
+    const candidate = byKey.get(key);
+    return candidate !== undefined && restored.has(candidate) ? candidate.facts : live.objects.get(key);
+  };
 
   skipWhere((candidate) => keyObstacle(candidate, live, options) ?? claimAddresses(candidate, addresses));
   // Skipping an owner leaves its dependents without one.
-  while (skipWhere((candidate) => ownerObstacle(candidate, resolver)));
+  while (skipWhere((candidate) => ownerObstacle(candidate, resolver) ?? tokenObstacle(candidate, restoredOrLive)));
   const claims = new Set([...live.objects.values(), ...[...restored].map(({ facts }) => facts)].map((it) => it?.uid));
   skipWhere(({ facts }) =>
     facts?.isReclaimed === true && facts.claimUid !== "" && !claims.has(facts.claimUid)
@@ -130,6 +137,20 @@ function ownerObstacle(candidate: Candidate, resolver: Owners): Obstacle | undef
   if (states.length === 0 || states.includes("live") || states.includes("restored")) return undefined;
   const detail = references.map(({ kind, name }) => `${kind} ${name}`).join(", ");
   return { reason: states.includes("recreated") ? "owner-recreated" : "owner-gone", detail };
+}
+
+/** The token controller deletes a token Secret unless a ServiceAccount has the name and the UID in its annotations. */
+function tokenObstacle(
+  { facts }: Candidate,
+  objectAt: (path: string) => ObjectFacts | undefined,
+): Obstacle | undefined {
+  if (facts?.account === undefined) return undefined;
+  const wanted = facts.account;
+  const account = objectAt(`serviceaccounts/${facts.namespace}/${wanted.name}`);
+  if (account !== undefined && (account.isEncrypted || wanted.uid === "" || wanted.uid === account.uid))
+    return undefined;
+  const state = account === undefined ? "does not exist" : "was recreated";
+  return { reason: "service-account-gone", detail: `ServiceAccount ${wanted.name} ${state}` };
 }
 
 /** An owner gets a new UID only if every reference to the old one is visible and is rewritten with it. */

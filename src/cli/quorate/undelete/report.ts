@@ -22,6 +22,9 @@ const explanations: Readonly<Record<SkipReason, string>> = {
   "namespace-terminating": "the namespace is terminating",
   "address-taken": 'another Service has the address; create the Service again from "quorate get KEY --rev REVISION"',
   "claim-gone": "the volume's claim is gone, so Kubernetes would delete its storage; undelete the claim first",
+  "service-account-gone":
+    "the token's ServiceAccount is gone, so Kubernetes would delete the Secret; undelete the ServiceAccount first or, if it " +
+    "was recreated, create a new token Secret and give the new token to its clients",
   "owner-gone": "the owner is gone, so the garbage collector would delete the object; undelete both with --namespace",
   "owner-recreated": "the owner was recreated and manages its own objects",
 };
