@@ -16,15 +16,21 @@ groups:
           max by (cluster, namespace, job, Remote) (etcd_network_known_peers == 1)
           unless on (cluster, namespace, job, Remote) label_replace(etcd_server_id, "Remote", "$1", "server_id", "(.*)")
 
+      # A learner, and a member whose WAL hangs, never campaign, so they keep reporting a leader that is gone.
+      - record: quorate:voter_has_leader
+        expr: |
+          etcd_server_has_leader == 1
+          unless on (cluster, namespace, job, instance) (etcd_server_is_learner == 1 or quorate_server_disk_wait_seconds > 10)
+
       - alert: QuorateNoQuorum
         expr: |
           count by (cluster, namespace, job) (quorate:member_up)
-          unless on (cluster, namespace, job) etcd_server_has_leader == 1
+          unless on (cluster, namespace, job) quorate:voter_has_leader
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: No reachable member of {{ $labels.job }} has a leader.
+          summary: No reachable voter of {{ $labels.job }} has a leader.
           runbook_url: docs/operations/troubleshooting.md#quoratenoquorum
 
       - alert: QuorateWritesStalled
@@ -103,7 +109,7 @@ groups:
       - alert: QuorateMemberWithoutLeader
         expr: |
           etcd_server_has_leader == 0
-          and on (cluster, namespace, job) etcd_server_has_leader == 1
+          and on (cluster, namespace, job) quorate:voter_has_leader
         for: 2m
         labels:
           severity: warning
@@ -471,7 +477,10 @@ groups:
 
       - alert: QuorateBackupGap
         expr: |
-          sum by (cluster, namespace, job) (increase(quorate_backup_gaps_total[1h])) > 0
+          sum by (cluster, namespace, job) (
+            quorate_backup_gaps_total and time() - process_start_time_seconds < 3600
+            or increase(quorate_backup_gaps_total[1h])
+          ) > 0
         labels:
           severity: warning
         annotations:

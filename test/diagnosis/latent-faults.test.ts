@@ -1,6 +1,7 @@
 /** Faults that no client notices yet, on members in virtual time. Doctor reports each until it is repaired. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { NetworkError } from "../../src/platform/network.ts";
+import { type Draft, finish, moveLeaderSteps } from "../../src/tools/diagnosis/checks/remedies.ts";
 import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
 import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
 import type { Observation } from "../../src/tools/diagnosis/observation.ts";
@@ -95,3 +96,23 @@ test("a broken link between the followers, but not a member that is down or rest
   await fleet.run(fleet.restart(followers[1]));
   expect(await problemsAfter(0)).toEqual([]);
 });
+
+test.each(["slow-commit", "broken-link"] as const)(
+  "leadership is not transferred to a member with a %s",
+  async (check) => {
+    const observation = await observe();
+    const member = observation.members.find(({ name }) => name === leader)!;
+    const steps = moveLeaderSteps(member, observation, [member]);
+    const slow: Draft = {
+      check: "slow-disk",
+      severity: "warning",
+      summary: "",
+      members: [leader],
+      evidence: [],
+      advice: "",
+      steps,
+    };
+    expect(finish([slow], observation)[0].commands).toEqual([expect.stringContaining("move-leader")]);
+    expect(finish([slow, { ...slow, check, members: followers, steps: [] }], observation)[0].commands).toEqual([]);
+  },
+);

@@ -93,6 +93,9 @@ const verified = "quorate_backup_verification_last_success_timestamp_seconds";
 export const alertCases: readonly AlertCase[] = [
   // The quiet cluster has an election.
   alertCase("NoQuorum", "etcd_server_has_leader", [0, "1+0x39 0"], {}, member),
+  // Only a learner, or a member with a hung WAL, still reports a leader.
+  alertCase("NoQuorum", "etcd_server_is_learner", [1, 0], {}, { ...member, ...hasLeader }),
+  alertCase("NoQuorum", "quorate_server_disk_wait_seconds", [60, 0], {}, { ...member, ...hasLeader }),
   // All members have been down for a long time. The quiet job has never had a member.
   {
     alert: "QuorateNoQuorum",
@@ -256,6 +259,8 @@ export const alertCases: readonly AlertCase[] = [
   alertCase("BackupNotRestorable", "quorate_backup_window_end_revision", [0, "0+0x20 5+0x19"], {}),
   alertCase("BackupProblem", 'quorate_backup_problem{kind="damaged"}', [1, "0+0x35 1+0x4"], { kind: "damaged" }),
   alertCase("BackupGap", "quorate_backup_gaps_total", ["0+0x30 1+0x9", 1], {}),
+  // The gap was found before the first scrape.
+  alertCase("BackupGap", "process_start_time_seconds", [0, -day], {}, { quorate_backup_gaps_total: steady(1) }),
   // Failed uploads of changes are retried, and appear as lag.
   alertCase(
     "BackupOperationFailing",

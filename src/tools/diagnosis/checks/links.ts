@@ -72,6 +72,8 @@ function linkOf(from: ObservedMember, to: ObservedMember): Link | undefined {
   const { health, metrics } = from;
   if (from === to) return undefined;
   if (health === undefined) {
+    // Upstream's figures cover its whole run, including any pause of the peer. A quorate peer has recent ones.
+    if (to.health !== undefined) return undefined;
     const probes = metrics?.distribution("etcd_network_peer_round_trip_time_seconds", { To: to.id });
     const roundTripMs = probes && meanOf(probes, 1000);
     return roundTripMs === undefined ? undefined : { from, to, roundTripMs, heartbeatMs: defaultHeartbeatMs };

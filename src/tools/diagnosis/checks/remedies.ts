@@ -105,6 +105,8 @@ export function replaceStep(member: ObservedMember, observation: Observation, co
       );
 }
 
+const transferAction = (name: string): string => `Transfer leadership to ${name}.`;
+
 /** Empty unless `member` leads and a voter that is not `affected` can take over. */
 export function moveLeaderSteps(
   member: ObservedMember,
@@ -115,7 +117,7 @@ export function moveLeaderSteps(
   if (!isLeader(member) || target === undefined || member.endpoint === undefined) return [];
   const command = connected(observation, `etcdctl move-leader ${target.id}`, member.endpoint);
   const consequence = "Writes pause briefly, and some that are in flight may fail.";
-  return [change("low", thisMachine, `Transfer leadership to ${target.name}.`, consequence, command)];
+  return [change("low", thisMachine, transferAction(target.name), consequence, command)];
 }
 
 /** A backup comes from one member: the leader, which has the newest data. */
@@ -146,6 +148,10 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
   const corrupt = named(({ check, summary }) => check === "alarm" && summary.startsWith("The CORRUPT "));
   const unloadable = named(({ check }) => check === "certificate-files");
   const expired = named(({ check, summary }) => check === "expiring-certificate" && / expired .* ago$/.test(summary));
+  const unfit = named(
+    ({ check, severity }) =>
+      check === "slow-commit" || check === "broken-link" || (check === "slow-disk" && severity === "critical"),
+  );
   const hosts = (names: Set<string>): string[] => observation.members.filter(({ name }) => names.has(name)).map(hostOf);
   return drafts.map((draft) => {
     const { check, members } = draft;
@@ -168,6 +174,8 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
     }
     // While the members' data differs, any of them may hold the only right copy.
     if (differs) steps = steps.filter(({ risk }) => risk !== "destructive");
+    // Such a member would lead worse than a slow one.
+    steps = steps.filter(({ action }) => ![...unfit].map(transferAction).includes(action));
     // Such a member would not start again.
     steps = steps.filter(({ action, host }) => !(action.startsWith(restartAction) && hosts(unloadable).includes(host)));
     return { ...draft, advice, steps, commands: steps.flatMap(({ commands }) => commands) };
