@@ -8,6 +8,7 @@ import { BackupScheduler } from "../src/backup/backup-scheduler.ts";
 import type { BackupSettings } from "../src/backup/backup-settings.ts";
 import { type BackupTool, createBackupTool } from "../src/backup/backup-tool.ts";
 import { type BackupJob, takeBackup } from "../src/backup/take-backup.ts";
+import { EtcdError } from "../src/wire/errors.ts";
 import { registerBackupMetrics } from "../src/http-api/metrics/backup-metrics.ts";
 import { MetricsRegistry } from "../src/http-api/metrics/registry.ts";
 import { NodeClock } from "../src/platform/node/clock.ts";
@@ -84,6 +85,17 @@ test("backups are taken under concurrent writes, and the newest are retained", a
     const restore = ["snapshot", "restore", path, `--data-dir=${folder}/${name}.restored`];
     expect(runSync(program("etcdutl"), restore).code).toBe(0);
   }
+});
+
+test("a backup without a quorum is saved as unconfirmed, and counts as a failure", async () => {
+  const readIndex: Member["readIndex"] = (done) => done(new EtcdError("timeout"));
+  const isolated = Object.create(member, { readIndex: { value: readIndex } }) as Member;
+  const scheduler = new BackupScheduler(settings(), isolated, realTool);
+  scheduler.start();
+  await eventually("a backup has ended", () => scheduler.successes + scheduler.failures >= 1);
+  await scheduler.stop();
+  expect([scheduler.successes, scheduler.lastSuccessAt]).toEqual([0, 0]);
+  expect(JSON.parse(readFileSync(join(folder, "backups", backups()[1]), "utf8"))).toMatchObject({ unconfirmed: true });
 });
 
 class StoppedClock extends NodeClock {

@@ -2,7 +2,7 @@
  * The order in which one cluster's backups were taken. The time in a name may be wrong, and a restore can lower the
  * revision without changing the cluster ID, so each record has a sequence number. Revision and time order the backups
  * that have none. The numbers restart if the earlier records are out of reach when a backup is taken, so they are compared
- * only within a series.
+ * only within a series. A member without a quorum may be stale, so its backup is placed before those with higher revisions.
  */
 import { type Backup, parseBackupName } from "./catalog.ts";
 
@@ -51,13 +51,36 @@ export function inCreationOrder(
   });
   const firstIfAfterLatest = (field: "revision" | "timeMs", a: OrderedBackup, b: OrderedBackup): number =>
     Number(b[field] > latest[field]) - Number(a[field] > latest[field]) || a[field] - b[field];
-  return ordered.sort(
+  ordered.sort(
     (a, b) =>
       a.series - b.series ||
       a.sequence - b.sequence ||
       firstIfAfterLatest("revision", a, b) ||
       firstIfAfterLatest("timeMs", a, b),
   );
+  return staleFirst(ordered);
+}
+
+/** As {@link inCreationOrder}, but the time orders backups without a number: only it can show that the revision went back. */
+export function inHistoryOrder(backups: readonly Backup[]): OrderedBackup[] {
+  return staleFirst(
+    inCreationOrder(backups).sort((a, b) => a.series - b.series || a.sequence - b.sequence || a.timeMs - b.timeMs),
+  );
+}
+
+export function isUnconfirmed({ facts }: Pick<Backup, "facts">): boolean {
+  return facts?.unconfirmed === true;
+}
+
+/** The lower revision of an unconfirmed backup is no evidence of a restore. */
+function staleFirst(backups: readonly OrderedBackup[]): OrderedBackup[] {
+  const ordered: OrderedBackup[] = [];
+  for (const backup of backups) {
+    if (isUnconfirmed(backup))
+      ordered.splice(ordered.findLastIndex(({ revision }) => revision <= backup.revision) + 1, 0, backup);
+    else ordered.push(backup);
+  }
+  return ordered;
 }
 
 /**
@@ -67,7 +90,9 @@ export function inCreationOrder(
 function hasRestarted(numbers: readonly number[], sequence: number, highest: number): boolean {
   if (sequence >= highest) return false;
   const between = numbers.filter((each) => each >= sequence && each <= highest);
-  return sequence === 1 || between.length !== highest - sequence + 1 || new Set(between).size < between.length;
+  // Retention removes the first backup, which has no number, before number 1.
+  if (sequence === 1 && numbers[0] !== 0) return true;
+  return between.length !== highest - sequence + 1 || new Set(between).size < between.length;
 }
 
 export function sequenceOf({ facts }: Pick<Backup, "facts">): number {

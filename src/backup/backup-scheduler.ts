@@ -1,6 +1,7 @@
 /** Takes scheduled backups, one at a time, and keeps their counters. A failed backup does not affect the member. */
 import { asError } from "../base/errors.ts";
 import { InvariantError } from "../base/assert.ts";
+import { promised } from "../base/promised.ts";
 import type { ScheduledBackupCounters } from "../server/contract/backup-counters.ts";
 import { formatId } from "../membership/member.ts";
 import type { Timer } from "../platform/clock.ts";
@@ -155,6 +156,18 @@ export class BackupScheduler implements ScheduledBackupCounters {
     });
   }
 
+  /** Whether the member has applied everything that is committed. A shutdown does not wait for the ReadIndex. */
+  #confirm(): Promise<boolean> {
+    const { signal } = this.#stopping;
+    return new Promise((resolve) => {
+      const onAbort = (): void => resolve(false);
+      signal.addEventListener("abort", onAbort, { once: true });
+      void promised((done) => this.#member.readIndex(done))
+        .then(() => resolve(true), onAbort)
+        .finally(() => signal.removeEventListener("abort", onAbort));
+    });
+  }
+
   async #save(job: BackupJob): Promise<TakenBackup> {
     if (this.#bucket === undefined) return takeBackup(job);
     const { disk } = this.#member.platform;
@@ -177,7 +190,10 @@ export class BackupScheduler implements ScheduledBackupCounters {
     const { directory, retention, schedule, recipientSources } = this.#settings;
     const startedMs = clock.monotonic();
     try {
+      const isUnconfirmed = !(await this.#confirm());
+      this.#stopping.signal.throwIfAborted();
       const { name, facts, removed } = await this.#save({
+        isUnconfirmed,
         member: this.#member,
         tool: this.#tool,
         directory,
@@ -188,6 +204,13 @@ export class BackupScheduler implements ScheduledBackupCounters {
         signal: this.#stopping.signal,
         onVerified: () => (this.#drilledAt = new PastTime(clock)),
       });
+      if (isUnconfirmed) {
+        this.failures++;
+        const summary = `The scheduled backup ${name} may be stale: no quorum confirmed it`;
+        this.#member.events.record({ kind: "backup", level: "problem", summary });
+        this.#log.error("saved a backup that may be stale; no quorum confirmed it", { name, directory, removed });
+        return;
+      }
       await this.#checking;
       await this.#last.set(name, facts, this.#stopping.signal);
       this.successes++;

@@ -32,6 +32,8 @@ export interface BackupMetadata {
   readonly endpoint: string;
   /** Counts the backups of this cluster in one directory or bucket; see backup-order.ts. Absent in the first. */
   readonly sequence?: number;
+  /** No ReadIndex preceded the snapshot, so it may lack writes that were committed before it was taken. */
+  readonly unconfirmed?: true;
   /** Of the last entry of a base in a timeline; see repository/segment.ts. */
   readonly fingerprint?: string;
 }
@@ -106,14 +108,17 @@ export function backupsAmong<File extends { readonly key: string; readonly size:
   const isMarker = ({ key, size }: File): boolean =>
     size <= markerBytesMax && !isReadableName(key) && !packedExtensions.test(key);
   const backups = files.filter((file) => parseBackupName(file.key) !== undefined && !isMarker(file));
-  const rank = (name: string): number =>
-    4 * Number(isOriginalName(name)) + 2 * Number(isReadableName(name)) + Number(!name.endsWith(".age"));
+  const rank = ({ key, size }: File): number =>
+    8 * Number(size > markerBytesMax) +
+    4 * Number(isOriginalName(key)) +
+    2 * Number(isReadableName(key)) +
+    Number(!key.endsWith(".age"));
   const best = new Map<string, number>();
-  for (const { key } of backups) {
-    const { stem } = splitName(key);
-    best.set(stem, Math.max(rank(key), best.get(stem) ?? 0));
+  for (const file of backups) {
+    const { stem } = splitName(file.key);
+    best.set(stem, Math.max(rank(file), best.get(stem) ?? 0));
   }
-  return backups.filter(({ key }) => rank(key) === best.get(splitName(key).stem));
+  return backups.filter((file) => rank(file) === best.get(splitName(file.key).stem));
 }
 
 /** What the name of a backup states. */
@@ -148,7 +153,7 @@ export function listBackups(disk: Disk, directory: string): Backup[] {
 export function listAllBackups(disk: Disk, directory: string): Backup[] {
   const files = disk.list(directory).flatMap((key) => {
     if (parseBackupName(key) === undefined) return [];
-    if (isOriginalName(key)) return { key, size: Infinity };
+    if (isOriginalName(key) && !disk.exists(join(directory, key))) return { key, size: 0 };
     const { isDirectory, size } = disk.stat(join(directory, key));
     return isDirectory ? [] : { key, size };
   });

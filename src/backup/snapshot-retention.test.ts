@@ -64,8 +64,15 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
   let nextRevision: number;
   beforeEach(() => void (nextRevision = 100));
 
-  async function take(day: number, retention: Retention, revision = nextRevision++, data = "data"): Promise<string> {
-    const job = { ...backupOf(day, revision), retention, schedule, log };
+  async function take(
+    day: number,
+    retention: Retention,
+    revision = nextRevision++,
+    data = "data",
+    changes: Partial<BackupMetadata> = {},
+  ): Promise<string> {
+    const { name, facts } = backupOf(day, revision);
+    const job = { name, facts: { ...facts, ...changes }, retention, schedule, log };
     const path = join(folder, job.name);
     writeFileSync(path, data);
     await (kind === "bucket"
@@ -118,6 +125,28 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
     expect(await takeAll([4], last(2))).toEqual([1, 2, 3, 4]);
     expect(lines.join()).toContain("its SHA-256 differs");
     expect(await takeAll([5, 6], last(2))).toEqual([5, 6]);
+  });
+
+  test.each([last(2), { count: 0, ageMs: 86_400_000 }])(
+    "a stale member replaces only its own backups: %o",
+    async (limit) => {
+      await takeAll([1, 2], limit);
+      for (const day of days(3, 6)) await take(day, limit, 50, "data", { unconfirmed: true });
+      expect(kept()).toEqual([5, 6, 1, 2]);
+      const newest = new LastBackup(platform, "ab", directory);
+      newest.assume(listBackups(disk, directory).filter(({ facts }) => facts?.revision === 50));
+      expect(newest.current).toBeUndefined();
+      expect(await takeAll([7, 8, 9], limit)).toEqual([8, 9]);
+    },
+  );
+
+  test("the record of a removed backup stays for its compressed copy", async () => {
+    const path = await take(1, last(1));
+    writeFileSync(`${path}.gz`, "gzip");
+    writeFileSync(`${await take(2, last(1))}.uploaded`, "");
+    await take(3, last(1));
+    const records = readdirSync(directory).filter((name) => name.endsWith(".json"));
+    expect(records).toEqual([backupOf(1, 100), backupOf(3, 102)].map(({ name }) => `${name}.json`));
   });
 
   test("a new backup that is not stored intact fails, and nothing else is removed", async () => {

@@ -6,17 +6,19 @@ import { createHash } from "node:crypto";
 import { InvariantError } from "../base/assert.ts";
 import { asError } from "../base/errors.ts";
 import type { Logger } from "../platform/logger.ts";
-import { inCreationOrder, type OrderedBackup } from "./backup-order.ts";
+import { inCreationOrder, isUnconfirmed, type OrderedBackup } from "./backup-order.ts";
 import {
   type Backup,
   type BackupMetadata,
+  backupsAmong,
   isConverted,
+  isOriginalName,
   parseBackupName,
   recordNames,
   type Retention,
 } from "./catalog.ts";
 import { listSnapshots } from "./repository/snapshots.ts";
-import { MissingObjectError, type ObjectStore } from "./store/object-store.ts";
+import { MissingObjectError, type ObjectInfo, type ObjectStore } from "./store/object-store.ts";
 
 export interface RetentionJob {
   /** The backup that was just stored. */
@@ -77,16 +79,20 @@ export async function removeExpired(store: ObjectStore, job: RetentionJob): Prom
   if (keepsAll(job.retention)) return [];
   const others = (await listSnapshots(store, signal, facts.clusterId)).filter((backup) => backup.name !== name);
   const own: Backup = { name, clusterId: facts.clusterId, facts };
-  const backups = inCreationOrder([...others, own], parseBackupName(name));
+  // A member without a quorum may be stale, so its backup replaces only unconfirmed backups without later writes.
+  const isReplaceable = (backup: OrderedBackup): boolean =>
+    !isUnconfirmed(own) || (isUnconfirmed(backup) && backup.revision <= facts.revision);
+  const backups = inCreationOrder([...others, own], parseBackupName(name)).filter(isReplaceable);
   // Nothing is read back unless the records alone lead to a removal.
   if ((await selectExpired(backups, job, () => Promise.resolve(true))).length === 0) return [];
   const removed: string[] = [];
+  const needed = await recordsOfConverted(store, signal);
   for (const old of await selectExpired(backups, job, readerOf(store, job))) {
     try {
       await store.remove(old.name, signal);
       const hasOtherRecord = old.facts !== undefined && isConverted(old.name, old.facts);
       for (const record of hasOtherRecord ? recordNames(old.name) : [`${old.name}.json`])
-        await store.remove(record, signal);
+        if (!needed.has(record)) await store.remove(record, signal);
       removed.push(old.name);
     } catch (error) {
       rethrowFatal(error, signal);
@@ -97,16 +103,25 @@ export async function removeExpired(store: ObjectStore, job: RetentionJob): Prom
   return removed;
 }
 
+/** Retention leaves converted copies, and they use the records of their originals. */
+async function recordsOfConverted(store: ObjectStore, signal: AbortSignal | undefined): Promise<Set<string>> {
+  const files: ObjectInfo[] = [];
+  for await (const file of store.list("", { namePrefix: "etcd-", signal }))
+    if (!isOriginalName(file.key)) files.push(file);
+  return new Set(backupsAmong(files).flatMap(({ key }) => recordNames(key)));
+}
+
 type IsIntact = (name: string, facts: BackupMetadata) => Promise<boolean>;
 
-/** Only intact backups with a record count toward the limit. */
+/** Only intact backups with a record count toward the limit, and unconfirmed ones only among themselves. */
 async function selectExpired(
   backups: readonly OrderedBackup[],
   job: RetentionJob,
   isIntact: IsIntact,
 ): Promise<OrderedBackup[]> {
   const { count, ageMs } = job.retention;
-  const recorded = backups.flatMap((backup) => (backup.facts === undefined ? [] : { ...backup, facts: backup.facts }));
+  const counted = backups.filter((backup) => isUnconfirmed(backup) === isUnconfirmed(job));
+  const recorded = counted.flatMap((backup) => (backup.facts === undefined ? [] : { ...backup, facts: backup.facts }));
   let kept = 0;
   let age = 0;
   let at = recorded.length - 1;
@@ -121,7 +136,13 @@ async function selectExpired(
   if (newest === undefined) return [];
   const isEarlier = ({ facts, revision, timeMs }: OrderedBackup): boolean =>
     facts === undefined && revision <= newest.revision && timeMs <= newest.timeMs;
-  return [...backups.filter(isEarlier), ...expired];
+  const isSuperseded = (backup: OrderedBackup): boolean =>
+    !isUnconfirmed(job) && isUnconfirmed(backup) && backup.sequence <= newest.sequence;
+  const before = backups.slice(
+    0,
+    backups.findIndex(({ name }) => name === newest.name),
+  );
+  return [...backups.filter(isEarlier), ...before.filter(isSuperseded), ...expired];
 }
 
 /**

@@ -32,6 +32,8 @@ export interface BackupJob extends Pick<RetentionJob, "schedule"> {
   /** age recipients; empty disables encryption. */
   readonly recipients: readonly string[];
   readonly retention: Retention;
+  /** See {@link BackupMetadata.unconfirmed}. */
+  readonly isUnconfirmed?: boolean;
   /** Aborts the backup. */
   readonly signal: AbortSignal;
   /** Called once the restored copy has passed the comparison. */
@@ -92,6 +94,7 @@ export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
       recipients,
       verifiedAt,
       endpoint: member.config.advertiseClientUrls[0] ?? member.config.name,
+      ...(job.isUnconfirmed === true && { unconfirmed: true }),
     };
     const path = recipients.length === 0 ? part : encrypted;
     return {

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync
 import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { armor, Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
-import { afterEach, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { backupName, type BackupMetadata, parseBackupName } from "../../src/backup/catalog.ts";
 import { publishInDirectory } from "../../src/backup/publish-snapshot.ts";
 import { DirectoryStore } from "../../src/backup/store/directory-store.ts";
@@ -153,7 +153,64 @@ test("backups that are encrypted later keep their numbers, and count once toward
   expect(days().filter((name) => name.endsWith(".json"))).toEqual([10, 11, 12, 13].map((day) => `${day}.db.json`));
 });
 
-/** Each backup is `day:revision:sequence`, in the order of creation. */
+test("an empty file does not hide the encrypted backup", async () => {
+  const path = await save(1);
+  writeFileSync(`${path}.age`, await encrypted(data));
+  writeFileSync(path, "");
+  for (const command of [restore, recover])
+    expect(await command(`--identity-file=${folder}/key`)).toMatchObject({ exit: 0 });
+});
+
+/** Each backup is `day:revision:sequence`, with `:u` if it is unconfirmed. @returns the names. */
+async function writeBackups(backups: string): Promise<string[]> {
+  const original = await save(1);
+  const facts: BackupMetadata = JSON.parse(readFileSync(`${original}.json`, "utf8"));
+  for (const path of [original, `${original}.json`]) rmSync(path);
+  return backups.split(" ").map((backup) => {
+    const [day, revision, sequence] = backup.split(":").map(Number);
+    const createdAt = new Date(Date.UTC(2020, 0, day)).toISOString();
+    const name = backupName("ab", createdAt, revision, false);
+    const record = { ...facts, createdAt, revision, sequence, unconfirmed: backup.endsWith(":u") || undefined };
+    writeFileSync(join(directory, name), data);
+    writeFileSync(join(directory, `${name}.json`), JSON.stringify(record));
+    return name;
+  });
+}
+
+const series = (count: number, backup: (at: number) => string): string =>
+  Array.from({ length: count }, (_, at) => backup(at)).join(" ");
+
+test.each([
+  ["nothing unusual", series(30, (at) => `${at + 1}:${at + 2}:${at}`), 31, undefined],
+  ["a stale member", `1:2:0 2:5:1 ${series(30, (at) => `${at + 3}:2:${at + 2}:u`)}`, 5, undefined],
+  ["a restore and a stale member", "1:9:1 2:3:2 3:6:3 4:4:4:u 5:4:5:u 6:4:6:u", 6, "-r9.db"],
+  ["the loss of the quorum", "1:2:0 2:5:1:u", 5, "no quorum confirmed"],
+  ["a fast clock and a restore", "1:2:0 9:8:1 2:3:2", 3, "-r8.db"],
+  ["the same, or a restart", "9:8:1 2:3:2", 8, "-r3.db"],
+  ["a long time with a fast clock", `${series(20, (at) => `${at + 9}:${at + 8}:${at + 1}`)} 2:3:21`, 3, "-r27.db"],
+  ["a restore and a slow clock", "10:2:1 11:7:2 12:8:3 2:3:4", 3, "-r8.db"],
+])("the latest state is planned from few records after %s", async (_name, backups, revision, warning) => {
+  await writeBackups(backups);
+  const get = vi.spyOn(DirectoryStore.prototype, "get");
+  const { text } = await restore("--dry-run");
+  expect(get.mock.calls.length).toBeLessThanOrEqual(6);
+  get.mockRestore();
+  expect(text).toContain(`Revision:   ${revision};`);
+  const warnings = text.split("\n").filter((line) => line.startsWith("Warning"));
+  expect(warnings.join()).toEqual(warning === undefined ? "" : expect.stringContaining(warning));
+  expect(newestBackup(platform.disk, directory)?.warning === undefined).toBe(warning === undefined);
+});
+
+test.each([
+  ["1:3:0 12:4:1 4:6:2", /Warning: .*-r4.db/],
+  ["1:3:0 4:6:1 2:7:2", /Warning: .*-r6.db/],
+  ["1:3:0 2:4:1 4:6:2", /changed.\n$/],
+])("--to-time names the snapshots with an uncertain time among %s", async (backups, expected) => {
+  await writeBackups(backups);
+  expect((await restore("--dry-run", "--to-time=2020-01-03T00:00:00Z")).text).toMatch(expected);
+});
+
+/** Each backup is `day:revision:sequence`, in the order of the history. */
 test.each([
   ["a restart", "1:2:0 2:3:1 3:4:2 4:5:3 5:6:3 6:7:1", false],
   ["a restart after retention", "1:2:2 2:3:3 3:4:1", false],
@@ -162,19 +219,12 @@ test.each([
   ["two directories that were merged", "1:2:50 2:3:51 3:4:5 4:5:6", false],
   ["two restarts", "1:2:9 2:3:1 3:4:2 4:5:1", false],
   ["a clock that was ahead", "9:2:1 2:3:2 3:4:3", false],
+  ["a stale member", "1:2:0 3:2:2:u 4:2:3:u 2:5:1", false],
+  ["a clock that was ahead for number 1, and a restore", "1:2:0 9:8:1 2:3:2", true],
   ["a restore", "1:8:1 2:9:2 3:4:3", true],
   ["a restore and a clock that was ahead", "8:8:2 9:9:3 3:4:4", true],
 ])("the order of creation is found after %s", async (_name, backups, isWarned) => {
-  const original = await save(1);
-  const facts: BackupMetadata = JSON.parse(readFileSync(`${original}.json`, "utf8"));
-  for (const path of [original, `${original}.json`]) rmSync(path);
-  const names = backups.split(" ").map((backup) => {
-    const [day, revision, sequence] = backup.split(":").map(Number);
-    const name = backupName("ab", new Date(Date.UTC(2020, 0, day)).toISOString(), revision, false);
-    writeFileSync(join(directory, name), data);
-    writeFileSync(join(directory, `${name}.json`), JSON.stringify({ ...facts, revision, sequence }));
-    return name;
-  });
+  const names = await writeBackups(backups);
   const { own } = await listSpans({ store: new DirectoryStore(platform, directory), identities: [] }, () => true);
   expect(own.map(({ to }) => to)).toEqual(names.map((name) => parseBackupName(name)?.revision));
   expect(newestBackup(platform.disk, directory)?.path).toBe(join(directory, names.at(-1)!));

@@ -1,5 +1,6 @@
 /** Selects a saved or scheduled snapshot for a restore target. One is used only where no timeline has the target. */
-import { backupsAmong, isReadableName, parseBackupName } from "../../backup/catalog.ts";
+import { inHistoryOrder, isUnconfirmed, sequenceOf } from "../../backup/backup-order.ts";
+import { type Backup, backupsAmong, isReadableName, parseBackupName } from "../../backup/catalog.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { describePoint } from "../../backup/repository/repository.ts";
 import { getMetadata } from "../../backup/repository/snapshots.ts";
@@ -11,10 +12,14 @@ import { containsTarget } from "./select-timeline.ts";
 /** Its Raft index is unknown until it is read, and is given as 0. */
 export type SavedSnapshot = Base & { readonly clusterId: string };
 
+type RecordedSnapshot = SavedSnapshot & Pick<Backup, "facts">;
+
 interface Contents {
   readonly snapshots: readonly SavedSnapshot[];
   readonly summaries: readonly TimelineSummary[];
 }
+
+const uncertainNamedMax = 5;
 
 /** By the times in their names, which have whole seconds. Reads no record. */
 export async function listSavedSnapshots(store: ObjectStore): Promise<SavedSnapshot[]> {
@@ -53,21 +58,14 @@ export async function selectSnapshot(
     snapshot = earlier.length === 0 ? undefined : await withRecord(store, earlier[earlier.length - 1]);
   }
   if (snapshot === undefined) return undefined;
-  const { clusterId, revision, sequence = 0 } = snapshot;
-  const higher = earlier.filter((each) => each.clusterId === clusterId && each.revision > revision);
+  const { clusterId } = snapshot;
+  const isOwn = (each: SavedSnapshot): boolean => each.clusterId === clusterId;
   const warnings = otherClusters(snapshot, earlier);
-  if (higher.length > 0) {
-    // The clock was set back, or a restore that kept the cluster ID lowered the revision.
-    const highest = await withRecord(
-      store,
-      higher.reduce((most, each) => (each.revision > most.revision ? each : most)),
-    );
-    const [chosen, other] = (highest.sequence ?? 0) > sequence ? [highest, snapshot] : [snapshot, highest];
-    snapshot = chosen;
-    warnings.push(
-      `times and revisions disagree about the order of ${chosen.key} and ${other.key}; select the latter with --to-revision ${other.revision}`,
-    );
-  }
+  const rivals = [snapshot];
+  for (const rival of rivalsOfLast(earlier.filter(isOwn))) rivals.push(await withRecord(store, rival));
+  const last = inHistoryOrder(rivals.map(({ key, facts }) => ({ name: key, clusterId, facts }))).at(-1);
+  snapshot = rivals.find(({ key }) => key === last?.name) ?? snapshot;
+  warnings.push(...disagreements(snapshot, rivals), ...uncertainTimes(snapshot, snapshots.filter(isOwn), timeMs));
   if (isCovered(snapshot, summaries, target)) return undefined;
   rejectAmbiguousCluster(store, snapshot, contents);
   const baseless = summaries.findLast((summary) => summary.bases.length === 0 && isAfter(summary, snapshot));
@@ -88,16 +86,58 @@ export function noBackup(store: ObjectStore, snapshots: readonly SavedSnapshot[]
   );
 }
 
-/** Adds the exact time and the order of creation, if the record has them. */
-async function withRecord(
-  store: ObjectStore,
-  snapshot: SavedSnapshot,
-): Promise<SavedSnapshot & { readonly sequence?: number | undefined }> {
-  const record: { readonly createdAt: string; readonly sequence?: number } | undefined = await getMetadata(
-    store,
-    snapshot.key,
-  );
-  return { ...snapshot, timeMs: Date.parse(record?.createdAt ?? "") || snapshot.timeMs, sequence: record?.sequence };
+/** Adds the record, and the exact time from it. */
+async function withRecord(store: ObjectStore, snapshot: SavedSnapshot): Promise<RecordedSnapshot> {
+  const facts = await getMetadata(store, snapshot.key);
+  return { ...snapshot, timeMs: Date.parse(facts?.createdAt ?? "") || snapshot.timeMs, facts };
+}
+
+/**
+ * At most five snapshots that may follow the one with the latest time, so that a plan reads few records: its predecessor, those
+ * with the highest and with the last higher revision, and those before the two longest gaps, where a clock may have jumped.
+ */
+function rivalsOfLast(byTime: readonly SavedSnapshot[]): Set<SavedSnapshot> {
+  const others = byTime.slice(0, -1);
+  const higher = others.filter(({ revision }) => revision > byTime[others.length].revision);
+  const gaps = others.map((snapshot, at) => ({ snapshot, ms: byTime[at + 1].timeMs - snapshot.timeMs }));
+  const longest = gaps.sort((a, b) => a.ms - b.ms).slice(-2);
+  return new Set([
+    ...higher.toSorted((a, b) => a.revision - b.revision).slice(-1),
+    ...higher.slice(-1),
+    ...others.slice(-1),
+    ...longest.map(({ snapshot }) => snapshot),
+  ]);
+}
+
+/** A clock was wrong, the numbers restarted, or a restore that kept the cluster ID lowered the revision. */
+function disagreements(chosen: RecordedSnapshot, rivals: readonly RecordedSnapshot[]): string[] {
+  const warnings = rivals.flatMap((other) => {
+    if (other.revision === chosen.revision || (other.revision < chosen.revision && isUnconfirmed(other))) return [];
+    const isLater = other.timeMs > chosen.timeMs;
+    const isHigher = other.revision > chosen.revision;
+    const isNumberedLater = chosen.facts !== undefined && sequenceOf(other) > sequenceOf(chosen);
+    if (!isLater && !isHigher && !isNumberedLater) return [];
+    const witness = isLater === isHigher ? "sequence numbers" : "revisions";
+    return `times and ${witness} disagree about the order of ${chosen.key} and ${other.key}; select the latter with --to-revision ${other.revision}`;
+  });
+  return isUnconfirmed(chosen) ? [...warnings, `${chosen.key} may be stale: no quorum confirmed it`] : warnings;
+}
+
+/** Names the snapshots that are dated after the target, but also after a snapshot with a higher revision. */
+function uncertainTimes(chosen: SavedSnapshot, byTime: readonly SavedSnapshot[], targetMs: number): string[] {
+  const warnings: string[] = [];
+  let highest = byTime[0];
+  for (const each of byTime) {
+    if (each.revision >= highest.revision) highest = each;
+    else if (each.timeMs > targetMs && each.revision !== chosen.revision)
+      warnings.push(
+        `times and revisions disagree about the order of ${highest.key} and ${each.key}, so either may be on the other side of the target; select the latter with --to-revision ${each.revision}`,
+      );
+  }
+  const more = warnings.splice(uncertainNamedMax).length;
+  return more === 0
+    ? warnings
+    : [...warnings, `the times of ${more} more snapshots are uncertain; see "quorate backup list"`];
 }
 
 /** Whether a timeline has a later state than the snapshot: by revision within a cluster, otherwise by time. */

@@ -1,5 +1,5 @@
 /** The revisions that a repository holds, and what the order of its backups reveals about restores. */
-import { inCreationOrder } from "../../backup/backup-order.ts";
+import { inHistoryOrder } from "../../backup/backup-order.ts";
 import { relate } from "../../backup/repository/lineage.ts";
 import type { Repository } from "../../backup/repository/repository.ts";
 import { getMetadata } from "../../backup/repository/snapshots.ts";
@@ -38,16 +38,13 @@ export async function listSpans(
   for (const { key, clusterId } of snapshots.filter(isOwn))
     backups.push({ name: key, clusterId, facts: await getMetadata(store, key) });
   const byKey = new Map(snapshots.map((snapshot) => [snapshot.key, snapshot]));
-  // Among snapshots without a sequence number, only the time can show that the revision went back.
-  const own = inCreationOrder(backups)
-    .sort((a, b) => a.series - b.series || a.sequence - b.sequence || a.timeMs - b.timeMs)
-    .map(({ name, revision, facts }): Span => ({
-      name,
-      oldest: facts?.compactRevision ?? revision,
-      from: revision,
-      to: revision,
-      snapshot: byKey.get(name)!,
-    }));
+  const own = inHistoryOrder(backups).map(({ name, revision, facts }): Span => ({
+    name,
+    oldest: facts?.compactRevision ?? revision,
+    from: revision,
+    to: revision,
+    snapshot: byKey.get(name)!,
+  }));
   const { summaries } = await summarizeTimelines(store, timeline);
   for (const summary of summaries.filter((each) => isOwn(each.timeline))) {
     const name = `timeline ${summary.timeline.id}`;

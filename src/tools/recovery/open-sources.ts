@@ -1,7 +1,7 @@
 /** Opens the values of `--from`: data directories, snapshot files, backup directories and disk descriptors. */
 import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
-import { inCreationOrder, type OrderedBackup } from "../../backup/backup-order.ts";
+import { inCreationOrder, isUnconfirmed, type OrderedBackup, sequenceOf } from "../../backup/backup-order.ts";
 import { listAllBackups } from "../../backup/catalog.ts";
 import { parseId } from "../../membership/member.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
@@ -108,7 +108,7 @@ async function openSource(disk: Disk, name: string, walDir: string | undefined):
 interface NewestBackup {
   readonly path: string;
   readonly clusterId: bigint;
-  /** Set if another backup of the cluster has a higher revision. */
+  /** Set if another backup of the cluster may be the later one. */
   readonly warning: string | undefined;
 }
 
@@ -123,15 +123,21 @@ export function newestBackup(disk: Disk, directory: string): NewestBackup | unde
     .sort((a, b) => a.timeMs - b.timeMs)
     .at(-1);
   if (newest === undefined) return undefined;
-  const highest = ofCluster(newest.clusterId).reduce(
-    (most, each) => (each.revision > most.revision ? each : most),
-    newest,
-  );
-  const warning =
-    highest === newest
-      ? undefined
-      : `${newest.name} seems to be the last backup, but ${highest.name} has a higher revision; to use that one, give its file`;
+  const warning = doubtAbout(newest, ofCluster(newest.clusterId));
   return { path: join(directory, newest.name), clusterId: parseId(newest.clusterId), warning };
+}
+
+function doubtAbout(newest: OrderedBackup, backups: readonly OrderedBackup[]): string | undefined {
+  const but = ({ name }: OrderedBackup, reason: string): string =>
+    `${newest.name} seems to be the last backup, but ${name} has ${reason}; to use that one, give its file`;
+  const highest = backups.reduce((most, each) => (each.revision > most.revision ? each : most), newest);
+  if (highest !== newest) return but(highest, "a higher revision");
+  const others = backups.filter((each) => each.revision !== newest.revision && !isUnconfirmed(each));
+  const numbered = newest.facts && others.findLast((each) => sequenceOf(each) > sequenceOf(newest));
+  if (numbered !== undefined) return but(numbered, "a higher sequence number");
+  const later = others.findLast(({ timeMs }) => timeMs > newest.timeMs);
+  if (later !== undefined) return but(later, "a later time");
+  return isUnconfirmed(newest) ? `${newest.name} may be stale: no quorum confirmed it` : undefined;
 }
 
 /** A directory without data is still reported, because the operator expects data there. */

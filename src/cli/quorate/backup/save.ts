@@ -63,7 +63,12 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
   const earlier = process.geteuid?.() === 0 ? listBackups(disk, directory).at(-1) : undefined;
   const stopInheriting = earlier && disk.inheritOwner(join(directory, earlier.name), [directory]);
   return withCleanup(cleanUp, async () => {
+    const isConfirmed = await confirm(options);
     const hash = await downloadVerified(host, options, part);
+    if (!isConfirmed)
+      host.log.warn("the backup may be stale; no quorum confirmed it, so it replaces no confirmed backup", {
+        endpoint,
+      });
     await compareWithPeers(host, options, hash);
     const { header } = await options.client.call(methods.status, {}, { timeoutMs: options.timeoutMs });
     const clusterId = hex(header?.clusterId ?? 0n);
@@ -81,11 +86,20 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
       recipients,
       verifiedAt,
       endpoint,
+      ...(!isConfirmed && { unconfirmed: true }),
     };
     const file = { directory, path: encrypter === undefined ? part : encrypted };
     const job = { name, facts, retention: { count: options.keep, ageMs: 0 } };
     return { name, ...(await publishInDirectory({ ...host, random: new NodeRandom() }, file, job)) };
   }).finally(stopInheriting);
+}
+
+/** Whether the member has applied everything that is committed. The download reports a member that cannot be used at all. */
+function confirm({ client, timeoutMs }: SaveOptions): Promise<boolean> {
+  return client.call(methods.memberList, { linearizable: true }, { timeoutMs }).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** The directory of the test restore. */

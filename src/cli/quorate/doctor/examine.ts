@@ -23,7 +23,10 @@ export async function observeTwice(inspector: Inspector, options: WindowOption):
 /** @param clusterId - hexadecimal; undefined accepts a backup of any cluster. */
 export function readBackupDirectory(disk: Disk, path: string, clusterId: string | undefined): BackupDirectory {
   const newest = listBackups(disk, path).findLast(
-    (backup) => backup.facts !== undefined && (clusterId === undefined || backup.clusterId === clusterId),
+    (backup) =>
+      backup.facts !== undefined &&
+      backup.facts.unconfirmed !== true &&
+      (clusterId === undefined || backup.clusterId === clusterId),
   );
   return { path, newest: newest?.facts && { name: newest.name, createdAt: Date.parse(newest.facts.createdAt) } };
 }
