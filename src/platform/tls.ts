@@ -18,10 +18,20 @@ export interface LoadedCertificates {
   readonly authorities: readonly Certificate[];
 }
 
+/** The revocation list that a listener uses. */
+export interface Revocations {
+  /** Reloads the file as a handshake does. */
+  refresh(): Promise<void>;
+  /** @throws {Error} if the file is unusable. */
+  has(serial: string): boolean;
+}
+
 /** Learns which certificates are in use. Chains have the leaf first. */
 export interface CertificateObserver {
   /** A listener or dialer has loaded the files. `current` reloads them as a handshake does. */
   loaded(material: TlsMaterial, current: () => Promise<LoadedCertificates>): void;
+  /** A listener has loaded its revocation list. */
+  loadedRevocations(path: string, list: Revocations): void;
   /** @param chain - ends with the trust anchor. @returns the function to call when the connection closes. */
   accepted(host: string, chain: readonly Certificate[]): () => void;
   /** A client was rejected whose certificate is from a trusted CA, because it or the CA has expired. */

@@ -1,6 +1,6 @@
 /** Certificate incidents and outages on three members with kubeadm's files, and their remedies. The tests run in order. */
 import { once } from "node:events";
-import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type TLSSocket } from "node:tls";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -37,6 +37,7 @@ describe.skipIf(certificatesMissing)("on kubeadm nodes", () => {
       `--${side}cert-file=${pki(node, side ? "etcd/peer.crt" : "etcd/server.crt")}`,
       `--${side}key-file=${pki(node, side ? "etcd/peer.key" : "etcd/server.key")}`,
       `--${side}trusted-ca-file=${pki(node, "etcd/ca.crt")}`,
+      `--${side || "client-"}crl-file=${pki(node, `${side || "client-"}crl`)}`,
     ]);
     return (members[node] = await TlsMember.launch({
       folder,
@@ -78,6 +79,7 @@ describe.skipIf(certificatesMissing)("on kubeadm nodes", () => {
     for (const node of [0, 1, 2]) {
       mkdirSync(pki(node, "etcd"), { recursive: true });
       copyFileSync(authority.cert, pki(node, "etcd/ca.crt"));
+      for (const name of ["client-crl", "peer-crl"]) copyFileSync(authority.revoke(), pki(node, name));
       for (const name of ["server", "peer"]) install(node, `etcd/${name}`, authority.sign(`${name}${node}`, server));
     }
     await Promise.all([0, 1, 2].map(async (node) => (await launch(node)).ready()));
@@ -96,6 +98,7 @@ describe.skipIf(certificatesMissing)("on kubeadm nodes", () => {
 
   test("valid certificates raise no warning, and the CA's expiry is reported with a longer limit", async () => {
     await expectHealthy(endpoint, ...flags);
+    await expectMetric(/^quorate_certificate_files_valid\{use="client-crl-file"\} 1$/m);
     await expectMetric(/^quorate_certificate_expiry_timestamp_seconds\{source="loaded",use="peer-cert-file"\} \d/m);
     const { findings } = await doctor(endpoint, ...flags, "--min-cert-validity=9000h");
     expect(findings.find(({ members: names }) => names[0] === "m1")?.evidence).toContainEqual(
@@ -144,6 +147,77 @@ describe.skipIf(certificatesMissing)("on kubeadm nodes", () => {
     prepareRenewal("etcd-peer", "etcd/peer", "trusted", server);
     await shell.paste(found, "certificate-files");
     await expectFindings("certificate-files", [], endpoint, ...flags);
+  });
+
+  test.each([
+    ["missing", (path: string) => rmSync(path)],
+    ["malformed", (path: string) => writeFileSync(path, "text")],
+  ])("a revocation list that is %s is reported", async (_, damage) => {
+    const path = pki(1, "peer-crl");
+    damage(path);
+    const evidence = [expect.stringContaining(`--peer-crl-file ${path}: `)];
+    await expectFindings("certificate-files", [{ members: ["m1"], evidence }], endpoint, ...flags);
+    await expectMetric(/^quorate_certificate_files_valid\{use="peer-crl-file"\} 0$/m, 1);
+    copyFileSync(authority.revoke(), path);
+    await expectMetric(/^quorate_certificate_files_valid\{use="peer-crl-file"\} 1$/m, 1);
+  });
+
+  test("a revoked peer certificate is reported", async () => {
+    const pair = authority.sign("revoked", server);
+    install(1, "etcd/peer", pair);
+    copyFileSync(authority.revoke(pair), pki(1, "peer-crl"));
+    const evidence = [expect.stringContaining("--peer-crl-file revokes CN=revoked")];
+    const found = await expectFindings("certificate-files", [{ members: ["m1"], evidence }], endpoint, ...flags);
+    prepareRenewal("etcd-peer", "etcd/peer", "peer1", server);
+    await shell.paste(found, "certificate-files");
+    await expectFindings("certificate-files", [], endpoint, ...flags);
+  });
+
+  test("a CA rotation is reported only while it has skipped a member", async () => {
+    // It has the old CA's name, as after kubeadm has generated it again.
+    const next = new CertificateAuthority(pki(0), "ca");
+    const trust = (node: number, ...all: CertificateAuthority[]): void =>
+      writeFileSync(pki(node, "etcd/ca.crt"), all.map(({ cert }) => readFileSync(cert, "utf8")).join(""));
+    const expectReported = (...names: string[]) =>
+      expectFindings(
+        "certificate-files",
+        names.map((name) => ({ members: [name] })),
+        endpoint,
+        ...flags,
+      );
+    trust(1, authority, next);
+    await expectReported();
+    install(1, "etcd/peer", next.sign("peer1", server));
+    await expectReported("m1");
+    for (const node of [0, 2]) trust(node, next, authority);
+    await expectReported();
+    for (const node of [0, 2]) install(node, "etcd/peer", next.sign(`peer${node}`, server));
+    await expectReported();
+    // Rotating back ends with the removal of a CA whose certificates open connections may still use.
+    for (const node of [0, 1]) install(node, "etcd/peer", authority.sign(`peer${node}`, server));
+    for (const node of [0, 1]) trust(node, authority);
+    await expectReported("m2");
+    install(2, "etcd/peer", authority.sign("peer2", server));
+    await expectReported();
+    trust(2, authority);
+  });
+
+  test("the node's files are reported although no member has seen them", async () => {
+    const name = "kube-apiserver-etcd-client";
+    mkdirSync(pki(0, "../manifests"));
+    writeFileSync(pki(0, "../manifests/etcd.yaml"), "");
+    install(0, "apiserver-etcd-client", authority.sign(name, { isExpired: true }));
+    const local = [...flags, `--cacert=${pki(0, "etcd/ca.crt")}`];
+    const evidence = [expect.stringContaining(pki(0, "apiserver-etcd-client.crt"))];
+    const found = await expectFindings(
+      "expiring-certificate",
+      [{ severity: "critical", evidence }],
+      endpoint,
+      ...local,
+    );
+    prepareRenewal("apiserver-etcd-client", "apiserver-etcd-client", name, { days: 300 });
+    expect((await shell.paste(found, "expiring-certificate")).calls).toContain("crictl stop --timeout 30 api");
+    await expectFindings("expiring-certificate", [], endpoint, ...local);
   });
 
   test("a stopped static pod is started through the kubelet, and its expired peer certificate is then named", async () => {

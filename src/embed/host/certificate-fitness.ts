@@ -3,6 +3,7 @@
  * that until the next restart. The peers are assumed to have this member's flags.
  */
 import { printableText } from "../../base/printable-text.ts";
+import type { Revocations } from "../../platform/tls.ts";
 import type { Certificate } from "../../x509/certificate.ts";
 import { isValidFor } from "../../x509/hostname.ts";
 import { allowsUsage, usage } from "../../x509/verify.ts";
@@ -14,6 +15,8 @@ export interface Deployment {
   readonly peerUrls: readonly string[];
   /** The certificate of the same flag at startup. */
   readonly initial: Certificate | undefined;
+  /** The list in `--peer-crl-file`. */
+  readonly peerRevocations?: Revocations | undefined;
 }
 
 /** @param use - the certificate's flag. @param chain - leaf first. @returns the reason, or an empty string. */
@@ -42,11 +45,23 @@ function forPeers(use: string, chain: readonly Certificate[], deployment: Deploy
   const isVerifiedClient =
     (!isServer || values["peer-client-cert-file"] === "") &&
     (values["peer-client-cert-auth"] || values["peer-trusted-ca-file"] !== "");
-  const asClient = isVerifiedClient ? (usageProblem(chain, "client") ?? addressProblem(leaf, deployment)) : undefined;
+  const asClient = isVerifiedClient
+    ? (usageProblem(chain, "client") ?? addressProblem(leaf, deployment) ?? revocationProblem(chain, deployment))
+    : undefined;
   // A member's list may name only its peers.
   const isExcluded = initial !== undefined && isAllowed(initial, values) && !isAllowed(leaf, values);
   const flag = values["peer-cert-allowed-cn"].length > 0 ? "--peer-cert-allowed-cn" : "--peer-cert-allowed-hostname";
   return asServer ?? asClient ?? (isExcluded ? `it has none of the names in ${flag}` : undefined);
+}
+
+/** Only listeners check the list, so it does not apply to a certificate that is only served. */
+function revocationProblem(chain: readonly Certificate[], { peerRevocations }: Deployment): string | undefined {
+  try {
+    const revoked = chain.find(({ serialNumber }) => peerRevocations?.has(serialNumber));
+    return revoked && `--peer-crl-file revokes ${revoked.subject.text}, serial ${revoked.serialNumber}`;
+  } catch {
+    return undefined; // an unusable list is reported under its own flag
+  }
 }
 
 function usageProblem(chain: readonly Certificate[], role: "server" | "client"): string | undefined {

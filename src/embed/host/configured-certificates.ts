@@ -1,5 +1,5 @@
 /** Compares the certificates that handshakes use with the files that a restart would load. */
-import { access } from "node:fs/promises";
+import { access, constants } from "node:fs/promises";
 import { resolve } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { messageOf } from "../../base/errors.ts";
@@ -7,13 +7,14 @@ import { printableText } from "../../base/printable-text.ts";
 import { loadFile, parseKeyPair } from "../../platform/node/certificate-files.ts";
 import { certificateLane } from "../../platform/node/file-lane.ts";
 import { issuersOf } from "../../platform/node/issuers.ts";
-import type { LoadedCertificates } from "../../platform/tls.ts";
+import type { LoadedCertificates, Revocations } from "../../platform/tls.ts";
 import { ConfiguredCertificate, type Validity } from "../../wire/gen/quoratepb/host.ts";
 import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
 import { pemBlocks, toPem } from "../../x509/pem.ts";
 import { timeText } from "../../x509/verify.ts";
 import { type Deployment, unfitnessOf } from "./certificate-fitness.ts";
 import { validityOf } from "./presented-certificates.ts";
+import { bundleIds, chainIds } from "./trust-ids.ts";
 
 const certificatesPerIteration = 8;
 
@@ -27,6 +28,13 @@ export interface FileSet {
   readonly caFile: string | undefined;
   /** One for each listener or dialer that has loaded the files. */
   readonly users: readonly (() => Promise<LoadedCertificates>)[];
+}
+
+export interface RevocationFile {
+  /** The flag of the file. */
+  readonly use: string;
+  readonly path: string;
+  readonly list: Revocations;
 }
 
 interface CertificateFile {
@@ -55,6 +63,7 @@ export async function inspectFiles(
     loaded: earliest(loaded.map((one) => validityOf(one.chain))),
     file: chain.length === 0 ? undefined : validityOf(chain),
     error: problem,
+    trustIds: use.startsWith("peer-") ? chainIds(chain, authorities) : [],
     rejection: problem === "" ? rejectionOf(use, chain, authorities, nowMs) || unfitnessOf(use, chain, deployment) : "",
     keyMatchesLoaded: problem !== "" && (await loadPair(loaded[0]?.chain ?? [], keyFile)).error === "",
     ...(problem === "" && caFile !== undefined && (await signingFiles(chain, authorities, caFile))),
@@ -66,8 +75,23 @@ export async function inspectFiles(
     loaded: earliest(loaded.flatMap((one) => authorityValidity(one.chain, one.authorities) ?? [])),
     file: authorityValidity(chain, authorities),
     error: bundle.error,
+    trustIds: use.startsWith("peer-") ? bundleIds(authorities) : [],
   });
   return [own, authority];
+}
+
+/** Uses the listener's list, which is parsed only when it changes: it may have many megabytes. */
+export async function inspectRevocations({ use, path, list }: RevocationFile): Promise<ConfiguredCertificate> {
+  const file = ConfiguredCertificate.fromPartial({ use, path: resolve(path) });
+  try {
+    await list.refresh();
+    list.has(""); // throws if the file is unusable
+    // A change of permissions causes no reload.
+    await certificateLane.run(() => access(path, constants.R_OK));
+    return file;
+  } catch (error) {
+    return { ...file, error: printableText(messageOf(error)) };
+  }
 }
 
 async function readCertificates(path: string): Promise<CertificateFile> {

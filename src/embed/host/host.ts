@@ -7,7 +7,7 @@ import type { CertificateReport, HostSource } from "../../server/contract/host.t
 import type { ConfiguredCertificate, DescribeResponse } from "../../wire/gen/quoratepb/host.ts";
 import type { Certificate } from "../../x509/certificate.ts";
 import type { FlagValues } from "../settings/flags.ts";
-import type { FileSet } from "./configured-certificates.ts";
+import type { FileSet, RevocationFile } from "./configured-certificates.ts";
 import { PresentedCertificates } from "./presented-certificates.ts";
 import { detectSupervisor } from "./supervisor.ts";
 
@@ -22,6 +22,7 @@ export class Host implements HostSource {
   readonly #initial = new Map<CertificateUse, Certificate | undefined>();
   readonly #clock: Clock;
   readonly #fileSets = new Map<CertificateUse, FileSet>();
+  readonly #revocationFiles = new Map<"client" | "peer", RevocationFile>();
   readonly #presented: PresentedCertificates;
   #configured: ConfiguredCertificate[] = [];
   #lastRead: Promise<void> = Promise.resolve();
@@ -41,6 +42,8 @@ export class Host implements HostSource {
     const listener = use.startsWith("peer-") ? "peer" : "client";
     return {
       loaded: (material, current) => this.#addUser(use, material, current),
+      loadedRevocations: (path, list) =>
+        this.#revocationFiles.set(listener, { use: `${listener}-crl-file`, path, list }),
       accepted: (address, chain) => this.#presented.accepted(listener, address, chain),
       expired: (address, chain) => this.#presented.rejected(listener, address, chain),
     };
@@ -67,11 +70,18 @@ export class Host implements HostSource {
   async #read(): Promise<void> {
     this.#nextRead = undefined;
     // It loads node:tls, which a member without TLS does not need.
-    const { inspectFiles } = await import("./configured-certificates.ts");
+    const { inspectFiles, inspectRevocations } = await import("./configured-certificates.ts");
     const found: ConfiguredCertificate[] = [];
+    for (const file of this.#revocationFiles.values()) found.push(await inspectRevocations(file));
+    const peerRevocations = this.#revocationFiles.get("peer")?.list;
     for (const [use, files] of this.#fileSets) {
       if (!this.#initial.has(use)) this.#initial.set(use, (await files.users[0]()).chain.at(0));
-      const deployment = { values: this.#values, peerUrls: this.peerUrls() ?? [], initial: this.#initial.get(use) };
+      const deployment = {
+        values: this.#values,
+        peerUrls: this.peerUrls() ?? [],
+        initial: this.#initial.get(use),
+        peerRevocations,
+      };
       found.push(...(await inspectFiles(files, deployment, this.#clock.now())));
     }
     this.#configured = found.filter(({ use }, at) => found.findIndex((other) => other.use === use) === at);

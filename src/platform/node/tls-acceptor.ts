@@ -70,6 +70,7 @@ export class TlsAcceptor {
     const files = await TlsContextSource.open(tls);
     if (tls.requiresClientCertificate) await files.loadRoots();
     const revoked = tls.crlFile === undefined ? undefined : await RevocationList.open(tls.crlFile);
+    if (tls.crlFile !== undefined && revoked !== undefined) tls.observer?.loadedRevocations(tls.crlFile, revoked);
     return new TlsAcceptor(tls, resolver, files, revoked);
   }
 

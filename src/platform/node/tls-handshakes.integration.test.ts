@@ -239,6 +239,7 @@ test("the observer learns a client's trust anchor, also when the client is rejec
     void seen.push(`${what} ${chain.map(({ subject }) => subject.text).join()}`);
   const observer: CertificateObserver = {
     loaded() {},
+    loadedRevocations() {},
     accepted(_host, chain) {
       note("accepted", chain);
       return () => undefined;

@@ -1,4 +1,6 @@
 /** Gathers what `doctor` and `preflight` check: two observations of the cluster, and the local files that the user names. */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { listBackups } from "../../../backup/catalog.ts";
 import type { BackupDirectory } from "../../../tools/diagnosis/checks/backups.ts";
@@ -31,7 +33,16 @@ export function readBackupDirectory(disk: Disk, path: string, clusterId: string 
   return { path, newest: newest?.facts && { name: newest.name, createdAt: Date.parse(newest.facts.createdAt) } };
 }
 
-export async function ownCertificates({ security }: Context): Promise<CertificateUse[]> {
+/** The certificates that kubeadm issues for etcd, by their use. */
+const kubeadmFiles = {
+  "--cert-file": "etcd/server.crt",
+  "--peer-cert-file": "etcd/peer.crt",
+  "health check client": "etcd/healthcheck-client.crt",
+  "API server's --etcd-certfile": "apiserver-etcd-client.crt",
+};
+
+export async function ownCertificates(context: Pick<Context, "security" | "distribution">): Promise<CertificateUse[]> {
+  const { security } = context;
   const files = [
     ["--cert", security?.certFile, "chain"],
     ["--cacert", security?.caFile, "authorities"],
@@ -40,6 +51,21 @@ export async function ownCertificates({ security }: Context): Promise<Certificat
   for (const [use, path, kind] of files) {
     const expiry = path === undefined ? undefined : await readExpiry(path, kind);
     if (expiry !== undefined) uses.push({ use, path, ...expiry });
+  }
+  return [...uses, ...(await nodeCertificates(context))];
+}
+
+/** No member can report these if it is down, is upstream etcd, or has no connection from the API server. */
+async function nodeCertificates(context: Pick<Context, "security" | "distribution">): Promise<CertificateUse[]> {
+  const { caFile = "", certFile = "" } = context.security ?? {};
+  const [, directory] = /^(.*)\/etcd\/ca\.crt$/.exec(resolve(caFile)) ?? [];
+  if (directory === undefined) return [];
+  if (context.distribution !== "kubeadm" && !existsSync(join(directory, "../manifests/etcd.yaml"))) return [];
+  const uses: CertificateUse[] = [];
+  for (const [use, file] of Object.entries(kubeadmFiles)) {
+    const path = join(directory, file);
+    const expiry = path === resolve(certFile) ? undefined : await readExpiry(path, "chain");
+    if (expiry !== undefined) uses.push({ use, path, ...expiry, note: path, isNodeFile: true });
   }
   return uses;
 }

@@ -123,6 +123,23 @@ export function ownRenewalSteps(expiring: readonly Use[]): Step[] {
   });
 }
 
+/** For kubeadm's files on this machine. */
+export function nodeRenewalSteps(expiring: readonly Use[]): Step[] {
+  return expiring.flatMap(({ path = "" }) => {
+    const command = kubeadmRenewal(path);
+    if (path.endsWith("/apiserver-etcd-client.crt")) return apiServerSteps(thisMachine, command);
+    return [change("low", thisMachine, `Renew ${printableText(path)}.`, "Replaces the file and its key.", command)];
+  });
+}
+
+function apiServerSteps(host: string, renewal: string | undefined): Step[] {
+  const outage = "This API server is unavailable until the kubelet has started it again. Do one node at a time.";
+  return [
+    change("low", host, "Renew the API server's certificate.", "Replaces the file and its key.", renewal),
+    change("disruptive", host, "Restart the API server.", outage, restartStaticPod("kube-apiserver")),
+  ];
+}
+
 /** @param host - the addresses from which the certificate was presented. */
 export function clientRenewalSteps(subject: string, host: string, observation: Observation): Step[] {
   const supervisor = supervisorOf(observation.members[0], observation);
@@ -132,12 +149,7 @@ export function clientRenewalSteps(subject: string, host: string, observation: O
       .flatMap((member) => member.host?.certificates ?? [])
       .map(({ path }) => /^(.*\/pki)\/etcd\/server\.crt$/.exec(path)?.[1])
       .find((found) => found !== undefined);
-    const renewal = kubeadmRenewal(`${directory ?? kubeadmDirectory}/apiserver-etcd-client.crt`);
-    const outage = "This API server is unavailable until the kubelet has started it again. Do one node at a time.";
-    return [
-      change("low", host, "Renew the API server's certificate.", "Replaces the file and its key.", renewal),
-      change("disruptive", host, "Restart the API server.", outage, restartStaticPod("kube-apiserver")),
-    ];
+    return apiServerSteps(host, kubeadmRenewal(`${directory ?? kubeadmDirectory}/apiserver-etcd-client.crt`));
   }
   const restart = supervisor.kind === "distribution" && /CN=etcd-client(,|$)/.test(subject);
   const action = "Renew this certificate and its key, and restart the program that uses them.";
@@ -153,7 +165,8 @@ export function repairSteps(
   const host = hostOf(member);
   const files = broken.filter(({ path }, at) => broken.findIndex((other) => other.path === path) === at);
   const steps = files.map(({ use, path, keyPath, keyMatchesLoaded, rejection }) => {
-    if (keyPath === "") return change("low", host, `Restore the CA bundle ${printableText(path)}.`, noRestart);
+    const kind = use.endsWith("crl-file") ? "revocation list" : "CA bundle";
+    if (keyPath === "") return change("low", host, `Restore the ${kind} ${printableText(path)}.`, noRestart);
     const listener = { "cert-file": addressOf(member.endpoint), "peer-cert-file": peerAddressOf(member) }[use];
     if (!keyMatchesLoaded || listener === undefined) {
       const wanted =

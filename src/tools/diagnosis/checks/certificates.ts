@@ -5,7 +5,15 @@ import type { CertificateExpiry } from "../connections.ts";
 import { type Observation, type ObservedMember, peerAddressOf } from "../observation.ts";
 import { duration, listNames, utcTime } from "../text.ts";
 import type { Step } from "../types.ts";
-import { clientRenewalSteps, ownRenewalSteps, renewalSteps, repairSteps, rotationStep } from "./certificate-steps.ts";
+import {
+  clientRenewalSteps,
+  nodeRenewalSteps,
+  ownRenewalSteps,
+  renewalSteps,
+  repairSteps,
+  rotationStep,
+} from "./certificate-steps.ts";
+import { checkPeerTrust } from "./peer-trust.ts";
 import type { Draft } from "./remedies.ts";
 
 const dayMs = 86_400_000;
@@ -19,12 +27,14 @@ export interface CertificateUse extends CertificateExpiry {
   readonly path: string | undefined;
   /** How it is known, if not from its use. */
   readonly note?: string;
+  /** It is one of kubeadm's files on this machine, and the connection does not use it. */
+  readonly isNodeFile?: boolean;
 }
 
 export interface CertificateOptions {
   /** A certificate that expires sooner is reported. */
   readonly minCertificateValidityMs?: number;
-  /** The files of the user's own connection. */
+  /** The files of the user's own connection and node. */
   readonly ownCertificates?: readonly CertificateUse[];
 }
 
@@ -37,13 +47,19 @@ export function checkCertificates(observation: Observation, options: Certificate
   const { members, at } = observation;
   const isExpiring = ({ notAfter }: CertificateExpiry): boolean => notAfter - at < minCertificateValidityMs;
   const owned = members.map((member) => ({ member, expiring: certificatesOf(member).filter(isExpiring) }));
-  const own = ownCertificates.filter(isExpiring);
+  const own = ownCertificates.filter((one) => isExpiring(one) && !one.isNodeFile);
   const reported = new Set([...own, ...owned.flatMap(({ expiring }) => expiring)].map(identityOf));
   const sightings = new Map<string, Sighting[]>();
   for (const sighting of members.flatMap(sightingsOf).filter(isExpiring)) {
     const identity = identityOf(sighting);
     if (!reported.has(identity)) sightings.set(identity, [...(sightings.get(identity) ?? []), sighting]);
   }
+  // kubeadm's server and peer certificates may have the same subject and expiry.
+  const isOfMember = (file: CertificateUse): boolean =>
+    owned.some(({ expiring }) => expiring.some((one) => one.use === file.use && identityOf(one) === identityOf(file)));
+  const node = ownCertificates.filter(
+    (one) => one.isNodeFile && isExpiring(one) && !isOfMember(one) && !sightings.has(identityOf(one)),
+  );
   const finding = (owner: string, names: string[], uses: readonly CertificateUse[], steps: Step[]): Draft[] =>
     uses.length === 0
       ? []
@@ -60,6 +76,7 @@ export function checkCertificates(observation: Observation, options: Certificate
       finding(member.name, [member.name], expiring, renewalSteps(member, expiring, observation)),
     ),
     ...finding("this client", [], own, ownRenewalSteps(own)),
+    ...finding("this node", [], node, nodeRenewalSteps(node)),
     ...[...sightings.values()]
       .sort(([one], [other]) => one.notAfter - other.notAfter)
       .slice(0, listedClientsMax)
@@ -147,6 +164,10 @@ function certificatesOf({ host, health, servedCertificates }: ObservedMember): C
 }
 
 export function checkCertificateFiles(observation: Observation): Draft[] {
+  return [...checkOwnFiles(observation), ...checkPeerTrust(observation)];
+}
+
+function checkOwnFiles(observation: Observation): Draft[] {
   return observation.members.flatMap((member): Draft[] => {
     const broken = (member.host?.certificates ?? []).filter(({ error, rejection }) => error !== "" || rejection !== "");
     // A member that is not ready, or that denies access, still exports this.

@@ -40,7 +40,7 @@ export interface ConfiguredCertificate {
   /** The name of the flag, such as peer-cert-file. */
   use: string;
   path: string;
-  /** Empty for a CA bundle. */
+  /** Empty for a CA bundle or a revocation list. */
   keyPath: string;
   /** What handshakes use now. */
   loaded:
@@ -59,6 +59,8 @@ export interface ConfiguredCertificate {
   /** Set if the only trusted CA issued the certificate and its key file is next to it. */
   caPath: string;
   caKeyPath: string;
+  /** Opaque. A peer CA bundle verifies a peer certificate if they share an ID. Empty for other files and large bundles. */
+  trustIds: string[];
 }
 
 /** The certificate of an open connection, or an expired one of a trusted CA that was recently rejected. */
@@ -359,6 +361,7 @@ function createBaseConfiguredCertificate(): ConfiguredCertificate {
     keyMatchesLoaded: false,
     caPath: "",
     caKeyPath: "",
+    trustIds: [],
   };
 }
 
@@ -393,6 +396,9 @@ export const ConfiguredCertificate: MessageFns<ConfiguredCertificate> = {
     }
     if (message.caKeyPath !== "") {
       writer.uint32(82).string(message.caKeyPath);
+    }
+    for (const v of message.trustIds) {
+      writer.uint32(90).string(v!);
     }
     return writer;
   },
@@ -490,6 +496,14 @@ export const ConfiguredCertificate: MessageFns<ConfiguredCertificate> = {
             message.caKeyPath = reader.string();
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.trustIds.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -514,6 +528,9 @@ export const ConfiguredCertificate: MessageFns<ConfiguredCertificate> = {
       keyMatchesLoaded: isSet(object.key_matches_loaded) ? globalThis.Boolean(object.key_matches_loaded) : false,
       caPath: isSet(object.ca_path) ? globalThis.String(object.ca_path) : "",
       caKeyPath: isSet(object.ca_key_path) ? globalThis.String(object.ca_key_path) : "",
+      trustIds: globalThis.Array.isArray(object?.trust_ids)
+        ? object.trust_ids.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -549,6 +566,9 @@ export const ConfiguredCertificate: MessageFns<ConfiguredCertificate> = {
     if (message.caKeyPath !== "") {
       obj.ca_key_path = message.caKeyPath;
     }
+    if (message.trustIds?.length) {
+      obj.trust_ids = message.trustIds;
+    }
     return obj;
   },
 
@@ -569,6 +589,7 @@ export const ConfiguredCertificate: MessageFns<ConfiguredCertificate> = {
     message.keyMatchesLoaded = object.keyMatchesLoaded ?? false;
     message.caPath = object.caPath ?? "";
     message.caKeyPath = object.caKeyPath ?? "";
+    message.trustIds = object.trustIds?.map((e) => e) || [];
     return message;
   },
 };
