@@ -126,7 +126,7 @@ test.each(["command", "time"])(
     expect(text).toMatch(/Why: .* MB are history.*\n +Until: +the automatic compaction, due by \S+Z \(in 4\ds\)/);
     expect(await cluster.run(tryPut("new", value))).toBe(false);
 
-    const revision = BigInt(/To end it now: +etcdctl compaction --physical (\d+)\n/.exec(text)![1]);
+    const revision = BigInt(/To end it now: +\S+ etcdctl compaction --physical (\d+)\n/.exec(text)![1]);
     if (remedy === "time") await cluster.advance((member.usage!.shortage!.secondsLeft! + 2) * 1_000);
     else await cluster.run(cluster.client.call(methods.compact, { revision, physical: true }));
     expect(await cluster.run(tryPut("new", value))).toBe(true);

@@ -107,7 +107,14 @@ test("missing compaction, a nearly full quota and an alarm are reported, and the
       await client.call(methods.alarm, { action: 1, alarm, memberID: header?.memberId ?? 0n });
     });
   await raise(1);
-  await shell.paste(await expectFindings("alarm", [{ members: ["default"] }], endpoint), "alarm");
+  const noSpace = await expectFindings("alarm", [{ members: ["default"] }], endpoint);
+  await shell.paste(noSpace, "alarm");
+  // The history is already compacted when these commands are repeated.
+  const compacting = noSpace.findings[0].commands.filter((command) => command.includes("compaction"));
+  for (const commands of [compacting, [`quorate defrag --compaction --auto-disalarm --endpoints=${endpoint}`]]) {
+    await raise(1);
+    expect((await shell.run(commands)).output).toContain("Successfully disalarmed");
+  }
   expect((await expectFindings("space", [], endpoint)).findings.map(({ check }) => check)).not.toContain("alarm");
 
   await raise(2);

@@ -126,7 +126,7 @@ describe("a cluster of three", () => {
     const { changes } = memberOf(fleet, "m1");
     await fleet.run(changes.add([fleet.machine("m4").peerUrl], true));
     const [learner] = problemsOf(await examine(inspectorOf(["m1"])));
-    expect(learner).toMatchObject({ check: "learner", commands: ["etcdctl member list -w table"] });
+    expect(learner).toMatchObject({ check: "learner", commands: ["ETCDCTL_WRITE_OUT=table etcdctl member list"] });
     expect(learner.steps.at(-1)?.action).toContain(`etcdctl member remove ${learner.members[0]}`);
   });
 
@@ -297,6 +297,36 @@ describe("a member with much history", () => {
   ])("and the key %s is told to compact only outside Kubernetes", async (key, value, compacts) => {
     const [{ check, commands }] = problemsOf(diagnose(await withHistory(key, value)));
     expect([check, commands.join().includes("etcdctl compaction")]).toEqual(["missing-compaction", compacts]);
+  });
+
+  test("is told to compact only if the defragmentation can follow, and CORRUPT is listed first", async () => {
+    const observation = await withHistory("key", "value");
+    const [member] = observation.members;
+    const raising = (...types: string[]): ObservedMember => ({
+      ...member,
+      status: { ...member.status!, errors: types.map((type) => `memberID:1 alarm:${type}`) },
+    });
+    const down = { ...member, id: "2", name: "m2", status: undefined, metrics: undefined, hasQuorum: false };
+    const cases: [ObservedMember[], string][] = [
+      [[raising("NOSPACE", "CORRUPT")], "First resolve the CORRUPT alarm"],
+      [[raising("NOSPACE"), down], "First bring m2 back"],
+      [[raising("NOSPACE"), { ...down, isLearner: true }], "First bring m2 back"],
+    ];
+    for (const [members, precondition] of cases) {
+      const problems = problemsOf(diagnose({ ...observation, members }));
+      expect(problems.flatMap(({ commands }) => commands).join()).not.toMatch(/compaction|defrag/);
+      expect(problems.findLast(({ check }) => check === "alarm")?.steps[1].action).toContain(precondition);
+    }
+
+    const folder = temporaryFolder();
+    onTestFinished(() => removeFolder(folder));
+    const shell = new PasteShell(folder);
+    shell.standIn("quorate", "");
+    shell.standIn("etcdctl", 'echo "$ETCDCTL_COMMAND_TIMEOUT"; exit 1');
+    const command = diagnose({ ...observation, members: [raising("NOSPACE")] }).findings[0].commands.slice(-1);
+    const { output, calls } = await shell.run(command);
+    expect([output, calls.at(-1)]).toEqual(["1h\n", "quorate defrag --cluster --auto-disalarm"]);
+    expect((await shell.run(command, { ETCDCTL_COMMAND_TIMEOUT: "2h" })).output).toBe("2h\n");
   });
 
   test("and little disk space gets no command that fills the volume", async () => {

@@ -100,11 +100,10 @@ test("a namespace of 60 MB is deleted; the command from `quorate space` ends the
   await retryUntil("the log explains it", () =>
     members
       .logged("rejected writes: the database has no space left")
-      .some((line) => /^the automatic.*etcdctl compaction/.test([line["until"], line["to-end-it-now"]].join())),
+      .some((line) => /^the automatic.*(etcdctl |--)compaction/.test([line["until"], line["to-end-it-now"]].join())),
   );
-  for (const command of /To end it now: +(.*)/.exec(text)![1].split(" && ")) {
-    await members.run("etcdctl", ...command.split(" ").slice(1));
-  }
+  const [, name, args] = /To end it now: .*(etcdctl|quorate) (.*)/.exec(text)!;
+  await members.run(name as "etcdctl" | "quorate", ...args.split(" "));
   await retryUntil("writes are accepted", () => store("POST", "kept", "after-deletion", megabyte));
 });
 

@@ -70,6 +70,10 @@ test("the summary in a NOSPACE error gives the prefix, its growth rate and the t
   const report = runToCompletion(largestPrefixes(indexOf(entries)));
   const summary = summarizeReport(report, growth, { usedBytes: 30e6, limitBytes: 430e6 });
   expect(describeUsage(summary)).toBe("80 % is /registry/minions/, growing 8.0 MB a minute, full in 40 minutes");
+  const minutesLeftWith = (usedBytes: number) =>
+    summarizeReport(report, growth, { usedBytes, limitBytes: usedBytes + 300e6 }).minutesLeft;
+  expect(minutesLeftWith(45e6), "rows fill two thirds of their pages").toBeCloseTo(20, 0);
+  expect(minutesLeftWith(300e6), "a compaction has not yet freed its pages").toBeCloseTo(15, 0);
 });
 
 /** With this many keys, most chunks hold less than this share and are added by their totals alone. */

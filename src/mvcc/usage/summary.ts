@@ -26,7 +26,9 @@ export interface UsageFigures {
   /** Size of all rows. */
   readonly bytes: number;
   readonly bytesPerMinute: number | undefined;
-  /** Bytes that may still be written. */
+  /** Size of the pages in use. */
+  readonly usedBytes: number;
+  /** Size of the pages that ordinary writes may still fill. */
   readonly remainingBytes: number;
   readonly largest: LargestPrefix | undefined;
 }
@@ -37,16 +39,22 @@ export interface LargestPrefix {
   readonly bytesPerMinute: number | undefined;
 }
 
-export function summarizeUsage({ bytes, bytesPerMinute, remainingBytes, largest }: UsageFigures): UsageSummary {
+/** A higher ratio of pages to rows comes from a nearly empty database or a running compaction, not from new rows. */
+const pageOverheadMax = 2;
+
+export function summarizeUsage(figures: UsageFigures): UsageSummary {
+  const { bytes, bytesPerMinute, usedBytes, remainingBytes, largest } = figures;
+  // Growth is measured in rows, which do not fill their pages.
+  const pageOverhead = Math.min(pageOverheadMax, Math.max(1, usedBytes / Math.max(1, bytes)));
   return {
     prefix: largest === undefined ? undefined : printableKey(largest.prefix),
     share: largest === undefined ? 0 : largest.bytes / bytes,
     bytesPerMinute: largest === undefined ? bytesPerMinute : largest.bytesPerMinute,
-    minutesLeft: minutesUntilFull(remainingBytes, bytesPerMinute),
+    minutesLeft: minutesUntilFull(remainingBytes / pageOverhead, bytesPerMinute),
   };
 }
 
-/** @param size - database bytes in use, excluding free pages, and the quota. */
+/** @param size - database bytes in use, excluding free pages, and the quota without the reserve. */
 export function summarizeReport(
   { total, main: largest }: UsageReport,
   growth: Growth,
@@ -55,6 +63,7 @@ export function summarizeReport(
   return summarizeUsage({
     bytes: bytesOf(total),
     bytesPerMinute: growth.totalRate(),
+    usedBytes: size.usedBytes,
     remainingBytes: size.limitBytes - size.usedBytes,
     largest: largest && { prefix: largest.prefix, bytes: bytesOf(largest), bytesPerMinute: growth.prefixRate(largest) },
   });

@@ -75,7 +75,8 @@ export class Background {
       whenApplied: () => consensus.whenApplied(),
     });
     this.compactions = new CompactionLoop({ store, clock, log, backend, pauseMs: config.compactionSleepIntervalMs });
-    this.usage = new UsageMonitor({ store, clock, backend, limitBytes: state.quota.limitBytes });
+    const limitBytes = state.quota.limitBytes - state.quota.reserveBytes;
+    this.usage = new UsageMonitor({ store, clock, backend, limitBytes });
     this.#autoCompaction = startAutoCompaction(config.autoCompaction, {
       clock,
       log,

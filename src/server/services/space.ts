@@ -26,6 +26,7 @@ async function usageOf(context: ServiceContext, count: number): Promise<UsageRes
   const { largest, mostRevised } = await slicerOf(platform.clock).run("usage report", store.topKeys(count));
   const volume = await volumeOf(context.member);
   const { growth } = spaceUsage;
+  const { ordinaryWriteLimit } = context.member.spaceGate;
   const prefixMessage = (usage: PrefixUsage): UsageResponse["prefixes"][number] => ({
     prefix: usage.prefix,
     isKey: usage.isKey,
@@ -43,6 +44,7 @@ async function usageOf(context: ServiceContext, count: number): Promise<UsageRes
     volumeBytes: BigInt(volume?.totalBytes ?? 0),
     volumeFreeBytes: BigInt(volume?.freeBytes ?? 0),
     shortage: context.member.spaceGate.shortage(),
+    ordinaryWriteLimit: ordinaryWriteLimit === Infinity ? undefined : BigInt(Math.floor(ordinaryWriteLimit)),
   };
 }
 

@@ -30,6 +30,11 @@ export interface ShortageFacts {
 /** Disarms only NOSPACE, if every file is below its quota. `etcdctl alarm disarm` would disarm CORRUPT too. */
 export const defragAndDisarm = "quorate defrag --cluster --auto-disalarm --disalarm-threshold=1";
 
+/** etcdctl gives up after 5 s by default, and rejects `--command-timeout` in a shell that has set the variable. */
+export function withLongTimeout(command: string): string {
+  return `ETCDCTL_COMMAND_TIMEOUT=\${ETCDCTL_COMMAND_TIMEOUT:-1h} ${command}`;
+}
+
 /** No command helps: a compaction does not shrink the file, and a defragmentation needs space for a copy. */
 const fullVolume: SpaceShortage = {
   cause: "volume",
@@ -58,7 +63,8 @@ function history(facts: ShortageFacts): SpaceShortage {
   const common = {
     cause: "history",
     reason: `${usage(facts)}; ${humanSize(historyBytes)} are history (deleted and overwritten values), which only a compaction frees`,
-    command: isAlarmRaised || isFileAtQuota ? `${compaction(facts)} && ${defrag(facts)}` : compaction(facts),
+    // quorate defrag compacts only after its health check, so a refused defragmentation costs no history.
+    command: isAlarmRaised || isFileAtQuota ? `${defrag(facts)} --compaction` : compaction(facts),
   } as const;
   const andAlarm = isAlarmRaised ? `, and then until ${alarmOnly(facts).until}` : "";
   if (compactionInMs === undefined) return { ...common, until: `the next compaction${andAlarm}` };
@@ -84,7 +90,8 @@ function freePages(facts: ShortageFacts): SpaceShortage {
     until: facts.reclaims
       ? "the member has shrunk its file, which it does automatically when no snapshot or long read is in progress"
       : "the member is defragmented",
-    command: defrag(facts),
+    // Unlike quorate defrag, etcdctl also works while a member is down.
+    command: facts.isAlarmRaised ? defragAndDisarm : withLongTimeout("etcdctl defrag --cluster"),
   };
 }
 
@@ -104,9 +111,9 @@ function usage({ usedBytes, limitBytes }: ShortageFacts): string {
 }
 
 function compaction({ revision }: ShortageFacts): string {
-  return `etcdctl compaction --physical ${revision}`;
+  return withLongTimeout(`etcdctl compaction --physical ${revision}`);
 }
 
 function defrag({ isAlarmRaised }: ShortageFacts): string {
-  return isAlarmRaised ? defragAndDisarm : "etcdctl defrag --cluster";
+  return isAlarmRaised ? defragAndDisarm : "quorate defrag --cluster";
 }

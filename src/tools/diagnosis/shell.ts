@@ -6,8 +6,10 @@ export type Supervisor =
   | { readonly kind: "systemd" | "systemd-user"; readonly unit: string }
   /** A static pod. */
   | { readonly kind: "kubeadm" }
-  /** etcd is a part of the distribution's service. */
-  | { readonly kind: "distribution"; readonly unit: "k3s" | "rke2-server" }
+  /** etcd is a part of the k3s process. */
+  | { readonly kind: "distribution"; readonly unit: "k3s" }
+  /** etcd is a static pod, which keeps running while the service restarts. */
+  | { readonly kind: "distribution"; readonly unit: "rke2-server"; readonly dataDir: string }
   | { readonly kind: "other" };
 
 /** The shell into which the user pastes commands. */
@@ -22,6 +24,11 @@ export interface Shell {
 }
 
 export const plainShell: Shell = { flags: [], endpoints: [], hasEndpointsVariable: false, supervisor: undefined };
+
+/** `-w table` would be fatal in a shell that has set the variable. */
+export function asTable(command: string): string {
+  return `ETCDCTL_WRITE_OUT=table ${command}`;
+}
 
 /** @param command - already quoted. @param endpoint - for a command that must reach one particular member. */
 export function connected({ shell }: { readonly shell: Shell }, command: string, endpoint?: string): string {

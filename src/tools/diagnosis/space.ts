@@ -63,7 +63,7 @@ export async function readMemberSpace(
       ...common,
       usage: { ...usage, shortage },
       counts: undefined,
-      summary: summarize(usage, remainingBytes(status, quotaBytes, usage)),
+      summary: summarize(usage, Number(status.dbSizeInUse), remainingBytes(status, quotaBytes, usage)),
     };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== Code.Unimplemented) throw error;
@@ -73,24 +73,35 @@ export async function readMemberSpace(
   }
 }
 
-/** Members of earlier releases suggest a defragmentation on a full volume, and disarming every alarm. */
+/**
+ * Members of earlier releases suggest a defragmentation on a full volume, disarming every alarm, and a compaction before
+ * a defragmentation that may be refused.
+ */
 function safeCommand({ cause, command }: Shortage): string {
-  return cause === "volume" ? "" : command.replace("etcdctl defrag --cluster && etcdctl alarm disarm", defragAndDisarm);
+  if (cause === "volume") return "";
+  return command
+    .replace("etcdctl defrag --cluster && etcdctl alarm disarm", defragAndDisarm)
+    .replace(/^etcdctl compaction --physical \d+ && \w+ (defrag .*)/, "quorate $1 --compaction");
 }
 
-/** The space left under the quota and on the volume, whichever is less. Free pages are reused before the file grows. */
+/** The space left for ordinary writes and on the volume, whichever is less. Free pages are reused before the file grows. */
 function remainingBytes({ dbSize, dbSizeInUse }: StatusResponse, quotaBytes = Infinity, usage: UsageResponse): number {
   const free = Number(dbSize - dbSizeInUse);
   const onVolume = usage.volumeBytes === 0n ? Infinity : Number(usage.volumeFreeBytes) + free;
-  return Math.min(quotaBytes - Number(dbSizeInUse), onVolume);
+  return Math.min(Number(usage.ordinaryWriteLimit ?? quotaBytes) - Number(dbSizeInUse), onVolume);
 }
 
-function summarize({ total, bytesPerMinute, prefixes, mainPrefix }: UsageResponse, remaining: number): UsageSummary {
+function summarize(
+  { total, bytesPerMinute, prefixes, mainPrefix }: UsageResponse,
+  usedBytes: number,
+  remaining: number,
+): UsageSummary {
   // Older members do not report the main prefix.
   const largest = mainPrefix ?? prefixes.find(({ prefix }) => !isContainer(prefix));
   return summarizeUsage({
     bytes: bytesOfRows(total),
     bytesPerMinute: numberOf(bytesPerMinute),
+    usedBytes,
     remainingBytes: remaining,
     largest: largest && {
       prefix: largest.prefix,

@@ -8,6 +8,8 @@ export interface Controls {
   readonly log?: string;
   readonly start?: string;
   readonly restart?: string;
+  /** Restarts the member where `restart` restarts only the service that manages its pod. */
+  readonly restartPod?: string;
   /** Where the member's flags are set. */
   readonly configuration: string;
 }
@@ -42,7 +44,7 @@ export function controlsOf(supervisor: Supervisor): Controls {
   if (supervisor.kind === "other") return { configuration: "its flags" };
   if (supervisor.kind === "kubeadm") {
     return {
-      log: "crictl ps --all --latest --quiet --name '^etcd$' | xargs -r crictl logs --tail 50",
+      log: etcdPodLog("crictl"),
       start: "systemctl start kubelet",
       restart: restartStaticPod("etcd"),
       configuration: "/etc/kubernetes/manifests/etcd.yaml",
@@ -50,15 +52,24 @@ export function controlsOf(supervisor: Supervisor): Controls {
   }
   const scope = supervisor.kind === "systemd-user" ? " --user" : "";
   const unit = shellWord(supervisor.unit);
-  return {
+  const service = {
     log: `journalctl${scope} --unit ${unit} --lines 50 --no-pager`,
     start: `systemctl${scope} start ${unit}`,
     restart: `systemctl${scope} restart ${unit}`,
     configuration: `the ${supervisor.kind === "distribution" ? "etcd-arg setting" : "configuration"} of ${unit}`,
   };
+  if (!("dataDir" in supervisor)) return service;
+  // RKE2's crictl is not on the PATH, and its containerd has k3s's socket: https://docs.rke2.io/reference/logging
+  const program = shellWord(`${supervisor.dataDir}/bin/crictl`);
+  const crictl = `${program} --runtime-endpoint unix:///run/k3s/containerd/containerd.sock`;
+  return { ...service, log: etcdPodLog(crictl), restartPod: restartStaticPod("etcd", crictl) };
+}
+
+function etcdPodLog(crictl: string): string {
+  return `${crictl} ps --all --latest --quiet --name '^etcd$' | xargs -r ${crictl} logs --tail 50`;
 }
 
 /** The kubelet starts a stopped container again. */
-export function restartStaticPod(container: string): string {
-  return `crictl ps --quiet --name '^${container}$' | xargs -r crictl stop --timeout 30`;
+export function restartStaticPod(container: string, crictl = "crictl"): string {
+  return `${crictl} ps --quiet --name '^${container}$' | xargs -r ${crictl} stop --timeout 30`;
 }

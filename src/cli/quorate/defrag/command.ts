@@ -202,7 +202,11 @@ async function compact(invocation: Invocation, { connect, timeoutMs }: Context, 
     `This discards the history before revision ${revision}, which undelete needs, and then defragments.\nContinue?`,
   );
   print(`Running compaction until revision: ${revision}`);
-  await request(client.call(methods.compact, { revision, physical: true }));
+  const compaction = client.call(methods.compact, { revision, physical: true }).catch((error: unknown) => {
+    if (!messageOf(error).includes("required revision has been compacted")) throw error;
+    print("The history has already been compacted");
+  });
+  await request(compaction);
   client.close();
   return Number(revision);
 }

@@ -36,7 +36,10 @@ function localSupervisor({ security, endpoints, distribution }: Context): Superv
   const caFile = security?.caFile === undefined ? "" : resolve(security.caFile);
   const rancher = distribution?.toLowerCase() ?? rancherDistributionOf(caFile);
   if (rancher === "k3s") return { kind: "distribution", unit: "k3s" };
-  if (rancher === "rke2") return { kind: "distribution", unit: "rke2-server" };
+  if (rancher === "rke2") {
+    const [, dataDir = "/var/lib/rancher/rke2"] = /^(.*)\/server\/tls\/etcd\//.exec(caFile) ?? [];
+    return { kind: "distribution", unit: "rke2-server", dataDir };
+  }
   const hasManifest = (directory: string): boolean => existsSync(join(directory, "manifests/etcd.yaml"));
   const [, kubeadmDirectory] = /^(.*)\/pki\/etcd\/ca\.crt$/.exec(caFile) ?? [];
   if (kubeadmDirectory !== undefined && hasManifest(kubeadmDirectory)) return { kind: "kubeadm" };
@@ -44,7 +47,12 @@ function localSupervisor({ security, endpoints, distribution }: Context): Superv
   if (hasManifest("/etc/kubernetes")) return { kind: "kubeadm" };
   const directories = [...(process.env["SYSTEMD_UNIT_PATH"] ?? "").split(":"), ...unitDirectories];
   const hasUnit = directories.some((directory) => directory !== "" && existsSync(join(directory, "etcd.service")));
-  return hasUnit ? { kind: "systemd", unit: "etcd.service" } : undefined;
+  if (hasUnit) return { kind: "systemd", unit: "etcd.service" };
+  // The manifest has been moved away. kubeadm issues a server certificate only for an etcd that it runs.
+  const isStopped =
+    kubeadmDirectory !== undefined &&
+    ["manifests", "pki/etcd/server.crt"].every((name) => existsSync(join(kubeadmDirectory, name)));
+  return isStopped ? { kind: "kubeadm" } : undefined;
 }
 
 /** A custom data directory need not have the distribution's name, but its configuration directory does. */

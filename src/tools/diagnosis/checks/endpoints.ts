@@ -2,7 +2,7 @@
 import { formatId } from "../../../membership/member.ts";
 import { clusterIdIn } from "../cluster-choice.ts";
 import { clusterIdOf, type Observation } from "../observation.ts";
-import { connected } from "../shell.ts";
+import { asTable, connected } from "../shell.ts";
 import { isOtherCluster } from "../survey.ts";
 import { listNames, printableError } from "../text.ts";
 import { change, type Draft, inspect, thisMachine } from "./remedies.ts";
@@ -35,7 +35,7 @@ export function checkClusterIds(observation: Observation): Draft[] {
         inspect(
           thisMachine,
           "Compare the member lists.",
-          ...onePerCluster.map(({ endpoint }) => connected(observation, "etcdctl member list -w table", endpoint)),
+          ...onePerCluster.map(({ endpoint }) => connected(observation, asTable("etcdctl member list"), endpoint)),
         ),
         change(
           "low",
@@ -75,7 +75,7 @@ export function checkEndpoints(observation: Observation): Draft[] {
         "Compare it with the members' client URLs.",
         connected(
           observation,
-          "etcdctl member list -w table",
+          asTable("etcdctl member list"),
           observation.members.find((member) => member.status !== undefined)?.endpoint,
         ),
       ),

@@ -1,7 +1,9 @@
 /** History that takes a large part of the quota, and how to compact it without losing it. */
-import { nowOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
+import { withLongTimeout } from "../../../server/space/shortage.ts";
+import { alarmsOf } from "../alarms.ts";
+import { isRunning, nowOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
 import { connected } from "../shell.ts";
-import { counted, duration, percent, size } from "../text.ts";
+import { counted, duration, listNames, percent, size } from "../text.ts";
 import type { Step } from "../types.ts";
 import {
   backupCommand,
@@ -84,16 +86,34 @@ export function spaceStep(observation: Observation): Step {
   return inspect(thisMachine, "See what uses the space.", connected(observation, "quorate space"));
 }
 
-/** The compaction runs only if the backup has succeeded. @param then - runs after the compaction. */
-export function compactSteps(observation: Observation, ...then: readonly string[]): Step[] {
+/** What must be repaired before `quorate defrag --cluster` agrees to run. */
+export function defragPreconditions({ members }: Observation): Step[] {
+  const absent = members
+    .filter((member) => member.endpoint !== undefined && !(member.isLearner ? isRunning(member) : member.hasQuorum))
+    .map(({ name }) => name);
+  const repairs = [
+    ...(members.flatMap(alarmsOf).some(({ type }) => type === "CORRUPT") ? ["resolve the CORRUPT alarm"] : []),
+    ...(absent.length > 0 ? [`bring ${listNames(absent)} back into service`] : []),
+  ];
+  if (repairs.length === 0) return [];
+  const action = `First ${repairs.join(" and ")}: quorate defrag needs a healthy cluster. Then run doctor again.`;
+  return [change("low", thisMachine, action, "Do not compact before that: it would not shrink the file.")];
+}
+
+/**
+ * The compaction runs only if the backup has succeeded. Empty while no defragmentation could follow.
+ *
+ * @param defrag - runs even if the compaction fails, as it does when the command is repeated.
+ */
+export function compactSteps(observation: Observation, defrag?: string): Step[] {
   const revisions = observation.members.flatMap((member) => summarize(member, observation).revision ?? []);
-  if (revisions.length === 0) return [];
+  if (revisions.length === 0 || defragPreconditions(observation).length > 0) return [];
   const revision = Math.max(...revisions);
-  const compaction = connected(observation, `etcdctl compaction --physical ${revision}`);
+  const compaction = connected(observation, withLongTimeout(`etcdctl compaction --physical ${revision}`));
   const consequence =
     `Discards the history before revision ${revision}, which cannot be undone: undelete then needs --from ${defaultBackupDirectory}, ` +
     "a copy of the whole database with its secrets. Watchers that lag must list again.";
-  const command = [backupCommand(observation), compaction, ...then].join(" && ");
+  const command = `${backupCommand(observation)} && ${defrag === undefined ? compaction : `{ ${compaction}; ${defrag}; }`}`;
   return [
     change("destructive", thisMachine, "If space is needed now, take a backup and compact.", consequence, command),
   ];

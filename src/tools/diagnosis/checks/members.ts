@@ -2,7 +2,7 @@
 import { printableText } from "../../../base/printable-text.ts";
 import { commitIndexOf, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, duration, listNames, printableError } from "../text.ts";
-import { connected } from "../shell.ts";
+import { asTable, connected } from "../shell.ts";
 import type { ConsistencyOptions } from "./consistency.ts";
 import {
   change,
@@ -67,7 +67,7 @@ export function checkLearners(observation: Observation, { consistency }: Consist
         thisMachine,
         `Only if it is no longer needed, and the list below still shows it as a learner, remove it with: ${removal}`,
         "Its data directory can never be used again. Removing a learner does not affect the quorum.",
-        connected(observation, "etcdctl member list -w table"),
+        connected(observation, asTable("etcdctl member list")),
       );
       if (status === undefined) {
         const advice = "Start it or remove it: it counts toward --max-learners.";

@@ -9,7 +9,7 @@ import {
   peerAddressOf,
   volumeFreeBytesOf,
 } from "../observation.ts";
-import { connected } from "../shell.ts";
+import { asTable, connected } from "../shell.ts";
 import { controlsOf, supervisorOf } from "../supervisor.ts";
 import { shellWord, size } from "../text.ts";
 import type { Finding, Risk, Step } from "../types.ts";
@@ -45,7 +45,7 @@ export function change(
 }
 
 export function statusStep(observation: Observation, action: string): Step {
-  return inspect(thisMachine, action, connected(observation, "etcdctl endpoint status --cluster -w table"));
+  return inspect(thisMachine, action, connected(observation, asTable("etcdctl endpoint status --cluster")));
 }
 
 export function logStep(member: ObservedMember, observation: Observation): Step {
@@ -68,10 +68,11 @@ const restartAction = "Restart the member";
 /** @param condition - completes the sentence "Restart the member". */
 export function restartStep(member: ObservedMember, observation: Observation, condition: string): Step {
   const supervisor = supervisorOf(member, observation);
-  const service = supervisor.kind === "distribution" ? " The node's API server restarts too." : "";
+  const { restart, restartPod } = controlsOf(supervisor);
+  const isShared = supervisor.kind === "distribution" && restartPod === undefined;
+  const service = isShared ? " The node's API server restarts too." : "";
   const consequence = `Its clients must reconnect, and it does not vote meanwhile. It keeps its data.${service}`;
-  const { restart } = controlsOf(supervisor);
-  return change("disruptive", hostOf(member), `${restartAction} ${condition}.`, consequence, restart);
+  return change("disruptive", hostOf(member), `${restartAction} ${condition}.`, consequence, restartPod ?? restart);
 }
 
 export function reconfigureStep(observation: Observation, setting: string, consequence: string): Step {

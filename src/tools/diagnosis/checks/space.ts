@@ -1,7 +1,7 @@
 /** Alarms, the quota and the volume. */
 import { printableText } from "../../../base/printable-text.ts";
 import { describeMinutes } from "../../../mvcc/usage/summary.ts";
-import { alarmsIn, type RaisedAlarm } from "../alarms.ts";
+import { alarmsOf } from "../alarms.ts";
 import {
   hasFullVolume,
   nameOf,
@@ -14,7 +14,7 @@ import { listNames, percent, shellWord, size } from "../text.ts";
 import { type ConsistencyOptions, keepHistoryAdvice, keepHistorySteps } from "./consistency.ts";
 import { connected } from "../shell.ts";
 import type { Step } from "../types.ts";
-import { compactSteps, measuredHistoryOf, spaceStep } from "./history.ts";
+import { compactSteps, defragPreconditions, measuredHistoryOf, spaceStep } from "./history.ts";
 import {
   change,
   type Draft,
@@ -39,7 +39,8 @@ const usefulHistoryShare = 0.02;
 
 export function checkAlarms(observation: Observation, options: ConsistencyOptions): Draft[] {
   const alarms = observation.members.flatMap(alarmsOf);
-  return [...new Set(alarms.map(({ type }) => type))].map((type) => {
+  // CORRUPT comes first, because it prevents the remedy for NOSPACE.
+  return [...new Set(alarms.map(({ type }) => type))].sort().map((type) => {
     const ids = [...new Set(alarms.filter((alarm) => alarm.type === type).map(({ memberId }) => memberId))];
     const members = ids.map((id) => (id === "0" ? "an unidentified member" : nameOf(id, observation))).sort();
     const summary = `The ${type} alarm is raised for ${listNames(members)}`;
@@ -100,15 +101,6 @@ function corruptSteps(ids: readonly string[], observation: Observation, options:
       .map((member) => ({ ...restartStep(member, observation, repair), commands: [] })),
     ...named.map((member) => replaceStep(member, observation, `if ${member.name} cannot repair itself`)),
   ];
-}
-
-function alarmsOf({ status, metrics }: ObservedMember): RaisedAlarm[] {
-  if (status !== undefined) return alarmsIn(status);
-  const raised = metrics?.samples("etcd_debugging_server_alarms").filter(({ value }) => value > 0) ?? [];
-  return raised.map(({ labels }) => ({
-    memberId: (labels["server_id"] ?? "").replace(/[^\da-f]/g, "") || "0",
-    type: printableText(labels["alarm_type"] ?? ""),
-  }));
 }
 
 export function checkSpace(observation: Observation): Draft[] {
@@ -218,11 +210,12 @@ function freeSpaceSteps(observation: Observation, hasAlarm: boolean): Step[] {
   const enlarge = short.map((member) =>
     enlargeStep(member, `, so that a defragmentation has ${size(defragBytesOf(member))}. Then run doctor again`),
   );
+  const preconditions = [...defragPreconditions(observation), ...enlarge];
   return [
     spaceStep(observation),
-    ...(short.length > 0 ? enlarge : [release]),
+    ...(preconditions.length > 0 ? preconditions : [release]),
     reconfigureStep(observation, "a larger --quota-backend-bytes", "The members need more disk space and memory."),
-    ...(helps ? compactSteps(observation, ...(short.length > 0 ? [] : [defrag])) : []),
+    ...(helps ? compactSteps(observation, short.length > 0 ? undefined : defrag) : []),
     change(
       "destructive",
       thisMachine,

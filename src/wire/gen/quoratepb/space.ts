@@ -41,7 +41,11 @@ export interface UsageResponse {
     | Shortage
     | undefined;
   /** The prefix that a summary names: for Kubernetes the largest resource, which `prefixes` may list only in parts. */
-  mainPrefix: PrefixUsage | undefined;
+  mainPrefix:
+    | PrefixUsage
+    | undefined;
+  /** The size in use at which ordinary writes are rejected, to keep the quota's or the volume's reserve. Absent without a limit. */
+  ordinaryWriteLimit?: bigint | undefined;
 }
 
 /** Why the member rejects writes for lack of space. */
@@ -159,6 +163,7 @@ function createBaseUsageResponse(): UsageResponse {
     volumeFreeBytes: 0n,
     shortage: undefined,
     mainPrefix: undefined,
+    ordinaryWriteLimit: undefined,
   };
 }
 
@@ -202,6 +207,12 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     }
     if (message.mainPrefix !== undefined) {
       PrefixUsage.encode(message.mainPrefix, writer.uint32(82).fork()).join();
+    }
+    if (message.ordinaryWriteLimit !== undefined) {
+      if (BigInt.asUintN(64, message.ordinaryWriteLimit) !== message.ordinaryWriteLimit) {
+        throw new globalThis.Error("value provided for field message.ordinaryWriteLimit of type uint64 too large");
+      }
+      writer.uint32(88).uint64(message.ordinaryWriteLimit);
     }
     return writer;
   },
@@ -299,6 +310,14 @@ export const UsageResponse: MessageFns<UsageResponse> = {
             message.mainPrefix = PrefixUsage.decode(reader, reader.uint32());
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.ordinaryWriteLimit = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -329,6 +348,7 @@ export const UsageResponse: MessageFns<UsageResponse> = {
       volumeFreeBytes: isSet(object.volume_free_bytes) ? BigInt(object.volume_free_bytes) : 0n,
       shortage: isSet(object.shortage) ? Shortage.fromJSON(object.shortage) : undefined,
       mainPrefix: isSet(object.main_prefix) ? PrefixUsage.fromJSON(object.main_prefix) : undefined,
+      ordinaryWriteLimit: isSet(object.ordinary_write_limit) ? BigInt(object.ordinary_write_limit) : undefined,
     };
   },
 
@@ -364,6 +384,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     if (message.mainPrefix !== undefined) {
       obj.main_prefix = PrefixUsage.toJSON(message.mainPrefix);
     }
+    if (message.ordinaryWriteLimit !== undefined) {
+      obj.ordinary_write_limit = message.ordinaryWriteLimit.toString();
+    }
     return obj;
   },
 
@@ -393,6 +416,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
       : undefined;
     message.mainPrefix = (object.mainPrefix !== undefined && object.mainPrefix !== null)
       ? PrefixUsage.fromPartial(object.mainPrefix)
+      : undefined;
+    message.ordinaryWriteLimit = (object.ordinaryWriteLimit !== undefined && object.ordinaryWriteLimit !== null)
+      ? BigInt(object.ordinaryWriteLimit)
       : undefined;
     return message;
   },
