@@ -31,7 +31,10 @@ test("backups continue after the clock jumps forward and back, and the last succ
   const folder = temporaryFolder();
   const real = await startReadyMember({ dataDir: join(folder, "data") });
   const clock = new SetClock();
-  const member = Object.create(real, { platform: { value: { ...real.platform, clock } } }) as Member;
+  const member = Object.create(real, {
+    platform: { value: { ...real.platform, clock } },
+    readIndex: { value: real.readIndex.bind(real) },
+  }) as Member;
   const tool: BackupTool = {
     verify: (path, scratch) => drill(real.platform, path, join(scratch, "drill")),
     encrypt: () => Promise.reject(new Error("no recipients are set")),

@@ -69,7 +69,7 @@ test("the tree has counts and pages, and finds keys by name or by path", async (
 test("the keyboard alone reaches a value", async () => {
   for (const key of ["a/x", "b/first", "b/second"]) await put(client, `/typed/${key}`, `value of ${key}`);
   const page = await openPage(browser, consoleProcess.url);
-  await shows(page, "Members");
+  await region(page, "Members").waitFor();
   await page.keyboard.press("2");
   await page.getByRole("searchbox").waitFor();
   await page.keyboard.type("//typed/");

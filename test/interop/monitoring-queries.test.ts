@@ -59,7 +59,10 @@ describe.skipIf(isMissing)(
       mixed = await TestCluster.bootstrap([undefined, undefined, requireUpstreamEtcd("3.6").etcd]);
       const { folder } = mixed;
       // It is valid for 30 days.
-      const { cert, key } = new CertificateAuthority(folder).sign("member", { names: ["IP:127.0.0.1"] });
+      const { cert, key } = new CertificateAuthority(folder).sign("member", {
+        names: ["IP:127.0.0.1"],
+        usage: ["serverAuth"],
+      });
       const metricsUrl = `http://127.0.0.1:${(await freePorts(1))[0]}`;
       const flags = [
         `--cert-file=${cert}`,

@@ -66,9 +66,13 @@ class UpstreamMember {
     return this.call("/v3/kv/put", { key: base64(key), value: base64(value) });
   }
 
-  /** A linearizable read. */
+  /** A linearizable read. etcd logs a new leader before it cancels the pending reads, so one may be cancelled. */
   async get(key: string): Promise<string | undefined> {
-    const { kvs } = (await this.call("/v3/kv/range", { key: base64(key) })) as { kvs?: { value: string }[] };
+    const range = (): Promise<Record<string, unknown>> => this.call("/v3/kv/range", { key: base64(key) });
+    const { kvs } = (await range().catch((error: unknown) => {
+      if (!String(error).includes("leader changed")) throw error;
+      return range();
+    })) as { kvs?: { value: string }[] };
     return kvs?.[0] === undefined ? undefined : Buffer.from(kvs[0].value, "base64").toString();
   }
 

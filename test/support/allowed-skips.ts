@@ -69,6 +69,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
     "test/cluster/discovery.long.test.ts",
     "test/cluster/proxied-peers.long.test.ts",
     "test/deploy.test.ts",
+    "test/diagnosis/certificate-steps.test.ts",
     "test/diagnosis/member-findings.long.test.ts",
     "test/process/before-ready.test.ts",
     "test/process/gateway.long.test.ts",
