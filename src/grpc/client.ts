@@ -36,6 +36,8 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
   /** Sent as `grpc-timeout` and also enforced by the client. */
   readonly timeoutMs?: number;
+  /** Replaces the connection's limit. */
+  readonly maxReceiveBytes?: number | undefined;
 }
 
 export interface StartedCall {
@@ -128,6 +130,15 @@ export class GrpcClient {
     return this.#client.usable;
   }
 
+  get hasCalls(): boolean {
+    return this.#client.session.streamCount > 0;
+  }
+
+  /** The monotonic time at which the last bytes arrived. */
+  get lastReceivedMs(): number {
+    return this.#client.session.lastReceivedMs;
+  }
+
   /** Closes the connection immediately. In-flight calls fail with Unavailable. */
   close(): void {
     this.#client.session.destroy();
@@ -167,6 +178,42 @@ export class GrpcClient {
       opened: (call) => {
         if (request.length > this.#maxSendBytes) call.abort(this.#tooLarge(request.length));
         else call.send(request, true);
+      },
+    });
+  }
+
+  /**
+   * Like {@link startUnary}, for a bidirectional method. The stream is half-closed only after the response, because etcd's
+   * gRPC proxy drops the responses of a half-closed stream.
+   */
+  startExchange(
+    path: string,
+    request: Uint8Array,
+    options: CallOptions,
+    resolve: (response: Uint8Array) => void,
+    reject: (error: GrpcError) => void,
+  ): StartedCall {
+    let open: ClientCall | undefined;
+    let hasResponse = false;
+    return this.#open(path, options, {
+      holdWindow: false,
+      events: {
+        message(message) {
+          if (hasResponse) return;
+          hasResponse = true;
+          open?.halfClose();
+          resolve(message);
+        },
+        ended(error) {
+          if (!hasResponse) reject(error ?? new GrpcError(Code.Unavailable, "the stream ended without a response"));
+        },
+        drained() {
+          // There is no further message to send.
+        },
+      },
+      opened(call) {
+        open = call;
+        call.send(request, false);
       },
     });
   }
@@ -226,7 +273,7 @@ export class GrpcClient {
         return;
       }
       call = new ClientCall(this.#client.session, {
-        maxReceiveBytes: this.#maxReceiveBytes,
+        maxReceiveBytes: options.maxReceiveBytes ?? this.#maxReceiveBytes,
         holdWindow: opening.holdWindow,
         events: { message: (message) => events.message(message), ended, drained: () => events.drained() },
       });

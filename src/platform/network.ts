@@ -24,6 +24,8 @@ export interface ConnectOptions {
   /** For the TLS handshake alone. Defaults to the remainder of {@link timeoutMs}. */
   readonly handshakeTimeoutMs?: number;
   readonly tls?: ClientTls | undefined;
+  /** Which of the host's addresses to dial. A proxy resolves the host itself. */
+  readonly ip?: string | undefined;
   /** The source IP address. By default the system chooses it. */
   readonly localAddress?: string | undefined;
   /**

@@ -1,7 +1,7 @@
 /** Validates the arguments of the public API. Unknown options are errors: ignoring a misspelled one could change the wrong keys. */
 import { types } from "node:util";
 import { copyBytes, emptyBytes, prefixEnd } from "../../base/bytes.ts";
-import type { CallOptions, Data, Keys, Lease } from "./types.ts";
+import type { CallOptions, Data, Keys, LeaseId } from "./types.ts";
 
 /** In etcd's convention: an empty `rangeEnd` selects only `key`, and a single zero byte means no upper bound. */
 export interface KeyRange {
@@ -53,6 +53,11 @@ export function flagOf(value: unknown, what: string): boolean {
   return value === true;
 }
 
+export function choiceOf<T>(value: unknown, what: string, choices: Readonly<Record<string, T>>): T {
+  if (typeof value === "string" && Object.hasOwn(choices, value)) return choices[value];
+  throw new TypeError(`${what} must be one of ${Object.keys(choices).join(", ")}`);
+}
+
 export function textOf(value: unknown, what: string): string {
   if (typeof value !== "string" || value === "") throw new TypeError(`${what} must be a non-empty string`);
   return value;
@@ -102,7 +107,7 @@ function lowerBound(start: Uint8Array): Uint8Array {
   return start.length === 0 ? zeroByte : copyBytes(start);
 }
 
-export function leaseIdOf(lease: Lease | bigint): bigint {
+export function leaseIdOf(lease: LeaseId): bigint {
   const id: unknown = typeof lease === "object" ? lease?.id : lease;
   if (typeof id !== "bigint") throw new TypeError("lease must be a Lease or a bigint");
   if (BigInt.asIntN(64, id) !== id) throw new RangeError("a lease ID must be a signed 64-bit integer");

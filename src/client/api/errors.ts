@@ -54,6 +54,15 @@ export class CompactedError extends EtcdError {
   }
 }
 
+/** The cluster was restored from a backup or replaced, so the revisions that a watch has seen are not its history anymore. */
+export class RestoredError extends EtcdError {
+  override readonly name = "RestoredError";
+
+  constructor(evidence: string) {
+    super("DataLoss", `the cluster was restored or replaced: ${evidence}`);
+  }
+}
+
 /** A lease, lock or leadership has ended, or can no longer be relied on. */
 export class LeaseLostError extends EtcdError {
   override readonly name = "LeaseLostError";

@@ -1,63 +1,96 @@
-/** The operations on keys, for one decoding of results. */
+/** The operations on keys, for one prefix and one decoding of results. */
 import { emptyBytes } from "../../base/bytes.ts";
-import { checkOptions, flagOf, integerOf, keyOf, optionNames, rangeOf } from "./arguments.ts";
-import { deleteRpc, putRequest, putRpc, rangeRequest, rangeRpc, txnRequest, txnRpc } from "./kv-requests.ts";
+import { WatchCreateRequest_FilterType } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { checkOptions, choiceOf, flagOf, integerOf, optionNames } from "./arguments.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { deleteRpc, putRequest, putRpc, rangeRpc, txnRequest, txnRpc } from "./kv-requests.ts";
+import { requestGrant } from "./lease-requests.ts";
 import { openList } from "./list.ts";
-import type { Decoding } from "./responses.ts";
+import { rangeRequest } from "./range-request.ts";
 import type { Transport } from "./transport.ts";
-import type { KeyValueStore } from "./types.ts";
+import type { Data, Entry, KeyValueStore, UpdateOptions } from "./types.ts";
+import { update } from "./update.ts";
+import { readHeader } from "./watch-history.ts";
 import { Watcher } from "./watcher.ts";
 
 const getOptions = optionNames("revision", "serializable");
-const putOptions = optionNames("lease");
-const listOptions = optionNames("revision", "keysOnly", "pageSize");
-const watchOptions = optionNames("fromRevision", "previous");
+const putOptions = optionNames("lease", "ttlSeconds", "previous");
+const deleteOptions = optionNames("previous");
+const listOptions = optionNames("revision", "keysOnly", "pageSize", "limit", "sortBy", "order");
+const updateOptions = optionNames("lease");
+const watchOptions = optionNames("fromRevision", "previous", "only");
 
-export function keyValueStore<T>(transport: Transport, decoding: Decoding<T>): KeyValueStore<T> {
+const filtersFor = { put: [WatchCreateRequest_FilterType.NODELETE], delete: [WatchCreateRequest_FilterType.NOPUT] };
+
+export function keyValueStore<T>(transport: Transport, keyspace: Keyspace<T>): KeyValueStore<T> {
+  async function updateKeys(keys: Data | readonly Data[], change: unknown, options: UpdateOptions = {}) {
+    checkOptions(options, updateOptions);
+    if (typeof change !== "function") throw new TypeError("change must be a function");
+    const apply = change as (current: unknown) => unknown;
+    if (Array.isArray(keys)) return await update(transport, keyspace, { keys, change: apply }, options);
+    const changeOne = async ([entry]: (Entry<T> | undefined)[]): Promise<unknown[]> => [await apply(entry)];
+    return (await update(transport, keyspace, { keys: [keys as Data], change: changeOne }, options))[0];
+  }
+
   return {
     async get(key, options = {}) {
       checkOptions(options, getOptions);
       const revision = integerOf(options.revision ?? 0, "revision", 0);
       const serializable = flagOf(options.serializable, "serializable");
-      const request = rangeRequest({ key: keyOf(key), rangeEnd: emptyBytes }, { revision, serializable });
-      return (await transport.call(rangeRpc(request, decoding), options)).entries[0];
+      const request = rangeRequest({ key: keyspace.encodeKey(key), rangeEnd: emptyBytes }, { revision, serializable });
+      return (await transport.call(rangeRpc(request, keyspace), options)).entries[0];
+    },
+
+    async count(keys, options = {}) {
+      checkOptions(options, getOptions);
+      const revision = integerOf(options.revision ?? 0, "revision", 0);
+      const serializable = flagOf(options.serializable, "serializable");
+      const request = rangeRequest(keyspace.encodeRange(keys), { revision, serializable, countOnly: true });
+      return (await transport.call(rangeRpc(request, keyspace), options)).count;
     },
 
     async put(key, value, options = {}) {
       checkOptions(options, putOptions);
-      return await transport.call(putRpc(putRequest(key, value, options.lease)), options);
+      const request = putRequest(keyspace.encodeKey(key), value, options);
+      if (options.ttlSeconds === undefined) return await transport.call(putRpc(request, keyspace), options);
+      if (options.lease !== undefined) throw new TypeError("lease and ttlSeconds cannot be given together");
+      // The caller may reuse its bytes during the grant.
+      const owned = { ...request, key: Buffer.from(request.key), value: Buffer.from(request.value) };
+      const deadline = transport.deadline(options);
+      const { id: lease } = await requestGrant(transport, options.ttlSeconds, deadline());
+      return { ...(await transport.call(putRpc({ ...owned, lease }, keyspace), deadline())), lease };
     },
 
     async delete(keys, options = {}) {
-      checkOptions(options);
-      return await transport.call(deleteRpc(rangeOf(keys)), options);
+      checkOptions(options, deleteOptions);
+      const request = { ...keyspace.encodeRange(keys), prevKv: flagOf(options.previous, "previous") };
+      return await transport.call(deleteRpc(request, keyspace), options);
     },
 
     async list(keys, options = {}) {
       checkOptions(options, listOptions);
-      return await openList(transport, rangeOf(keys), decoding, { ...options });
+      return await openList(transport, keyspace.encodeRange(keys), keyspace, { ...options });
     },
 
     async txn(transaction, options = {}) {
       checkOptions(options);
-      return await transport.call(txnRpc(txnRequest(transaction), decoding), options);
+      return await transport.call(txnRpc(txnRequest(transaction, keyspace), keyspace), options);
     },
+
+    update: updateKeys as KeyValueStore<T>["update"],
 
     async watch(keys, options = {}) {
       checkOptions(options, watchOptions);
-      const range = rangeOf(keys);
+      const range = keyspace.encodeRange(keys);
       const { signal } = options;
       const previous = flagOf(options.previous, "previous");
-      let { fromRevision } = options;
-      if (fromRevision === undefined) {
-        // A linearizable read fixes the start, whichever member serves the watch and however far that member lags.
-        const request = rangeRequest({ key: range.key, rangeEnd: emptyBytes }, { countOnly: true });
-        fromRevision = (await transport.call(rangeRpc(request, decoding), options)).revision + 1;
-      }
-      integerOf(fromRevision, "fromRevision", 1);
+      const filters = options.only === undefined ? [] : choiceOf(options.only, "only", filtersFor);
+      // A linearizable read fixes the start, whichever member serves the watch and however far that member lags.
+      const seen = options.fromRevision === undefined ? await readHeader(transport, range, options) : undefined;
+      const fromRevision = integerOf(seen === undefined ? options.fromRevision : seen.revision + 1, "fromRevision", 1);
       signal?.throwIfAborted();
       transport.closing.throwIfAborted();
-      return new Watcher(transport, { range, fromRevision, previous, signal, decoding });
+      return new Watcher(transport, { range, fromRevision, seen, previous, filters, signal, keyspace });
     },
   };
 }

@@ -12,16 +12,28 @@ import {
   type Compare,
   CompareResult,
   CompareTarget,
+  type DeleteRangeRequest,
   type PutRequest,
   type RangeRequest,
   type RequestOp,
   type TxnRequest,
 } from "../../wire/hot/types.ts";
 import { methods } from "../methods.ts";
-import { bytesOf, checkFields, integerOf, keyOf, type KeyRange, leaseIdOf, rangeOf } from "./arguments.ts";
+import { bytesOf, checkFields, flagOf, integerOf, leaseIdOf } from "./arguments.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { rangeRequest } from "./range-request.ts";
 import type { Rpc } from "./request.ts";
-import { decodeDelete, decodePut, decodeRange, decodeTxn, type Decoding, type RangeResult } from "./responses.ts";
-import type { Comparison, Data, Lease, Operation, Transaction, TransactionResult } from "./types.ts";
+import { decodeDelete, decodePut, decodeRange, decodeTxn, type RangeResult } from "./responses.ts";
+import type {
+  Comparison,
+  Data,
+  DeleteResult,
+  Operation,
+  PutOptions,
+  PutResult,
+  Transaction,
+  TransactionResult,
+} from "./types.ts";
 
 const compareResults = new Map<unknown, number>([
   ["=", CompareResult.Equal],
@@ -32,69 +44,64 @@ const compareResults = new Map<unknown, number>([
 const compareTargets = ["value", "version", "createRevision", "modRevision", "lease"];
 const comparisonFields = ["key", "is", ...compareTargets];
 
-type RangeFields = Partial<Pick<RangeRequest, "limit" | "revision" | "serializable" | "keysOnly" | "countOnly">>;
-
-export function rangeRequest({ key, rangeEnd }: KeyRange, fields: RangeFields = {}): RangeRequest {
-  return {
-    key,
-    rangeEnd,
-    limit: fields.limit ?? 0,
-    revision: fields.revision ?? 0,
-    sortOrder: 0,
-    sortTarget: 0,
-    serializable: fields.serializable ?? false,
-    keysOnly: fields.keysOnly ?? false,
-    countOnly: fields.countOnly ?? false,
-    minModRevision: 0,
-    maxModRevision: 0,
-    minCreateRevision: 0,
-    maxCreateRevision: 0,
-  };
-}
-
-export function rangeRpc<T>(request: RangeRequest, decoding: Decoding<T>): Rpc<RangeResult<T>> {
+export function rangeRpc<T>(request: RangeRequest, keyspace: Keyspace<T>): Rpc<RangeResult<T>> {
   const body = Buffer.allocUnsafe(sizeOfRangeRequest(request));
   writeRangeRequest(request, body, 0);
   const mode = request.serializable ? "serializable" : "leader";
-  return { path: methods.range.path, body, isRepeatable: true, mode, decode: (bytes) => decodeRange(bytes, decoding) };
+  return { path: methods.range.path, body, isRepeatable: true, mode, decode: (bytes) => decodeRange(bytes, keyspace) };
 }
 
-export function putRequest(key: Data, value: Data, lease: Lease | bigint = 0n): PutRequest {
+export function putRequest(
+  key: Uint8Array,
+  value: Data,
+  { lease = 0n, previous }: Pick<PutOptions, "lease" | "previous">,
+): PutRequest {
   return {
-    key: keyOf(key),
+    key,
     value: bytesOf(value, "value"),
     lease: leaseIdOf(lease),
-    prevKv: false,
+    prevKv: flagOf(previous, "previous"),
     ignoreValue: false,
     ignoreLease: false,
   };
 }
 
-export function putRpc(request: PutRequest): Rpc<{ revision: number }> {
+export function putRpc<T>(request: PutRequest, keyspace: Keyspace<T>): Rpc<PutResult<T>> {
   const body = Buffer.allocUnsafe(sizeOfPutRequest(request));
   writePutRequest(request, body, 0);
-  return { path: methods.put.path, body, isRepeatable: false, mode: "leader", decode: decodePut };
-}
-
-export function deleteRpc(range: KeyRange): Rpc<{ revision: number; deleted: number }> {
-  const body = encodeDeleteRangeRequest({ ...range, prevKv: false });
-  return { path: methods.deleteRange.path, body, isRepeatable: false, mode: "leader", decode: decodeDelete };
-}
-
-export function txnRequest(transaction: Transaction): TxnRequest {
-  checkFields(transaction, "transaction", ["compare", "success", "failure"]);
   return {
-    compare: mapArray(transaction.compare, "compare", compareOf),
-    success: mapArray(transaction.success, "success", operationOf),
-    failure: mapArray(transaction.failure, "failure", operationOf),
+    path: methods.put.path,
+    body,
+    isRepeatable: false,
+    mode: "leader",
+    decode: (bytes) => decodePut(bytes, keyspace),
   };
 }
 
-export function txnRpc<T>(request: TxnRequest, decoding: Decoding<T>): Rpc<TransactionResult<T>> {
+export function deleteRpc<T>(request: DeleteRangeRequest, keyspace: Keyspace<T>): Rpc<DeleteResult<T>> {
+  const decode = (bytes: Uint8Array): DeleteResult<T> => {
+    const { revision, deleted, previous } = decodeDelete(bytes, keyspace);
+    return request.prevKv ? { revision, deleted, previous } : { revision, deleted };
+  };
+  const body = encodeDeleteRangeRequest(request);
+  return { path: methods.deleteRange.path, body, isRepeatable: false, mode: "leader", decode };
+}
+
+export function txnRequest(transaction: Transaction, keyspace: Keyspace<unknown>): TxnRequest {
+  checkFields(transaction, "transaction", ["compare", "success", "failure"]);
+  const operation = (given: Operation): RequestOp => operationOf(given, keyspace);
+  return {
+    compare: mapArray(transaction.compare, "compare", (comparison) => compareOf(comparison, keyspace)),
+    success: mapArray(transaction.success, "success", operation),
+    failure: mapArray(transaction.failure, "failure", operation),
+  };
+}
+
+export function txnRpc<T>(request: TxnRequest, keyspace: Keyspace<T>): Rpc<TransactionResult<T>> {
   const body = Buffer.allocUnsafe(sizeOfTxnRequest(request));
   writeTxnRequest(request, body, 0);
   const isRepeatable = request.success.every(isRead) && request.failure.every(isRead);
-  return { path: methods.txn.path, body, isRepeatable, mode: "leader", decode: (bytes) => decodeTxn(bytes, decoding) };
+  return { path: methods.txn.path, body, isRepeatable, mode: "leader", decode: (bytes) => decodeTxn(bytes, keyspace) };
 }
 
 function isRead({ kind }: RequestOp): boolean {
@@ -109,7 +116,7 @@ function mapArray<From, To>(items: readonly From[] | undefined, what: string, co
   return converted;
 }
 
-function compareOf(comparison: Comparison): Compare {
+function compareOf(comparison: Comparison, keyspace: Keyspace<unknown>): Compare {
   checkFields(comparison, "comparison", comparisonFields);
   if (compareTargets.filter((name) => name in comparison).length !== 1) {
     throw new TypeError(`a comparison needs exactly one of ${compareTargets.join(", ")}`);
@@ -119,7 +126,7 @@ function compareOf(comparison: Comparison): Compare {
   const compare: Compare = {
     result,
     target: 0,
-    key: keyOf(comparison.key),
+    key: keyspace.encodeKey(comparison.key),
     rangeEnd: emptyBytes,
     operand: 0,
     version: 0,
@@ -148,17 +155,18 @@ function targetOf(comparison: Comparison): Partial<Compare> {
   return { target: CompareTarget.Lease, operand: 8, lease: leaseIdOf(comparison.lease) };
 }
 
-function operationOf(operation: Operation): RequestOp {
-  checkFields(operation, "operation", ["put", "value", "lease", "get", "delete"]);
+function operationOf(operation: Operation, keyspace: Keyspace<unknown>): RequestOp {
+  checkFields(operation, "operation", ["put", "value", "lease", "previous", "get", "delete"]);
   if ("put" in operation) {
-    checkFields(operation, "put operation", ["put", "value", "lease"]);
-    return { kind: "put", put: putRequest(operation.put, operation.value, operation.lease) };
+    checkFields(operation, "put operation", ["put", "value", "lease", "previous"]);
+    return { kind: "put", put: putRequest(keyspace.encodeKey(operation.put), operation.value, operation) };
   }
   if ("get" in operation) {
     checkFields(operation, "get operation", ["get"]);
-    return { kind: "range", range: rangeRequest(rangeOf(operation.get)) };
+    return { kind: "range", range: rangeRequest(keyspace.encodeRange(operation.get)) };
   }
   if (!("delete" in operation)) throw new TypeError("an operation needs one of put, get, delete");
-  checkFields(operation, "delete operation", ["delete"]);
-  return { kind: "deleteRange", deleteRange: { ...rangeOf(operation.delete), prevKv: false } };
+  checkFields(operation, "delete operation", ["delete", "previous"]);
+  const prevKv = flagOf(operation.previous, "previous");
+  return { kind: "deleteRange", deleteRange: { ...keyspace.encodeRange(operation.delete), prevKv } };
 }

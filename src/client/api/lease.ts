@@ -5,13 +5,10 @@
  * therefore gives a local expiry that precedes the cluster's, however long the response is delayed.
  */
 import type { Timer } from "../../platform/clock.ts";
-import { reasons } from "../../wire/errors.ts";
-import type { Fields } from "../message-stream.ts";
-import { type Method, methods } from "../methods.ts";
 import { onAbort } from "./abort-listeners.ts";
-import { checkOptions, integerOf } from "./arguments.ts";
-import { EtcdError, LeaseLostError } from "./errors.ts";
-import { repeatableRpc, type Rpc } from "./request.ts";
+import { checkOptions } from "./arguments.ts";
+import { LeaseLostError } from "./errors.ts";
+import { requestGrant, requestRenewal, requestRevocation, type Validity } from "./lease-requests.ts";
 import type { Transport } from "./transport.ts";
 import type { CallOptions, Lease } from "./types.ts";
 
@@ -21,25 +18,25 @@ const validFraction = 0.9;
 const renewalFraction = 1 / 3;
 /** The pause after a renewal that a member rejected. */
 const rejectedPauseMs = 500;
+/** An ended lease may still exist for this many TTLs, because a new leader restarts them. Until then, `close` revokes it. */
+const lingeringTtls = 3;
 
-export async function grantLease(
+export async function grantRenewedLease(
   transport: Transport,
   ttlSeconds: number,
   options: CallOptions,
 ): Promise<RenewedLease> {
-  const TTL = BigInt(integerOf(ttlSeconds, "ttlSeconds", 1));
-  // A repeated grant leaves at most an unused lease without keys, which expires.
-  const { response, sentMs } = await transport.call(leaseRpc(methods.leaseGrant, { TTL }), options);
-  transport.closing.throwIfAborted();
-  const granted = { id: response.ID, ttlSeconds: Number(response.TTL), sentMs };
+  const deadline = transport.deadline(options);
+  const granted = await requestGrant(transport, ttlSeconds, deadline());
+  let { sentMs } = granted;
   if (transport.clock.monotonic() - sentMs > granted.ttlSeconds * 1000 * renewalFraction) {
     // The grant was slow, as during an election, and may have used up the local validity.
-    const renewal = await transport.call(leaseRpc(methods.leaseKeepAlive, { ID: granted.id }), options);
-    if (renewal.response.TTL <= 0n) throw new LeaseLostError("the lease expired before its first renewal");
-    transport.closing.throwIfAborted();
-    granted.sentMs = renewal.sentMs;
+    const renewal = await requestRenewal(transport, granted.id, deadline());
+    if (renewal.ttlSeconds <= 0) throw new LeaseLostError("the lease expired before its first renewal");
+    ({ sentMs } = renewal);
   }
-  return new RenewedLease(transport, granted);
+  transport.closing.throwIfAborted();
+  return new RenewedLease(transport, { ...granted, sentMs });
 }
 
 export class RenewedLease implements Lease {
@@ -50,17 +47,21 @@ export class RenewedLease implements Lease {
   readonly #removeListener: () => void;
   /** Monotonic time. */
   #validUntilMs = 0;
+  /** Ends the lease, and afterwards the time in which `close` revokes it. */
   #expiry: Timer | undefined;
   #renewal: Timer | undefined;
   #lastFailure: unknown;
   #isRevoked = false;
 
-  constructor(transport: Transport, granted: { id: bigint; ttlSeconds: number; sentMs: number }) {
+  constructor(transport: Transport, granted: Validity) {
     this.#transport = transport;
     this.id = granted.id;
     this.ttlSeconds = granted.ttlSeconds;
-    this.#removeListener = onAbort(transport.closing, () => void this[Symbol.asyncDispose]());
-    this.#extend(granted.sentMs);
+    this.#removeListener = onAbort(transport.closing, () => {
+      this.#expiry?.cancel();
+      void this[Symbol.asyncDispose]();
+    });
+    this.#extend(granted);
   }
 
   /** Checks the clock too, because the expiry timer cannot fire while the event loop is blocked. */
@@ -74,12 +75,8 @@ export class RenewedLease implements Lease {
     if (this.#isRevoked) return;
     // The holder must be notified before another client can observe the revocation.
     this.end(this.#transport.closing.aborted ? "the client was closed" : "the lease was released");
-    try {
-      await this.#transport.call(leaseRpc(methods.leaseRevoke, { ID: this.id }), options);
-    } catch (error) {
-      if (!(error instanceof EtcdError) || error.message !== reasons.leaseNotFound.message) throw error;
-    }
-    this.#isRevoked = true;
+    await requestRevocation(this.#transport, this.id, options);
+    this.#forget();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -92,13 +89,23 @@ export class RenewedLease implements Lease {
     if (this.#controller.signal.aborted) return;
     this.#expiry?.cancel();
     this.#renewal?.cancel();
-    this.#removeListener();
+    if (!this.#transport.closing.aborted) {
+      this.#expiry = this.#transport.clock.setTimer(this.#removeListener, lingeringTtls * this.ttlSeconds * 1000);
+    }
     this.#controller.abort(new LeaseLostError(message, cause === undefined ? undefined : { cause }));
   }
 
-  #extend(sentMs: number): void {
+  /** The lease does not exist anymore. */
+  #forget(): void {
+    this.#isRevoked = true;
+    this.#expiry?.cancel();
+    this.#removeListener();
+  }
+
+  #extend({ sentMs, ttlSeconds }: Validity): void {
     const { clock } = this.#transport;
-    const ttlMs = this.ttlSeconds * 1000;
+    // etcd's gRPC proxy may respond with the remaining time instead of renewing.
+    const ttlMs = Math.min(ttlSeconds, this.ttlSeconds) * 1000;
     const nowMs = clock.monotonic();
     this.#validUntilMs = sentMs + ttlMs * validFraction;
     this.#lastFailure = undefined;
@@ -115,11 +122,9 @@ export class RenewedLease implements Lease {
     const { signal } = this;
     const timeoutMs = this.#validUntilMs - this.#transport.clock.monotonic();
     try {
-      // A stream with a single message behaves like a unary call, and so gets the same failover and token refresh.
-      const rpc = leaseRpc(methods.leaseKeepAlive, { ID: this.id });
-      const { response, sentMs } = await this.#transport.call(rpc, { signal, timeoutMs: Math.max(1, timeoutMs) });
-      if (response.TTL <= 0n) this.end("the lease has expired or was revoked");
-      else if (!signal.aborted) this.#extend(sentMs);
+      const renewal = await requestRenewal(this.#transport, this.id, { signal, timeoutMs: Math.max(1, timeoutMs) });
+      if (renewal.ttlSeconds <= 0) this.end("the lease has expired or was revoked");
+      else if (!signal.aborted) this.#extend(renewal);
     } catch (error) {
       this.#lastFailure = error;
       if (!signal.aborted) this.#renewIn(rejectedPauseMs);
@@ -129,12 +134,4 @@ export class RenewedLease implements Lease {
   #expire(): void {
     this.end("the lease could not be renewed in time", this.#lastFailure);
   }
-}
-
-function leaseRpc<Request, Response>(
-  method: Method<Request, Response>,
-  fields: Fields<Request>,
-): Rpc<{ response: Response; sentMs: number }> {
-  const rpc = repeatableRpc(method, fields);
-  return { ...rpc, decode: (bytes, sentMs) => ({ response: rpc.decode(bytes, sentMs), sentMs }) };
 }

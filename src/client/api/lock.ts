@@ -19,10 +19,11 @@ import { methods } from "../methods.ts";
 import { forwardAbort, onAbort } from "./abort-listeners.ts";
 import { bytesOf, checkOptions, optionNames, rangeOf, textOf } from "./arguments.ts";
 import { EtcdError } from "./errors.ts";
-import { rangeRequest, rangeRpc, txnRequest, txnRpc } from "./kv-requests.ts";
-import { grantLease, type RenewedLease } from "./lease.ts";
+import { type Keyspace, rawKeyspace } from "./keyspace.ts";
+import { rangeRpc, txnRequest, txnRpc } from "./kv-requests.ts";
+import { grantRenewedLease, type RenewedLease } from "./lease.ts";
+import { rangeRequest } from "./range-request.ts";
 import { repeatableRpc } from "./request.ts";
-import { asBytes, asText } from "./responses.ts";
 import type { Transport } from "./transport.ts";
 import type { CallOptions, Comparison, Data, Leadership, Lock, LockOptions } from "./types.ts";
 import { waitForChange } from "./wait-for-change.ts";
@@ -33,58 +34,54 @@ const lockOptions = optionNames("ttlSeconds");
 const monitorDelayMs = 100;
 const keyDeleted = "the lock's key was deleted";
 
-interface Contender {
+/** A client, or a view of it under a prefix. */
+export interface Scope {
   readonly transport: Transport;
+  readonly keyspace: Keyspace<string>;
+}
+
+interface Contender extends Scope {
   readonly lease: RenewedLease;
-  readonly key: string;
+  /** With the prefix. */
+  readonly key: Uint8Array;
   readonly token: number;
 }
 
-export function queueOf(name: string): LockQueue {
-  return lockQueue(bytesOf(textOf(name, "name"), "prefix"));
+export function queueOf({ keyspace }: Scope, name: string): LockQueue {
+  return lockQueue(keyspace.prefixed(bytesOf(textOf(name, "name"), "prefix")));
 }
 
-export async function lock(transport: Transport, name: string, options: LockOptions): Promise<Lock> {
-  return new HeldLock(await acquire(transport, name, emptyBytes, options, true));
+export async function lock(scope: Scope, name: string, options: LockOptions): Promise<Lock> {
+  return new HeldLock(await acquire(scope, name, emptyBytes, options, true));
 }
 
-export async function tryLock(transport: Transport, name: string, options: LockOptions): Promise<Lock | undefined> {
-  const holder = await acquire(transport, name, emptyBytes, options, false);
+export async function tryLock(scope: Scope, name: string, options: LockOptions): Promise<Lock | undefined> {
+  const holder = await acquire(scope, name, emptyBytes, options, false);
   return holder === undefined ? undefined : new HeldLock(holder);
 }
 
-export async function campaign(
-  transport: Transport,
-  name: string,
-  value: Data,
-  options: LockOptions,
-): Promise<Leadership> {
-  return new HeldLeadership(await acquire(transport, name, copyBytes(bytesOf(value, "value")), options, true));
+export async function campaign(scope: Scope, name: string, value: Data, options: LockOptions): Promise<Leadership> {
+  return new HeldLeadership(await acquire(scope, name, copyBytes(bytesOf(value, "value")), options, true));
 }
 
+function acquire(scope: Scope, name: string, value: Uint8Array, options: LockOptions, waits: true): Promise<Contender>;
 function acquire(
-  transport: Transport,
-  name: string,
-  value: Uint8Array,
-  options: LockOptions,
-  waits: true,
-): Promise<Contender>;
-function acquire(
-  transport: Transport,
+  scope: Scope,
   name: string,
   value: Uint8Array,
   options: LockOptions,
   waits: false,
 ): Promise<Contender | undefined>;
 async function acquire(
-  transport: Transport,
+  scope: Scope,
   name: string,
   value: Uint8Array,
   options: LockOptions,
   waits: boolean,
 ): Promise<Contender | undefined> {
   checkOptions(options, lockOptions);
-  const queue = queueOf(name);
+  const { transport } = scope;
+  const queue = queueOf(scope, name);
   const { ttlSeconds = defaultTtlSeconds, timeoutMs = waits ? Infinity : transport.timeoutMs } = options;
   const controller = new AbortController();
   const { signal } = controller;
@@ -96,9 +93,9 @@ async function acquire(
   const links = [forwardAbort(options.signal, controller), forwardAbort(transport.closing, controller)];
   let lease: RenewedLease | undefined;
   try {
-    lease = await grantLease(transport, ttlSeconds, { signal, timeoutMs: Infinity });
+    lease = await grantRenewedLease(transport, ttlSeconds, { signal, timeoutMs: Infinity });
     links.push(forwardAbort(lease.signal, controller));
-    const contender = await enqueue(transport, queue, { value, lease }, signal);
+    const contender = await enqueue(scope, queue, { value, lease }, signal);
     const readPosition = (): Promise<QueuePosition> => findPredecessor(contender, queue, signal);
     const waitFor = (key: Uint8Array, revision: bigint): Promise<unknown> => {
       contender.lease.signal.throwIfAborted();
@@ -124,7 +121,7 @@ async function acquire(
 }
 
 async function enqueue(
-  transport: Transport,
+  { transport, keyspace }: Scope,
   queue: LockQueue,
   { value, lease }: { value: Uint8Array; lease: RenewedLease },
   signal: AbortSignal,
@@ -132,7 +129,7 @@ async function enqueue(
   const key = contenderKey(queue, lease.id);
   const rpc = repeatableRpc(methods.txn, enqueueTxn({ key, value, lease: lease.id }));
   const response = await transport.call(rpc, { signal, timeoutMs: Infinity });
-  return { transport, lease, key: asText(key), token: Number(enqueuedRevision(response)) };
+  return { transport, keyspace, lease, key, token: Number(enqueuedRevision(response)) };
 }
 
 /** Atomically checks that the contender's key exists and finds its predecessor. Ends the lease if the key was deleted. */
@@ -142,7 +139,7 @@ async function findPredecessor(
   signal: AbortSignal,
 ): Promise<QueuePosition> {
   const requestRange = { ...predecessorQuery(queue, BigInt(token)), keysOnly: true };
-  const rpc = repeatableRpc(methods.txn, ifStillQueued(Buffer.from(key), BigInt(token), { requestRange }));
+  const rpc = repeatableRpc(methods.txn, ifStillQueued(key, BigInt(token), { requestRange }));
   const { succeeded, header, responses } = await transport.call(rpc, { signal, timeoutMs: Infinity });
   if (!succeeded) lease.end(keyDeleted);
   return queuePosition({ header, kvs: responses[0]?.responseRange?.kvs ?? [] });
@@ -152,7 +149,7 @@ async function findPredecessor(
 async function monitorKey({ transport, lease, key, token }: Contender, knownRevision: number): Promise<void> {
   const { signal } = lease;
   const range = rangeOf(key);
-  const read = rangeRpc(rangeRequest(range, { keysOnly: true }), asBytes);
+  const read = rangeRpc(rangeRequest(range, { keysOnly: true }), rawKeyspace);
   try {
     for (let revision = knownRevision; ;) {
       if ((await waitForChange(transport, range, revision, signal)) === "delete") break;
@@ -172,10 +169,10 @@ class HeldLock implements Lock {
   readonly guard: Comparison;
   readonly #lease: RenewedLease;
 
-  constructor({ lease, key, token }: Contender) {
-    this.key = key;
+  constructor({ keyspace, lease, key, token }: Contender) {
+    this.key = keyspace.decodeKey(key);
     this.token = token;
-    this.guard = { key, createRevision: token };
+    this.guard = { key: this.key, createRevision: token };
     this.#lease = lease;
   }
 
@@ -202,10 +199,10 @@ class HeldLeadership extends HeldLock implements Leadership {
 
   async proclaim(value: Data, options: CallOptions = {}): Promise<void> {
     checkOptions(options);
-    const { transport, lease, key } = this.#holder;
-    const request = txnRequest({ compare: [this.guard], success: [{ put: key, value, lease }] });
+    const { transport, keyspace, lease } = this.#holder;
+    const request = txnRequest({ compare: [this.guard], success: [{ put: this.key, value, lease }] }, keyspace);
     lease.signal.throwIfAborted();
-    if ((await transport.call(txnRpc(request, asBytes), options)).succeeded) return;
+    if ((await transport.call(txnRpc(request, keyspace), options)).succeeded) return;
     lease.end(keyDeleted);
     throw lease.signal.reason;
   }

@@ -1,58 +1,128 @@
 /**
- * Selects the member that receives requests. The selection changes only after a failure, so concurrent requests share socket
- * writes, and an unresponsive member affects the client once instead of on every third request.
+ * Connects to all members and selects the one that receives requests. The selection changes only when that member is unhealthy,
+ * so concurrent requests share socket writes, and an unresponsive member affects the client once instead of on every third request.
  */
 import type { GrpcClient } from "../../grpc/client.ts";
-import type { Channel } from "../channel.ts";
+import type { Timer } from "../../platform/clock.ts";
+import type { Link, LinkTarget } from "../link.ts";
+import { type ConnectionOptions, EndpointLinks, type LinkObserver, rotated } from "./endpoint-links.ts";
+import { Member, type MemberContext } from "./member.ts";
+import type { ConnectionEvent } from "./types.ts";
+
+export interface SelectorOptions extends ConnectionOptions {
+  readonly onConnection: ((event: ConnectionEvent) => void) | undefined;
+}
 
 export class MemberSelector {
-  readonly #channel: Channel;
+  /** Why the last connection attempt failed. */
+  lastConnectionError: string | undefined;
+  hasConnected = false;
+  readonly #options: SelectorOptions;
+  readonly #context: MemberContext;
+  readonly #endpoints: EndpointLinks[];
+  /** The connected members, in the order in which they connected. */
+  readonly #members = new Map<Link, Member>();
   readonly #waiters = new Set<() => void>();
-  #current: GrpcClient | undefined;
-  #isWaiting = false;
+  #current: Member | undefined;
 
-  constructor(channel: Channel) {
-    this.#channel = channel;
+  constructor(options: SelectorOptions, metadata: MemberContext["metadata"]) {
+    this.#options = options;
+    this.#context = {
+      clock: options.clock,
+      metadata,
+      late: () => {
+        this.check();
+        for (const endpoint of this.#endpoints) endpoint.resolve();
+      },
+      hasHealthyMember: () => this.current?.isHealthy === true,
+    };
+    const observer: LinkObserver = {
+      ready: (...details) => this.#connected(...details),
+      failed: (target, reason) => {
+        this.lastConnectionError = reason;
+        this.#report("failed", target, reason);
+      },
+      lost: (link, target, reason) => this.#disconnected(link, target, reason),
+    };
+    const endpoints = rotated(options.endpoints, options.random.float());
+    this.#endpoints = endpoints.map((endpoint) => new EndpointLinks(options, endpoint, observer));
   }
 
   /** Undefined while no member is connected. */
-  get current(): GrpcClient | undefined {
-    if (this.#current?.usable !== true) this.#current = this.#channel.nextConnection();
+  get current(): Member | undefined {
+    if (this.#current?.isHealthy !== true || !this.#current.connection.usable) this.#select();
     return this.#current;
   }
 
-  get lastConnectionError(): string | undefined {
-    return this.#channel.lastError;
+  /** Probes all members. For a call that is late, or that was given up without a response. */
+  check(): void {
+    for (const member of this.#members.values()) member.check();
   }
 
-  /** Selects another member if `connection` is the current one and another is connected. */
-  avoid(connection: GrpcClient): void {
-    if (this.#current !== connection) return;
-    const next = this.#channel.nextConnection();
-    this.#current = next === connection ? this.#channel.nextConnection() : next;
+  /** Selects another member if one is healthy. For a call that `member` could not serve. */
+  avoid(member: Member): void {
+    member.isHealthy = false;
+    if (member === this.#current) this.#select();
+    this.check();
   }
 
-  prefer(connection: GrpcClient): void {
-    this.#current = connection;
-  }
-
-  /** Calls back once when a member connects, and never after the channel is closed. */
-  whenConnected(callback: () => void): { cancel(): void } {
+  /** Calls back once when a member connects, and never after `close`. */
+  whenConnected(callback: () => void): Timer {
     this.#waiters.add(callback);
-    if (!this.#isWaiting) {
-      this.#isWaiting = true;
-      this.#channel.connection(undefined).then(
-        () => this.#notify(),
-        () => this.#waiters.clear(),
-      );
-    }
     return { cancel: () => void this.#waiters.delete(callback) };
   }
 
-  #notify(): void {
+  close(): void {
+    this.#waiters.clear();
+    for (const member of this.#members.values()) member.close();
+    this.#members.clear();
+    this.#current = undefined;
+    for (const endpoint of this.#endpoints) endpoint.close();
+  }
+
+  /** Prefers a healthy member, and then the one that responded last. */
+  #select(): void {
+    let best: Member | undefined;
+    for (const member of this.#members.values()) {
+      if (!member.connection.usable) member.replace("the member closed the connection");
+      else if (best === undefined || isBetter(member, best)) best = member;
+    }
+    this.#current = best;
+  }
+
+  #connected(link: Link, target: LinkTarget, connection: GrpcClient, setupMs: number): void {
+    const replace = (reason: string): void => link.replace(reason);
+    const member = new Member(this.#context, { connection, setupMs, replace });
+    this.#members.set(link, member);
+    this.#current ??= member;
+    this.hasConnected = true;
+    this.#report("connected", target);
     const waiters = [...this.#waiters];
     this.#waiters.clear();
-    this.#isWaiting = false;
     for (const waiter of waiters) waiter();
   }
+
+  #disconnected(link: Link, target: LinkTarget, reason: string): void {
+    const member = this.#members.get(link);
+    this.#members.delete(link);
+    if (member === this.#current) {
+      this.#current = undefined;
+      this.check();
+    }
+    member?.close();
+    this.#report("disconnected", target, reason);
+  }
+
+  #report(type: ConnectionEvent["type"], { endpoint, ip }: LinkTarget, reason?: string): void {
+    const { onConnection } = this.#options;
+    if (onConnection === undefined) return;
+    const event = { type, endpoint: endpoint.text, address: ip, reason, connections: this.#members.size };
+    // The listener may throw or close the client, so it runs after this change is complete.
+    void Promise.resolve(event).then(onConnection);
+  }
+}
+
+function isBetter(member: Member, other: Member): boolean {
+  if (member.isHealthy !== other.isHealthy) return member.isHealthy;
+  return member.connection.lastReceivedMs > other.connection.lastReceivedMs;
 }

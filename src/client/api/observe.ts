@@ -2,30 +2,30 @@
 import { holderQuery, type LockQueue } from "../lock-recipe.ts";
 import { methods } from "../methods.ts";
 import { checkOptions, rangeOf } from "./arguments.ts";
-import { queueOf } from "./lock.ts";
+import { queueOf, type Scope } from "./lock.ts";
 import { repeatableRpc } from "./request.ts";
-import { asText, decodeRange, type RangeResult } from "./responses.ts";
-import type { Transport } from "./transport.ts";
+import { decodeRange, type RangeResult } from "./responses.ts";
 import type { CallOptions, Entry } from "./types.ts";
 import { waitForChange } from "./wait-for-change.ts";
 
-export async function leader(transport: Transport, name: string, options: CallOptions): Promise<Entry | undefined> {
+export async function leader(scope: Scope, name: string, options: CallOptions): Promise<Entry | undefined> {
   checkOptions(options);
-  return (await readLeader(transport, queueOf(name), options)).entries[0];
+  return (await readLeader(scope, queueOf(scope, name), options)).entries[0];
 }
 
 export async function* observe(
-  transport: Transport,
+  scope: Scope,
   name: string,
   options: Pick<CallOptions, "signal">,
 ): AsyncGenerator<Entry | undefined, void> {
   checkOptions(options, ["signal"]);
-  const queue = queueOf(name);
+  const queue = queueOf(scope, name);
+  const { transport } = scope;
   const { signal } = options;
   transport.closing.throwIfAborted();
   try {
     for (let yieldedRevision = -1; ;) {
-      const { entries, lastKey, revision } = await readLeader(transport, queue, { signal, timeoutMs: Infinity });
+      const { entries, lastKey, revision } = await readLeader(scope, queue, { signal, timeoutMs: Infinity });
       const current = entries.at(0);
       const modRevision = current?.modRevision ?? 0;
       if (modRevision !== yieldedRevision) yield current;
@@ -38,7 +38,7 @@ export async function* observe(
   }
 }
 
-function readLeader(transport: Transport, queue: LockQueue, options: CallOptions): Promise<RangeResult<string>> {
+function readLeader(scope: Scope, queue: LockQueue, options: CallOptions): Promise<RangeResult<string>> {
   const rpc = repeatableRpc(methods.range, holderQuery(queue));
-  return transport.call({ ...rpc, decode: (bytes) => decodeRange(bytes, asText) }, options);
+  return scope.transport.call({ ...rpc, decode: (bytes) => decodeRange(bytes, scope.keyspace) }, options);
 }

@@ -1,20 +1,16 @@
 /** Validates the connection options and assembles a client on a given platform. */
 import { messageOf } from "../../base/errors.ts";
 import type { Platform } from "../../platform/platform.ts";
-import { Channel } from "../channel.ts";
 import { parseEndpoint } from "../endpoint.ts";
 import { onAbort } from "./abort-listeners.ts";
 import { checkFields, checkOptions, optionNames, textOf } from "./arguments.ts";
 import { EtcdError } from "./errors.ts";
-import { keyValueStore } from "./key-value.ts";
-import { grantLease } from "./lease.ts";
-import { campaign, lock, tryLock } from "./lock.ts";
-import { leader, observe } from "./observe.ts";
-import { asBytes, asText } from "./responses.ts";
+import { compact, status } from "./maintenance.ts";
+import { namespaceOf } from "./namespace.ts";
 import { Transport } from "./transport.ts";
 import type { Client, ConnectOptions, TlsOptions } from "./types.ts";
 
-export type ClientPlatform = Pick<Platform, "network" | "clock" | "random" | "log">;
+export type ClientPlatform = Pick<Platform, "network" | "resolver" | "clock" | "random" | "log">;
 
 const defaultTimeoutMs = 10_000;
 
@@ -29,52 +25,59 @@ const channelLimits = {
 };
 
 export async function openClient(platform: ClientPlatform, options: ConnectOptions): Promise<Client> {
-  checkOptions(options, optionNames("endpoints", "tls", "auth"));
-  const { timeoutMs = defaultTimeoutMs, signal } = options;
+  checkOptions(options, optionNames("endpoints", "tls", "auth", "onConnection"));
+  const { timeoutMs = defaultTimeoutMs, signal, onConnection } = options;
+  if (onConnection !== undefined && typeof onConnection !== "function") {
+    throw new TypeError("onConnection must be a function");
+  }
   const auth = authOf(options.auth);
   const endpoints = endpointsOf(options);
   const security = options.tls === undefined ? undefined : await securityOf(platform, options.tls);
   signal?.throwIfAborted();
-  const { clock, random } = platform;
-  // Spreads clients over the members.
-  const first = Math.floor(random.float() * endpoints.length);
-  const rotated = [...endpoints.slice(first), ...endpoints.slice(0, first)];
-  const channel = new Channel({ ...platform, ...channelLimits, endpoints: rotated, security });
-  const transport = new Transport({ channel, random, auth, timeoutMs });
-  const deadlineMs = clock.monotonic() + timeoutMs;
-  const removeListener = onAbort(signal, () => channel.close());
+  const transport = new Transport({
+    ...platform,
+    ...channelLimits,
+    endpoints,
+    security,
+    onConnection,
+    auth,
+    timeoutMs,
+  });
+  const deadlineMs = platform.clock.monotonic() + timeoutMs;
   try {
-    await channel.connection(timeoutMs === Infinity ? undefined : deadlineMs).catch(() => {
-      signal?.throwIfAborted();
-      const detail = channel.lastError === undefined ? "" : `; last error: ${channel.lastError}`;
-      throw new EtcdError("DeadlineExceeded", `no member was reachable within ${timeoutMs} ms${detail}`);
-    });
-    await transport.authenticate({ signal, timeoutMs: Math.max(1, deadlineMs - clock.monotonic()) });
+    await firstConnection(transport, signal);
+    await transport.authenticate({ signal, timeoutMs: Math.max(1, deadlineMs - platform.clock.monotonic()) });
   } catch (error) {
     await transport.close();
     throw error;
-  } finally {
-    removeListener();
   }
-  return clientOf(transport);
-}
-
-function clientOf(transport: Transport): Client {
   return {
-    ...keyValueStore(transport, asText),
-    bytes: keyValueStore(transport, asBytes),
-    async lease(ttlSeconds, options = {}) {
-      checkOptions(options);
-      return await grantLease(transport, ttlSeconds, options);
-    },
-    lock: (name, options = {}) => lock(transport, name, options),
-    tryLock: (name, options = {}) => tryLock(transport, name, options),
-    campaign: (name, value, options = {}) => campaign(transport, name, value, options),
-    leader: (name, options = {}) => leader(transport, name, options),
-    observe: (name, options = {}) => observe(transport, name, options),
+    ...namespaceOf(transport),
+    status: (options = {}) => status(transport, options),
+    compact: (revision, options = {}) => compact(transport, revision, options),
     close: () => transport.close(),
     [Symbol.asyncDispose]: () => transport.close(),
   };
+}
+
+async function firstConnection(
+  { members, clock, timeoutMs }: Transport,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  await new Promise<void>((resolve) => {
+    const finish = (): void => {
+      timer?.cancel();
+      removeListener();
+      resolve();
+    };
+    const timer = timeoutMs === Infinity ? undefined : clock.setTimer(finish, timeoutMs);
+    const removeListener = onAbort(signal, finish);
+    members.whenConnected(finish);
+  });
+  signal?.throwIfAborted();
+  if (members.hasConnected) return;
+  const detail = members.lastConnectionError === undefined ? "" : `; last error: ${members.lastConnectionError}`;
+  throw new EtcdError("DeadlineExceeded", `no member was reachable within ${timeoutMs} ms${detail}`);
 }
 
 function authOf(auth: ConnectOptions["auth"]): ConnectOptions["auth"] {

@@ -1,14 +1,15 @@
 /**
  * One unary request, from its first attempt to its result.
  *
- * A write has at most one attempt in flight, and is sent again only after a failure that proves it had no effect. A repeatable
- * request is also sent to the next member when its attempts stall; they stay in flight, and the first response wins.
+ * A write has at most one attempt in flight, and is sent again only after a failure that proves it had no effect. A late request
+ * has the members checked (see member.ts). If that selects another member, a repeatable request is sent there too; its attempts
+ * stay in flight, and the first response wins.
  *
  * The deadline is enforced by canceling the stream. A `grpc-timeout` header would differ for each request, and the header block
  * could not be reused.
  */
 import { messageOf } from "../../base/errors.ts";
-import type { GrpcClient, Metadata, StartedCall } from "../../grpc/client.ts";
+import type { Metadata, StartedCall } from "../../grpc/client.ts";
 import type { GrpcError } from "../../grpc/status.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { encodeFields, type Fields } from "../message-stream.ts";
@@ -16,11 +17,11 @@ import type { Method } from "../methods.ts";
 import { onAbort } from "./abort-listeners.ts";
 import { EtcdError, UnknownOutcomeError } from "./errors.ts";
 import { classify, publicError } from "./failures.ts";
+import { lateMs, type Member } from "./member.ts";
 import type { MemberSelector } from "./member-selector.ts";
 
-/** An attempt has stalled after a quarter of the timeout, within these bounds. */
-const stallMsMin = 250;
-const stallMsMax = 2500;
+/** A member is avoided if it has not responded to a request for this long, even if it passes its probes. */
+const stalledMs = 2500;
 /**
  * Number of rejected tokens after which a request or watch fails. Each change of a user or role can invalidate a new
  * token.
@@ -34,7 +35,13 @@ export interface Rpc<Result> {
   readonly isRepeatable: boolean;
   /** Default `leader`: a member without a leader rejects the request instead of queueing it. */
   readonly mode?: "leader" | "serializable" | "anonymous";
-  /** @param sentMs - monotonic time at which the successful attempt was sent. */
+  /** A message on a keep-alive stream. It is also repeated on the same member, which may have forwarded it to a former leader. */
+  readonly isRenewal?: boolean;
+  /** May start while the client closes. */
+  readonly isCleanup?: boolean;
+  /** A larger response fails with ResourceExhausted before it is received. */
+  readonly maxResponseBytes?: number | undefined;
+  /** @param sentMs - a monotonic time before the member handled the request. */
   decode(response: Uint8Array, sentMs: number): Result;
 }
 
@@ -69,7 +76,7 @@ export interface Abortable {
 }
 
 interface Attempt {
-  readonly connection: GrpcClient;
+  readonly member: Member;
   readonly metadata: Metadata;
   readonly sentMs: number;
   call: StartedCall | undefined;
@@ -80,15 +87,15 @@ export class Request<Result> implements Abortable {
   readonly #context: RequestContext;
   readonly #rpc: Rpc<Result>;
   readonly #timeoutMs: number;
-  readonly #stallMs: number;
   readonly #deadlineMs: number;
   readonly #removeListener: () => void;
   #resolve!: (result: Result) => void;
   #reject!: (error: unknown) => void;
-  /** In flight; at most one per connection. */
+  /** In flight, oldest first. */
   #attempts: Attempt[] = [];
-  /** Fires at each stall interval and at the deadline. */
+  /** Fires while the request is late, and at the deadline. */
   #timer: Timer;
+  #stalledAtMs = Infinity;
   /** A pause, a token refresh or a wait for a connection, after which {@link send} runs. */
   #wait: Timer | undefined;
   #failures = 0;
@@ -100,13 +107,12 @@ export class Request<Result> implements Abortable {
     this.#context = context;
     this.#rpc = rpc;
     this.#timeoutMs = timeoutMs;
-    this.#stallMs = Math.min(stallMsMax, Math.max(stallMsMin, Math.floor(timeoutMs / 4)));
     this.#deadlineMs = context.clock.monotonic() + timeoutMs;
     this.result = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    this.#timer = context.clock.setTimer(() => this.#tick(), Math.min(this.#stallMs, timeoutMs));
+    this.#timer = context.clock.setTimer(() => this.#tick(), Math.min(lateMs, timeoutMs));
     this.#removeListener = onAbort(signal, () => this.abort(signal?.reason));
   }
 
@@ -114,57 +120,68 @@ export class Request<Result> implements Abortable {
     this.#wait = undefined;
     if (this.#isSettled) return;
     const { members, clock } = this.#context;
-    let connection = members.current;
-    if (connection === undefined) {
+    const member = members.current;
+    if (member === undefined) {
       this.#wait = members.whenConnected(() => this.send());
       return;
     }
-    for (let skipped = 0; this.#isInFlightOn(connection); skipped++) {
-      if (skipped === this.#attempts.length) return;
-      members.avoid(connection);
-      connection = members.current ?? connection;
-    }
-    const metadata = this.#context.metadata(this.#rpc.mode);
-    const attempt: Attempt = { connection, metadata, sentMs: clock.monotonic(), call: undefined };
+    if (this.#attempts.length > 0 && !this.#needsAttemptOn(member)) return;
+    const { path, body, mode, isRenewal, maxResponseBytes } = this.#rpc;
+    const metadata = this.#context.metadata(mode);
+    const attempt: Attempt = { member, metadata, sentMs: clock.monotonic(), call: undefined };
     this.#attempts.push(attempt);
-    attempt.call = connection.startUnary(
-      this.#rpc.path,
-      this.#rpc.body,
-      { metadata },
+    this.#stalledAtMs = attempt.sentMs + stalledMs;
+    attempt.call = member.connection[isRenewal === true ? "startExchange" : "startUnary"](
+      path,
+      body,
+      { metadata, maxReceiveBytes: maxResponseBytes },
       (response) => this.#succeeded(attempt, response),
       (error) => this.#failed(attempt, error),
     );
   }
 
   abort(reason: unknown): void {
-    const isUnknown = !this.#rpc.isRepeatable && this.#attempts.some(({ call }) => call?.isSent === true);
-    this.#fail(isUnknown ? new UnknownOutcomeError(reason) : reason);
+    if (this.#isSettled) return;
+    const isSent = this.#attempts.some(({ call }) => call?.isSent === true);
+    this.#fail(isSent && !this.#rpc.isRepeatable ? new UnknownOutcomeError(reason) : reason);
+    // A caller whose deadlines are short never has a late request.
+    if (isSent) this.#context.members.check();
   }
 
-  #isInFlightOn(connection: GrpcClient): boolean {
-    return this.#attempts.length > 0 && this.#attempts.some((attempt) => attempt.connection === connection);
+  #needsAttemptOn(member: Member): boolean {
+    const earlier = this.#attempts.filter((attempt) => attempt.member === member);
+    const last = earlier.at(-1);
+    if (last === undefined) return true;
+    // The member has passed a probe since, so the attempt is probably lost. The intervals double, in case it is only slow.
+    return this.#rpc.isRenewal === true && member.confirmedMs - last.sentMs >= lateMs * 2 ** (earlier.length - 1);
   }
 
   #tick(): void {
     const { clock, members } = this.#context;
-    for (const { connection } of this.#attempts) members.avoid(connection);
-    const leftMs = this.#deadlineMs - clock.monotonic();
+    const nowMs = clock.monotonic();
+    const leftMs = this.#deadlineMs - nowMs;
     if (leftMs <= 0) {
       const detail = this.#lastFailure?.message ?? (this.#attempts.length > 0 ? "" : members.lastConnectionError);
       const message = `no response within ${Math.round(this.#timeoutMs)} ms${detail ? `; last error: ${detail}` : ""}`;
       this.abort(new EtcdError("DeadlineExceeded", message));
       return;
     }
-    this.#timer = clock.setTimer(() => this.#tick(), Math.min(this.#stallMs, Math.ceil(leftMs)));
+    this.#timer = clock.setTimer(() => this.#tick(), Math.min(lateMs, Math.ceil(leftMs)));
+    if (this.#attempts.length === 0) return;
+    if (nowMs >= this.#stalledAtMs) {
+      this.#stalledAtMs = nowMs + stalledMs;
+      for (const { member } of this.#attempts) members.avoid(member);
+    } else members.check();
     if (this.#rpc.isRepeatable && this.#wait === undefined) this.send();
   }
 
   #succeeded(attempt: Attempt, response: Uint8Array): void {
     if (this.#isSettled) return;
-    if (this.#attempts.length > 1) this.#context.members.prefer(attempt.connection);
+    // etcd's gRPC proxy sends one response to all streams that renew a lease, so it may belong to the first attempt.
+    const { sentMs } = this.#attempts.find(({ member }) => member === attempt.member) ?? attempt;
     this.#remove(attempt);
     try {
-      this.#resolve(this.#rpc.decode(response, attempt.sentMs));
+      this.#resolve(this.#rpc.decode(response, sentMs));
       this.#settle();
     } catch (cause) {
       this.#failAfterSending(new EtcdError("Internal", `invalid response: ${messageOf(cause)}`, { cause }));
@@ -176,7 +193,7 @@ export class Request<Result> implements Abortable {
     this.#remove(attempt);
     this.#lastFailure = error;
     const failure = classify(error);
-    if (failure === "notStarted" || failure === "interrupted") this.#context.members.avoid(attempt.connection);
+    if (failure === "notStarted" || failure === "interrupted") this.#context.members.avoid(attempt.member);
     if (failure === "notStarted" || (failure === "interrupted" && this.#rpc.isRepeatable)) this.#retry();
     else if (failure === "staleToken") this.#refreshToken(attempt, error);
     else if (failure === "rejected") this.#fail(publicError(error));

@@ -2,20 +2,19 @@
  * Decodes KV and Watch responses directly into the public types. The generated codecs would allocate a bigint for each counter.
  * Field numbers are those of `etcdserverpb/rpc.proto`.
  */
-import { copyBytes, emptyBytes } from "../../base/bytes.ts";
+import { emptyBytes } from "../../base/bytes.ts";
 import { decodeKeyValue } from "../../wire/hot/key-value.ts";
 import { EventType } from "../../wire/hot/types.ts";
 import { WireReader } from "../../wire/hot/wire-reader.ts";
+import type { Keyspace } from "./keyspace.ts";
 import type { Entry, TransactionResult, WatchEvent } from "./types.ts";
 
-/** Converts a view of a response to an owned key or value. */
-export type Decoding<T> = (view: Uint8Array) => T;
-
-export const asText: Decoding<string> = (view) => Buffer.from(view.buffer, view.byteOffset, view.length).toString();
-export const asBytes: Decoding<Uint8Array> = copyBytes;
-
-export interface RangeResult<T> {
+export interface Header {
   revision: number;
+  clusterId: bigint;
+}
+
+export interface RangeResult<T> extends Header {
   entries: Entry<T>[];
   /** A view of the last key. */
   lastKey: Uint8Array;
@@ -24,20 +23,22 @@ export interface RangeResult<T> {
   responseBytes: number;
 }
 
-export interface WatchResult<T> {
-  revision: number;
+export interface WatchResult<T> extends Header {
   created: boolean;
   canceled: boolean;
   compactRevision: number;
   cancelReason: string;
   fragment: boolean;
   events: WatchEvent<T>[];
+  /** Views of the last event's pair. */
+  lastPair: Entry<Uint8Array> | undefined;
 }
 
-export function decodeRange<T>(bytes: Uint8Array, decoding: Decoding<T>): RangeResult<T> {
+export function decodeRange<T>(bytes: Uint8Array, keyspace: Keyspace<T>): RangeResult<T> {
   const responseBytes = bytes.length;
   const result: RangeResult<T> = {
     revision: 0,
+    clusterId: 0n,
     entries: [],
     lastKey: emptyBytes,
     more: false,
@@ -46,11 +47,11 @@ export function decodeRange<T>(bytes: Uint8Array, decoding: Decoding<T>): RangeR
   };
   for (const reader = new WireReader(bytes); reader.hasMore;) {
     const tag = reader.tag();
-    if (tag === 0x0a) result.revision = readRevision(reader);
+    if (tag === 0x0a) readHeader(reader, result);
     else if (tag === 0x12) {
       const pair = decodeKeyValue(reader.view());
       result.lastKey = pair.key;
-      result.entries.push(entryOf(pair, decoding));
+      result.entries.push(entryOf(pair, keyspace));
     } else if (tag === 0x18) result.more = reader.bool();
     else if (tag === 0x20) result.count = reader.int64();
     else reader.skip(tag);
@@ -58,69 +59,97 @@ export function decodeRange<T>(bytes: Uint8Array, decoding: Decoding<T>): RangeR
   return result;
 }
 
-export function decodePut(bytes: Uint8Array): { revision: number } {
-  return { revision: decodeDelete(bytes).revision };
+/** Decodes the header of any response. */
+export function decodeHeader(bytes: Uint8Array): Header {
+  const header = { revision: 0, clusterId: 0n };
+  for (const reader = new WireReader(bytes); reader.hasMore;) {
+    const tag = reader.tag();
+    if (tag === 0x0a) readHeader(reader, header);
+    else reader.skip(tag);
+  }
+  return header;
 }
 
-export function decodeDelete(bytes: Uint8Array): { revision: number; deleted: number } {
-  const result = { revision: 0, deleted: 0 };
+export function decodePut<T>(bytes: Uint8Array, keyspace: Keyspace<T>): { revision: number; previous?: Entry<T> } {
+  const result: { revision: number; previous?: Entry<T> } = { revision: 0 };
   for (const reader = new WireReader(bytes); reader.hasMore;) {
     const tag = reader.tag();
     if (tag === 0x0a) result.revision = readRevision(reader);
-    else if (tag === 0x10) result.deleted = reader.int64();
+    else if (tag === 0x12) result.previous = entryOf(decodeKeyValue(reader.view()), keyspace);
     else reader.skip(tag);
   }
   return result;
 }
 
-export function decodeTxn<T>(bytes: Uint8Array, decoding: Decoding<T>): TransactionResult<T> {
+export function decodeDelete<T>(
+  bytes: Uint8Array,
+  keyspace: Keyspace<T>,
+): { revision: number; deleted: number; previous: Entry<T>[] } {
+  const result = { revision: 0, deleted: 0, previous: [] as Entry<T>[] };
+  for (const reader = new WireReader(bytes); reader.hasMore;) {
+    const tag = reader.tag();
+    if (tag === 0x0a) result.revision = readRevision(reader);
+    else if (tag === 0x10) result.deleted = reader.int64();
+    else if (tag === 0x1a) result.previous.push(entryOf(decodeKeyValue(reader.view()), keyspace));
+    else reader.skip(tag);
+  }
+  return result;
+}
+
+export function decodeTxn<T>(bytes: Uint8Array, keyspace: Keyspace<T>): TransactionResult<T> {
   const result = { succeeded: false, revision: 0, results: [] as TransactionResult<T>["results"] };
   for (const reader = new WireReader(bytes); reader.hasMore;) {
     const tag = reader.tag();
     if (tag === 0x0a) result.revision = readRevision(reader);
     else if (tag === 0x10) result.succeeded = reader.bool();
-    else if (tag === 0x1a) result.results.push(decodeOperation(reader.view(), decoding));
+    else if (tag === 0x1a) result.results.push(decodeOperation(reader.view(), keyspace));
     else reader.skip(tag);
   }
   return result;
 }
 
-function decodeOperation<T>(bytes: Uint8Array, decoding: Decoding<T>): { entries: Entry<T>[]; deleted: number } {
+function decodeOperation<T>(bytes: Uint8Array, keyspace: Keyspace<T>): { entries: Entry<T>[]; deleted: number } {
   const result = { entries: [] as Entry<T>[], deleted: 0 };
   for (const reader = new WireReader(bytes); reader.hasMore;) {
     const tag = reader.tag();
-    if (tag === 0x0a) result.entries = decodeRange(reader.view(), decoding).entries;
-    else if (tag === 0x1a) result.deleted = decodeDelete(reader.view()).deleted;
+    if (tag === 0x0a) result.entries = decodeRange(reader.view(), keyspace).entries;
+    else if (tag === 0x12) {
+      const { previous } = decodePut(reader.view(), keyspace);
+      if (previous !== undefined) result.entries.push(previous);
+    } else if (tag === 0x1a)
+      ({ deleted: result.deleted, previous: result.entries } = decodeDelete(reader.view(), keyspace));
     else reader.skip(tag);
   }
   return result;
 }
 
-export function decodeWatch<T>(bytes: Uint8Array, decoding: Decoding<T>): WatchResult<T> {
+export function decodeWatch<T>(bytes: Uint8Array, keyspace: Keyspace<T>): WatchResult<T> {
   const result: WatchResult<T> = {
     revision: 0,
+    clusterId: 0n,
     created: false,
     canceled: false,
     compactRevision: 0,
     cancelReason: "",
     fragment: false,
     events: [],
+    lastPair: undefined,
   };
   for (const reader = new WireReader(bytes); reader.hasMore;) {
     const tag = reader.tag();
-    if (tag === 0x0a) result.revision = readRevision(reader);
+    if (tag === 0x0a) readHeader(reader, result);
     else if (tag === 0x18) result.created = reader.bool();
     else if (tag === 0x20) result.canceled = reader.bool();
     else if (tag === 0x28) result.compactRevision = reader.int64();
-    else if (tag === 0x32) result.cancelReason = asText(reader.view());
+    else if (tag === 0x32) result.cancelReason = Buffer.from(reader.view()).toString();
     else if (tag === 0x38) result.fragment = reader.bool();
-    else if (tag === 0x5a) result.events.push(readEvent(reader, decoding));
+    else if (tag === 0x5a) readEvent(reader, keyspace, result);
     else reader.skip(tag);
   }
   return result;
 }
 
-function readEvent<T>(reader: WireReader, decoding: Decoding<T>): WatchEvent<T> {
+function readEvent<T>(reader: WireReader, keyspace: Keyspace<T>, result: WatchResult<T>): void {
   let isDelete = false;
   let current = emptyBytes;
   let previous: Uint8Array | undefined;
@@ -133,26 +162,47 @@ function readEvent<T>(reader: WireReader, decoding: Decoding<T>): WatchEvent<T> 
     else reader.skip(tag);
   }
   reader.leave(outer);
-  const { key, value, createRevision, modRevision, version, lease } = decodeKeyValue(current);
+  result.lastPair = decodeKeyValue(current);
+  const { key, value, createRevision, modRevision, version, lease } = result.lastPair;
   const type = isDelete ? "delete" : "put";
   const event = {
     type,
-    key: decoding(key),
-    value: decoding(value),
+    key: keyspace.decodeKey(key),
+    value: keyspace.decodeValue(value),
     createRevision,
     modRevision,
     version,
     lease,
   } as const;
-  return previous === undefined ? event : { ...event, previous: entryOf(decodeKeyValue(previous), decoding) };
+  result.events.push(
+    previous === undefined ? event : { ...event, previous: entryOf(decodeKeyValue(previous), keyspace) },
+  );
 }
 
-function entryOf<T>(pair: Entry<Uint8Array>, decoding: Decoding<T>): Entry<T> {
+function entryOf<T>(pair: Entry<Uint8Array>, keyspace: Keyspace<T>): Entry<T> {
   const { key, value, createRevision, modRevision, version, lease } = pair;
-  return { key: decoding(key), value: decoding(value), createRevision, modRevision, version, lease };
+  return {
+    key: keyspace.decodeKey(key),
+    value: keyspace.decodeValue(value),
+    createRevision,
+    modRevision,
+    version,
+    lease,
+  };
 }
 
-/** Reads a `ResponseHeader`. */
+function readHeader(reader: WireReader, header: Header): void {
+  const outer = reader.enter();
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 0x08) header.clusterId = reader.bigUint64();
+    else if (tag === 0x18) header.revision = reader.int64();
+    else reader.skip(tag);
+  }
+  reader.leave(outer);
+}
+
+/** Reads only the revision of a `ResponseHeader`, which allocates nothing. */
 function readRevision(reader: WireReader): number {
   let revision = 0;
   const outer = reader.enter();

@@ -1,14 +1,12 @@
 /** The state that all operations of one client share: connections, the auth token and the requests in flight. */
 import type { Metadata } from "../../grpc/client.ts";
 import type { Clock } from "../../platform/clock.ts";
-import type { Random } from "../../platform/random.ts";
 import { reasons } from "../../wire/errors.ts";
-import type { Channel } from "../channel.ts";
 import { encodeFields } from "../message-stream.ts";
 import { methods } from "../methods.ts";
 import { EtcdError } from "./errors.ts";
 import { closedError, retryPauseMs } from "./failures.ts";
-import { MemberSelector } from "./member-selector.ts";
+import { MemberSelector, type SelectorOptions } from "./member-selector.ts";
 import { type Abortable, Request, type RequestContext, type Rpc } from "./request.ts";
 import type { CallOptions, ConnectOptions } from "./types.ts";
 import { WatchStreams } from "./watch-streams.ts";
@@ -18,9 +16,7 @@ const closeGraceMs = 2000;
 
 const anonymous: Metadata = { hasleader: "true" };
 
-export interface TransportOptions {
-  readonly channel: Channel;
-  readonly random: Pick<Random, "float">;
+export interface TransportOptions extends SelectorOptions {
   readonly auth: ConnectOptions["auth"];
   readonly timeoutMs: number;
 }
@@ -37,28 +33,39 @@ export class Transport implements RequestContext {
   #withoutLeader: Metadata = {};
   #refresh: Promise<EtcdError | undefined> | undefined;
   #closed: Promise<void> | undefined;
+  #isDrained = false;
   #onIdle: (() => void) | undefined;
 
   constructor(options: TransportOptions) {
     this.#options = options;
-    this.clock = options.channel.clock;
-    this.members = new MemberSelector(options.channel);
+    this.clock = options.clock;
+    this.members = new MemberSelector(options, (mode) => this.metadata(mode));
     this.watchStreams = new WatchStreams(this.clock);
     this.timeoutMs = options.timeoutMs;
   }
 
-  /** Aborts when `close` is called. Its listeners can still start requests. */
+  /** Aborts when `close` is called. Only revocations can start afterwards. */
   get closing(): AbortSignal {
     return this.#closing.signal;
   }
 
   call<Result>(rpc: Rpc<Result>, { timeoutMs = this.timeoutMs, signal }: CallOptions): Promise<Result> {
-    if (this.#closed !== undefined) return Promise.reject(closedError());
+    if (rpc.isCleanup === true ? this.#isDrained : this.#closed !== undefined) return Promise.reject(closedError());
     if (signal?.aborted === true) return Promise.reject(signal.reason);
     const request = new Request(this, rpc, timeoutMs, signal);
     this.#requests.add(request);
     request.send();
     return request.result;
+  }
+
+  /** For an operation of several requests. @returns the options of the next, and throws after the deadline. */
+  deadline({ timeoutMs = this.timeoutMs, signal }: CallOptions): () => CallOptions {
+    const deadlineMs = this.clock.monotonic() + timeoutMs;
+    return () => {
+      const leftMs = deadlineMs - this.clock.monotonic();
+      if (leftMs <= 0) throw new EtcdError("DeadlineExceeded", `not completed within ${timeoutMs} ms`);
+      return { timeoutMs: leftMs, signal };
+    };
   }
 
   /** Requests a token, unless there are no credentials or authentication is disabled. */
@@ -69,7 +76,10 @@ export class Transport implements RequestContext {
     const body = encodeFields(request, { name: auth.user, password: auth.password });
     const decode = (bytes: Uint8Array): Metadata => ({ token: response.decode(bytes).token });
     try {
-      this.#withoutLeader = await this.call({ path, body, isRepeatable: true, mode: "anonymous", decode }, options);
+      this.#withoutLeader = await this.call(
+        { path, body, isRepeatable: true, mode: "anonymous", decode, isCleanup: true },
+        options,
+      );
     } catch (error) {
       if (!(error instanceof EtcdError) || error.message !== reasons.authNotEnabled.message) throw error;
       this.#withoutLeader = {};
@@ -104,11 +114,14 @@ export class Transport implements RequestContext {
   }
 
   close(): Promise<void> {
+    this.#closed ??= this.#drain();
     this.#closing.abort(closedError());
-    return (this.#closed ??= this.#drain());
+    return this.#closed;
   }
 
   async #drain(): Promise<void> {
+    // The caller may be the abort listener of a lease whose revocation has not started yet.
+    await Promise.resolve();
     await new Promise<void>((resolve) => {
       const timer = this.clock.setTimer(resolve, closeGraceMs);
       this.#onIdle = () => {
@@ -117,8 +130,9 @@ export class Transport implements RequestContext {
       };
       if (this.#requests.size === 0) this.#onIdle();
     });
+    this.#isDrained = true;
     for (const request of this.#requests) request.abort(closedError());
     this.watchStreams.stop();
-    this.#options.channel.close();
+    this.members.close();
   }
 }

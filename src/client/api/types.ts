@@ -21,6 +21,20 @@ export interface ConnectOptions {
   readonly timeoutMs?: number | undefined;
   /** Aborts `connect`; it has no effect on the connected client. */
   readonly signal?: AbortSignal | undefined;
+  /** Called for each change of a connection, from the first attempt until the client is closed. */
+  readonly onConnection?: ((event: ConnectionEvent) => void) | undefined;
+}
+
+export interface ConnectionEvent {
+  /** `failed` is an attempt to connect, which the client repeats. */
+  readonly type: "connected" | "disconnected" | "failed";
+  readonly endpoint: string;
+  /** The IP address, if the endpoint's name has several. */
+  readonly address: string | undefined;
+  /** Undefined for `connected`. */
+  readonly reason: string | undefined;
+  /** The number of connections after this event. With 0, requests wait. */
+  readonly connections: number;
 }
 
 /** Paths of PEM files. Changed files are read again for each new connection. */
@@ -51,8 +65,43 @@ export interface GetOptions extends CallOptions {
   readonly serializable?: boolean | undefined;
 }
 
+/** A lease or its ID. */
+export type LeaseId = { readonly id: bigint } | bigint;
+
 export interface PutOptions extends CallOptions {
-  readonly lease?: Lease | bigint | undefined;
+  readonly lease?: LeaseId | undefined;
+  /** Makes the key expire, with a new lease that the client neither renews nor revokes. */
+  readonly ttlSeconds?: number | undefined;
+  /** Returns the entry that the put replaces. */
+  readonly previous?: boolean | undefined;
+}
+
+export interface PutResult<T = string> {
+  readonly revision: number;
+  /** With `previous`, if the key existed. */
+  readonly previous?: Entry<T>;
+  /** With `ttlSeconds`, the ID of the new lease. */
+  readonly lease?: bigint;
+}
+
+export interface DeleteOptions extends CallOptions {
+  /** Returns the deleted entries, all in one response. */
+  readonly previous?: boolean | undefined;
+}
+
+export interface DeleteResult<T = string> {
+  readonly revision: number;
+  readonly deleted: number;
+  /** With `previous`. */
+  readonly previous?: Entry<T>[];
+}
+
+/** The new value of a key. `null` deletes the key, and `undefined` leaves it unchanged. */
+export type Change = Data | null | undefined;
+
+export interface UpdateOptions extends CallOptions {
+  /** The lease of the new values; `0n` for none. By default each key keeps its lease. */
+  readonly lease?: LeaseId | undefined;
 }
 
 export interface ListOptions extends CallOptions {
@@ -62,9 +111,15 @@ export interface ListOptions extends CallOptions {
   readonly keysOnly?: boolean | undefined;
   /** The maximum number of entries per request. Default 5,000. */
   readonly pageSize?: number | undefined;
+  /** The maximum number of entries in the whole list. */
+  readonly limit?: number | undefined;
+  /** Default `key`. A list that is sorted by anything else is read in one request, of at most 64 MiB. */
+  readonly sortBy?: "key" | "value" | "version" | "createRevision" | "modRevision" | undefined;
+  /** Default `ascending`. */
+  readonly order?: "ascending" | "descending" | undefined;
 }
 
-/** Entries in key order, fetched in pages during the iteration. */
+/** Entries that are fetched in pages during the iteration. */
 export interface List<T = string> extends AsyncIterable<Entry<T>> {
   /** The revision of every page. Watch from the next revision to follow later changes. */
   readonly revision: number;
@@ -77,13 +132,18 @@ export type Comparison = { readonly key: Data; readonly is?: "=" | "!=" | "<" | 
   | { readonly version: number }
   | { readonly createRevision: number }
   | { readonly modRevision: number }
-  | { readonly lease: Lease | bigint }
+  | { readonly lease: LeaseId }
 );
 
 export type Operation =
-  | { readonly put: Data; readonly value: Data; readonly lease?: Lease | bigint | undefined }
+  | {
+      readonly put: Data;
+      readonly value: Data;
+      readonly lease?: LeaseId | undefined;
+      readonly previous?: boolean | undefined;
+    }
   | { readonly get: Keys }
-  | { readonly delete: Keys };
+  | { readonly delete: Keys; readonly previous?: boolean | undefined };
 
 export interface Transaction {
   readonly compare?: readonly Comparison[] | undefined;
@@ -95,7 +155,7 @@ export interface Transaction {
 export interface TransactionResult<T = string> {
   readonly succeeded: boolean;
   readonly revision: number;
-  /** One result for each operation of the branch that ran: `entries` for a get, `deleted` for a delete. */
+  /** One result for each operation of the branch that ran: `entries` for a get or `previous`, `deleted` for a delete. */
   readonly results: { readonly entries: Entry<T>[]; readonly deleted: number }[];
 }
 
@@ -104,6 +164,8 @@ export interface WatchOptions extends CallOptions {
   readonly fromRevision?: number | undefined;
   /** Adds the previous entry to each event. */
   readonly previous?: boolean | undefined;
+  /** Delivers only events of this type. */
+  readonly only?: "put" | "delete" | undefined;
 }
 
 /** `modRevision` is the revision of the change. A delete has an empty value. */
@@ -112,7 +174,7 @@ export interface WatchEvent<T = string> extends Entry<T> {
   readonly previous?: Entry<T>;
 }
 
-/** Delivers each event once and in order, across failovers. The iteration throws `CompactedError` if events are gone. */
+/** Delivers each event once and in order, across failovers. Throws `CompactedError` or `RestoredError` if it cannot. */
 export interface Watch<T = string> extends AsyncIterableIterator<WatchEvent<T>>, AsyncDisposable {
   next(): Promise<IteratorResult<WatchEvent<T>, undefined>>;
   /** Ends the iteration. */
@@ -122,11 +184,26 @@ export interface Watch<T = string> extends AsyncIterableIterator<WatchEvent<T>>,
 /** Operations on keys, with results of type `T`. A write that fails with any error except `UnknownOutcomeError` was not applied. */
 export interface KeyValueStore<T = string> {
   get(key: Data, options?: GetOptions): Promise<Entry<T> | undefined>;
-  put(key: Data, value: Data, options?: PutOptions): Promise<{ readonly revision: number }>;
-  delete(keys: Keys, options?: CallOptions): Promise<{ readonly revision: number; readonly deleted: number }>;
+  count(keys: Keys, options?: GetOptions): Promise<number>;
+  put(key: Data, value: Data, options?: PutOptions): Promise<PutResult<T>>;
+  delete(keys: Keys, options?: DeleteOptions): Promise<DeleteResult<T>>;
   /** Resolves after the first page. The deadline applies to each page. */
   list(keys: Keys, options?: ListOptions): Promise<List<T>>;
   txn(transaction: Transaction, options?: CallOptions): Promise<TransactionResult<T>>;
+  /** Writes the result of `change` unless the key was modified meanwhile, in which case it starts again. @returns the new entry. */
+  update(
+    key: Data,
+    change: (entry: Entry<T> | undefined) => Change | Promise<Change>,
+    options?: UpdateOptions,
+  ): Promise<Entry<T> | undefined>;
+  /** The same for several keys, atomically. `change` returns one result for each key, or `undefined` to change nothing. */
+  update(
+    keys: readonly Data[],
+    change: (
+      entries: (Entry<T> | undefined)[],
+    ) => readonly Change[] | undefined | Promise<readonly Change[] | undefined>,
+    options?: UpdateOptions,
+  ): Promise<(Entry<T> | undefined)[]>;
   /** Resolves when the first revision is fixed. `timeoutMs` limits only this call; `signal` also aborts the iteration. */
   watch(keys: Keys, options?: WatchOptions): Promise<Watch<T>>;
 }
@@ -140,6 +217,25 @@ export interface Lease extends AsyncDisposable {
   readonly signal: AbortSignal;
   /** Deletes the attached keys. Rejects if the cluster does not confirm it; the lease then expires. */
   revoke(options?: CallOptions): Promise<void>;
+}
+
+/** A lease that the client neither renews nor revokes by itself. */
+export interface LeaseGrant {
+  readonly id: bigint;
+  /** The granted TTL. */
+  readonly ttlSeconds: number;
+}
+
+export interface GetLeaseOptions extends CallOptions {
+  /** Returns the attached keys. */
+  readonly keys?: boolean | undefined;
+}
+
+export interface LeaseInfo extends LeaseGrant {
+  /** Rounded down. */
+  readonly remainingSeconds: number;
+  /** Empty without the option `keys`. */
+  readonly keys: string[];
 }
 
 export interface LockOptions {
@@ -170,11 +266,22 @@ export interface Leadership extends Lock {
   proclaim(value: Data, options?: CallOptions): Promise<void>;
 }
 
-export interface Client extends KeyValueStore, AsyncDisposable {
+/** The operations on keys, leases and locks. In a namespace, keys and names are relative to its prefix. */
+export interface Namespace extends KeyValueStore {
   /** The same operations, with keys and values returned as bytes. */
   readonly bytes: KeyValueStore<Uint8Array>;
+  /** A view of the keys that start with `prefix`. It shares the client's connections. */
+  namespace(prefix: Data): Namespace;
   /** Grants a lease and renews it until it is revoked or lost. */
   lease(ttlSeconds: number, options?: CallOptions): Promise<Lease>;
+  /** Grants a lease that expires after its TTL, even if the client is closed earlier. */
+  grantLease(ttlSeconds: number, options?: CallOptions): Promise<LeaseGrant>;
+  /** Resolves with `undefined` if the lease does not exist. */
+  getLease(lease: LeaseId, options?: GetLeaseOptions): Promise<LeaseInfo | undefined>;
+  /** Restarts the TTL once. Resolves with false if the lease does not exist. */
+  renewLease(lease: LeaseId, options?: CallOptions): Promise<boolean>;
+  /** Deletes the lease, if it exists, and its keys. */
+  revokeLease(lease: LeaseId, options?: CallOptions): Promise<void>;
   /** Waits for a lock, in order of arrival. Locks are not reentrant. */
   lock(name: string, options?: LockOptions): Promise<Lock>;
   /** Resolves with `undefined` if the lock is held. */
@@ -184,6 +291,36 @@ export interface Client extends KeyValueStore, AsyncDisposable {
   leader(name: string, options?: CallOptions): Promise<Entry | undefined>;
   /** Yields the leader immediately and after each change. It may skip states that are already outdated. */
   observe(name: string, options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<Entry | undefined>;
-  /** Ends watches, revokes leases, waits up to 2 seconds for requests in flight, and closes the connections. */
+}
+
+/** The state of one member. */
+export interface Status {
+  readonly version: string;
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  /** `0n` if the member knows no leader. */
+  readonly leaderId: bigint;
+  readonly revision: number;
+  readonly raftTerm: number;
+  readonly raftIndex: number;
+  /** The size of the database file, in bytes. */
+  readonly dbSize: number;
+  readonly dbSizeInUse: number;
+  readonly isLearner: boolean;
+  /** Alarms, and the lack of a leader. */
+  readonly errors: string[];
+}
+
+export interface CompactOptions extends CallOptions {
+  /** Waits until the member has removed the history from its database. */
+  readonly physical?: boolean | undefined;
+}
+
+export interface Client extends Namespace, AsyncDisposable {
+  /** The status of the member that currently receives the client's requests. */
+  status(options?: CallOptions): Promise<Status>;
+  /** Discards the history before `revision`. Rejects with `CompactedError` if that has been done. */
+  compact(revision: number, options?: CompactOptions): Promise<void>;
+  /** Ends watches, revokes the leases that it renews, waits up to 2 seconds for requests in flight, and closes the connections. */
   close(): Promise<void>;
 }

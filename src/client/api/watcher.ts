@@ -2,11 +2,12 @@
  * One watch, as an async iterator. Each watch has its own gRPC stream and reads from it only when its events are consumed, so
  * HTTP/2 flow control applies backpressure to this watch alone.
  *
- * An idle watch requests progress notifications. They keep its position ahead of compaction, and their absence reveals an
- * unresponsive member. A member that has lost its leader ends the stream itself.
+ * An idle watch has its member checked, and moves only if that fails. Silence on the stream proves nothing: a member reports no
+ * progress during a catch-up or before the start revision exists, and etcd's gRPC proxy never does. An idle watch also requests
+ * progress notifications, which keep its position ahead of compaction.
  */
 import { messageOf } from "../../base/errors.ts";
-import type { ClientStream, GrpcClient, Metadata } from "../../grpc/client.ts";
+import type { ClientStream, Metadata } from "../../grpc/client.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { Code } from "../../wire/errors.ts";
@@ -15,50 +16,56 @@ import { encodeFields } from "../message-stream.ts";
 import { methods } from "../methods.ts";
 import { onAbort } from "./abort-listeners.ts";
 import type { KeyRange } from "./arguments.ts";
-import { CompactedError, EtcdError } from "./errors.ts";
+import { EtcdError } from "./errors.ts";
 import { classify, publicError, statusOfCancelReason } from "./failures.ts";
+import type { Keyspace } from "./keyspace.ts";
+import type { Member } from "./member.ts";
 import { staleTokensMax } from "./request.ts";
-import { decodeWatch, type Decoding } from "./responses.ts";
+import { decodeWatch, type Header } from "./responses.ts";
 import type { Transport } from "./transport.ts";
 import type { Watch, WatchEvent } from "./types.ts";
 import { WatchCursor } from "./watch-cursor.ts";
+import { WatchHistory } from "./watch-history.ts";
 import { send } from "./watch-streams.ts";
 
-/** An idle watch requests progress after this interval, and switches members after a second interval without a response. */
-const probeMsMin = 3000;
-/**
- * Members do not report progress during a catch-up or before a future start revision, so the interval doubles up to
- * this.
- */
-const probeMsMax = 300_000;
-/** The interval also grows with the number of watches, which bounds the load of an idle client. */
-const probeMsPerWatch = 10;
+const tickMsMin = 3000;
+/** The interval grows with the number of watches, which bounds the load of an idle client. */
+const tickMsPerWatch = 10;
+/** The interval between unanswered progress requests doubles up to this many ticks. etcd's gRPC proxy logs an error for each. */
+const progressTicksMax = 100;
 
 const progressRequest = encodeFields(methods.watch.request, { progressRequest: {} });
 
 export interface WatcherOptions<T> {
   readonly range: KeyRange;
   readonly fromRevision: number;
+  /** What a linearizable read before the watch returned. */
+  readonly seen: Header | undefined;
   readonly previous: boolean;
+  readonly filters: WatchCreateRequest["filters"];
   /** Not yet aborted. */
   readonly signal: AbortSignal | undefined;
-  readonly decoding: Decoding<T>;
+  readonly keyspace: Keyspace<T>;
 }
 
 interface OpenStream {
-  readonly connection: GrpcClient;
+  readonly member: Member;
   readonly metadata: Metadata;
   readonly stream: ClientStream;
   readonly responses: AsyncIterator<Uint8Array>;
   readonly ticker: Timer;
-  /** Ticks for which the current read has waited; undefined while the consumer has unread events. */
-  idleTicks: number | undefined;
+  readonly stopListening: () => void;
+  /** False while the consumer has unread events. */
+  isWaiting: boolean;
+  /** The ticks since the last response at which a progress request could have been answered. */
+  silentTicks: number;
 }
 
 export class Watcher<T> implements Watch<T> {
   readonly #transport: Transport;
   readonly #options: WatcherOptions<T>;
   readonly #cursor: WatchCursor<T>;
+  readonly #history: WatchHistory;
   readonly #removeListeners: (() => void)[];
   #events: WatchEvent<T>[] = [];
   #position = 0;
@@ -66,7 +73,8 @@ export class Watcher<T> implements Watch<T> {
   /** Shared by concurrent calls of `next`. Never rejects. */
   #reading: Promise<void> | undefined;
   #interruptWait: (() => void) | undefined;
-  #probeMs = probeMsMin;
+  /** The last stream failed, so the next one may reach a restored cluster. */
+  #isInterrupted = false;
   #failures = 0;
   #staleTokens = 0;
   #isEnded = false;
@@ -77,6 +85,7 @@ export class Watcher<T> implements Watch<T> {
     this.#transport = transport;
     this.#options = options;
     this.#cursor = new WatchCursor(options.fromRevision);
+    this.#history = new WatchHistory(transport, options.range, options.seen);
     transport.watchStreams.watchCount++;
     const { signal } = options;
     this.#removeListeners = [
@@ -127,16 +136,21 @@ export class Watcher<T> implements Watch<T> {
   async #readEvents(): Promise<void> {
     const { members } = this.#transport;
     while (!this.#isEnded && this.#position === this.#events.length) {
-      const connection = this.#open?.connection ?? members.current;
-      if (connection === undefined) {
+      if (this.#isInterrupted) {
+        await this.#verifyHistory();
+        continue;
+      }
+      const member = this.#open?.member ?? members.current;
+      if (member === undefined) {
         await this.#waitFor((resume) => members.whenConnected(resume));
         continue;
       }
-      const open = (this.#open ??= this.#openStream(connection));
+      const open = (this.#open ??= this.#openStream(member));
       try {
-        open.idleTicks = 0;
+        open.isWaiting = true;
         const { done, value } = await this.#nextResponse(open);
-        open.idleTicks = undefined;
+        open.isWaiting = false;
+        open.silentTicks = 0;
         if (done === true) throw new GrpcError(Code.Unavailable, "the member ended the watch stream");
         if (!this.#isEnded) this.#received(value);
       } catch (error) {
@@ -154,47 +168,75 @@ export class Watcher<T> implements Watch<T> {
     });
   }
 
-  #openStream(connection: GrpcClient): OpenStream {
-    const { range, previous } = this.#options;
+  async #verifyHistory(): Promise<void> {
+    const controller = new AbortController();
+    this.#interruptWait = () => controller.abort();
+    await this.#history.verify(controller.signal);
+    this.#isInterrupted = false;
+  }
+
+  #openStream(member: Member): OpenStream {
+    const { range, previous, filters } = this.#options;
+    const { clock, watchStreams } = this.#transport;
     const metadata = this.#transport.metadata("leader");
-    const stream = connection.stream(methods.watch.path, { metadata });
+    const stream = member.connection.stream(methods.watch.path, { metadata });
     const startRevision = BigInt(this.#cursor.restart());
-    const createRequest = { ...WatchCreateRequest.create(), ...range, startRevision, prevKv: previous, fragment: true };
+    const fields = { startRevision, prevKv: previous, filters, fragment: true, progressNotify: true };
+    const createRequest = { ...WatchCreateRequest.create(), ...range, ...fields };
     send(stream, encodeFields(methods.watch.request, { createRequest }));
-    const probeMs = Math.max(this.#probeMs, this.#transport.watchStreams.watchCount * probeMsPerWatch);
-    const ticker = this.#transport.clock.setTicker(() => this.#probe(open), probeMs);
-    const responses = stream[Symbol.asyncIterator]();
-    const open: OpenStream = { connection, metadata, stream, responses, ticker, idleTicks: undefined };
+    const open: OpenStream = {
+      member,
+      metadata,
+      stream,
+      responses: stream[Symbol.asyncIterator](),
+      ticker: clock.setTicker(() => this.#tick(open), Math.max(tickMsMin, watchStreams.watchCount * tickMsPerWatch)),
+      stopListening: member.whenAbandoned(() => stream.cancel()),
+      isWaiting: false,
+      silentTicks: 0,
+    };
     return open;
   }
 
-  #probe(open: OpenStream): void {
-    if (open.idleTicks === undefined) return;
-    if (++open.idleTicks === 1) send(open.stream, progressRequest);
-    else {
-      this.#probeMs = Math.min(probeMsMax, this.#probeMs * 2);
-      open.stream.cancel();
+  #tick(open: OpenStream): void {
+    if (!open.isWaiting) return;
+    const { observed } = open.member;
+    try {
+      // Behind a proxy, a restore does not interrupt the stream.
+      if (observed !== undefined) this.#history.compare(observed);
+    } catch (error) {
+      this.#end({ error });
+      return;
     }
+    open.member.check(tickMsMin / 2);
+    const hasNothingToReport = observed !== undefined && observed.revision < this.#cursor.nextRevision;
+    if (open.silentTicks > 0 && hasNothingToReport) return;
+    const ticks = ++open.silentTicks;
+    if ((ticks & (ticks - 1)) === 0 || ticks % progressTicksMax === 0) send(open.stream, progressRequest);
   }
 
   #received(bytes: Uint8Array): void {
-    const response = decodeWatch(bytes, this.#options.decoding);
-    if (response.compactRevision !== 0) throw new CompactedError(response.compactRevision);
+    const response = decodeWatch(bytes, this.#options.keyspace);
+    this.#history.record(response);
+    if (response.compactRevision !== 0) {
+      this.#cursor.compacted(response.compactRevision);
+      this.#closeStream();
+      return;
+    }
     if (response.canceled) throw statusOfCancelReason(response.cancelReason);
     this.#staleTokens = 0;
     if (response.created) return;
     this.#failures = 0;
-    this.#probeMs = probeMsMin;
     this.#events = this.#cursor.advance(response);
     this.#position = 0;
   }
 
   /** Prepares the next stream. @throws {EtcdError} if another stream cannot succeed. */
-  async #recover({ connection, metadata }: OpenStream, error: GrpcError): Promise<void> {
+  async #recover({ member, metadata }: OpenStream, error: GrpcError): Promise<void> {
     const transport = this.#transport;
     this.#closeStream();
+    this.#isInterrupted = true;
     const failure = classify(error);
-    if (failure === "notStarted" || failure === "interrupted") transport.members.avoid(connection);
+    if (failure === "notStarted" || failure === "interrupted") transport.members.avoid(member);
     else if (failure !== "staleToken" || ++this.#staleTokens > staleTokensMax) throw publicError(error);
     else {
       const outcome: { rejection?: EtcdError | undefined } = {};
@@ -227,6 +269,7 @@ export class Watcher<T> implements Watch<T> {
     if (open === undefined) return;
     this.#open = undefined;
     open.ticker.cancel();
+    open.stopListening();
     this.#transport.watchStreams.cancel(open.stream);
   }
 

@@ -143,7 +143,8 @@ export class NodeNetwork implements Network {
   }
 
   #dialProxy(proxy: Url, target: TcpAddress, options: ConnectOptions): Promise<ProxiedSocket> {
-    const openSocket = async (to: TcpAddress): Promise<net.Socket> => (await this.#dial(to, options, false)).socket;
+    const openSocket = async (to: TcpAddress): Promise<net.Socket> =>
+      (await this.#dial(to, { ...options, ip: undefined }, false)).socket;
     return dialThroughProxy({ proxy, target, options, openSocket });
   }
 
@@ -187,7 +188,7 @@ export class NodeNetwork implements Network {
     }
     const { host, port } = address;
     const startMs = performance.now();
-    const addresses = await this.#addressesOf(host, options);
+    const addresses = await this.#addressesOf(options.ip ?? host, options);
     const dialed = await dialTcp({
       addresses,
       open: (to) => open({ host: to, port, ...(localAddress === undefined ? {} : { localAddress }) }, to),

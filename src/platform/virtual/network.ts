@@ -14,7 +14,7 @@
  */
 import { isIP } from "node:net";
 import type { Address } from "../address.ts";
-import { type Connection, type Listener, type Network, NetworkError } from "../network.ts";
+import { type Connection, type ConnectOptions, type Listener, type Network, NetworkError } from "../network.ts";
 import type { Clock } from "../clock.ts";
 import { SeededRandom } from "./random.ts";
 import { VirtualConnection } from "./connection.ts";
@@ -198,10 +198,10 @@ class HostNetwork implements Network {
     return Promise.resolve(listener);
   }
 
-  connect(address: Address, options?: { timeoutMs?: number }): Promise<Connection> {
+  connect(address: Address, options?: Pick<ConnectOptions, "timeoutMs" | "ip">): Promise<Connection> {
     const internet = this.#internet;
     const from = this.#host;
-    const host = "path" in address || isLoopback(address.host) ? from : address.host;
+    const host = "path" in address || isLoopback(address.host) ? from : (options?.ip ?? address.host);
     const timeoutMs = options?.timeoutMs;
     return new Promise((resolve, reject) => {
       let isSettled = false;

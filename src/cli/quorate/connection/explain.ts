@@ -1,6 +1,7 @@
 /** Replaces clientv3's `context deadline exceeded` with the cause of the failure at each endpoint. */
 import { printableText } from "../../../base/printable-text.ts";
-import type { ClientSecurity, LinkStatus } from "../../../client/channel.ts";
+import type { ClientSecurity } from "../../../client/channel.ts";
+import type { LinkStatus } from "../../../client/link.ts";
 import { ClientError, type ConnectionCause } from "../../../client/client-error.ts";
 import type { Explainer } from "../../../client/tools/client.ts";
 import { printableEndpoint } from "../../../tools/diagnosis/text.ts";

@@ -3,7 +3,8 @@
  * merely closes the connection does not, so it is asked whether it speaks TLS or HTTP/1.1, without a password or token.
  */
 import { messageOf } from "../../../base/errors.ts";
-import type { ClientSecurity, LinkStatus } from "../../../client/channel.ts";
+import type { ClientSecurity } from "../../../client/channel.ts";
+import type { LinkStatus } from "../../../client/link.ts";
 import type { ConnectionCause } from "../../../client/client-error.ts";
 import { dialText } from "../../../client/dial-text.ts";
 import { NetworkError } from "../../../platform/network.ts";

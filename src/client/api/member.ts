@@ -1,0 +1,183 @@
+/**
+ * One connection and the health of the member behind it.
+ *
+ * A slow call does not say whether the call is expensive, the member has lost its quorum, or the connection is dead. Health is
+ * therefore measured with probes, the same for every kind of call. A linearizable read shows that the member can serve requests.
+ * If that is late, a serializable read, which needs no quorum, shows whether the member responds at all.
+ */
+import { emptyBytes } from "../../base/bytes.ts";
+import type { GrpcClient, Metadata, StartedCall } from "../../grpc/client.ts";
+import type { GrpcError } from "../../grpc/status.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
+import { encodeRangeRequest } from "../../wire/hot/kv-requests.ts";
+import { methods } from "../methods.ts";
+import { classify } from "./failures.ts";
+import { rangeRequest } from "./range-request.ts";
+import { decodeHeader, type Header } from "./responses.ts";
+
+/** A call or probe without a response for this long is late. */
+export const lateMs = 250;
+/** The shortest interval between probes. */
+const probePauseMs = 100;
+/** A failed probe is repeated if a check was requested within this time. */
+const demandMs = 1000;
+const probeTimeoutMs = 5000;
+/** A connection that delivers no byte for this long after a serializable probe is replaced. */
+const silenceMsMin = 1000;
+
+/** The key that `etcdctl endpoint health` reads. As there, a denied read counts as a success. */
+const probeRange = { key: Buffer.from("health"), rangeEnd: emptyBytes };
+const linearizableProbe = encodeRangeRequest(rangeRequest(probeRange, { countOnly: true }));
+const serializableProbe = encodeRangeRequest(rangeRequest(probeRange, { countOnly: true, serializable: true }));
+
+export interface MemberContext {
+  readonly clock: Clock;
+  metadata(mode: "leader" | "serializable"): Metadata;
+  /** A probe is late. */
+  late(): void;
+  hasHealthyMember(): boolean;
+}
+
+export interface MemberConnection {
+  readonly connection: GrpcClient;
+  /** How long the connection took to establish, which scales the patience with a distant member. */
+  readonly setupMs: number;
+  /** Dials the address again. */
+  readonly replace: (reason: string) => void;
+}
+
+interface Liveness {
+  readonly call: StartedCall;
+  readonly sentMs: number;
+}
+
+export class Member {
+  readonly connection: GrpcClient;
+  readonly replace: (reason: string) => void;
+  /** False from a failed call or a late or failed probe until a probe succeeds. */
+  isHealthy = true;
+  /** The monotonic time at which a probe last succeeded. */
+  confirmedMs = -Infinity;
+  /** The cluster's state at some time after `sentMs`. Undefined if no probe was permitted. */
+  observed: (Header & { readonly sentMs: number }) | undefined;
+  readonly #context: MemberContext;
+  readonly #silenceMs: number;
+  /** Streams that should move to another member when this one is given up. */
+  readonly #streams = new Set<() => void>();
+  #probe: StartedCall | undefined;
+  #liveness: Liveness | undefined;
+  /** The probe's lateness, the next liveness check, or the pause before the next probe. */
+  #timer: Timer | undefined;
+  #probedMs = -Infinity;
+  #requestedMs = -Infinity;
+  #isClosed = false;
+
+  constructor(context: MemberContext, { connection, setupMs, replace }: MemberConnection) {
+    this.#context = context;
+    this.connection = connection;
+    this.replace = replace;
+    this.#silenceMs = Math.max(silenceMsMin, 2 * setupMs);
+  }
+
+  /** Starts a probe, unless one is in progress or was sent within `maxAgeMs`. */
+  check(maxAgeMs = probePauseMs): void {
+    this.#requestedMs = this.#context.clock.monotonic();
+    if (this.#timer === undefined && this.#requestedMs - this.#probedMs >= maxAgeMs) this.#sendProbe();
+  }
+
+  /** Calls back when the member has been stalled while another is healthy, or is closed. @returns a function that cancels. */
+  whenAbandoned(callback: () => void): () => void {
+    this.#streams.add(callback);
+    return () => void this.#streams.delete(callback);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.#probe?.cancel();
+    this.#liveness?.call.cancel();
+    this.#abandon();
+  }
+
+  #sendProbe(): void {
+    if (this.#isClosed) return;
+    const { clock } = this.#context;
+    this.#probedMs = clock.monotonic();
+    this.#timer = clock.setTimer(() => this.#late(), lateMs);
+    this.#probe = this.connection.startUnary(
+      methods.range.path,
+      linearizableProbe,
+      { metadata: this.#context.metadata("leader"), timeoutMs: probeTimeoutMs },
+      (response) => this.#probed(this.#observe(response)),
+      (error) => this.#probed(isServed(error)),
+    );
+  }
+
+  /** @returns whether the response is valid. */
+  #observe(response: Uint8Array): boolean {
+    try {
+      this.observed = { ...decodeHeader(response), sentMs: this.#probedMs };
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  #probed(isHealthy: boolean): void {
+    if (this.#isClosed) return;
+    const { clock } = this.#context;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#liveness?.call.cancel();
+    this.#liveness = undefined;
+    this.isHealthy = isHealthy;
+    if (isHealthy) this.confirmedMs = clock.monotonic();
+    else if (clock.monotonic() - this.#requestedMs < demandMs) {
+      this.#timer = clock.setTimer(() => this.#sendProbe(), probePauseMs);
+    }
+  }
+
+  #late(): void {
+    this.isHealthy = false;
+    this.#sendLivenessProbe();
+    this.#context.late();
+  }
+
+  #sendLivenessProbe(): void {
+    const { clock } = this.#context;
+    const options = { metadata: this.#context.metadata("serializable") };
+    this.#liveness?.call.cancel();
+    const call = this.connection.startUnary(methods.range.path, serializableProbe, options, ignore, ignore);
+    const liveness = { call, sentMs: clock.monotonic() };
+    this.#liveness = liveness;
+    // After a blocked event loop, timers fire before the bytes that arrived meanwhile are read.
+    this.#timer = clock.setTimer(() => clock.nextIteration(() => this.#checkLiveness(liveness)), this.#silenceMs);
+  }
+
+  #checkLiveness(liveness: Liveness): void {
+    if (this.#isClosed || liveness !== this.#liveness) return;
+    // Behind a load balancer, a new connection may reach another member.
+    if (liveness.call.isSent && this.connection.lastReceivedMs < liveness.sentMs) {
+      this.replace("the member does not respond");
+      return;
+    }
+    this.#sendLivenessProbe();
+    if (this.#context.hasHealthyMember()) this.#abandon();
+  }
+
+  #abandon(): void {
+    const callbacks = [...this.#streams];
+    this.#streams.clear();
+    for (const callback of callbacks) callback();
+  }
+}
+
+/** Every member would respond with this error, so it says nothing against this one. */
+function isServed(error: GrpcError): boolean {
+  const failure = classify(error);
+  return failure === "rejected" || failure === "staleToken";
+}
+
+function ignore(): void {
+  // Any bytes prove that the connection is alive.
+}
