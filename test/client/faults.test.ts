@@ -1,67 +1,28 @@
 /** `quorate/client` under partitions and crashes, in virtual time, so that deadlines can be asserted exactly. */
 import { getEventListeners } from "node:events";
-import { afterEach, beforeEach, expect, test } from "vitest";
-import { type Client, CompactedError, LeaseLostError, UnknownOutcomeError } from "../../src/client/api/index.ts";
+import { expect, test } from "vitest";
+import { CompactedError, LeaseLostError, UnknownOutcomeError } from "../../src/client/api/index.ts";
 import { openClient } from "../../src/client/api/open-client.ts";
 import { methods } from "../../src/client/methods.ts";
-import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
-import { createVirtualPlatform, VirtualDrive } from "../../src/platform/virtual/index.ts";
-import { type Machine, VirtualFleet } from "../support/virtual-fleet.ts";
+import type { Machine } from "../support/virtual-fleet.ts";
+import {
+  clientHost,
+  connectTo,
+  elected,
+  failure,
+  fleet,
+  follower,
+  isolate,
+  leader,
+  machines,
+  other,
+  platformOf,
+  third,
+  useFleet,
+} from "./fleet.ts";
 import { aborted, collect, enableAuth } from "./support.ts";
 
-const clientHost = "10.0.2.1";
-
-let fleet: VirtualFleet;
-let machines: Machine[];
-let leader: Machine;
-let follower: Machine;
-/** The client under test selects `leader` or `follower`; this one uses the third member. */
-let other: Client;
-let third: Machine;
-
-beforeEach(async () => {
-  fleet = await VirtualFleet.bootstrap(3, ["--max-request-bytes=262144", "--bcrypt-cost=4", "--auth-token-ttl=2"]);
-  machines = [...fleet.machines.values()];
-  [leader] = machines.filter(({ running }) => running?.member.raft.isLeader);
-  [follower, third] = machines.filter((machine) => machine !== leader);
-  other = await fleet.run(openClient(platformOf("10.0.2.2"), { endpoints: [third.clientUrl], timeoutMs: 30_000 }));
-});
-
-afterEach(() => fleet.close());
-
-function platformOf(host: string): ReturnType<typeof createVirtualPlatform> {
-  const { scheduler, internet } = fleet;
-  const log = createStderrLogger("fatal");
-  return createVirtualPlatform({ scheduler, internet, host, log, seed: 1, drive: new VirtualDrive({ seed: 1 }) });
-}
-
-/** A client of all members that has selected `preferred`. */
-async function connectTo(preferred: Machine, auth?: { user: string; password: string }): Promise<Client> {
-  for (const { host } of machines) fleet.internet.link(host, clientHost).delayMs = host === preferred.host ? 1 : 50;
-  const endpoints = machines.map(({ clientUrl }) => clientUrl);
-  const client = await fleet.run(openClient(platformOf(clientHost), { endpoints, auth }));
-  await fleet.run(client.get("app/select"));
-  await fleet.advance(500);
-  return client;
-}
-
-function isolate(machine: Machine): void {
-  for (const { host } of machines) if (host !== machine.host) fleet.internet.cut(machine.host, host);
-}
-
-/** Waits until the members other than `failed` have a leader. */
-const elected = (failed: Machine): Promise<void> =>
-  fleet.scheduler.runUntil(() =>
-    machines.some((machine) => machine !== failed && machine.running?.member.raft.isLeader),
-  );
-
-const failure = (promise: Promise<unknown>): Promise<unknown> =>
-  fleet.run(
-    promise.then(
-      () => "succeeded",
-      (error: unknown) => error,
-    ),
-  );
+useFleet();
 
 const faults: Record<string, (machine: Machine) => void> = {
   "is killed": ({ name }) => fleet.kill(name),
@@ -314,10 +275,24 @@ test("invalid arguments are rejected and change nothing", async () => {
     ["txn", [{ compare: [{ key: "k" }], success: [{ delete: "k" }] }], "exactly one of"],
     ["txn", [{ compare: [{ key: "k", version: undefined }] }], "version must be a number"],
     ["txn", [{ success: [{ put: "k", value: "", delete: "k" }] }], 'unknown property "delete"'],
+    ["put", ["k", "v", { ttlSeconds: 0 }], "ttlSeconds"],
+    ["put", ["k", "v", { ttlSeconds: 5, lease: 1n }], "together"],
+    ["list", ["k", { limit: 0 }], "limit"],
+    ["list", ["k", { sortBy: "toString" }], "sortBy must be one of"],
+    ["list", ["k", { order: "desc" }], "order must be one of ascending, descending"],
+    ["watch", ["k", { only: "both" }], "only must be one of"],
+    ["update", ["k", "v"], "change must be a function"],
+    ["update", ["k", () => 7], "value must be"],
+    ["update", [["k", "k"], () => ["a", "b"]], "must differ"],
+    ["update", [["k", "l"], () => ["a"]], "array of 2 values"],
+    ["compact", [0], "revision"],
+    ["getLease", ["7"], "lease must be"],
     ["lease", [0.5], "ttlSeconds"],
     ["lock", [""], "name must be"],
   ];
-  for (const [method, args, message] of calls) await expect(loose[method](...args), method).rejects.toThrow(message);
+  for (const [method, args, message] of calls) {
+    await expect(fleet.run(loose[method](...args)), method).rejects.toThrow(message);
+  }
   expect((await fleet.run(other.list("k"))).revision).toBe(revision);
 
   const options: [object, string][] = [
@@ -325,7 +300,8 @@ test("invalid arguments are rejected and change nothing", async () => {
     [{ endpoints: "10.0.0.1" }, "missing port"],
     [{ endpoints: "http://ann:secret@10.0.0.1:2379" }, "use the auth option"],
     [{ endpoints: third.clientUrl, tls: {} }, "unencrypted"],
-    [{ endpoints: "10.0.0.1:2379", tls: { ca: "x" } }, 'unknown property "ca"'],
+    [{ endpoints: "10.0.0.1:2379", tls: { root: "x" } }, 'unknown property "root"'],
+    [{ endpoints: "10.0.0.1:2379", onConnection: true }, "onConnection must be a function"],
     [{ endpoints: "10.0.0.1:2379", tls: { certFile: "x" } }, "together"],
   ];
   for (const [given, message] of options) {

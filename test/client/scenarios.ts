@@ -14,6 +14,8 @@ import { withClient } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { defaultTimeoutMs as timeoutMs } from "../support/process.ts";
+import { describeApi } from "./api-scenarios.ts";
+import { direct, type Front, type StartFront } from "./fronts.ts";
 import { aborted, collect, enableAuth } from "./support.ts";
 
 export interface Programs {
@@ -24,20 +26,25 @@ export interface Programs {
 /** A small request limit makes members fragment watch responses early. */
 const flags = ["--max-request-bytes=262144", "--bcrypt-cost=4"];
 
-export function describeScenarios(programs: () => Programs): void {
+/** @param startFront - by default the client connects to the members. */
+export function describeScenarios(programs: () => Programs, startFront: StartFront = direct): void {
   describe("one member", () => {
     let cluster: TestCluster;
+    let front: Front;
+    /** Bypasses the front. */
     let endpoint: string;
     let client: Client;
 
     beforeAll(async () => {
       cluster = await TestCluster.bootstrap([programs().etcd], flags);
       endpoint = cluster.members[0].endpoint;
-      client = await connect({ endpoints: endpoint, timeoutMs });
+      front = await startFront(cluster);
+      client = await connect({ endpoints: front.endpoints, timeoutMs });
     });
 
     afterAll(async () => {
       await client.close();
+      await front[Symbol.asyncDispose]();
       await cluster.close();
     });
 
@@ -219,7 +226,7 @@ export function describeScenarios(programs: () => Programs): void {
     });
 
     test("closing releases locks and ends watches", async () => {
-      const other = await connect({ endpoints: [endpoint], timeoutMs });
+      const other = await connect({ endpoints: front.endpoints, timeoutMs });
       const lock = await other.lock("closing");
       const next = (await other.watch("nothing")).next();
       const waiting = other.lock("closing").catch((error: unknown) => error);
@@ -232,10 +239,12 @@ export function describeScenarios(programs: () => Programs): void {
       await contenders("closing", 0);
     });
 
+    describeApi(() => ({ client, connectAnother: () => connect({ endpoints: front.endpoints, timeoutMs }) }));
+
     // Last, because it leaves authentication enabled.
     test("authenticates, and replaces an invalidated token", async () => {
       const auth = { user: "app", password: "secret" };
-      await using early = await connect({ endpoints: endpoint, auth, timeoutMs });
+      await using early = await connect({ endpoints: front.endpoints, auth, timeoutMs });
       await withClient(endpoint, (raw) => enableAuth(raw, "app/"));
       const { revision } = await early.put("app/k", "1");
       const invalidate = (): Promise<unknown> =>
@@ -255,9 +264,9 @@ export function describeScenarios(programs: () => Programs): void {
       await expect(early.put("other", "v")).rejects.toMatchObject(denied);
       await expect((await early.watch("other", { fromRevision: revision })).next()).rejects.toMatchObject(denied);
       await expect(client.get("app/k")).rejects.toThrow("user name is empty");
-      await expect(connect({ endpoints: endpoint, auth: { ...auth, password: "wrong" }, timeoutMs })).rejects.toThrow(
-        "authentication failed",
-      );
+      await expect(
+        connect({ endpoints: front.endpoints, auth: { ...auth, password: "wrong" }, timeoutMs }),
+      ).rejects.toThrow("authentication failed");
     });
   });
 
@@ -266,10 +275,11 @@ export function describeScenarios(programs: () => Programs): void {
     const cluster = await TestCluster.bootstrap([etcd, etcd, etcd]);
     try {
       const leader = await cluster.leader();
+      await using front = await startFront(cluster);
       // The followers are paused until the client has connected, so it selects the leader.
       const followers = cluster.members.filter((member) => member !== leader);
       for (const { process } of followers) process?.signal("SIGSTOP");
-      const connecting = connect({ endpoints: cluster.members.map(({ endpoint }) => endpoint), timeoutMs });
+      const connecting = connect({ endpoints: front.endpoints, timeoutMs });
       await using client = await connecting.finally(() =>
         followers.forEach(({ process }) => process?.signal("SIGCONT")),
       );

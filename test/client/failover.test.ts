@@ -1,0 +1,159 @@
+/** How `quorate/client` finds a healthy member and what it costs, in virtual time. */
+import { expect, test } from "vitest";
+import { type Client, type ConnectionEvent, LeaseLostError } from "../../src/client/api/index.ts";
+import { openClient } from "../../src/client/api/open-client.ts";
+import type { Machine } from "../support/virtual-fleet.ts";
+import {
+  clientHost,
+  connectTo,
+  elected,
+  failure,
+  fleet,
+  follower,
+  isolate,
+  leader,
+  other,
+  platformOf,
+  third,
+  useFleet,
+} from "./fleet.ts";
+import { aborted, collect } from "./support.ts";
+
+useFleet();
+
+/** Like a stopped process: nothing arrives, and no connection is reset. */
+function freeze(machine: Machine): void {
+  isolate(machine);
+  fleet.internet.cut(machine.host, clientHost);
+}
+
+function abortsIn(delayMs: number): AbortSignal {
+  const controller = new AbortController();
+  fleet.access().clock.setTimer(() => controller.abort("timeout"), delayMs);
+  return controller.signal;
+}
+
+/** Repeats a call until it succeeds. @returns how long that took. */
+async function timeUntilSuccess(call: () => Promise<unknown>): Promise<number> {
+  const startMs = fleet.scheduler.nowMs;
+  while ((await failure(call())) !== "succeeded" && fleet.scheduler.nowMs - startMs < 30_000);
+  return fleet.scheduler.nowMs - startMs;
+}
+
+const calls: Record<string, (client: Client) => Promise<unknown>> = {
+  "a read without a deadline": (client) => client.get("k", { timeoutMs: Infinity }),
+  "a read with a signal": (client) => client.get("k", { signal: abortsIn(2000) }),
+  "a read with a short signal": (client) => client.get("k", { signal: abortsIn(100) }),
+  "a serializable read": (client) => client.get("k", { serializable: true }),
+  "a write with a short signal": (client) => client.put("k", "v", { signal: abortsIn(200) }),
+  "a write with a short timeout": (client) => client.put("k", "v", { timeoutMs: 200 }),
+  tryLock: (client) => client.tryLock("job", { timeoutMs: 2000 }),
+};
+
+test.each(Object.keys(calls))("%s leaves a frozen member within a second", async (name) => {
+  const client = await connectTo(follower);
+  freeze(follower);
+  expect(await timeUntilSuccess(() => calls[name](client))).toBeLessThan(1000);
+});
+
+test("a member that responds but has lost its peers is left before it notices", async () => {
+  const client = await connectTo(follower);
+  isolate(follower);
+  expect(await timeUntilSuccess(() => client.get("k"))).toBeLessThan(1000);
+});
+
+test("serializable reads find the only member that responds, although it has no leader", async () => {
+  const client = await connectTo(follower);
+  freeze(follower);
+  freeze(leader);
+  expect(await timeUntilSuccess(() => client.get("k", { serializable: true }))).toBeLessThan(1000);
+});
+
+test("a name with several addresses fails over between them, and finds new ones", async () => {
+  const events: ConnectionEvent[] = [];
+  const resolveTo = (...members: Machine[]): unknown =>
+    fleet.internet.names.addresses.set(
+      "etcd.test",
+      members.map(({ host }) => host),
+    );
+  resolveTo(follower, leader);
+  fleet.internet.link(leader.host, clientHost).delayMs = 20;
+  const onConnection = (event: ConnectionEvent): void => void events.push(event);
+  const client = await fleet.run(openClient(platformOf(clientHost), { endpoints: "etcd.test:2379", onConnection }));
+  await fleet.advance(2000);
+  fleet.internet.cut(follower.host, clientHost);
+  expect(await timeUntilSuccess(() => client.get("k"))).toBeLessThan(1000);
+  await fleet.advance(2000);
+  resolveTo(third);
+  fleet.internet.cut(leader.host, clientHost);
+  expect(await timeUntilSuccess(() => client.get("k"))).toBeLessThan(2000);
+  expect(events.slice(0, 4).map(({ type, address, connections }) => [type, address, connections])).toEqual([
+    ["connected", follower.host, 1],
+    ["connected", leader.host, 2],
+    ["disconnected", follower.host, 1],
+    ["connected", third.host, 2],
+  ]);
+  expect(events[2]).toMatchObject({ endpoint: "etcd.test:2379", reason: "the member does not respond" });
+});
+
+test.each([1600, 1700, 2400, 3300])("locks survive a leader that freezes after %i ms", async (delayMs) => {
+  const clients = [await connectTo(leader), await connectTo(follower)];
+  const locks = await fleet.run(Promise.all(clients.map((client, at) => client.lock(`job${at}`, { ttlSeconds: 5 }))));
+  await fleet.advance(delayMs - 100);
+  freeze(leader);
+  const frozenMs = fleet.scheduler.nowMs;
+  await elected(leader);
+  expect(fleet.scheduler.nowMs - frozenMs).toBeLessThan(2200);
+  await fleet.advance(10_000);
+  expect(locks.map(({ signal }) => signal.aborted)).toEqual([false, false]);
+});
+
+test("a distant member is neither left nor dialed again", async () => {
+  const events: string[] = [];
+  fleet.internet.link(follower.host, clientHost).delayMs = 900;
+  const onConnection = ({ type }: ConnectionEvent): void => void events.push(type);
+  const client = await fleet.run(openClient(platformOf(clientHost), { endpoints: follower.clientUrl, onConnection }));
+  for (let count = 0; count < 5; count++) {
+    await fleet.run(client.put("k", "v"));
+    await fleet.advance(3000);
+  }
+  expect(events).toEqual(["connected"]);
+});
+
+test("a write survives the replacement of its connection", async () => {
+  const client = await fleet.run(openClient(platformOf(clientHost), { endpoints: follower.clientUrl }));
+  fleet.internet.cutOneWay(follower.host, clientHost);
+  const put = client.put("k", "v");
+  await fleet.advance(4000);
+  fleet.internet.healAll();
+  expect(await failure(put)).toBe("succeeded");
+});
+
+test("close revokes a lock that was lost locally but still exists", async () => {
+  const client = await connectTo(follower);
+  const lock = await fleet.run(client.lock("job", { ttlSeconds: 60 }));
+  expect(await failure(lock.release({ signal: AbortSignal.abort("no") }))).toBe("no");
+  expect(await fleet.run(aborted(lock.signal))).toBeInstanceOf(LeaseLostError);
+  await fleet.run(client.close());
+  expect(await fleet.run(other.count({ prefix: "job/" }))).toBe(0);
+});
+
+test("an update gives up at its deadline, without a write", async () => {
+  const client = await connectTo(follower);
+  const interfere = async (): Promise<string> => (await other.put("k", "other"), "mine");
+  const error = await failure(client.update("k", interfere, { timeoutMs: 1000 }));
+  expect(error).toMatchObject({ code: "DeadlineExceeded" });
+  expect(await fleet.run(other.get("k"))).toMatchObject({ value: "other" });
+});
+
+test("a list whose values grow suddenly receives no large page", async () => {
+  const small = Array.from({ length: 64 }, (_, index) => ({ put: `a/${index}`, value: "" }));
+  await fleet.run(other.txn({ success: small }));
+  for (let index = 0; index < 60; index++) await fleet.run(other.put(`b/${index}`, new Uint8Array(200_000)));
+  const list = await fleet.run((await connectTo(follower)).bytes.list({ prefix: "" }));
+  let receivedBytes = 0;
+  fleet.internet.onArrival = (_, to, bytes) => void (receivedBytes += to === clientHost ? bytes.length : 0);
+  expect(await fleet.run(collect(list, 65))).toHaveLength(65);
+  expect(receivedBytes).toBeLessThan(8 << 20);
+  expect(await fleet.run(collect(list))).toHaveLength(124);
+});
