@@ -18,7 +18,10 @@ const outageWarningMs = 10_000;
 const alpn = ["h2"];
 
 /** TLS settings: how servers are verified, and the client certificate. */
-export interface ClientSecurity extends Pick<ClientTls, "certFile" | "keyFile" | "caFile"> {
+export interface ClientSecurity extends Pick<
+  ClientTls,
+  "certFile" | "keyFile" | "caFile" | "cert" | "key" | "ca" | "trustsNodeExtraCas"
+> {
   /** The name to verify in every server certificate. Default: the host of each endpoint. */
   readonly serverName?: string | undefined;
   /** False skips the verification of the server certificate. Default true. */

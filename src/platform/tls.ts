@@ -1,6 +1,6 @@
 /**
- * TLS settings for a listener or a connection. They contain only file paths: the network implementation reads the
- * files, and reloads them when they change.
+ * TLS settings for a listener or a connection. The network implementation reads the files that they name, and reloads
+ * them when they change.
  */
 import type { Certificate } from "../x509/certificate.ts";
 import { CertificateError, type CertificateSummary } from "../x509/certificate-error.ts";
@@ -45,6 +45,12 @@ export interface TlsMaterial {
   readonly keyFile?: string | undefined;
   /** A PEM file with the trusted CAs. Defaults to the system's roots. */
   readonly caFile?: string | undefined;
+  /** PEM content, each instead of the corresponding file. */
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  readonly ca?: string | undefined;
+  /** Adds the file named by `NODE_EXTRA_CA_CERTS` to the system's roots. Default false, as in etcd. */
+  readonly trustsNodeExtraCas?: boolean | undefined;
   readonly minVersion?: TlsVersion | undefined;
   readonly maxVersion?: TlsVersion | undefined;
   /** Colon-separated OpenSSL names for TLS 1.2; TLS 1.3 suites are not configurable. Defaults to Go's suites. */

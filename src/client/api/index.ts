@@ -8,6 +8,7 @@ export {
   RestoredError,
   UnknownOutcomeError,
 } from "./errors.ts";
+export type { TlsOptions } from "./tls-options.ts";
 export type {
   CallOptions,
   Change,
@@ -38,7 +39,6 @@ export type {
   PutOptions,
   PutResult,
   Status,
-  TlsOptions,
   Transaction,
   TransactionResult,
   UpdateOptions,

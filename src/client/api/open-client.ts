@@ -1,5 +1,4 @@
 /** Validates the connection options and assembles a client on a given platform. */
-import { messageOf } from "../../base/errors.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { parseEndpoint } from "../endpoint.ts";
 import { onAbort } from "./abort-listeners.ts";
@@ -7,8 +6,9 @@ import { checkFields, checkOptions, optionNames, textOf } from "./arguments.ts";
 import { EtcdError } from "./errors.ts";
 import { compact, status } from "./maintenance.ts";
 import { namespaceOf } from "./namespace.ts";
+import { securityOf } from "./tls-options.ts";
 import { Transport } from "./transport.ts";
-import type { Client, ConnectOptions, TlsOptions } from "./types.ts";
+import type { Client, ConnectOptions } from "./types.ts";
 
 export type ClientPlatform = Pick<Platform, "network" | "resolver" | "clock" | "random" | "log">;
 
@@ -32,7 +32,8 @@ export async function openClient(platform: ClientPlatform, options: ConnectOptio
   }
   const auth = authOf(options.auth);
   const endpoints = endpointsOf(options);
-  const security = options.tls === undefined ? undefined : await securityOf(platform, options.tls);
+  const { tls = parseEndpoint(endpoints[0]).tls === "required" ? {} : undefined } = options;
+  const security = tls === undefined ? undefined : await securityOf(platform, tls);
   signal?.throwIfAborted();
   const transport = new Transport({
     ...platform,
@@ -103,22 +104,4 @@ function endpointsOf({ endpoints, tls }: ConnectOptions): string[] {
     if (scheme === "never") throw new TypeError(`endpoint ${text} is unencrypted, but the other options require TLS`);
     return "path" in address ? `unixs://${address.path}` : `https://${text}`;
   });
-}
-
-async function securityOf({ network, log }: ClientPlatform, tls: TlsOptions): Promise<TlsOptions> {
-  checkFields(tls, "tls", ["caFile", "certFile", "keyFile", "serverName"]);
-  for (const [name, value] of Object.entries(tls)) {
-    if (value !== undefined && textOf(value, `tls.${name}`).includes("-----BEGIN")) {
-      throw new TypeError(`tls.${name} must be a path, not the content of a file`);
-    }
-  }
-  if ((tls.certFile === undefined) !== (tls.keyFile === undefined)) {
-    throw new TypeError("tls.certFile and tls.keyFile must be given together");
-  }
-  try {
-    await network.checkFiles({ ...tls, log });
-  } catch (cause) {
-    throw new EtcdError("InvalidArgument", `cannot use the TLS files: ${messageOf(cause)}`, { cause });
-  }
-  return { ...tls };
 }

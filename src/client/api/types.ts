@@ -1,4 +1,5 @@
 /** The public types of `quorate/client`, documented in docs/reference/client.md. Every name here is a compatibility promise. */
+import type { TlsOptions } from "./tls-options.ts";
 
 /** A key or value. Strings are encoded as UTF-8. */
 export type Data = string | Uint8Array;
@@ -35,16 +36,6 @@ export interface ConnectionEvent {
   readonly reason: string | undefined;
   /** The number of connections after this event. With 0, requests wait. */
   readonly connections: number;
-}
-
-/** Paths of PEM files. Changed files are read again for each new connection. */
-export interface TlsOptions {
-  /** Default: the system's roots. */
-  readonly caFile?: string | undefined;
-  readonly certFile?: string | undefined;
-  readonly keyFile?: string | undefined;
-  /** The name to verify in server certificates. Default: the host of each endpoint. */
-  readonly serverName?: string | undefined;
 }
 
 export interface Entry<T = string> {

@@ -82,13 +82,18 @@ export function parseAuthorities(file: Buffer, path: string): Certificate[] {
   return blocks.map(({ bytes }) => attempt(() => parseCertificate(bytes)));
 }
 
-/** The system's root certificates, located as Go does. Falls back to Node's bundled roots if there are none. */
-export async function readSystemRoots(): Promise<Certificate[]> {
+/**
+ * The system's root certificates, located as Go does. Falls back to Node's bundled roots if there are none.
+ *
+ * @param extraFile - a file with more roots. It is ignored if it is unusable, as Node.js ignores `NODE_EXTRA_CA_CERTS`.
+ */
+export async function readSystemRoots(extraFile = ""): Promise<Certificate[]> {
   const { SSL_CERT_FILE: file = "", SSL_CERT_DIR: folders = "" } = process.env;
   const bundle = await firstReadable(file === "" ? systemRootFiles : [file]);
   const others = await Promise.all((folders === "" ? systemRootFolders : folders.split(":")).map(filesIn));
   const roots = rootsIn([...bundle, ...others.flat()]);
-  return roots.length > 0 ? roots : rootsIn([Buffer.from(rootCertificates.join("\n"))]);
+  const extra = rootsIn(await firstReadable(extraFile === "" ? [] : [extraFile]));
+  return [...(roots.length > 0 ? roots : rootsIn([Buffer.from(rootCertificates.join("\n"))])), ...extra];
 }
 
 async function firstReadable(paths: readonly string[]): Promise<Buffer[]> {

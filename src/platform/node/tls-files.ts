@@ -93,10 +93,12 @@ export class TlsContextSource {
     return source.current();
   }
 
-  /** Must precede a verification. Without a CA file, reads the system's roots, once. */
+  /** Must precede a verification. Without configured CAs, reads the system's roots, once. */
   async loadRoots(): Promise<void> {
-    if (this.#material.caFile !== undefined) return;
-    await (this.#loadingRoots ??= readSystemRoots().then((roots) => void (this.#systemRoots = roots)));
+    const { ca, caFile, trustsNodeExtraCas } = this.#material;
+    if (ca !== undefined || caFile !== undefined) return;
+    const extraFile = trustsNodeExtraCas === true ? process.env["NODE_EXTRA_CA_CERTS"] : undefined;
+    await (this.#loadingRoots ??= readSystemRoots(extraFile).then((roots) => void (this.#systemRoots = roots)));
   }
 
   /** Returns the same object until the files change. Rejects only if the files have never been usable. */
@@ -129,8 +131,20 @@ function sourcesOf(log: Logger): Map<string, TlsContextSource> {
   return sources;
 }
 
-function settingsKey({ certFile, keyFile, caFile, minVersion, maxVersion, ciphers }: TlsMaterial): string {
-  return JSON.stringify([certFile, keyFile, caFile, minVersion, maxVersion, ciphers]);
+function settingsKey(material: TlsMaterial): string {
+  const { certFile, keyFile, caFile, cert, key, ca, trustsNodeExtraCas, minVersion, maxVersion, ciphers } = material;
+  return JSON.stringify([
+    certFile,
+    keyFile,
+    caFile,
+    cert,
+    key,
+    ca,
+    trustsNodeExtraCas,
+    minVersion,
+    maxVersion,
+    ciphers,
+  ]);
 }
 
 /** A certificate revocation list. While it cannot be read, every certificate is rejected. */
@@ -172,15 +186,22 @@ async function readRevoked(path: string): Promise<ReadonlySet<string>> {
   }
 }
 
+async function pemOf(content: string | undefined, path: string | undefined): Promise<Buffer | undefined> {
+  if (content !== undefined) return Buffer.from(content);
+  return path === undefined ? undefined : await loadFile(path);
+}
+
 async function prepare(material: TlsMaterial, systemRoots: () => readonly Certificate[]): Promise<LoadedTls> {
   const { certFile, keyFile, caFile, minVersion, maxVersion, ciphers } = material;
   let pair: KeyPair | undefined;
-  if (certFile !== undefined) {
-    const cert = await loadFile(certFile);
-    if (keyFile === undefined) checkCertificateFile(cert);
-    else pair = parseKeyPair(cert, await loadFile(keyFile));
+  const cert = await pemOf(material.cert, certFile);
+  if (cert !== undefined) {
+    const key = await pemOf(material.key, keyFile);
+    if (key === undefined) checkCertificateFile(cert);
+    else pair = parseKeyPair(cert, key);
   }
-  const authorities = caFile === undefined ? undefined : parseAuthorities(await loadFile(caFile), caFile);
+  const ca = await pemOf(material.ca, caFile);
+  const authorities = ca === undefined ? undefined : parseAuthorities(ca, caFile ?? "ca");
   const context = secureContext({
     ...(pair === undefined ? {} : { cert: pair.cert, key: pair.key }),
     // The CA names sent to clients. OpenSSL's own verification result is ignored.
