@@ -62,7 +62,7 @@ const { dirname } = require("node:path");
 const [filename, cache] = process.argv.slice(1);
 const script = new Script(wrap(readFileSync(filename, "utf8")), { filename });
 const module_ = { exports: {} };
-script.runInThisContext()(module_.exports, require, module_, filename, dirname(filename));
+script.runInThisContext()(module_.exports, require("node:module").createRequire(filename), module_, filename, dirname(filename));
 (async () => {
   const { startCluster, startEtcd } = module_.exports;
   for (const start of [startEtcd, startCluster]) {
@@ -84,7 +84,7 @@ export async function bundleLibraries() {
   mkdirSync(target, { recursive: true });
   // The declaration files are CommonJS too.
   writeFileSync(join(target, "package.json"), '{ "type": "commonjs" }\n');
-  const metafiles = [await bundleTesting(target), await bundleClient(target)];
+  const metafiles = [await bundleClient(target), await bundleTesting(target)];
   writeTypes(target);
   return metafiles;
 }
@@ -107,12 +107,26 @@ async function bundleClient(target) {
   return metafile;
 }
 
+/** Takes the public errors from client.cjs, so that `instanceof` holds for the errors of `etcd.connect()`'s clients. */
+function sharedErrors(target) {
+  const names = Object.keys(createRequire(import.meta.url)(join(target, "client.cjs"))).join(", ");
+  const contents = `export const { ${names} } = require("./client.cjs");`;
+  return {
+    name: "shared-errors",
+    setup(bundler) {
+      bundler.onLoad({ filter: /client[\\/]api[\\/]errors\.ts$/ }, () => ({ contents }));
+      bundler.onResolve({ filter: /^\.\/client\.cjs$/ }, () => ({ external: true }));
+    },
+  };
+}
+
 async function bundleTesting(target) {
   const bundle = join(target, "library.cjs");
   const { metafile } = await build({
     ...bundleOptions,
     entryPoints: [join(root, "src", entryFolders.testing, "index.ts")],
     outfile: bundle,
+    plugins: [sharedErrors(target)],
     // Turns import() into a lazy require: test runners provide no import() loader for a vm.Script.
     supported: { "dynamic-import": false },
     banner: { js: bundleOptions.banner.js + realTimers },

@@ -47,6 +47,10 @@ const leaks = {
     cluster.client.watch("k", () => undefined);
     await cluster.client.put("k", "v");
     for (const member of cluster.members.slice(1)) cluster.crash(member);`,
+  "a public client with a lock and a watch": `
+    const client = await (await startCluster()).connect();
+    await client.lock("job", { ttlSeconds: 2 });
+    await client.watch("k");`,
   "a call that never gets a response": `
     const etcd = await startEtcd();
     etcd.crash();
@@ -79,15 +83,46 @@ test.concurrent("the process stays alive for watch events that its own calls cau
   expect(await node(name)).toEqual({ code: 0, stdout: "delete\nreceived\n", stderr: "" });
 });
 
+test.concurrent.each([
+  ["mjs", 'import { startEtcd } from "quorate/testing"; import * as errors from "quorate/client";'],
+  ["cjs", 'const { startEtcd } = require("quorate/testing"), errors = require("quorate/client");'],
+])(
+  "in a .%s file, a public client keeps the process alive while awaited, with quorate/client's errors",
+  async (type, imports) => {
+    const name = join(project, `public-client.${type}`);
+    writeFileSync(
+      name,
+      `${imports}
+    (async () => {
+      const etcd = await startEtcd();
+      const client = await etcd.connect();
+      const watch = await client.watch("k");
+      await client.put("k", "v", { lease: await etcd.client.grant(1) });
+      for await (const { type } of watch) if (type === "delete") break;
+      console.log((await client.get("k", { revision: 99 }).catch((error) => error)) instanceof errors.EtcdError);
+      const { signal } = await client.lease(2);
+      etcd.crash();
+      if (!signal.aborted) await new Promise((resolve) => signal.addEventListener("abort", resolve));
+      console.log(signal.reason instanceof errors.LeaseLostError);
+    })();`,
+    );
+    expect(await node(name)).toEqual({ code: 0, stdout: "true\ntrue\n", stderr: "" });
+  },
+);
+
 /** `npm run test:installation` covers the older module resolution modes, with a TypeScript version that supports them. */
 test("has type declarations for ESM, CommonJS and bundlers", async () => {
   const text = `
     import { methods, startCluster, startEtcd, type Change, type Entry, type TestEtcd } from "quorate/testing";
+    import type { Client } from "quorate/client";
     export async function use(): Promise<string> {
       const etcd: TestEtcd = await startEtcd({ flags: ["--max-request-bytes=1024"] });
       const entries: Entry[] = await etcd.client.list("");
       etcd.client.watch("k", (change: Change) => change.key);
       const { kvs } = await etcd.client.call(methods.range, { key: new Uint8Array(1) });
+      const client: Client = await etcd.connect({ timeoutMs: 1000 });
+      // @ts-expect-error: the member sets the endpoints.
+      await etcd.connect({ endpoints: [] });
       await etcd.close();
       // @ts-expect-error: unknown options are type errors.
       await startEtcd({ nothing: 1 });

@@ -117,8 +117,8 @@ test("an invalid size is rejected", async () => {
 });
 
 /**
- * The example in docs/reference/testing-library.md: a lock implemented as a key with a lease. The holder is paused for
- * longer than the lease's TTL while it updates a counter.
+ * A lock implemented as a key with a lease. The holder is paused for longer than the lease's TTL while it updates a
+ * counter.
  */
 async function runWithPausedHolder(cluster: TestCluster, work: Work): Promise<string | undefined> {
   const { client } = cluster;

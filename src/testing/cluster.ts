@@ -7,12 +7,14 @@
  * randomness comes from the seed. The run is then deterministic, including elections and timeouts.
  *
  *     const cluster = await startCluster({ size: 3, seed: 7, clock: "manual" });
- *     await cluster.run(cluster.client.put("greeting", "hello"));
+ *     const client = await cluster.connect();
+ *     await cluster.run(client.put("greeting", "hello"));
  *     cluster.crash(cluster.leader());
  *     const next = await cluster.waitForLeader();
  *     await cluster.close();
  */
 import { quorumSize } from "../base/quorum.ts";
+import type { Client } from "../client/api/types.ts";
 import { parseArguments } from "../embed/settings/parse.ts";
 import { resolveSettings, type Settings } from "../embed/settings/settings.ts";
 import type { LogLevel, Logger } from "../platform/logger.ts";
@@ -20,6 +22,7 @@ import { createStderrLogger, ProcessHold } from "../platform/node/index.ts";
 import { VirtualDrive, VirtualInternet } from "../platform/virtual/index.ts";
 import { manualHosts, realHosts, type Host, type Hosts } from "./hosts.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
+import { PublicClients, type TestConnectOptions } from "./public-clients.ts";
 import { waitForCrashPropagation } from "./stoppable-clock.ts";
 import { TestClient } from "./test-client.ts";
 
@@ -40,7 +43,7 @@ export interface ClusterOptions {
   /**
    * - `"real"` (default): real time and TCP ports, so any etcd client can connect.
    * - `"manual"`: deterministic virtual time, driven by {@link TestCluster.advance} and {@link TestCluster.run}.
-   *   Only the built-in clients can connect.
+   *   Only clients from {@link TestCluster.connect} and {@link ClusterMember.connect} can connect.
    */
   readonly clock?: "real" | "manual";
   /** Additional etcd flags for every member, such as `["--snapshot-count=100"]`. */
@@ -55,23 +58,25 @@ export class ClusterMember {
   readonly name: string;
   /**
    * The client URL: `http://127.0.0.1:<port>` with the real clock. With the manual clock it is a virtual address that
-   * only the built-in clients can reach.
+   * only this library's clients can reach.
    */
   readonly endpoint: string;
-  /** A client that connects only to this member. */
+  /** @deprecated Use {@link connect}, which returns the client of `quorate/client`. */
   readonly client: TestClient;
   readonly #settings: Settings;
   readonly #hosts: Hosts;
+  readonly #clients: PublicClients;
   readonly #drive: VirtualDrive;
   readonly #process: MemberProcess;
   #host: Host | undefined;
 
   /** @internal */
-  constructor(name: string, endpoint: string, settings: Settings, hosts: Hosts, seed: number) {
+  constructor(name: string, endpoint: string, settings: Settings, hosts: Hosts, clients: PublicClients, seed: number) {
     this.name = name;
     this.endpoint = endpoint;
     this.#settings = settings;
     this.#hosts = hosts;
+    this.#clients = clients;
     this.#drive = new VirtualDrive({ seed });
     this.#process = new MemberProcess(name);
     this.client = new TestClient({
@@ -103,6 +108,11 @@ export class ClusterMember {
   /** The error that made the member stop itself, such as a full disk. Undefined if it has not failed. */
   get failure(): Error | undefined {
     return this.#process.failure;
+  }
+
+  /** Like {@link TestCluster.connect}, but the client uses only this member. */
+  connect(options: TestConnectOptions = {}): Promise<Client> {
+    return this.#hosts.run(this.#clients.connect([this.endpoint], options));
   }
 
   /** @internal Whether the member is running or starting. */
@@ -144,10 +154,12 @@ export class ClusterMember {
       return { settings: this.#settings, platform: host.platform, onStarted: () => host.openToPeers() };
     });
     this.client.memberStarted();
+    this.#clients.memberStarted(this.endpoint);
   }
 
   /** @internal */
   stop(): Promise<void> {
+    this.#clients.memberStopped(this.endpoint);
     return this.#process.stop();
   }
 
@@ -156,6 +168,7 @@ export class ClusterMember {
     this.#drive.crash();
     this.#host?.kill();
     this.#process.kill();
+    this.#clients.memberStopped(this.endpoint);
   }
 }
 
@@ -163,16 +176,23 @@ export class ClusterMember {
 export class TestCluster implements AsyncDisposable {
   /** All members, running or not, ordered by name. */
   readonly members: readonly ClusterMember[];
-  /** A client that connects to all members and fails over between them. */
+  /** @deprecated Use {@link connect}, which returns the client of `quorate/client`. */
   readonly client: TestClient;
   readonly #hosts: Hosts;
+  readonly #clients: PublicClients;
   readonly #internet: VirtualInternet;
   readonly #hold = new ProcessHold();
   #isClosed = false;
 
-  private constructor(members: readonly ClusterMember[], hosts: Hosts, internet: VirtualInternet) {
+  private constructor(
+    members: readonly ClusterMember[],
+    hosts: Hosts,
+    clients: PublicClients,
+    internet: VirtualInternet,
+  ) {
     this.members = members;
     this.#hosts = hosts;
+    this.#clients = clients;
     this.#internet = internet;
     this.client = new TestClient({
       endpoints: members.map(({ endpoint }) => endpoint),
@@ -191,20 +211,21 @@ export class TestCluster implements AsyncDisposable {
     const log = createStderrLogger(logLevel ?? "fatal", logLevel === undefined ? () => undefined : undefined);
     const internet = new VirtualInternet();
     const hosts = clock === "manual" ? manualHosts({ internet, seed, log }) : realHosts({ internet, log });
+    const clients = new PublicClients(hosts.client, clock !== "manual");
     const names = Array.from({ length: size }, (_, position) => `m${position + 1}`);
     const members: ClusterMember[] = [];
     try {
       for (const [position, name] of names.entries()) {
         const endpoint = await hosts.clientUrl(name);
         const settings = memberSettings({ name, names, endpoint, hosts, flags, log });
-        members.push(new ClusterMember(name, endpoint, settings, hosts, seed * membersMax + position));
+        members.push(new ClusterMember(name, endpoint, settings, hosts, clients, seed * membersMax + position));
       }
     } catch (error) {
       for (const { client } of members) client.close();
       await hosts.release();
       throw error;
     }
-    const cluster = new TestCluster(members, hosts, internet);
+    const cluster = new TestCluster(members, hosts, clients, internet);
     try {
       await cluster.run(cluster.#startAll());
     } catch (error) {
@@ -212,6 +233,17 @@ export class TestCluster implements AsyncDisposable {
       throw error;
     }
     return cluster;
+  }
+
+  /**
+   * Opens a client of `quorate/client` that fails over between all members. {@link close} closes it. With the manual
+   * clock, advances virtual time while it connects.
+   *
+   * @throws {Error} if the cluster is closed.
+   */
+  connect(options: TestConnectOptions = {}): Promise<Client> {
+    const endpoints = this.members.map(({ endpoint }) => endpoint);
+    return this.run(this.#clients.connect(endpoints, options));
   }
 
   /**
@@ -299,6 +331,7 @@ export class TestCluster implements AsyncDisposable {
       for (const other of this.members) if (other.leaderId === id) other.forgetLeader();
     });
     for (const { client } of [this, ...this.members]) client.memberCrashed(propagation);
+    this.#clients.memberCrashed(propagation);
   }
 
   /** Stops a member gracefully. Its data is kept for {@link restart}. */
@@ -331,13 +364,15 @@ export class TestCluster implements AsyncDisposable {
     return this.#hosts.run(promise);
   }
 
-  /** Terminates all members, closes the built-in clients and releases the ports. Idempotent. */
+  /** Closes the clients, terminates all members and releases the ports. Idempotent. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.heal();
     this.client.close();
     for (const { client } of this.members) client.close();
+    const closing = this.#clients.close();
+    if (closing !== undefined) await this.run(closing);
     // The data is discarded, and a graceful shutdown would only waste time on leadership transfers.
     for (const member of this.members) member.crash();
     await this.#hosts.release();
@@ -390,7 +425,8 @@ export class TestCluster implements AsyncDisposable {
  *
  * @example
  * await using cluster = await startCluster({ size: 3 });
- * await cluster.client.put("greeting", "hello");
+ * const client = await cluster.connect();
+ * await client.put("greeting", "hello");
  * cluster.crash(cluster.leader());
  * const next = await cluster.waitForLeader();
  *

@@ -3,12 +3,14 @@
  * directory.
  *
  *     const etcd = await startEtcd();
- *     await etcd.client.put("greeting", "hello");
+ *     const client = await etcd.connect();
+ *     await client.put("greeting", "hello");
  *     const other = new Etcd3({ hosts: etcd.endpoint });   // any etcd client works
  *     await etcd.close();
  *
  * The member does not keep the process alive, so a test that forgets to close it still exits.
  */
+import type { Client } from "../client/api/types.ts";
 import { parseArguments } from "../embed/settings/parse.ts";
 import { resolveSettings, type Settings } from "../embed/settings/settings.ts";
 import { createNodePlatform, createStderrLogger, ProcessHold } from "../platform/node/index.ts";
@@ -16,6 +18,7 @@ import type { LogLevel } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { VirtualDrive } from "../platform/virtual/index.ts";
 import { isDataDirInUse } from "../embed/data-dir-in-use.ts";
+import { PublicClients, type TestConnectOptions } from "./public-clients.ts";
 import { ReservedPorts } from "./reserved-ports.ts";
 import { MemberProcess, startMsMax } from "./member-process.ts";
 import { memoryDisk } from "../platform/virtual/memory-disk.ts";
@@ -51,12 +54,13 @@ export class TestEtcd implements AsyncDisposable {
    * same across restarts.
    */
   readonly endpoint: string;
-  /** A client connected to this member. {@link close} closes it. */
+  /** @deprecated Use {@link connect}, which returns the client of `quorate/client`. */
   readonly client: TestClient;
   readonly #settings: Settings;
   readonly #platform: Platform;
   readonly #ports: ReservedPorts;
   readonly #drive: VirtualDrive | undefined;
+  readonly #clients: PublicClients;
   readonly #hold = new ProcessHold();
   readonly #process = new MemberProcess("this etcd");
   #clock: StoppableClock | undefined;
@@ -68,6 +72,7 @@ export class TestEtcd implements AsyncDisposable {
     this.#ports = ports;
     this.#drive = drive;
     [this.endpoint] = settings.values["listen-client-urls"];
+    this.#clients = new PublicClients(platform, true);
     this.client = new TestClient({
       endpoints: [this.endpoint],
       platform,
@@ -121,6 +126,15 @@ export class TestEtcd implements AsyncDisposable {
   }
 
   /**
+   * Opens a client of `quorate/client` for this member. It reconnects after {@link restart}, and {@link close} closes it.
+   *
+   * @throws {Error} if the member is closed.
+   */
+  connect(options: TestConnectOptions = {}): Promise<Client> {
+    return this.#clients.connect([this.endpoint], options);
+  }
+
+  /**
    * Restarts the member from its disk after {@link stop} or {@link crash}. Resolves when it serves clients.
    *
    * @throws {Error} if the member is running or closed.
@@ -131,6 +145,7 @@ export class TestEtcd implements AsyncDisposable {
 
   /** Stops the member gracefully. Its data and port are kept for {@link restart}. Idempotent. */
   stop(): Promise<void> {
+    this.#clients.memberStopped(this.endpoint);
     return this.#hold.during(this.#process.stop(), startMsMax);
   }
 
@@ -145,13 +160,17 @@ export class TestEtcd implements AsyncDisposable {
     this.#drive.crash();
     this.#clock?.stop();
     this.#process.kill();
-    this.client.memberCrashed(waitForCrashPropagation(this.#platform.clock));
+    this.#clients.memberStopped(this.endpoint);
+    const propagation = waitForCrashPropagation(this.#platform.clock);
+    for (const client of [this.client, this.#clients]) client.memberCrashed(propagation);
   }
 
-  /** Terminates the member, closes {@link client} and releases the port. In-memory data is discarded. Idempotent. */
+  /** Closes the clients, terminates the member and releases the port. In-memory data is discarded. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.client.close();
+    const closing = this.#clients.close();
+    if (closing !== undefined) await closing;
     // In-memory data is discarded, so it needs no graceful shutdown.
     if (this.#drive === undefined) await this.stop();
     else this.crash();
@@ -172,8 +191,9 @@ export class TestEtcd implements AsyncDisposable {
       this.#clock = clock;
       return { settings: this.#settings, platform: { ...this.#platform, clock, disk, network: this.#ports } };
     });
-    if (this.#isClosed) await this.#process.stop();
-    else this.client.memberStarted();
+    if (this.#isClosed) return this.#process.stop();
+    this.client.memberStarted();
+    this.#clients.memberStarted(this.endpoint);
   }
 }
 
@@ -196,7 +216,8 @@ async function waitForDataDir(dataDir: string, { disk, clock }: Platform): Promi
  *
  * @example
  * await using etcd = await startEtcd();
- * await etcd.client.put("greeting", "hello");
+ * const client = await etcd.connect();
+ * await client.put("greeting", "hello");
  * // Any other etcd client can connect to etcd.endpoint.
  *
  * @throws {Error} if a flag is invalid, the port is in use, or the data directory is unusable. Nothing is left running.

@@ -63,6 +63,8 @@ export interface TestClientOptions {
 /**
  * A client for the most common operations in tests. Keys and values are UTF-8 strings, and reads are linearizable. Calls
  * time out after 10 seconds, or after 4 seconds of real time if no member is running. Use {@link call} for other methods.
+ *
+ * @deprecated Use `connect()` of the member or cluster, which returns the client of `quorate/client`.
  */
 export class TestClient {
   /** The underlying client, for streaming methods, call options and credentials. */

@@ -20,6 +20,10 @@ test.each([startEtcd, startCluster, () => startEtcd({ dataDir: "jsdom.etcd" })])
   expect((await client.get(Uint8Array.of(97))).value).toBe("b");
   await client.close();
   expect(lock.signal.aborted).toBe(true);
+  const connected = await etcd.connect();
+  expect((await connected.get("a")).value).toBe("b");
+  await etcd.client.call(methods.compact, { revision: 3n });
+  await expect(connected.get("a", { revision: 1 })).rejects.toBeInstanceOf(require("quorate/client").CompactedError);
   await etcd.close();
 }, 60000);`;
 
