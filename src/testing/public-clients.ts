@@ -16,7 +16,19 @@ export type TestConnectOptions = Omit<ConnectOptions, "endpoints">;
 const holdMsMax = 12_000;
 
 /** Methods that fail with an unknown outcome, or stall, if their request is sent to a crashed member or leader. */
-const writes = new Set<PropertyKey>(["put", "delete", "txn", "update", "lease", "lock", "tryLock", "campaign"]);
+const writes = new Set<PropertyKey>([
+  "put",
+  "delete",
+  "txn",
+  "update",
+  "compact",
+  "lease",
+  "grantLease",
+  "revokeLease",
+  "lock",
+  "tryLock",
+  "campaign",
+]);
 
 /** @internal */
 export class PublicClients {

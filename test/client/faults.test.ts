@@ -1,9 +1,11 @@
 /** `quorate/client` under partitions and crashes, in virtual time, so that deadlines can be asserted exactly. */
 import { getEventListeners } from "node:events";
-import { expect, test } from "vitest";
+import { compareSync } from "bcryptjs";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { CompactedError, LeaseLostError, UnknownOutcomeError } from "../../src/client/api/index.ts";
 import { openClient } from "../../src/client/api/open-client.ts";
 import { methods } from "../../src/client/methods.ts";
+import { Passwords } from "../../src/server/auth/passwords.ts";
 import type { Machine } from "../support/virtual-fleet.ts";
 import {
   clientHost,
@@ -226,7 +228,19 @@ test("a write that no member accepted fails as not applied, or succeeds when a l
   expect(error).toMatchObject({ name: "EtcdError", message: expect.stringContaining("connection refused") as string });
 });
 
+/** Virtual time would run ahead of the real thread that hashes passwords, by an amount that depends on the machine's load. */
+function hashWithoutThread(): void {
+  vi.spyOn(Passwords.prototype, "hash").mockImplementation(async function (this: Passwords, password) {
+    return this.hashSync(password);
+  });
+  vi.spyOn(Passwords.prototype, "matches").mockImplementation(async (password, hash) =>
+    compareSync(password, hash ?? ""),
+  );
+  onTestFinished(() => void vi.restoreAllMocks());
+}
+
 test("expired tokens are replaced for requests, renewals and resumed watches", async () => {
+  hashWithoutThread();
   await fleet.run(enableAuth(await fleet.access().connect([third.clientUrl]), "app/"));
   const client = await connectTo(follower, { user: "app", password: "secret" });
   const lease = await fleet.run(client.lease(15));

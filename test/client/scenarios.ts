@@ -105,7 +105,7 @@ export function describeScenarios(programs: () => Programs, startFront: StartFro
       const rejections = [
         [client.put("k", "v", { lease: 1n }), "NotFound"],
         [client.put("k", new Uint8Array(300_000)), "InvalidArgument"],
-        [client.put("k", new Uint8Array(3_000_000)), "ResourceExhausted"],
+        [client.put("k", new Uint8Array(5_000_000)), "ResourceExhausted"],
       ] as const;
       await Promise.all(
         rejections.map(([put, code]) => expect(put).rejects.toMatchObject({ name: "EtcdError", code })),
