@@ -3,7 +3,7 @@
 // The declarations are generated from the sources that each entry point reaches.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { execFileSync } from "node:child_process";
-import { createRequire } from "node:module";
+import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { build } from "esbuild";
 import { bundleOptions, cacheName } from "./bundle-options.mjs";
@@ -14,11 +14,38 @@ import { root, run } from "./setup.mjs";
  * when the library is loaded. Jest's jsdom environment also removes or replaces other Node.js globals.
  */
 const realTimers = `
-const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate } = require("node:timers");
-const { performance } = require("node:perf_hooks");
-const globalThis = require("node:vm").runInThisContext("globalThis");
+const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate } = process.getBuiltinModule("node:timers");
+const { performance } = process.getBuiltinModule("node:perf_hooks");
+const globalThis = process.getBuiltinModule("node:vm").runInThisContext("globalThis");
 const { AbortController, AbortSignal, Date, queueMicrotask, TextDecoder, TextEncoder, Uint8Array, URL } = globalThis;
 `;
+
+/**
+ * Loads built-in modules without `require`, which does not exist once an application has bundled the client into an ES
+ * module.
+ */
+const builtinsWithoutRequire = {
+  name: "builtins-without-require",
+  setup(bundler) {
+    bundler.onResolve({ filter: /^[^.]/ }, ({ path }) =>
+      isBuiltin(path) ? { path, namespace: "builtin" } : undefined,
+    );
+    bundler.onLoad({ filter: /./, namespace: "builtin" }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule(${JSON.stringify(path)});`,
+    }));
+  },
+};
+
+/** A library is never one of quorate's single executables, and Bun and Deno have no `node:sea` to ask. */
+const withoutSea = {
+  name: "without-sea",
+  setup(bundler) {
+    bundler.onResolve({ filter: /^node:sea$/ }, ({ path }) => ({ path, namespace: "sea" }));
+    bundler.onLoad({ filter: /./, namespace: "sea" }, () => ({
+      contents: "module.exports = { isSea: () => false };",
+    }));
+  },
+};
 
 /**
  * The generated codecs refer to types of this library, which users of the package do not have. `wireTypes` replaces
@@ -96,6 +123,7 @@ async function bundleClient(target) {
     entryPoints: [join(root, "src", entryFolders.client, "index.ts")],
     outfile,
     define: {},
+    plugins: [builtinsWithoutRequire],
     banner: { js: `"use strict";${realTimers}` },
   });
   // A static import, unlike createRequire, is followed by an application's bundler.
@@ -126,7 +154,7 @@ async function bundleTesting(target) {
     ...bundleOptions,
     entryPoints: [join(root, "src", entryFolders.testing, "index.ts")],
     outfile: bundle,
-    plugins: [sharedErrors(target)],
+    plugins: [sharedErrors(target), withoutSea],
     // Turns import() into a lazy require: test runners provide no import() loader for a vm.Script.
     supported: { "dynamic-import": false },
     banner: { js: bundleOptions.banner.js + realTimers },
