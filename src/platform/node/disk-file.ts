@@ -25,7 +25,13 @@ const fstat = promisify(fs.fstat);
 const fdatasync = promisify(fs.fdatasync);
 const fsync = promisify(fs.fsync);
 const ftruncate = promisify(fs.ftruncate);
-const writev = promisify(fs.writev);
+
+/** Not `promisify(fs.writev)`, whose result has another shape on Deno. @returns the number of bytes written. */
+function writev(descriptor: number, sources: readonly Uint8Array[], position: number): Promise<number> {
+  return new Promise((resolve, reject) => {
+    fs.writev(descriptor, sources, position, (error, count) => (error ? reject(error) : resolve(count)));
+  });
+}
 
 let hasWarnedOfMissingFlock = false;
 
@@ -77,7 +83,7 @@ export class NodeFile implements DiskFile {
     return inPool(this.path, async () => {
       // A write can be short, after a signal or on a nearly full disk.
       for (let rest = sources, offset = position; rest.length > 0;) {
-        const { bytesWritten } = await writev(this.#descriptor, rest, offset);
+        const bytesWritten = await writev(this.#descriptor, rest, offset);
         rest = dropFirst(rest, bytesWritten);
         offset += bytesWritten;
       }
