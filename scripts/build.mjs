@@ -1,10 +1,10 @@
 // npm run build: bundles the programs, `quorate/testing` and `quorate/client` from src/ to dist/.
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { licenceTexts } from "./bundle-options.mjs";
+import { bundledFolders, licenceTexts } from "./bundle-options.mjs";
 import { bundleLibraries } from "./bundle-libraries.mjs";
 import { bundleTools } from "./bundle-tools.mjs";
-import { root } from "./setup.mjs";
+import { root, run } from "./setup.mjs";
 
 const dist = join(root, "dist");
 rmSync(dist, { recursive: true, force: true });
@@ -16,4 +16,5 @@ They are licensed under the Apache License, Version 2.0, whose text is in this p
 `;
 const licences = [...licenceTexts(metafiles), schemaLicence];
 writeFileSync(join(dist, "THIRD-PARTY-LICENSES.txt"), licences.join(`\n${"-".repeat(80)}\n\n`));
+run(process.execPath, ["scripts/run-ts.mjs", "scripts/sbom/write.ts", ...bundledFolders(metafiles)]);
 writeFileSync(join(dist, ".built"), "");

@@ -46,15 +46,27 @@ function licenceComments(inputs) {
   return [...new Set(comments)];
 }
 
+function inputsOf(metafiles) {
+  return [...new Set(metafiles.flatMap((metafile) => Object.keys(metafile.inputs)))];
+}
+
+/**
+ * The folders of the bundled packages, which are also their keys in package-lock.json.
+ * @param metafiles - one esbuild metafile per bundle.
+ */
+export function bundledFolders(metafiles) {
+  const folders = inputsOf(metafiles).map(packageFolder);
+  return [...new Set(folders.filter((folder) => folder !== undefined))].toSorted();
+}
+
 /**
  * The licence of each bundled package, with its name and version.
  * @param metafiles - one esbuild metafile per bundle.
  * @throws {Error} if a package has no licence text, because it cannot be redistributed then.
  */
 export function licenceTexts(metafiles) {
-  const inputs = [...new Set(metafiles.flatMap((metafile) => Object.keys(metafile.inputs)))];
-  const folders = new Set(inputs.map(packageFolder).filter((folder) => folder !== undefined));
-  return [...folders].toSorted().map((folder) => {
+  const inputs = inputsOf(metafiles);
+  return bundledFolders(metafiles).map((folder) => {
     const { name, version, license } = JSON.parse(readFileSync(join(root, folder, "package.json"), "utf8"));
     const files = readdirSync(join(root, folder)).filter((file) => /^(licen[cs]e|copying|notice)/i.test(file));
     const texts =

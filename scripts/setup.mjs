@@ -47,6 +47,7 @@ export function build() {
   const built = modifiedAt(join(root, "dist", ".built"));
   const sources = Math.max(
     newestUnder(join(root, "src")),
+    newestUnder(join(root, "scripts", "sbom")),
     modifiedAt(join(root, "package.json")),
     modifiedAt(join(root, "package-lock.json")),
     ...["build.mjs", "bundle-options.mjs", "bundle-libraries.mjs", "bundle-tools.mjs"].map((script) =>

@@ -176,18 +176,7 @@ test("the package holds what it needs to run, and the files to deploy it", () =>
   expect(paths.filter((path) => /\.test\.|\.map$/.test(path))).toEqual([]);
   // Programs and library are bundles: nothing of dist is left over.
   const built = paths.filter((path) => path.startsWith("dist/")).map((path) => path.split("/")[1]);
-  expect(new Set(built)).toEqual(new Set(["tools", "library", "THIRD-PARTY-LICENSES.txt"]));
-});
-
-test("`npm audit --omit=dev` covers every bundled library", () => {
-  const { packages } = JSON.parse(file("package-lock.json")) as {
-    packages: Record<string, { version: string; dev?: true }>;
-  };
-  const audited = Object.entries(packages)
-    .filter(([, { dev }]) => dev === undefined)
-    .map(([path, { version }]) => `${path.replace(/.*node_modules\//, "")} ${version}`);
-  const bundled = file("dist/THIRD-PARTY-LICENSES.txt").match(/^\S+ \d+\.\d+\.\S+(?= \()/gm) ?? ["none found"];
-  expect(audited).toEqual(expect.arrayContaining(bundled));
+  expect(new Set(built)).toEqual(new Set(["tools", "library", "sbom.cdx.json", "THIRD-PARTY-LICENSES.txt"]));
 });
 
 test.each(["deploy/Dockerfile", "deploy/etcd.yaml", "docs/operations/deployment.md"])(

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { sbom } from "./sbom.ts";
+import { sbomPath } from "../sbom/document.ts";
 
 /** Runs `npm pack`. @returns the path of the tarball. */
 export function pack(specifier: string, destination: string): string {
@@ -21,10 +21,9 @@ export function writeArchive(target: string, title: string, scratch: string): vo
   const folder = join(scratch, title);
   unpack(pack(".", scratch), folder);
   const manifest = JSON.parse(readFileSync("package.json", "utf8")) as object;
-  // The dependencies are bundled, and the SBOM lists them.
-  const shipped = { ...manifest, scripts: undefined, dependencies: undefined, devDependencies: undefined };
+  const shipped = { ...manifest, scripts: undefined, devDependencies: undefined };
   writeFileSync(join(folder, "package.json"), `${JSON.stringify(shipped, undefined, 2)}\n`);
-  writeFileSync(join(folder, "sbom.cdx.json"), sbom());
+  cpSync(sbomPath, join(folder, "sbom.cdx.json"));
   cpSync("deploy/README.md", join(folder, "README.md"));
   const isGnu = execFileSync("tar", ["--version"], { encoding: "utf8" }).includes("GNU");
   const reproducible = isGnu ? ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0"] : [];

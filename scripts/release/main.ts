@@ -13,9 +13,9 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { parseArgs } from "node:util";
 import { messageOf } from "../../src/base/errors.ts";
+import { readSbom, sbomPath, withRuntime, writeSbom } from "../sbom/document.ts";
 import { writeArchive } from "./archive.ts";
 import { type Runtime, selectRuntime } from "./runtime.ts";
-import { sbom } from "./sbom.ts";
 
 const release = "release";
 const manifest = JSON.parse(readFileSync("package.json", "utf8")) as { name: string; version: string; bin: object };
@@ -30,7 +30,7 @@ function writeExecutables(runtime: Runtime): void {
     cpSync(file, join(folder, basename(file)));
   }
   cpSync(runtime.license, join(folder, "NODE-LICENSE"));
-  writeFileSync(join(folder, "sbom.cdx.json"), sbom(runtime.version));
+  writeSbom(join(folder, "sbom.cdx.json"), withRuntime(readSbom(), runtime.version));
 }
 
 function writeChecksums(): void {
@@ -54,7 +54,7 @@ function main(scratch: string): void {
   rmSync(release, { recursive: true, force: true });
   mkdirSync(release);
   writeArchive(join(release, `${title}.tar.gz`), title, scratch);
-  writeFileSync(join(release, `${title}.cdx.json`), sbom());
+  cpSync(sbomPath, join(release, `${title}.cdx.json`));
   if (runtime !== undefined) writeExecutables(runtime);
   writeChecksums();
   for (const name of readdirSync(release)) console.log(join(release, name));
