@@ -30,6 +30,7 @@ jobs:
           - s3 control-plane console
           - fuzz-full torture-full
           - soak
+          - audit
     steps:
       - uses: actions/checkout@v4
         with:
