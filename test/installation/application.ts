@@ -21,8 +21,7 @@ async function use(options) {
   const lock = await client.lock(name + "/lock", { ttlSeconds: 600 });
   const contender = await client.tryLock(name + "/lock");
   const watch = await client.watch(name + "/session");
-  const lease = await client.lease(60);
-  await client.put(name + "/session", "grüße", { lease }); await lease.revoke();
+  await client.put(name + "/session", "grüße", { ttlSeconds: 2 });
   // Enough data to fill the socket's buffers.
   const values = Array.from({ length: 8 }, () => randomUUID().repeat(20_000));
   await Promise.all(values.map((value, at) => client.put(name + "/data/" + at, value)));
