@@ -71,7 +71,7 @@ test("import and require give the same classes, without the server", async () =>
       console.log(Object.keys(require.cache).map((path) => require("node:path").basename(path)).join());
     });`;
   expect(await node(["-e", script])).toBe(
-    "CompactedError,EtcdError,LeaseLostError,UnknownOutcomeError,connect\nclient.cjs\n",
+    "CompactedError,EtcdError,LeaseLostError,RestoredError,UnknownOutcomeError,connect\nclient.cjs\n",
   );
   const bundle = readFileSync(file("node_modules/quorate/dist/library/client.cjs"), "utf8");
   const folders = new Set(Array.from(bundle.matchAll(/^\/\/ src\/(\w+)\//gm), ([, folder]) => folder));

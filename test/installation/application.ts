@@ -21,7 +21,13 @@ async function use(options) {
   const lock = await client.lock(name + "/lock", { ttlSeconds: 600 });
   const contender = await client.tryLock(name + "/lock");
   const watch = await client.watch(name + "/session");
-  await client.put(name + "/session", "grüße", { ttlSeconds: 2 });
+  // On a stalled machine, the key's lease can expire before the write.
+  const putExpiring = () =>
+    client.put(name + "/session", "grüße", { ttlSeconds: 2 }).catch((reason) => {
+      if (reason.code !== "NotFound") throw reason;
+      return putExpiring();
+    });
+  await putExpiring();
   // Enough data to fill the socket's buffers.
   const values = Array.from({ length: 8 }, () => randomUUID().repeat(20_000));
   await Promise.all(values.map((value, at) => client.put(name + "/data/" + at, value)));
