@@ -12,6 +12,7 @@ import { createProject } from "./usage.ts";
 /** Has no top-level `await`, which a CommonJS bundle cannot contain. */
 const application = `
 import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { connect, EtcdError } from "quorate/client";
 import required from "./required.cjs";
 
@@ -48,7 +49,9 @@ async function use(options) {
 
 const [plain, secure] = process.argv.slice(2);
 const tls = { caFile: "ca.crt", certFile: "client.crt", keyFile: "client.key" };
-Promise.all([use({ endpoints: plain }), use({ endpoints: secure, tls })]).then((results) => console.log(JSON.stringify(results)));
+const pem = { ca: readFileSync("ca.crt"), cert: readFileSync("client.crt"), key: readFileSync("client.key", "utf8") };
+const options = [{ endpoints: plain }, { endpoints: secure, tls }, { endpoints: secure, tls: pem }];
+Promise.all(options.map(use)).then((results) => console.log(JSON.stringify(results)));
 `;
 
 const expected = {
@@ -101,7 +104,7 @@ export class Project implements AsyncDisposable {
 
   /** Runs a form of the application, which uses a lock, a watch and an expiring key, in plaintext and with mutual TLS. */
   async expectWorkingApplication(program: string, ...args: string[]): Promise<void> {
-    expect(JSON.parse(await this.run(program, ...args, ...this.#endpoints))).toEqual([expected, expected]);
+    expect(JSON.parse(await this.run(program, ...args, ...this.#endpoints))).toEqual([expected, expected, expected]);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

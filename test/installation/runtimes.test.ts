@@ -44,7 +44,7 @@ test("on disk", async () => {
   for (let count = 1; count <= 200; count++) await etcd.client.put("key", String(count));
   await etcd.stop();
   await etcd.restart();
-  assert.equal(await etcd.client.get("key"), "200");
+  assert.equal((await (await etcd.connect()).get("key")).value, "200");
   await etcd.close();
   console.log("passed: disk");
 });
