@@ -29,10 +29,22 @@ const staleTokenMessages: ReadonlySet<string> = new Set([
   reasons.authOldRevision.message,
 ]);
 
-export function classify({ code, message, isUnsent }: GrpcError): Failure {
+const codesByMessage: ReadonlyMap<string, number> = new Map(
+  Object.values(reasons)
+    .filter(({ message, code }) => message.startsWith("etcdserver: ") && code !== Code.Unknown)
+    .map(({ message, code }) => [message, code]),
+);
+
+/** etcd's gRPC proxy forwards a member's errors without their codes. */
+function codeOf({ code, message }: GrpcError): number {
+  return code === Code.Unknown ? (codesByMessage.get(message) ?? code) : code;
+}
+
+export function classify(error: GrpcError): Failure {
+  const { message, isUnsent } = error;
   if (isUnsent || notStartedMessages.has(message)) return "notStarted";
   if (staleTokenMessages.has(message)) return "staleToken";
-  switch (code) {
+  switch (codeOf(error)) {
     case Code.InvalidArgument:
     case Code.NotFound:
     case Code.AlreadyExists:
@@ -55,7 +67,9 @@ export function classify({ code, message, isUnsent }: GrpcError): Failure {
   }
 }
 
-export function publicError({ code, message }: GrpcError): EtcdError {
+export function publicError(error: GrpcError): EtcdError {
+  const { message } = error;
+  const code = codeOf(error);
   if (message === reasons.compacted.message) return new CompactedError();
   const isDefined = code > Code.OK && code <= Code.Unauthenticated;
   return new EtcdError(isDefined ? (codeName(code) as ErrorCode) : "Unknown", message);
@@ -69,7 +83,10 @@ export function closedError(): EtcdError {
 export function statusOfCancelReason(reason: string): GrpcError {
   const [, name, message = reason] = /^rpc error: code = (\w+) desc = (.*)$/s.exec(reason) ?? [];
   const code = Object.entries(Code).find(([known]) => known === name)?.[1];
-  return new GrpcError(code ?? Code.FailedPrecondition, message || reasons.watchCanceled.message);
+  return new GrpcError(
+    code ?? codesByMessage.get(message) ?? Code.FailedPrecondition,
+    message || reasons.watchCanceled.message,
+  );
 }
 
 const firstPauseMs = 10;
