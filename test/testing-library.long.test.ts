@@ -51,6 +51,10 @@ const leaks = {
     const client = await (await startCluster()).connect();
     await client.lock("job", { ttlSeconds: 2 });
     await client.watch("k");`,
+  "an etcd that has hashed a password": `
+    const { endpoint } = await startEtcd();
+    const response = await fetch(endpoint + "/v3/auth/user/add", { method: "POST", body: '{"name":"a","password":"b"}' });
+    if (!response.ok) throw new Error(await response.text());`,
   "a call that never gets a response": `
     const etcd = await startEtcd();
     etcd.crash();

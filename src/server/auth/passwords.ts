@@ -128,7 +128,6 @@ export class Passwords {
 
   #start(): Worker {
     const worker = new Worker(program, { eval: true, workerData: bcryptSource() });
-    worker.unref();
     worker.on("message", ({ id, hash }: { id: string; hash: string }) => {
       this.#pending.get(id)?.resolve(hash);
       this.#pending.delete(id);
@@ -137,6 +136,8 @@ export class Passwords {
       this.#worker = undefined;
       this.#failAll(error);
     });
+    // Last, because a message listener references the thread again.
+    worker.unref();
     return worker;
   }
 
