@@ -34,14 +34,14 @@ interface Workload {
 }
 
 const workloads: Workload[] = [
-  { name: "get, 64 callers", concurrency: 64, count: 3000, run: (operations, key) => operations.get(key) },
-  { name: "put, 64 callers", concurrency: 64, count: 2000, run: (operations, key) => operations.put(key) },
-  { name: "txn, 64 callers", concurrency: 64, count: 2000, run: (operations, key) => operations.swap(key) },
-  { name: "get, 1 caller", concurrency: 1, count: 600, run: (operations, key) => operations.get(key) },
+  { name: "get, 64 callers", concurrency: 64, count: 20_000, run: (operations, key) => operations.get(key) },
+  { name: "put, 64 callers", concurrency: 64, count: 10_000, run: (operations, key) => operations.put(key) },
+  { name: "txn, 64 callers", concurrency: 64, count: 10_000, run: (operations, key) => operations.swap(key) },
+  { name: "get, 1 caller", concurrency: 1, count: 4000, run: (operations, key) => operations.get(key) },
   {
     name: `list of ${listedKeys} keys`,
     concurrency: 1,
-    count: 30,
+    count: 150,
     async run(operations) {
       if ((await operations.list("key/")) !== listedKeys) throw new Error("the list is incomplete");
     },

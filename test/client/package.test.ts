@@ -142,7 +142,9 @@ test("TLS failures name their cause", async () => {
 
 // Last, because it enables authentication.
 test("the manual's examples compile and print what the manual shows", async () => {
-  const page = readFileSync(join(root, "docs/reference/client.md"), "utf8");
+  const page = ["client.md", "client-from-etcd3.md"]
+    .map((name) => readFileSync(join(root, "docs/reference", name), "utf8"))
+    .join("");
   const examples = Array.from(page.matchAll(/^```ts\n(\/\/ (\w+)\.mts\n[^]*?)^```\n\n```text\n([^]*?)^```$/gm));
   expect(examples).toHaveLength(page.split("```ts\n").length - 1);
   for (const [, source, name] of examples) writeFileSync(file(`${name}.mts`), source);
