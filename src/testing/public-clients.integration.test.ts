@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { CompactedError, LeaseLostError, UnknownOutcomeError } from "../client/api/index.ts";
 import { methods, startCluster, startEtcd } from "./index.ts";
 
@@ -84,4 +84,18 @@ test("with the real clock, a member's client reconnects after the member's resta
   cluster.crash(member);
   const [entry] = await Promise.all([client.get("k"), cluster.restart(member)]);
   expect(entry?.value).toBe("v");
+});
+
+test("methods keep their identity and accept spies, and a delayed write keeps its bytes", async () => {
+  await using cluster = await startCluster();
+  const client = await cluster.connect();
+  expect(Reflect.get(client, "get")).toBe(Reflect.get(client, "get"));
+  vi.spyOn(client, "put");
+  const value = Buffer.from("one");
+  cluster.crash(cluster.members.find((member) => member !== cluster.leader())!);
+  const put = client.put("k", value);
+  value.write("two");
+  await put;
+  expect(Reflect.get(client, "put")).toHaveBeenCalledOnce();
+  expect((await client.get("k"))?.value).toBe("one");
 });

@@ -28,6 +28,7 @@ const writes = new Set<PropertyKey>([
   "lock",
   "tryLock",
   "campaign",
+  "proclaim",
 ]);
 
 /** @internal */

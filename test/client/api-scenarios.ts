@@ -60,6 +60,9 @@ export function describeApi(setup: () => Setup): void {
       await leadership.proclaim("second");
       expect(pairs([await view.leader("vote")])).toBe(`${leadership.key}=second`);
       expect((await view.txn({ compare: [leadership.guard] })).succeeded).toBe(true);
+      for (const other of [client, client.namespace("other/")]) {
+        expect((await other.txn({ compare: [leadership.guard] })).succeeded).toBe(true);
+      }
       expect(await client.tryLock("ns/vote")).toBeUndefined();
     }
     expect(pairs((await view.delete({ prefix: "" }, { previous: true })).previous)).toBe("a=2 b=3");

@@ -47,7 +47,7 @@ async function outcome(source: string, library: Client | Etcd3): Promise<unknown
 }
 
 function isRead(source: string): boolean {
-  return !/^await (client\.(put|update|delete|stm|lease|renewLease|kv|compact)\b|\()/.test(source);
+  return !/^await (client\.(put|update|bytes\.update|delete|stm|lease|renewLease|kv|compact)\b|\()/.test(source);
 }
 
 function comparable(result: unknown): unknown {

@@ -157,3 +157,17 @@ test("a list whose values grow suddenly receives no large page", async () => {
   expect(receivedBytes).toBeLessThan(8 << 20);
   expect(await fleet.run(collect(list))).toHaveLength(124);
 });
+
+test("an update whose callback hangs ends at its deadline or signal", async () => {
+  const hang = (): Promise<string> => new Promise(() => undefined);
+  expect(await failure(other.update("k", hang, { timeoutMs: 1000 }))).toMatchObject({ code: "DeadlineExceeded" });
+  expect(await failure(other.update("k", hang, { signal: abortsIn(1000) }))).toBe("timeout");
+});
+
+test("ending an observer ends its pending wait", async () => {
+  const states = other.observe("vote")[Symbol.asyncIterator]();
+  await fleet.run(states.next());
+  const pending = states.next();
+  await fleet.advance(100);
+  expect(await fleet.run(Promise.all([pending, states.return?.()]))).toMatchObject([{ done: true }, { done: true }]);
+});

@@ -33,6 +33,21 @@ test("a filtered watch resumes after the events that it did not ask for", async 
   expect((await fleet.run(next)).value).toMatchObject({ type: "delete", modRevision: 5 });
 });
 
+test.each(["put", "delete"] as const)(
+  "a watch of only %s events resumes after a revision with both for one key",
+  async (only) => {
+    await write(other, "z/a", "v", 1);
+    const watch = await fleet.run((await connectTo(follower)).watch("z/a", { only }));
+    const operations = [{ put: "z/a", value: "v" }, { delete: { start: "z" } }];
+    await fleet.run(other.txn({ success: only === "put" ? operations : operations.reverse() }));
+    await fleet.run(watch.next());
+    fleet.kill(follower.name);
+    await write(other, "z/a", "v", 1);
+    await fleet.run(other.delete("z/a"));
+    expect((await fleet.run(watch.next())).value?.type).toBe(only);
+  },
+);
+
 describe("after the cluster is replaced with its state at revision 1", () => {
   /** The client reconnects only after `change`. */
   async function replaceCluster(change: (client: Client) => Promise<void>, flags: string[] = []): Promise<void> {

@@ -29,3 +29,17 @@ export function forwardAbort(signal: AbortSignal | undefined, controller: AbortC
   if (signal?.aborted === true) controller.abort(signal.reason);
   return onAbort(signal, () => controller.abort(signal?.reason));
 }
+
+/** Settles like `promise`, or rejects with the reason of `signal` if that aborts first. */
+export async function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  let removeListener = ignore;
+  const aborted = new Promise<never>((_, reject) => {
+    if (signal.aborted) reject(signal.reason);
+    else removeListener = onAbort(signal, () => reject(signal.reason));
+  });
+  try {
+    return await Promise.race([promise, aborted]);
+  } finally {
+    removeListener();
+  }
+}

@@ -8,6 +8,8 @@ export type Failure =
   | "notStarted"
   /** No effect; a new token may help. */
   | "staleToken"
+  /** No effect; the endpoint is not a member. */
+  | "misdirected"
   /** No effect; every member would respond the same. */
   | "rejected"
   /** Unknown effect; another attempt may succeed. */
@@ -53,7 +55,7 @@ export function classify(error: GrpcError): Failure {
     case Code.OutOfRange:
     case Code.Unimplemented:
     case Code.Unauthenticated:
-      return "rejected";
+      return /^(unexpected HTTP status code|unknown service) /.test(message) ? "misdirected" : "rejected";
     case Code.ResourceExhausted:
       // A member that exceeds its quota while applying a write reports NOSPACE although the write took effect.
       return message.startsWith(reasons.messageTooLarge.message) ? "rejected" : "failed";

@@ -44,6 +44,14 @@ const compareResults = new Map<unknown, number>([
 const compareTargets = ["value", "version", "createRevision", "modRevision", "lease"];
 const comparisonFields = ["key", "is", ...compareTargets];
 
+/** Registered, because `quorate/testing` has its own copy of this module. */
+const storedKey = Symbol.for("quorate.storedKey");
+
+/** Makes a comparison refer to `key`, which includes its prefix, in every namespace. */
+export function withStoredKey(comparison: Comparison, key: Uint8Array): Comparison {
+  return Object.defineProperty(comparison, storedKey, { value: key });
+}
+
 export function rangeRpc<T>(request: RangeRequest, keyspace: Keyspace<T>): Rpc<RangeResult<T>> {
   const body = Buffer.allocUnsafe(sizeOfRangeRequest(request));
   writeRangeRequest(request, body, 0);
@@ -126,7 +134,7 @@ function compareOf(comparison: Comparison, keyspace: Keyspace<unknown>): Compare
   const compare: Compare = {
     result,
     target: 0,
-    key: keyspace.encodeKey(comparison.key),
+    key: (Reflect.get(comparison, storedKey) as Uint8Array | undefined) ?? keyspace.encodeKey(comparison.key),
     rangeEnd: emptyBytes,
     operand: 0,
     version: 0,

@@ -16,11 +16,10 @@ import {
   waitUntilFirst,
 } from "../lock-recipe.ts";
 import { methods } from "../methods.ts";
-import { forwardAbort, onAbort } from "./abort-listeners.ts";
+import { abortable, forwardAbort, onAbort } from "./abort-listeners.ts";
 import { bytesOf, checkOptions, optionNames, rangeOf, textOf } from "./arguments.ts";
-import { EtcdError } from "./errors.ts";
 import { type Keyspace, rawKeyspace } from "./keyspace.ts";
-import { rangeRpc, txnRequest, txnRpc } from "./kv-requests.ts";
+import { rangeRpc, txnRequest, txnRpc, withStoredKey } from "./kv-requests.ts";
 import { grantRenewedLease, type RenewedLease } from "./lease.ts";
 import { rangeRequest } from "./range-request.ts";
 import { repeatableRpc } from "./request.ts";
@@ -83,18 +82,25 @@ async function acquire(
   const { transport } = scope;
   const queue = queueOf(scope, name);
   const { ttlSeconds = defaultTtlSeconds, timeoutMs = waits ? Infinity : transport.timeoutMs } = options;
-  const controller = new AbortController();
+  const limits = { timeoutMs, signal: options.signal, failure: `${JSON.stringify(name)} was not acquired` };
+  return await transport.limited(limits, (controller) =>
+    contend(scope, queue, { value, ttlSeconds, waits }, controller),
+  );
+}
+
+async function contend(
+  scope: Scope,
+  queue: LockQueue,
+  { value, ttlSeconds, waits }: { value: Uint8Array; ttlSeconds: number; waits: boolean },
+  controller: AbortController,
+): Promise<Contender | undefined> {
+  const { transport } = scope;
   const { signal } = controller;
-  const timedOut = (): void =>
-    controller.abort(
-      new EtcdError("DeadlineExceeded", `${JSON.stringify(name)} was not acquired within ${timeoutMs} ms`),
-    );
-  const timer = timeoutMs === Infinity ? undefined : transport.clock.setTimer(timedOut, timeoutMs);
-  const links = [forwardAbort(options.signal, controller), forwardAbort(transport.closing, controller)];
   let lease: RenewedLease | undefined;
+  let unlink: (() => void) | undefined;
   try {
     lease = await grantRenewedLease(transport, ttlSeconds, { signal, timeoutMs: Infinity });
-    links.push(forwardAbort(lease.signal, controller));
+    unlink = forwardAbort(lease.signal, controller);
     const contender = await enqueue(scope, queue, { value, lease }, signal);
     const readPosition = (): Promise<QueuePosition> => findPredecessor(contender, queue, signal);
     const waitFor = (key: Uint8Array, revision: bigint): Promise<unknown> => {
@@ -108,15 +114,16 @@ async function acquire(
       onAbort(lease.signal, () => monitor.cancel());
       return contender;
     }
-    await lease[Symbol.asyncDispose]();
+    // The result is known, so the deadline only ends the wait for the revocation.
+    unlink();
+    await abortable(lease[Symbol.asyncDispose](), signal).catch(() => undefined);
     return undefined;
   } catch (error) {
     // Not awaited, so that an unreachable cluster does not delay the rejection.
     void lease?.[Symbol.asyncDispose]();
     throw error;
   } finally {
-    timer?.cancel();
-    for (const unlink of links) unlink();
+    unlink?.();
   }
 }
 
@@ -172,7 +179,7 @@ class HeldLock implements Lock {
   constructor({ keyspace, lease, key, token }: Contender) {
     this.key = keyspace.decodeKey(key);
     this.token = token;
-    this.guard = { key: this.key, createRevision: token };
+    this.guard = withStoredKey({ key: this.key, createRevision: token }, key);
     this.#lease = lease;
   }
 

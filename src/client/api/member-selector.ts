@@ -25,11 +25,11 @@ export class MemberSelector {
   readonly #waiters = new Set<() => void>();
   #current: Member | undefined;
 
-  constructor(options: SelectorOptions, metadata: MemberContext["metadata"]) {
+  constructor(options: SelectorOptions, credentials: Pick<MemberContext, "metadata" | "tokenStalled">) {
     this.#options = options;
     this.#context = {
       clock: options.clock,
-      metadata,
+      ...credentials,
       late: () => {
         this.check();
         for (const endpoint of this.#endpoints) endpoint.resolve();

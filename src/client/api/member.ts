@@ -4,6 +4,9 @@
  * A slow call does not say whether the call is expensive, the member has lost its quorum, or the connection is dead. Health is
  * therefore measured with probes, the same for every kind of call. A linearizable read shows that the member can serve requests.
  * If that is late, a serializable read, which needs no quorum, shows whether the member responds at all.
+ *
+ * A restore resets the Raft index. etcd then waits for the index in an earlier simple token instead of rejecting it. So the
+ * serializable read is sent without and with the token, and a token that alone gets no response is replaced.
  */
 import { emptyBytes } from "../../base/bytes.ts";
 import type { GrpcClient, Metadata, StartedCall } from "../../grpc/client.ts";
@@ -13,7 +16,6 @@ import { encodeRangeRequest } from "../../wire/hot/kv-requests.ts";
 import { methods } from "../methods.ts";
 import { classify } from "./failures.ts";
 import { rangeRequest } from "./range-request.ts";
-import { decodeHeader, type Header } from "./responses.ts";
 
 /** A call or probe without a response for this long is late. */
 export const lateMs = 250;
@@ -36,6 +38,8 @@ export interface MemberContext {
   /** A probe is late. */
   late(): void;
   hasHealthyMember(): boolean;
+  /** Requests with this metadata get no response because of its token. */
+  tokenStalled(metadata: Metadata): void;
 }
 
 export interface MemberConnection {
@@ -46,9 +50,12 @@ export interface MemberConnection {
   readonly replace: (reason: string) => void;
 }
 
+/** The serializable probes. */
 interface Liveness {
-  readonly call: StartedCall;
   readonly sentMs: number;
+  readonly calls: StartedCall[];
+  /** The metadata with the token, until its probe ends. */
+  unanswered: Metadata | undefined;
 }
 
 export class Member {
@@ -58,8 +65,6 @@ export class Member {
   isHealthy = true;
   /** The monotonic time at which a probe last succeeded. */
   confirmedMs = -Infinity;
-  /** The cluster's state at some time after `sentMs`. Undefined if no probe was permitted. */
-  observed: (Header & { readonly sentMs: number }) | undefined;
   readonly #context: MemberContext;
   readonly #silenceMs: number;
   /** Streams that should move to another member when this one is given up. */
@@ -95,7 +100,7 @@ export class Member {
     this.#isClosed = true;
     this.#timer?.cancel();
     this.#probe?.cancel();
-    this.#liveness?.call.cancel();
+    this.#endLiveness();
     this.#abandon();
   }
 
@@ -108,19 +113,9 @@ export class Member {
       methods.range.path,
       linearizableProbe,
       { metadata: this.#context.metadata("leader"), timeoutMs: probeTimeoutMs },
-      (response) => this.#probed(this.#observe(response)),
+      () => this.#probed(true),
       (error) => this.#probed(isServed(error)),
     );
-  }
-
-  /** @returns whether the response is valid. */
-  #observe(response: Uint8Array): boolean {
-    try {
-      this.observed = { ...decodeHeader(response), sentMs: this.#probedMs };
-      return true;
-    } catch {
-      return false;
-    }
   }
 
   #probed(isHealthy: boolean): void {
@@ -128,8 +123,7 @@ export class Member {
     const { clock } = this.#context;
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#liveness?.call.cancel();
-    this.#liveness = undefined;
+    this.#endLiveness();
     this.isHealthy = isHealthy;
     if (isHealthy) this.confirmedMs = clock.monotonic();
     else if (clock.monotonic() - this.#requestedMs < demandMs) {
@@ -145,11 +139,17 @@ export class Member {
 
   #sendLivenessProbe(): void {
     const { clock } = this.#context;
-    const options = { metadata: this.#context.metadata("serializable") };
-    this.#liveness?.call.cancel();
-    const call = this.connection.startUnary(methods.range.path, serializableProbe, options, ignore, ignore);
-    const liveness = { call, sentMs: clock.monotonic() };
+    const { path } = methods.range;
+    const metadata = this.#context.metadata("serializable");
+    this.#endLiveness();
+    const calls = [this.connection.startUnary(path, serializableProbe, {}, ignore, ignore)];
+    const liveness: Liveness = { sentMs: clock.monotonic(), calls, unanswered: undefined };
     this.#liveness = liveness;
+    if ("token" in metadata) {
+      liveness.unanswered = metadata;
+      const ended = (): void => (liveness.unanswered = undefined);
+      calls.push(this.connection.startUnary(path, serializableProbe, { metadata }, ended, ended));
+    }
     // After a blocked event loop, timers fire before the bytes that arrived meanwhile are read.
     this.#timer = clock.setTimer(() => clock.nextIteration(() => this.#checkLiveness(liveness)), this.#silenceMs);
   }
@@ -157,12 +157,19 @@ export class Member {
   #checkLiveness(liveness: Liveness): void {
     if (this.#isClosed || liveness !== this.#liveness) return;
     // Behind a load balancer, a new connection may reach another member.
-    if (liveness.call.isSent && this.connection.lastReceivedMs < liveness.sentMs) {
+    if (liveness.calls[0].isSent && this.connection.lastReceivedMs < liveness.sentMs) {
       this.replace("the member does not respond");
       return;
     }
+    const { unanswered } = liveness;
     this.#sendLivenessProbe();
     if (this.#context.hasHealthyMember()) this.#abandon();
+    else if (unanswered !== undefined) this.#context.tokenStalled(unanswered);
+  }
+
+  #endLiveness(): void {
+    for (const call of this.#liveness?.calls ?? []) call.cancel();
+    this.#liveness = undefined;
   }
 
   #abandon(): void {

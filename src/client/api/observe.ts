@@ -1,6 +1,7 @@
 /** Reads and follows the leader of an election: the contender with the lowest creation revision. */
 import { holderQuery, type LockQueue } from "../lock-recipe.ts";
 import { methods } from "../methods.ts";
+import { forwardAbort } from "./abort-listeners.ts";
 import { checkOptions, rangeOf } from "./arguments.ts";
 import { queueOf, type Scope } from "./lock.ts";
 import { repeatableRpc } from "./request.ts";
@@ -8,21 +9,41 @@ import { decodeRange, type RangeResult } from "./responses.ts";
 import type { CallOptions, Entry } from "./types.ts";
 import { waitForChange } from "./wait-for-change.ts";
 
+const returned = Symbol("the iteration has ended");
+
 export async function leader(scope: Scope, name: string, options: CallOptions): Promise<Entry | undefined> {
   checkOptions(options);
   return (await readLeader(scope, queueOf(scope, name), options)).entries[0];
 }
 
-export async function* observe(
+export function observe(
   scope: Scope,
   name: string,
   options: Pick<CallOptions, "signal">,
 ): AsyncGenerator<Entry | undefined, void> {
+  const controller = new AbortController();
+  const states = followLeader(scope, name, options, controller);
+  // A generator would run `return` only after the pending `next`.
+  const end = states.return.bind(states);
+  states.return = (value) => {
+    controller.abort(returned);
+    return end(value);
+  };
+  return states;
+}
+
+async function* followLeader(
+  scope: Scope,
+  name: string,
+  options: Pick<CallOptions, "signal">,
+  controller: AbortController,
+): AsyncGenerator<Entry | undefined, void> {
   checkOptions(options, ["signal"]);
   const queue = queueOf(scope, name);
   const { transport } = scope;
-  const { signal } = options;
+  const { signal } = controller;
   transport.closing.throwIfAborted();
+  const unlink = forwardAbort(options.signal, controller);
   try {
     for (let yieldedRevision = -1; ;) {
       const { entries, lastKey, revision } = await readLeader(scope, queue, { signal, timeoutMs: Infinity });
@@ -34,7 +55,9 @@ export async function* observe(
     }
   } catch (error) {
     // As with a watch, closing the client ends the iteration.
-    if (!transport.closing.aborted) throw error;
+    if (!transport.closing.aborted && error !== returned) throw error;
+  } finally {
+    unlink();
   }
 }
 

@@ -151,7 +151,7 @@ export class Request<Result> implements Abortable {
   #needsAttemptOn(member: Member): boolean {
     const earlier = this.#attempts.filter((attempt) => attempt.member === member);
     const last = earlier.at(-1);
-    if (last === undefined) return true;
+    if (last === undefined || last.metadata !== this.#context.metadata(this.#rpc.mode)) return true;
     // The member has passed a probe since, so the attempt is probably lost. The intervals double, in case it is only slow.
     return this.#rpc.isRenewal === true && member.confirmedMs - last.sentMs >= lateMs * 2 ** (earlier.length - 1);
   }
@@ -193,10 +193,13 @@ export class Request<Result> implements Abortable {
     this.#remove(attempt);
     this.#lastFailure = error;
     const failure = classify(error);
-    if (failure === "notStarted" || failure === "interrupted") this.#context.members.avoid(attempt.member);
+    const { members } = this.#context;
+    if (failure === "notStarted" || failure === "interrupted" || failure === "misdirected")
+      members.avoid(attempt.member);
     if (failure === "notStarted" || (failure === "interrupted" && this.#rpc.isRepeatable)) this.#retry();
+    else if (failure === "misdirected" && members.current?.isHealthy === true) this.#retry();
     else if (failure === "staleToken") this.#refreshToken(attempt, error);
-    else if (failure === "rejected") this.#fail(publicError(error));
+    else if (failure === "rejected" || failure === "misdirected") this.#fail(publicError(error));
     else this.#failAfterSending(publicError(error));
   }
 

@@ -59,17 +59,6 @@ export function decodeRange<T>(bytes: Uint8Array, keyspace: Keyspace<T>): RangeR
   return result;
 }
 
-/** Decodes the header of any response. */
-export function decodeHeader(bytes: Uint8Array): Header {
-  const header = { revision: 0, clusterId: 0n };
-  for (const reader = new WireReader(bytes); reader.hasMore;) {
-    const tag = reader.tag();
-    if (tag === 0x0a) readHeader(reader, header);
-    else reader.skip(tag);
-  }
-  return header;
-}
-
 export function decodePut<T>(bytes: Uint8Array, keyspace: Keyspace<T>): { revision: number; previous?: Entry<T> } {
   const result: { revision: number; previous?: Entry<T> } = { revision: 0 };
   for (const reader = new WireReader(bytes); reader.hasMore;) {

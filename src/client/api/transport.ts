@@ -4,6 +4,7 @@ import type { Clock } from "../../platform/clock.ts";
 import { reasons } from "../../wire/errors.ts";
 import { encodeFields } from "../message-stream.ts";
 import { methods } from "../methods.ts";
+import { forwardAbort } from "./abort-listeners.ts";
 import { EtcdError } from "./errors.ts";
 import { closedError, retryPauseMs } from "./failures.ts";
 import { MemberSelector, type SelectorOptions } from "./member-selector.ts";
@@ -13,6 +14,9 @@ import { WatchStreams } from "./watch-streams.ts";
 
 /** How long `close` waits for requests in flight, including the revocation of leases. */
 const closeGraceMs = 2000;
+
+/** Each login costs the member a password hash. */
+const stalledTokenIntervalMs = 5000;
 
 const anonymous: Metadata = { hasleader: "true" };
 
@@ -32,6 +36,7 @@ export class Transport implements RequestContext {
   #withLeader = anonymous;
   #withoutLeader: Metadata = {};
   #refresh: Promise<EtcdError | undefined> | undefined;
+  #stalledTokenMs = -Infinity;
   #closed: Promise<void> | undefined;
   #isDrained = false;
   #onIdle: (() => void) | undefined;
@@ -39,7 +44,10 @@ export class Transport implements RequestContext {
   constructor(options: TransportOptions) {
     this.#options = options;
     this.clock = options.clock;
-    this.members = new MemberSelector(options, (mode) => this.metadata(mode));
+    this.members = new MemberSelector(options, {
+      metadata: (mode) => this.metadata(mode),
+      tokenStalled: (metadata) => this.#replaceStalledToken(metadata),
+    });
     this.watchStreams = new WatchStreams(this.clock);
     this.timeoutMs = options.timeoutMs;
   }
@@ -66,6 +74,24 @@ export class Transport implements RequestContext {
       if (leftMs <= 0) throw new EtcdError("DeadlineExceeded", `not completed within ${timeoutMs} ms`);
       return { timeoutMs: leftMs, signal };
     };
+  }
+
+  /** Runs an operation that waits for more than requests. Its signal aborts with the caller's, at the timeout, and at `close`. */
+  async limited<T>(
+    { timeoutMs, signal, failure }: { timeoutMs: number; signal: AbortSignal | undefined; failure: string },
+    operation: (controller: AbortController) => Promise<T>,
+  ): Promise<T> {
+    const controller = new AbortController();
+    const timedOut = (): void =>
+      controller.abort(new EtcdError("DeadlineExceeded", `${failure} within ${timeoutMs} ms`));
+    const timer = timeoutMs === Infinity ? undefined : this.clock.setTimer(timedOut, timeoutMs);
+    const links = [forwardAbort(signal, controller), forwardAbort(this.closing, controller)];
+    try {
+      return await operation(controller);
+    } finally {
+      timer?.cancel();
+      for (const unlink of links) unlink();
+    }
   }
 
   /** Requests a token, unless there are no credentials or authentication is disabled. */
@@ -102,6 +128,13 @@ export class Transport implements RequestContext {
       )
       .finally(() => (this.#refresh = undefined));
     return this.#refresh;
+  }
+
+  #replaceStalledToken(metadata: Metadata): void {
+    const nowMs = this.clock.monotonic();
+    if (nowMs - this.#stalledTokenMs < stalledTokenIntervalMs) return;
+    this.#stalledTokenMs = nowMs;
+    void this.refreshToken(metadata);
   }
 
   pauseMs(failures: number): number {

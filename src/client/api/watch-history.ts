@@ -22,6 +22,7 @@ const fingerprintBytes = 256;
 export class WatchHistory {
   readonly #transport: Transport;
   readonly #range: KeyRange;
+  readonly #isFiltered: boolean;
   /** 0 while unknown. */
   #clusterId: bigint;
   #revision: number;
@@ -29,7 +30,11 @@ export class WatchHistory {
   #seenMs: number;
   #lastEvent: { readonly key: Uint8Array; readonly revision: number; readonly fingerprint: number } | undefined;
 
-  constructor(transport: Transport, range: KeyRange, seen: Header | undefined) {
+  constructor(
+    transport: Transport,
+    { range, seen, filters }: { range: KeyRange; seen: Header | undefined; filters: readonly unknown[] },
+  ) {
+    this.#isFiltered = filters.length > 0;
     this.#transport = transport;
     this.#range = range;
     this.#clusterId = seen?.clusterId ?? 0n;
@@ -38,7 +43,7 @@ export class WatchHistory {
   }
 
   /** @throws {RestoredError} if the response is from another cluster. */
-  record({ clusterId, revision, lastPair }: WatchResult<unknown>): void {
+  record({ clusterId, revision, lastPair, fragment }: WatchResult<unknown>): void {
     // etcd's gRPC proxy makes up the headers of some responses, without a cluster ID.
     if (clusterId === 0n) return;
     this.#checkCluster(clusterId);
@@ -46,7 +51,7 @@ export class WatchHistory {
       this.#revision = revision;
       this.#seenMs = this.#transport.clock.monotonic();
     }
-    if (lastPair === undefined) return;
+    if (lastPair === undefined || fragment) return;
     const fingerprint = fingerprintOf(lastPair.version === 0 ? undefined : lastPair);
     this.#lastEvent = { key: copyBytes(lastPair.key), revision: lastPair.modRevision, fingerprint };
   }
@@ -80,7 +85,10 @@ export class WatchHistory {
       if (!(error instanceof EtcdError) || error.message !== reasons.futureRevision.message) throw error;
       throw new RestoredError(`revision ${revision}, which the watch received, does not exist`);
     }
-    if (fingerprintOf(found.entries.at(0)) === fingerprint) return found;
+    const entry = found.entries.at(0);
+    // A transaction can put a key and delete a range that contains it, and a filter hides one of the two events.
+    const mayBeOverwritten = fingerprint === 0 ? entry?.modRevision === revision : entry === undefined;
+    if (fingerprintOf(entry) === fingerprint || (this.#isFiltered && mayBeOverwritten)) return found;
     throw new RestoredError(`revision ${revision} differs from the one that the watch received`);
   }
 

@@ -25,7 +25,7 @@ import { decodeWatch, type Header } from "./responses.ts";
 import type { Transport } from "./transport.ts";
 import type { Watch, WatchEvent } from "./types.ts";
 import { WatchCursor } from "./watch-cursor.ts";
-import { WatchHistory } from "./watch-history.ts";
+import { readHeader, WatchHistory } from "./watch-history.ts";
 import { send } from "./watch-streams.ts";
 
 const tickMsMin = 3000;
@@ -57,6 +57,7 @@ interface OpenStream {
   readonly stopListening: () => void;
   /** False while the consumer has unread events. */
   isWaiting: boolean;
+  isCreated: boolean;
   /** The ticks since the last response at which a progress request could have been answered. */
   silentTicks: number;
 }
@@ -85,7 +86,7 @@ export class Watcher<T> implements Watch<T> {
     this.#transport = transport;
     this.#options = options;
     this.#cursor = new WatchCursor(options.fromRevision);
-    this.#history = new WatchHistory(transport, options.range, options.seen);
+    this.#history = new WatchHistory(transport, options);
     transport.watchStreams.watchCount++;
     const { signal } = options;
     this.#removeListeners = [
@@ -150,6 +151,7 @@ export class Watcher<T> implements Watch<T> {
         open.isWaiting = true;
         const { done, value } = await this.#nextResponse(open);
         open.isWaiting = false;
+        open.isCreated = true;
         open.silentTicks = 0;
         if (done === true) throw new GrpcError(Code.Unavailable, "the member ended the watch stream");
         if (!this.#isEnded) this.#received(value);
@@ -192,6 +194,7 @@ export class Watcher<T> implements Watch<T> {
       ticker: clock.setTicker(() => this.#tick(open), Math.max(tickMsMin, watchStreams.watchCount * tickMsPerWatch)),
       stopListening: member.whenAbandoned(() => stream.cancel()),
       isWaiting: false,
+      isCreated: false,
       silentTicks: 0,
     };
     return open;
@@ -199,7 +202,8 @@ export class Watcher<T> implements Watch<T> {
 
   #tick(open: OpenStream): void {
     if (!open.isWaiting) return;
-    const { observed } = open.member;
+    const transport = this.#transport;
+    const { observed } = transport.watchStreams;
     try {
       // Behind a proxy, a restore does not interrupt the stream.
       if (observed !== undefined) this.#history.compare(observed);
@@ -207,7 +211,10 @@ export class Watcher<T> implements Watch<T> {
       this.#end({ error });
       return;
     }
-    open.member.check(tickMsMin / 2);
+    // The member may be waiting for the Raft index in a token that has been replaced.
+    if (!open.isCreated && open.metadata !== transport.metadata("leader")) open.stream.cancel();
+    transport.watchStreams.observe(() => readHeader(transport, this.#options.range, { signal: transport.closing }));
+    if (open.member !== transport.members.current) open.member.check(tickMsMin / 2);
     const hasNothingToReport = observed !== undefined && observed.revision < this.#cursor.nextRevision;
     if (open.silentTicks > 0 && hasNothingToReport) return;
     const ticks = ++open.silentTicks;
@@ -236,7 +243,8 @@ export class Watcher<T> implements Watch<T> {
     this.#closeStream();
     this.#isInterrupted = true;
     const failure = classify(error);
-    if (failure === "notStarted" || failure === "interrupted") transport.members.avoid(member);
+    if (failure === "notStarted" || failure === "interrupted" || failure === "misdirected")
+      transport.members.avoid(member);
     else if (failure !== "staleToken" || ++this.#staleTokens > staleTokensMax) throw publicError(error);
     else {
       const outcome: { rejection?: EtcdError | undefined } = {};
