@@ -2,6 +2,8 @@
 import { expect, test } from "vitest";
 import { type Client, type ConnectionEvent, LeaseLostError } from "../../src/client/api/index.ts";
 import { openClient } from "../../src/client/api/open-client.ts";
+import type { Address } from "../../src/platform/address.ts";
+import type { ConnectOptions as DialOptions, Network } from "../../src/platform/network.ts";
 import type { Machine } from "../support/virtual-fleet.ts";
 import {
   clientHost,
@@ -170,4 +172,44 @@ test("ending an observer ends its pending wait", async () => {
   const pending = states.next();
   await fleet.advance(100);
   expect(await fleet.run(Promise.all([pending, states.return?.()]))).toMatchObject([{ done: true }, { done: true }]);
+});
+
+test("an address that leads to another member now is dialed again when the first has lost its quorum", async () => {
+  const platform = platformOf(clientHost);
+  let backend = follower;
+  let dials = 0;
+  const balancer: Network = Object.assign(Object.create(platform.network) as Network, {
+    connect: () => (dials++, platform.network.connect({ host: backend.host, port: 2379 })),
+  });
+  const client = await fleet.run(openClient({ ...platform, network: balancer }, { endpoints: "10.0.3.1:2379" }));
+  isolate(follower);
+  await fleet.advance(3000);
+  backend = leader;
+  expect(await timeUntilSuccess(() => client.get("k"))).toBeLessThan(3000);
+
+  isolate(leader);
+  dials = 0;
+  expect(await failure(client.get("k", { timeoutMs: 60_000 }))).toMatchObject({ code: "DeadlineExceeded" });
+  expect(dials).toBeLessThan(8);
+});
+
+test("a name is resolved again when its only known member has no leader", async () => {
+  const { addresses } = fleet.internet.names;
+  addresses.set("etcd.test", [follower.host]);
+  const platform = platformOf(clientHost);
+  const network: Network = Object.assign(Object.create(platform.network) as Network, {
+    connect: (address: Address, options?: DialOptions) =>
+      platform.network.connect(address, { ...options, ip: options?.ip ?? follower.host }),
+  });
+  const client = await fleet.run(openClient({ ...platform, network }, { endpoints: "etcd.test:2379" }));
+  isolate(follower);
+  await fleet.advance(5000);
+  addresses.set("etcd.test", [leader.host, third.host]);
+  expect(await timeUntilSuccess(() => client.get("k"))).toBeLessThan(1000);
+});
+
+test("close lets the write of an update finish", async () => {
+  const client = await connectTo(follower);
+  const updated = client.update("k", () => (fleet.access().clock.setTimer(() => void client.close(), 0), "v"));
+  expect(await fleet.run(updated)).toMatchObject({ value: "v" });
 });

@@ -1,7 +1,8 @@
 /** What stands between a client and the members: nothing, a gRPC proxy, or a TCP load balancer. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { get, withClient } from "../support/client.ts";
+import { methods } from "../../src/client/methods.ts";
+import { withClient } from "../support/client.ts";
 import { eventually, type TestCluster } from "../support/cluster.ts";
 import { freePorts, ServerProcess } from "../support/process.ts";
 
@@ -17,7 +18,7 @@ export const direct: StartFront = ({ members }) =>
     [Symbol.asyncDispose]: () => Promise.resolve(),
   });
 
-export function grpcProxy(etcd: () => string): StartFront {
+export function grpcProxy(etcd: () => string, flags: readonly string[] = []): StartFront {
   return ({ members, folder }) =>
     launch(etcd(), (address) => [
       "grpc-proxy",
@@ -26,6 +27,7 @@ export function grpcProxy(etcd: () => string): StartFront {
       `--listen-addr=${address}`,
       `--advertise-client-url=${address}`,
       `--data-dir=${join(folder, "proxy")}`,
+      ...flags,
     ]);
 }
 
@@ -50,7 +52,10 @@ async function launch(command: string, flagsFor: (address: string) => string[]):
     const [port] = await freePorts(1);
     const server = ServerProcess.spawn({ command, flags: flagsFor(`127.0.0.1:${port}`), env: {}, port, peerUrl: "" });
     await eventually(`${command} forwards a read`, async () => {
-      if (!server.hasExited) await withClient(server.endpoint, (client) => get(client, "ready"));
+      if (!server.hasExited)
+        await withClient(server.endpoint, (client) =>
+          client.call(methods.range, { key: Uint8Array.of(1) }, { timeoutMs: 2000 }),
+        );
     });
     if (!server.hasExited) return { endpoints: [server.endpoint], [Symbol.asyncDispose]: () => server.kill() };
     if (attempt === 3) throw new Error(server.lines.join("\n"));

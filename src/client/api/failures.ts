@@ -42,7 +42,8 @@ function codeOf({ code, message }: GrpcError): number {
   return code === Code.Unknown ? (codesByMessage.get(message) ?? code) : code;
 }
 
-export function classify(error: GrpcError): Failure {
+/** @param requestBytes - the size of the request, if it is a write. */
+export function classify(error: GrpcError, requestBytes?: number): Failure {
   const { message, isUnsent } = error;
   if (isUnsent || notStartedMessages.has(message)) return "notStarted";
   if (staleTokenMessages.has(message)) return "staleToken";
@@ -58,7 +59,9 @@ export function classify(error: GrpcError): Failure {
       return /^(unexpected HTTP status code|unknown service) /.test(message) ? "misdirected" : "rejected";
     case Code.ResourceExhausted:
       // A member that exceeds its quota while applying a write reports NOSPACE although the write took effect.
-      return message.startsWith(reasons.messageTooLarge.message) ? "rejected" : "failed";
+      if (!message.startsWith(reasons.messageTooLarge.message)) return "failed";
+      // Behind a proxy, the message that was too large may be the response.
+      return requestBytes === undefined || message.includes(`(${requestBytes} vs`) ? "rejected" : "failed";
     case Code.DataLoss:
       return "failed";
     case Code.Unknown:

@@ -106,9 +106,16 @@ export function txnRequest(transaction: Transaction, keyspace: Keyspace<unknown>
 }
 
 export function txnRpc<T>(request: TxnRequest, keyspace: Keyspace<T>): Rpc<TransactionResult<T>> {
+  const { compare, success, failure } = request;
+  if (compare.length > 0 && success.length === 0 && failure.length === 0) {
+    // etcd evaluates a transaction without operations on the member's local state, which may be stale.
+    const read: RequestOp = { kind: "range", range: rangeRequest(compare[0], { countOnly: true }) };
+    const rpc = txnRpc({ compare, success: [read], failure }, keyspace);
+    return { ...rpc, decode: (bytes) => ({ ...decodeTxn(bytes, keyspace), results: [] }) };
+  }
   const body = Buffer.allocUnsafe(sizeOfTxnRequest(request));
   writeTxnRequest(request, body, 0);
-  const isRepeatable = request.success.every(isRead) && request.failure.every(isRead);
+  const isRepeatable = success.every(isRead) && failure.every(isRead);
   return { path: methods.txn.path, body, isRepeatable, mode: "leader", decode: (bytes) => decodeTxn(bytes, keyspace) };
 }
 

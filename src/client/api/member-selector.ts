@@ -9,6 +9,9 @@ import { type ConnectionOptions, EndpointLinks, type LinkObserver, rotated } fro
 import { Member, type MemberContext } from "./member.ts";
 import type { ConnectionEvent } from "./types.ts";
 
+/** While no member is healthy, a connection is replaced after twice its silence limit. That doubles up to this many times. */
+const redialDoublingsMax = 3;
+
 export interface SelectorOptions extends ConnectionOptions {
   readonly onConnection: ((event: ConnectionEvent) => void) | undefined;
 }
@@ -24,6 +27,8 @@ export class MemberSelector {
   readonly #members = new Map<Link, Member>();
   readonly #waiters = new Set<() => void>();
   #current: Member | undefined;
+  /** Connections replaced since the last successful probe. */
+  #redials = 0;
 
   constructor(options: SelectorOptions, credentials: Pick<MemberContext, "metadata" | "tokenStalled">) {
     this.#options = options;
@@ -32,8 +37,9 @@ export class MemberSelector {
       ...credentials,
       late: () => {
         this.check();
-        for (const endpoint of this.#endpoints) endpoint.resolve();
+        this.#resolve();
       },
+      probed: (member, failingMs) => this.#probed(member, failingMs),
       hasHealthyMember: () => this.current?.isHealthy === true,
     };
     const observer: LinkObserver = {
@@ -78,6 +84,23 @@ export class MemberSelector {
     this.#members.clear();
     this.#current = undefined;
     for (const endpoint of this.#endpoints) endpoint.close();
+  }
+
+  #probed(member: Member, failingMs: number | undefined): void {
+    if (failingMs === undefined) {
+      this.#redials = 0;
+      return;
+    }
+    if (this.current?.isHealthy === true) return;
+    this.#resolve();
+    // Behind a load balancer, a new connection may reach a member that has a quorum.
+    if (failingMs < 2 * member.silenceMs * 2 ** Math.min(this.#redials, redialDoublingsMax)) return;
+    this.#redials++;
+    member.replace("the member cannot serve requests");
+  }
+
+  #resolve(): void {
+    for (const endpoint of this.#endpoints) endpoint.resolve();
   }
 
   /** Prefers a healthy member, and then the one that responded last. */

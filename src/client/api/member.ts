@@ -37,6 +37,8 @@ export interface MemberContext {
   metadata(mode: "leader" | "serializable"): Metadata;
   /** A probe is late. */
   late(): void;
+  /** @param failingMs - how long the member's probes have been failing or late; undefined after a success. */
+  probed(member: Member, failingMs: number | undefined): void;
   hasHealthyMember(): boolean;
   /** Requests with this metadata get no response because of its token. */
   tokenStalled(metadata: Metadata): void;
@@ -61,12 +63,13 @@ interface Liveness {
 export class Member {
   readonly connection: GrpcClient;
   readonly replace: (reason: string) => void;
+  /** How long the connection may be silent. */
+  readonly silenceMs: number;
   /** False from a failed call or a late or failed probe until a probe succeeds. */
   isHealthy = true;
   /** The monotonic time at which a probe last succeeded. */
   confirmedMs = -Infinity;
   readonly #context: MemberContext;
-  readonly #silenceMs: number;
   /** Streams that should move to another member when this one is given up. */
   readonly #streams = new Set<() => void>();
   #probe: StartedCall | undefined;
@@ -75,13 +78,15 @@ export class Member {
   #timer: Timer | undefined;
   #probedMs = -Infinity;
   #requestedMs = -Infinity;
+  /** When the first of the consecutive unsuccessful probes was sent. */
+  #doubtedMs: number | undefined;
   #isClosed = false;
 
   constructor(context: MemberContext, { connection, setupMs, replace }: MemberConnection) {
     this.#context = context;
     this.connection = connection;
     this.replace = replace;
-    this.#silenceMs = Math.max(silenceMsMin, 2 * setupMs);
+    this.silenceMs = Math.max(silenceMsMin, 2 * setupMs);
   }
 
   /** Starts a probe, unless one is in progress or was sent within `maxAgeMs`. */
@@ -108,6 +113,7 @@ export class Member {
     if (this.#isClosed) return;
     const { clock } = this.#context;
     this.#probedMs = clock.monotonic();
+    this.#doubtedMs ??= this.#probedMs;
     this.#timer = clock.setTimer(() => this.#late(), lateMs);
     this.#probe = this.connection.startUnary(
       methods.range.path,
@@ -125,10 +131,16 @@ export class Member {
     this.#timer = undefined;
     this.#endLiveness();
     this.isHealthy = isHealthy;
-    if (isHealthy) this.confirmedMs = clock.monotonic();
-    else if (clock.monotonic() - this.#requestedMs < demandMs) {
-      this.#timer = clock.setTimer(() => this.#sendProbe(), probePauseMs);
-    }
+    const nowMs = clock.monotonic();
+    const failingMs = isHealthy ? undefined : this.#failingMs();
+    if (isHealthy) this.confirmedMs = nowMs;
+    if (isHealthy || nowMs - this.#requestedMs >= demandMs) this.#doubtedMs = undefined;
+    else this.#timer = clock.setTimer(() => this.#sendProbe(), probePauseMs);
+    this.#context.probed(this, failingMs);
+  }
+
+  #failingMs(): number {
+    return this.#context.clock.monotonic() - (this.#doubtedMs ?? this.#probedMs);
   }
 
   #late(): void {
@@ -151,7 +163,7 @@ export class Member {
       calls.push(this.connection.startUnary(path, serializableProbe, { metadata }, ended, ended));
     }
     // After a blocked event loop, timers fire before the bytes that arrived meanwhile are read.
-    this.#timer = clock.setTimer(() => clock.nextIteration(() => this.#checkLiveness(liveness)), this.#silenceMs);
+    this.#timer = clock.setTimer(() => clock.nextIteration(() => this.#checkLiveness(liveness)), this.silenceMs);
   }
 
   #checkLiveness(liveness: Liveness): void {
@@ -165,6 +177,7 @@ export class Member {
     this.#sendLivenessProbe();
     if (this.#context.hasHealthyMember()) this.#abandon();
     else if (unanswered !== undefined) this.#context.tokenStalled(unanswered);
+    this.#context.probed(this, this.#failingMs());
   }
 
   #endLiveness(): void {

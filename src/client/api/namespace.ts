@@ -45,8 +45,8 @@ export function namespaceOf(transport: Transport, prefix = emptyBytes): Namespac
       checkOptions(options);
       transport.closing.throwIfAborted();
       // The holder of a renewed lease is notified first.
-      if (lease instanceof RenewedLease) await lease.revoke(options);
-      else await requestRevocation(transport, leaseIdOf(lease), options);
+      if (lease instanceof RenewedLease) lease.end("the lease was released");
+      await requestRevocation(transport, leaseIdOf(lease), options);
     },
     lock: (name, options = {}) => lock(scope, name, options),
     tryLock: (name, options = {}) => tryLock(scope, name, options),

@@ -192,7 +192,7 @@ export class Request<Result> implements Abortable {
     if (this.#isSettled) return;
     this.#remove(attempt);
     this.#lastFailure = error;
-    const failure = classify(error);
+    const failure = classify(error, this.#rpc.isRepeatable ? undefined : this.#rpc.body.length);
     const { members } = this.#context;
     if (failure === "notStarted" || failure === "interrupted" || failure === "misdirected")
       members.avoid(attempt.member);

@@ -6,7 +6,7 @@ import { keyOf } from "./arguments.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { txnRequest, txnRpc } from "./kv-requests.ts";
 import type { Transport } from "./transport.ts";
-import type { Change, Data, Entry, LeaseId, Operation, Transaction, UpdateOptions } from "./types.ts";
+import type { CallOptions, Change, Data, Entry, LeaseId, Operation, Transaction, UpdateOptions } from "./types.ts";
 
 type Entries<T> = (Entry<T> | undefined)[];
 
@@ -26,9 +26,11 @@ export async function update<T>(
     throw new RangeError("the keys of an update must differ");
   }
   const { timeoutMs = transport.timeoutMs, signal, lease } = options;
+  // Requests do not use the signal below, so that `close` lets a write in flight finish.
+  const deadline = transport.deadline(options);
   const limits = { timeoutMs, signal, failure: "the update did not succeed" };
   return await transport.limited(limits, (controller) =>
-    retryConflicts(transport, keyspace, { keys, change: given.change }, { signal: controller.signal, lease }),
+    retryConflicts(transport, keyspace, { keys, change: given.change }, { signal: controller.signal, lease, deadline }),
   );
 }
 
@@ -36,11 +38,11 @@ async function retryConflicts<T>(
   transport: Transport,
   keyspace: Keyspace<T>,
   { keys, change }: Update<T>,
-  { signal, lease }: { signal: AbortSignal; lease: LeaseId | undefined },
+  { signal, lease, deadline }: { signal: AbortSignal; lease: LeaseId | undefined; deadline: () => CallOptions },
 ): Promise<Entries<T>> {
   const run = async (transaction: Transaction): Promise<Entries<T> | undefined> => {
     const rpc = txnRpc(txnRequest(transaction, keyspace), keyspace);
-    const { succeeded, results } = await transport.call(rpc, { signal, timeoutMs: Infinity });
+    const { succeeded, results } = await transport.call(rpc, deadline());
     return succeeded ? results.slice(results.length - keys.length).map(({ entries }) => entries.at(0)) : undefined;
   };
   const reads = keys.map((key): Operation => ({ get: key }));

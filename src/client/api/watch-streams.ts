@@ -1,7 +1,7 @@
 /**
- * What a client's watches share: their number, the cluster's latest revision, and the pace of the cancellation of their streams. Only a reset ends a watch stream, and older versions of
- * quorate close a connection that resets more than 5,000 streams in a burst or 1,000 per second, which would fail the
- * writes in flight.
+ * What a client's watches share: their number, the cluster's latest revision, and the pace at which their streams are canceled.
+ * Only a reset ends a watch stream, and older versions of quorate close a connection that resets more than 5,000 streams in a
+ * burst or 1,000 per second, which would fail the writes in flight.
  */
 import type { ClientStream } from "../../grpc/client.ts";
 import { RateMeter } from "../../http2/limits.ts";

@@ -33,6 +33,8 @@ const tickMsMin = 3000;
 const tickMsPerWatch = 10;
 /** The interval between unanswered progress requests doubles up to this many ticks. etcd's gRPC proxy logs an error for each. */
 const progressTicksMax = 100;
+/** A silent stream whose token is outdated is opened again after this many ticks. The number doubles up to the same limit. */
+const reopenTicksMin = 2;
 
 const progressRequest = encodeFields(methods.watch.request, { progressRequest: {} });
 
@@ -76,6 +78,9 @@ export class Watcher<T> implements Watch<T> {
   #interruptWait: (() => void) | undefined;
   /** The last stream failed, so the next one may reach a restored cluster. */
   #isInterrupted = false;
+  /** The metadata of the first stream, or of the last that delivered events or progress. */
+  #provenMetadata: Metadata;
+  #reopenTicks = reopenTicksMin;
   #failures = 0;
   #staleTokens = 0;
   #isEnded = false;
@@ -87,6 +92,7 @@ export class Watcher<T> implements Watch<T> {
     this.#options = options;
     this.#cursor = new WatchCursor(options.fromRevision);
     this.#history = new WatchHistory(transport, options);
+    this.#provenMetadata = transport.metadata("leader");
     transport.watchStreams.watchCount++;
     const { signal } = options;
     this.#removeListeners = [
@@ -154,7 +160,7 @@ export class Watcher<T> implements Watch<T> {
         open.isCreated = true;
         open.silentTicks = 0;
         if (done === true) throw new GrpcError(Code.Unavailable, "the member ended the watch stream");
-        if (!this.#isEnded) this.#received(value);
+        if (!this.#isEnded) this.#received(open, value);
       } catch (error) {
         if (!(error instanceof GrpcError)) throw error;
         if (!this.#isEnded) await this.#recover(open, error);
@@ -217,11 +223,17 @@ export class Watcher<T> implements Watch<T> {
     if (open.member !== transport.members.current) open.member.check(tickMsMin / 2);
     const hasNothingToReport = observed !== undefined && observed.revision < this.#cursor.nextRevision;
     if (open.silentTicks > 0 && hasNothingToReport) return;
+    // etcd's gRPC proxy resumes its own watch with the stream's token, and does not report a rejection.
+    if (open.silentTicks >= this.#reopenTicks && this.#provenMetadata !== transport.metadata("leader")) {
+      this.#reopenTicks = Math.min(2 * this.#reopenTicks, progressTicksMax);
+      open.stream.cancel();
+      return;
+    }
     const ticks = ++open.silentTicks;
     if ((ticks & (ticks - 1)) === 0 || ticks % progressTicksMax === 0) send(open.stream, progressRequest);
   }
 
-  #received(bytes: Uint8Array): void {
+  #received(open: OpenStream, bytes: Uint8Array): void {
     const response = decodeWatch(bytes, this.#options.keyspace);
     this.#history.record(response);
     if (response.compactRevision !== 0) {
@@ -232,6 +244,8 @@ export class Watcher<T> implements Watch<T> {
     if (response.canceled) throw statusOfCancelReason(response.cancelReason);
     this.#staleTokens = 0;
     if (response.created) return;
+    this.#provenMetadata = open.metadata;
+    this.#reopenTicks = reopenTicksMin;
     this.#failures = 0;
     this.#events = this.#cursor.advance(response);
     this.#position = 0;
