@@ -70,6 +70,11 @@ export class ClientCall extends Http2Stream implements MessageSink {
     return this.#ended;
   }
 
+  /** A message has arrived in part. */
+  get isReceiving(): boolean {
+    return this.#reader.partialBytes > 0;
+  }
+
   /** Sends one message; the call owns the bytes until they are sent. `last` also half-closes the stream. */
   send(message: Uint8Array, last: boolean): void {
     if (this.#ended || this.closed) return;

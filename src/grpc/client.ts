@@ -43,6 +43,8 @@ export interface CallOptions {
 export interface StartedCall {
   /** False while the call waits for the server's stream limit. */
   readonly isSent: boolean;
+  /** Whether a part of a response has arrived. */
+  isReceiving(): boolean;
   /** Fails the call with Canceled, unless it has ended. */
   cancel(): void;
 }
@@ -90,6 +92,7 @@ export class GrpcClient {
   readonly #prepared = new Map<string, { metadata: Metadata | undefined; headers: PreparedHeaders }>();
   /** Calls that wait for the server's stream limit. */
   readonly #waiting: (() => void)[] = [];
+  #isStartingWaiting = false;
   #keepalive: Timer | undefined = undefined;
   #pingSentMs = 0;
   #onReady: () => void = () => undefined;
@@ -253,7 +256,7 @@ export class GrpcClient {
       else call.abort(error);
     };
     const aborted = (): void => abort(new GrpcError(Code.Canceled, "context canceled"));
-    const started = { isSent: false, cancel: aborted };
+    const started = { isSent: false, isReceiving: () => call?.isReceiving === true, cancel: aborted };
     if (signal?.aborted === true) {
       aborted();
       return started;
@@ -308,7 +311,14 @@ export class GrpcClient {
   }
 
   #startWaiting(): void {
-    while (this.#waiting.length > 0 && (this.#client.canOpenStream || !this.usable)) this.#waiting.shift()!();
+    // A call that fails at once would otherwise start the next from its own stack frame.
+    if (this.#isStartingWaiting) return;
+    this.#isStartingWaiting = true;
+    try {
+      while (this.#waiting.length > 0 && (this.#client.canOpenStream || !this.usable)) this.#waiting.shift()!();
+    } finally {
+      this.#isStartingWaiting = false;
+    }
   }
 
   #checkAlive(periodMs: number): void {

@@ -2,8 +2,7 @@
 import { expect, test } from "vitest";
 import { type Client, type ConnectionEvent, LeaseLostError } from "../../src/client/api/index.ts";
 import { openClient } from "../../src/client/api/open-client.ts";
-import type { Address } from "../../src/platform/address.ts";
-import type { ConnectOptions as DialOptions, Network } from "../../src/platform/network.ts";
+import type { Network } from "../../src/platform/network.ts";
 import type { Machine } from "../support/virtual-fleet.ts";
 import {
   clientHost,
@@ -27,6 +26,10 @@ useFleet();
 function freeze(machine: Machine): void {
   isolate(machine);
   fleet.internet.cut(machine.host, clientHost);
+}
+
+function withConnect(network: Network, connect: Network["connect"]): Network {
+  return Object.assign(Object.create(network) as Network, { connect });
 }
 
 function abortsIn(delayMs: number): AbortSignal {
@@ -178,9 +181,10 @@ test("an address that leads to another member now is dialed again when the first
   const platform = platformOf(clientHost);
   let backend = follower;
   let dials = 0;
-  const balancer: Network = Object.assign(Object.create(platform.network) as Network, {
-    connect: () => (dials++, platform.network.connect({ host: backend.host, port: 2379 })),
-  });
+  const balancer = withConnect(
+    platform.network,
+    () => (dials++, platform.network.connect({ host: backend.host, port: 2379 })),
+  );
   const client = await fleet.run(openClient({ ...platform, network: balancer }, { endpoints: "10.0.3.1:2379" }));
   isolate(follower);
   await fleet.advance(3000);
@@ -197,10 +201,9 @@ test("a name is resolved again when its only known member has no leader", async 
   const { addresses } = fleet.internet.names;
   addresses.set("etcd.test", [follower.host]);
   const platform = platformOf(clientHost);
-  const network: Network = Object.assign(Object.create(platform.network) as Network, {
-    connect: (address: Address, options?: DialOptions) =>
-      platform.network.connect(address, { ...options, ip: options?.ip ?? follower.host }),
-  });
+  const network = withConnect(platform.network, (address, options) =>
+    platform.network.connect(address, { ...options, ip: options?.ip ?? follower.host }),
+  );
   const client = await fleet.run(openClient({ ...platform, network }, { endpoints: "etcd.test:2379" }));
   isolate(follower);
   await fleet.advance(5000);
@@ -212,4 +215,48 @@ test("close lets the write of an update finish", async () => {
   const client = await connectTo(follower);
   const updated = client.update("k", () => (fleet.access().clock.setTimer(() => void client.close(), 0), "v"));
   expect(await fleet.run(updated)).toMatchObject({ value: "v" });
+});
+
+test("on a slow link, a large read and a watch's catch-up are transferred once", async () => {
+  const platform = platformOf(clientHost);
+  let receivedBytes = 0;
+  const network = withConnect(platform.network, async (address, options) => {
+    const connection = await platform.network.connect(address, options);
+    const setHandlers = connection.setHandlers.bind(connection);
+    let idleAtMs = 0;
+    connection.setHandlers = (handlers) =>
+      setHandlers({
+        data(chunk) {
+          receivedBytes += chunk.length;
+          // 100 KB per second.
+          for (let at = 0; at < chunk.length; at += 5000) {
+            const part = Uint8Array.from(chunk.subarray(at, at + 5000));
+            idleAtMs = Math.max(idleAtMs, fleet.scheduler.nowMs) + part.length / 100;
+            fleet.scheduler.at(idleAtMs, () => handlers.data(part));
+          }
+        },
+        end: () => handlers.end(),
+        drained: () => handlers.drained(),
+        closed: (error) => handlers.closed(error),
+      });
+    return connection;
+  });
+  const endpoints = [leader, follower, third].map(({ clientUrl }) => clientUrl);
+  const client = await fleet.run(openClient({ ...platform, network }, { endpoints }));
+  for (let count = 0; count < 4; count++) await fleet.run(other.put(`k/${count}`, new Uint8Array(200_000)));
+  expect(await fleet.run(collect(await fleet.run(client.list({ prefix: "k/" }, { timeoutMs: 30_000 }))))).toHaveLength(
+    4,
+  );
+  const watch = await fleet.run(client.watch({ prefix: "k/" }, { fromRevision: 2 }));
+  expect(await fleet.run(collect(watch, 4))).toHaveLength(4);
+  expect(receivedBytes).toBeLessThan(1_700_000);
+});
+
+test("thousands of calls that wait for the stream limit fail one by one when their connection ends", async () => {
+  fleet.kill(follower.name);
+  await fleet.run(fleet.restart(follower.name, ["--max-concurrent-streams=10"]));
+  const client = await fleet.run(openClient(platformOf(clientHost), { endpoints: follower.clientUrl }));
+  const reads = Promise.allSettled(Array.from({ length: 6000 }, () => client.get("k", { timeoutMs: 200 })));
+  fleet.kill(follower.name);
+  expect(new Set((await fleet.run(reads)).map(({ status }) => status))).toEqual(new Set(["rejected"]));
 });

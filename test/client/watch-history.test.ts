@@ -69,7 +69,6 @@ describe("after the cluster is replaced with its state at revision 1", () => {
 
   test.each([
     ["its revision is lower", "other", "k", 3, "the revision fell from 11 to 4"],
-    ["its last event does not exist", "k", "k", 3, "revision 11, which the watch received, does not exist"],
     ["its last event differs", "k", "k", 25, "revision 11 differs"],
     ["its last event is missing", "k", "other", 25, "revision 11 differs"],
     ["quiet revisions have events", "other", "k", 25, "revision 2 has an event"],
@@ -80,6 +79,18 @@ describe("after the cluster is replaced with its state at revision 1", () => {
     const error = await fleet.run(next);
     expect(error).toBeInstanceOf(RestoredError);
     expect(String(error)).toContain(evidence);
+  });
+
+  test.each([
+    ["another value", "k/a", "k/a"],
+    ["a key that it did not have", "other", "k/a"],
+    ["lost a key", "k/a", "other"],
+  ])("a watch without events throws if its range has %s before its start", async (_, oldKey, newKey) => {
+    await write(other, oldKey, "old", 5);
+    const watch = await fleet.run((await connectTo(follower)).watch({ prefix: "k/" }, { fromRevision: 7 }));
+    await fleet.advance(500);
+    await replaceCluster((client) => write(client, newKey, "new", 5));
+    expect(String(await failure(watch.next()))).toContain("revision 6 differs");
   });
 
   test("a watch throws if the cluster ID differs", async () => {

@@ -90,7 +90,16 @@ export function keyValueStore<T>(transport: Transport, keyspace: Keyspace<T>): K
       const fromRevision = integerOf(seen === undefined ? options.fromRevision : seen.revision + 1, "fromRevision", 1);
       signal?.throwIfAborted();
       transport.closing.throwIfAborted();
-      return new Watcher(transport, { range, fromRevision, seen, previous, filters, signal, keyspace });
+      return new Watcher(transport, {
+        range,
+        fromRevision,
+        seen,
+        isAnchored: true,
+        previous,
+        filters,
+        signal,
+        keyspace,
+      });
     },
   };
 }

@@ -3,7 +3,8 @@
  *
  * A slow call does not say whether the call is expensive, the member has lost its quorum, or the connection is dead. Health is
  * therefore measured with probes, the same for every kind of call. A linearizable read shows that the member can serve requests.
- * If that is late, a serializable read, which needs no quorum, shows whether the member responds at all.
+ * If that is late, a serializable read, which needs no quorum, shows whether the member responds at all. If that is late
+ * too while other bytes arrive, the link is congested, which says nothing against the member.
  *
  * A restore resets the Raft index. etcd then waits for the index in an earlier simple token instead of rejecting it. So the
  * serializable read is sent without and with the token, and a token that alone gets no response is replaced.
@@ -54,8 +55,9 @@ export interface MemberConnection {
 
 /** The serializable probes. */
 interface Liveness {
-  readonly sentMs: number;
   readonly calls: StartedCall[];
+  /** The probe without a token has ended. */
+  isAnswered: boolean;
   /** The metadata with the token, until its probe ends. */
   unanswered: Metadata | undefined;
 }
@@ -103,6 +105,7 @@ export class Member {
 
   close(): void {
     this.#isClosed = true;
+    this.isHealthy = false;
     this.#timer?.cancel();
     this.#probe?.cancel();
     this.#endLiveness();
@@ -118,7 +121,7 @@ export class Member {
     this.#probe = this.connection.startUnary(
       methods.range.path,
       linearizableProbe,
-      { metadata: this.#context.metadata("leader"), timeoutMs: probeTimeoutMs },
+      { metadata: this.#context.metadata("leader") },
       () => this.#probed(true),
       (error) => this.#probed(isServed(error)),
     );
@@ -144,45 +147,70 @@ export class Member {
   }
 
   #late(): void {
-    this.isHealthy = false;
+    const mayBeCongested = this.connection.lastReceivedMs > this.#probedMs;
     this.#sendLivenessProbe();
+    if (!mayBeCongested) this.#markLate();
+  }
+
+  #markLate(): void {
+    this.isHealthy = false;
     this.#context.late();
   }
 
   #sendLivenessProbe(): void {
-    const { clock } = this.#context;
     const { path } = methods.range;
     const metadata = this.#context.metadata("serializable");
     this.#endLiveness();
-    const calls = [this.connection.startUnary(path, serializableProbe, {}, ignore, ignore)];
-    const liveness: Liveness = { sentMs: clock.monotonic(), calls, unanswered: undefined };
-    this.#liveness = liveness;
+    const liveness: Liveness = { calls: [], isAnswered: false, unanswered: undefined };
+    const answered = (): void => {
+      liveness.isAnswered = true;
+      // It has overtaken the linearizable probe.
+      if (liveness === this.#liveness) this.#markLate();
+    };
+    liveness.calls.push(this.connection.startUnary(path, serializableProbe, {}, answered, answered));
     if ("token" in metadata) {
       liveness.unanswered = metadata;
       const ended = (): void => (liveness.unanswered = undefined);
-      calls.push(this.connection.startUnary(path, serializableProbe, { metadata }, ended, ended));
+      liveness.calls.push(this.connection.startUnary(path, serializableProbe, { metadata }, ended, ended));
     }
-    // After a blocked event loop, timers fire before the bytes that arrived meanwhile are read.
-    this.#timer = clock.setTimer(() => clock.nextIteration(() => this.#checkLiveness(liveness)), this.silenceMs);
+    this.#liveness = liveness;
+    this.#awaitLiveness(liveness);
   }
 
-  #checkLiveness(liveness: Liveness): void {
-    if (this.#isClosed || liveness !== this.#liveness) return;
+  #awaitLiveness(liveness: Liveness): void {
+    const { clock } = this.#context;
+    const sinceMs = clock.monotonic();
+    // After a blocked event loop, timers fire before the bytes that arrived meanwhile are read.
+    const check = (): void => clock.nextIteration(() => this.#checkLiveness(liveness, sinceMs));
+    this.#timer = clock.setTimer(check, this.silenceMs);
+  }
+
+  #checkLiveness(liveness: Liveness, sinceMs: number): void {
+    if (liveness !== this.#liveness) return;
+    const nowMs = this.#context.clock.monotonic();
+    if (!liveness.isAnswered && this.connection.lastReceivedMs >= sinceMs) {
+      this.#doubtedMs = nowMs;
+      this.#awaitLiveness(liveness);
+      return;
+    }
     // Behind a load balancer, a new connection may reach another member.
-    if (liveness.calls[0].isSent && this.connection.lastReceivedMs < liveness.sentMs) {
+    if (!liveness.isAnswered && liveness.calls[0].isSent) {
       this.replace("the member does not respond");
       return;
     }
     const { unanswered } = liveness;
+    this.isHealthy = false;
     this.#sendLivenessProbe();
     if (this.#context.hasHealthyMember()) this.#abandon();
     else if (unanswered !== undefined) this.#context.tokenStalled(unanswered);
-    this.#context.probed(this, this.#failingMs());
+    if (nowMs - this.#probedMs >= probeTimeoutMs) this.#probe?.cancel();
+    else this.#context.probed(this, this.#failingMs());
   }
 
   #endLiveness(): void {
-    for (const call of this.#liveness?.calls ?? []) call.cancel();
+    const calls = this.#liveness?.calls ?? [];
     this.#liveness = undefined;
+    for (const call of calls) call.cancel();
   }
 
   #abandon(): void {
@@ -196,8 +224,4 @@ export class Member {
 function isServed(error: GrpcError): boolean {
   const failure = classify(error);
   return failure === "rejected" || failure === "staleToken";
-}
-
-function ignore(): void {
-  // Any bytes prove that the connection is alive.
 }

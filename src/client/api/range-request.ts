@@ -1,7 +1,7 @@
 import type { RangeRequest } from "../../wire/hot/types.ts";
 import type { KeyRange } from "./arguments.ts";
 
-type RangeFields = Partial<
+export type RangeFields = Partial<
   Pick<RangeRequest, "limit" | "revision" | "sortOrder" | "sortTarget" | "serializable" | "keysOnly" | "countOnly">
 >;
 

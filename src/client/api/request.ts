@@ -168,11 +168,13 @@ export class Request<Result> implements Abortable {
     }
     this.#timer = clock.setTimer(() => this.#tick(), Math.min(lateMs, Math.ceil(leftMs)));
     if (this.#attempts.length === 0) return;
-    if (nowMs >= this.#stalledAtMs) {
+    // On a slow link, another copy of the response would only delay this one.
+    const isReceiving = this.#attempts.some(({ member, call }) => member.isHealthy && call?.isReceiving() === true);
+    if (nowMs >= this.#stalledAtMs && !isReceiving) {
       this.#stalledAtMs = nowMs + stalledMs;
       for (const { member } of this.#attempts) members.avoid(member);
     } else members.check();
-    if (this.#rpc.isRepeatable && this.#wait === undefined) this.send();
+    if (this.#rpc.isRepeatable && this.#wait === undefined && !isReceiving) this.send();
   }
 
   #succeeded(attempt: Attempt, response: Uint8Array): void {

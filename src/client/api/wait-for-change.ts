@@ -14,7 +14,7 @@ export async function waitForChange(
 ): Promise<"put" | "delete" | "unknown"> {
   signal?.throwIfAborted();
   transport.closing.throwIfAborted();
-  const start = { fromRevision: revision + 1, seen: { revision, clusterId: 0n } };
+  const start = { fromRevision: revision + 1, seen: { revision, clusterId: 0n }, isAnchored: false };
   const options = { ...start, range, previous: false, filters: [], signal, keyspace: rawKeyspace };
   try {
     for await (const { type } of new Watcher(transport, options)) return type;

@@ -36,6 +36,9 @@ const progressTicksMax = 100;
 /** A silent stream whose token is outdated is opened again after this many ticks. The number doubles up to the same limit. */
 const reopenTicksMin = 2;
 
+/** Shared, because the default reason would capture a stack trace for each watch. */
+const endedReason = "the watch has ended";
+
 const progressRequest = encodeFields(methods.watch.request, { progressRequest: {} });
 
 export interface WatcherOptions<T> {
@@ -43,6 +46,8 @@ export interface WatcherOptions<T> {
   readonly fromRevision: number;
   /** What a linearizable read before the watch returned. */
   readonly seen: Header | undefined;
+  /** Records the state of the range before the start, which costs two reads. See `WatchHistory`. */
+  readonly isAnchored: boolean;
   readonly previous: boolean;
   readonly filters: WatchCreateRequest["filters"];
   /** Not yet aborted. */
@@ -69,6 +74,8 @@ export class Watcher<T> implements Watch<T> {
   readonly #options: WatcherOptions<T>;
   readonly #cursor: WatchCursor<T>;
   readonly #history: WatchHistory;
+  /** Aborts the reads of `#history`. */
+  readonly #ended = new AbortController();
   readonly #removeListeners: (() => void)[];
   #events: WatchEvent<T>[] = [];
   #position = 0;
@@ -101,6 +108,8 @@ export class Watcher<T> implements Watch<T> {
     ];
     // Starting now keeps a compaction before the first call of `next` from ending the watch.
     void this.#read();
+    if (options.isAnchored && options.fromRevision > 1)
+      void this.#history.anchor(options.fromRevision - 1, this.#ended.signal);
   }
 
   async next(): Promise<IteratorResult<WatchEvent<T>, undefined>> {
@@ -144,7 +153,8 @@ export class Watcher<T> implements Watch<T> {
     const { members } = this.#transport;
     while (!this.#isEnded && this.#position === this.#events.length) {
       if (this.#isInterrupted) {
-        await this.#verifyHistory();
+        await this.#history.verify(this.#ended.signal);
+        this.#isInterrupted = false;
         continue;
       }
       const member = this.#open?.member ?? members.current;
@@ -174,13 +184,6 @@ export class Watcher<T> implements Watch<T> {
       this.#interruptWait = () => resolve({ done: true, value: undefined });
       responses.next().then(resolve, reject);
     });
-  }
-
-  async #verifyHistory(): Promise<void> {
-    const controller = new AbortController();
-    this.#interruptWait = () => controller.abort();
-    await this.#history.verify(controller.signal);
-    this.#isInterrupted = false;
   }
 
   #openStream(member: Member): OpenStream {
@@ -302,6 +305,7 @@ export class Watcher<T> implements Watch<T> {
     this.#events = [];
     this.#transport.watchStreams.watchCount--;
     this.#closeStream();
+    this.#ended.abort(endedReason);
     this.#interruptWait?.();
     for (const remove of this.#removeListeners) remove();
   }
