@@ -1,21 +1,29 @@
 /** Builds the previous release from the repository's history. */
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { cpSync, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { root } from "../support/process.ts";
+import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 
 export const previousRelease = { version: "0.2.0", commit: "b2c089c6" } as const;
 
 /** Returns the release's `bin/`. The build is cached. @throws in a shallow clone that lacks the commit. */
 export function buildPreviousRelease(): string {
   const folder = join(root, "node_modules", ".cache", "releases", previousRelease.commit);
-  if (!existsSync(join(folder, "dist", ".built"))) {
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder, { recursive: true });
-    execFileSync("git", ["archive", `--output=${join(folder, "source.tar")}`, previousRelease.commit], { cwd: root });
-    execFileSync("tar", ["-xf", "source.tar"], { cwd: folder });
+  const marker = join(folder, "complete");
+  if (existsSync(marker)) return join(folder, "bin");
+  // Below node_modules, TypeScript would emit no declarations for imported files.
+  const cwd = temporaryFolder();
+  try {
+    execFileSync("git", ["archive", `--output=${join(cwd, "source.tar")}`, previousRelease.commit], { cwd: root });
+    execFileSync("tar", ["-xf", "source.tar"], { cwd });
     const script = 'import { build, install } from "./scripts/setup.mjs"; install(); build();';
-    execFileSync(process.execPath, ["--input-type=module", "--eval", script], { cwd: folder });
+    execFileSync(process.execPath, ["--input-type=module", "--eval", script], { cwd });
+    removeFolder(folder);
+    for (const part of ["package.json", "bin", "dist"])
+      cpSync(join(cwd, part), join(folder, part), { recursive: true });
+    writeFileSync(marker, "");
+  } finally {
+    removeFolder(cwd);
   }
   return join(folder, "bin");
 }
