@@ -56,6 +56,7 @@ test("the tree has counts and pages, and finds keys by name or by path", async (
   await press(page, "Previous");
   await shows(rows(page), "1199");
   await page.getByRole("link", { name: "All keys" }).click();
+  await shows(rows(page), "/many/");
   await page.getByRole("searchbox").fill("S/122");
   await shows(rows(page), "/many/items/1220");
   expect(await rows(page).count()).toBe(10);

@@ -1,5 +1,5 @@
 /** One folder of the key tree, with its path and a search field. */
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { ByteString, Entry, Name } from "../../api.ts";
 import { Icon } from "../components/icon.tsx";
 import { Loaded, Loading, Notice, State } from "../components/states.tsx";
@@ -31,7 +31,8 @@ export function KeyTree({ prefix, selected, ...freshness }: { prefix: ByteString
     location.hash = prefixLink(next);
   };
   const folders = listing.data?.folders ?? [];
-  useEffect(() => setSearch({ prefix, text: "" }), [prefix]);
+  // An ordinary effect runs after the next frame, and would erase what was typed meanwhile.
+  useLayoutEffect(() => setSearch({ prefix, text: "" }), [prefix]);
   return (
     <div class="pane-body" ref={pane}>
       <label class="search">
