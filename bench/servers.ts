@@ -146,7 +146,7 @@ export class RunningServer {
   }
 }
 
-function mutualTlsFlags({ cert, key }: TlsFiles): string[] {
+export function mutualTlsFlags({ cert, key }: TlsFiles): string[] {
   const peer = [`--peer-cert-file=${cert}`, `--peer-key-file=${key}`, `--peer-trusted-ca-file=${cert}`];
   return [`--trusted-ca-file=${cert}`, "--client-cert-auth", ...peer, "--peer-client-cert-auth"];
 }

@@ -1,8 +1,11 @@
 /** A member of a soak run. A probe in its process reports the memory after a full garbage collection, and the event loop delay. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
+import http from "node:http";
+import https from "node:https";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { inheritedEnv, memberFlags, ServerProcess } from "../../test/support/process.ts";
-import type { TlsFiles } from "../servers.ts";
+import { mutualTlsFlags, type TlsFiles } from "../servers.ts";
 
 /** The probe's response, in bytes and milliseconds. */
 interface ProbeResult {
@@ -16,7 +19,9 @@ interface ProbeResult {
 
 export interface MemberSample extends ProbeResult {
   readonly rss: number;
+  readonly anonymous: number;
   readonly descriptors: number;
+  /** Includes the processes that were killed. */
   readonly cpuSeconds: number;
   readonly databaseBytes: number;
   readonly segments: number;
@@ -28,6 +33,7 @@ export interface SoakMemberConfig {
   readonly peerUrl: string;
   readonly initialCluster: string;
   readonly folder: string;
+  readonly logFile: string;
   readonly tls: TlsFiles | undefined;
 }
 
@@ -61,49 +67,82 @@ async function probe(): Promise<void> {
 export class SoakMember {
   readonly url: string;
   readonly name: string;
+  readonly logFile: string;
   readonly #config: SoakMemberConfig;
-  readonly #process: ServerProcess;
+  readonly #spawn: () => ServerProcess;
+  readonly #agent: http.Agent;
+  #process: ServerProcess;
+  #killedCpuSeconds = 0;
 
-  private constructor(config: SoakMemberConfig, url: string, child: ServerProcess) {
+  /** Starts the process. */
+  constructor(root: string, config: SoakMemberConfig, flags: readonly string[]) {
+    const { tls, folder, port, peerUrl, logFile } = config;
     this.#config = config;
-    this.url = url;
+    this.url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
     this.name = config.name;
-    this.#process = child;
-  }
-
-  static start(root: string, config: SoakMemberConfig, flags: readonly string[]): SoakMember {
-    const { tls, folder, port, peerUrl } = config;
-    const url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
+    this.logFile = logFile;
     const args = [
       `--import=data:text/javascript,${encodeURIComponent(`(${probe.toString()})()`)}`,
       join(root, "bin", "etcd"),
-      ...memberFlags({ ...config, dataDir: folder, clientUrl: url }),
-      ...(tls === undefined ? [] : [`--cert-file=${tls.cert}`, `--key-file=${tls.key}`]),
+      ...memberFlags({ ...config, dataDir: folder, clientUrl: this.url }),
+      ...(tls === undefined ? [] : [`--cert-file=${tls.cert}`, `--key-file=${tls.key}`, ...mutualTlsFlags(tls)]),
       ...flags,
     ];
-    const options = { env: inheritedEnv, port, peerUrl, logFile: `${folder}.log`, ipc: true };
-    const child = ServerProcess.spawn({ command: process.execPath, flags: args, ...options });
-    return new SoakMember(config, url, child);
+    const options = { env: inheritedEnv, port, peerUrl, logFile, ipc: true };
+    this.#spawn = () => ServerProcess.spawn({ command: process.execPath, flags: args, ...options });
+    this.#process = this.#spawn();
+    const pem = tls && { ca: readFileSync(tls.cert), cert: readFileSync(tls.cert), key: readFileSync(tls.key) };
+    this.#agent =
+      pem === undefined ? new http.Agent({ keepAlive: true }) : new https.Agent({ keepAlive: true, ...pem });
   }
 
-  get isUp(): boolean {
-    return !this.#process.hasExited;
+  /** Resolves when the member responds again. */
+  async killAndRestart(downMs: number): Promise<void> {
+    this.#killedCpuSeconds = this.#cpuSeconds();
+    await this.#process.kill();
+    await pause(downMs);
+    this.#process = this.#spawn();
+    while ((await this.request("/health").catch(() => 0)) !== 200) {
+      if (this.#process.hasExited) throw new Error(`member ${this.name} did not restart: see ${this.logFile}`);
+      await pause(100);
+    }
+  }
+
+  /** A GET, or a POST if there is a body. Resolves with the status once the response is read. */
+  request(path: string, body?: string): Promise<number> {
+    const options = { agent: this.#agent, method: body === undefined ? "GET" : "POST" };
+    return new Promise((resolve, reject) => {
+      const request = (this.#config.tls === undefined ? http : https).request(this.url + path, options, (response) => {
+        response
+          .on("end", () => resolve(response.statusCode ?? 0))
+          .on("error", reject)
+          .resume();
+      });
+      request.on("error", reject).end(body);
+    });
   }
 
   async sample(): Promise<MemberSample> {
     const { pid } = this.#process;
     const probed = await this.#queryProbe();
     const status = readFileSync(`/proc/${pid}/status`, "latin1");
-    const times = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1].split(" ");
+    const bytes = (name: string): number =>
+      Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)?.[1] ?? 0) * 1024;
     const { folder } = this.#config;
     return {
       ...probed,
-      rss: Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1] ?? 0) * 1024,
+      rss: bytes("VmRSS"),
+      anonymous: bytes("RssAnon"),
       descriptors: readdirSync(`/proc/${pid}/fd`).length,
-      cpuSeconds: (Number(times[11]) + Number(times[12])) / clockTicksPerSecond,
+      cpuSeconds: this.#cpuSeconds(),
       databaseBytes: statSync(join(folder, "member", "snap", "db")).size,
       segments: readdirSync(join(folder, "member", "wal")).filter((name) => name.endsWith(".wal")).length,
     };
+  }
+
+  #cpuSeconds(): number {
+    const times = readFileSync(`/proc/${this.#process.pid}/stat`, "latin1").split(") ")[1].split(" ");
+    return this.#killedCpuSeconds + (Number(times[11]) + Number(times[12])) / clockTicksPerSecond;
   }
 
   /** SIGTERM; resolves with the exit code. */
@@ -125,7 +164,7 @@ export class SoakMember {
       };
       const onExit = (): void => {
         settle();
-        reject(new Error(`member ${this.name} has exited: see ${this.#config.folder}.log`));
+        reject(new Error(`member ${this.name} has exited: see ${this.logFile}`));
       };
       const timer = setTimeout(() => {
         settle();
