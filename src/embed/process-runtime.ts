@@ -49,7 +49,7 @@ export function createStallMonitor(platform: Platform, limit: MemoryLimit): Stal
   const log = platform.log.withCaller("embed/stall-monitor.ts");
   const histogram = processMetrics.eventLoopDelay;
   const afterWork = bufferCollector(memoryBudget(limit.bytes).garbageBytes / 4);
-  const monitor = new StallMonitor({ clock: backgroundClock, log, histogram, cpuMs, afterWork });
+  const monitor = new StallMonitor({ clock: platform.clock, log, histogram, cpuMs, afterWork });
   slicerOf(platform.clock).onStep = (operation, durationMs) => monitor.recordStep(operation, durationMs);
   onCollection(({ startTime, duration }) => monitor.recordCollection(startTime, duration));
   return monitor;

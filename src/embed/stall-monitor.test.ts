@@ -31,19 +31,19 @@ test("a short delay is counted and not logged", () => {
   const { clock, lines, histogram, compute } = startMonitor();
   compute(90);
   clock.advance(120);
-  expect([...histogram.counts]).toEqual([2, 1]);
+  expect([...histogram.counts]).toEqual([1, 1]);
   expect(lines).toEqual([]);
 });
 
 test("an idle process is sampled less often than a busy one", () => {
   const { clock, histogram, monitor } = startMonitor();
-  clock.advance(1020);
-  expect(histogram.counts[0]).toBe(21);
-  for (let elapsedMs = 0; elapsedMs < 1050; elapsedMs += 10) {
+  clock.advance(1000);
+  expect(histogram.counts[0]).toBe(11);
+  for (let elapsedMs = 0; elapsedMs < 1100; elapsedMs += 10) {
     monitor.recordStep("apply", 0);
     clock.advance(10);
   }
-  expect(histogram.counts[0]).toBe(21 + 1 + 50);
+  expect(histogram.counts[0]).toBe(11 + 1 + 50);
 });
 
 test("a stall is logged once with the slow operation, which is not blamed for the next stall", () => {

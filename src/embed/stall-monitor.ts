@@ -5,11 +5,12 @@
 import { formatDuration } from "../base/duration.ts";
 import type { Histogram } from "../base/histogram.ts";
 import type { Clock } from "../platform/clock.ts";
+import { slotMs } from "../platform/coalescing-clock.ts";
 import type { Logger } from "../platform/logger.ts";
 
 const sampleIntervalMs = 20;
-/** After an interval without work. Timer wake-ups are most of an idle member's CPU time. */
-const idleIntervalMs = 50;
+/** After an interval without work. These samples share the wake-up of the Raft tick. */
+const idleIntervalMs = slotMs;
 const stallMs = 100;
 const collection = "garbage collection";
 
@@ -57,6 +58,9 @@ export class StallMonitor {
     this.#isStarted = true;
     this.#hasWorked = true;
     this.#beginInterval(this.#parts.cpuMs());
+    this.#parts.clock.setTicker(() => {
+      if (this.#intervalMs === idleIntervalMs) this.#sample();
+    }, idleIntervalMs);
   }
 
   recordStep(operation: string, durationMs: number): void {
@@ -86,7 +90,7 @@ export class StallMonitor {
     this.#sampledCpuMs = cpuMs;
     this.#intervalMs = this.#hasWorked || this.#unreported !== undefined ? sampleIntervalMs : idleIntervalMs;
     this.#hasWorked = false;
-    clock.setTimer(() => this.#sample(), this.#intervalMs);
+    if (this.#intervalMs === sampleIntervalMs) clock.setTimer(() => this.#sample(), sampleIntervalMs);
   }
 
   #sample(): void {

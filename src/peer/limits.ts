@@ -11,8 +11,8 @@ import { connectionTimeoutMs } from "../http1/limits.ts";
  * would be lost. etcd has no timeout; startup against a leaderless cluster takes seven seconds.
  */
 export const streamResponseTimeoutMs = 10_000;
-/** Maximum interval between link heartbeats on a stream. etcd uses a third of the timeout. */
-export const linkHeartbeatMs = connectionTimeoutMs / 3;
+/** Maximum interval between link heartbeats on a stream. etcd uses a third of the timeout; rounding it down lets the timer be coalesced. */
+export const linkHeartbeatMs = 1_600;
 /** Minimum time between two connection attempts of one stream. etcd: `DialRetryFrequency`, 10 a second. */
 export const redialMs = 100;
 /** Shortest time between two TLS connection attempts to a peer that does not complete them. */

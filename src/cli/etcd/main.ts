@@ -56,7 +56,11 @@ async function main(args: readonly string[]): Promise<void> {
   logMemoryBudget(settings.memoryLimit, log);
   syncThread.start(log);
   const failpoints = readFailpoints(log);
-  const platform = createNodePlatform({ log, ...(failpoints === undefined ? {} : { failpoints: failpoints.slots }) });
+  const platform = createNodePlatform({
+    log,
+    coalescesTickers: true,
+    ...(failpoints === undefined ? {} : { failpoints: failpoints.slots }),
+  });
   const stalls = createStallMonitor(platform, settings.memoryLimit);
   const fail = (error: Error): void => {
     const { message, fields } = runtimeError(error);

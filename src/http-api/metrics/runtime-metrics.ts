@@ -51,7 +51,7 @@ export function registerRuntimeMetrics(registry: MetricsRegistry, disk: Disk, st
   registerHeapMetrics(registry, startedAt);
   registry.histogram(
     "quorate_event_loop_delay_seconds",
-    "Event loop delay, sampled every 20 ms, or every 50 ms while idle.",
+    "Event loop delay, sampled every 20 ms, or every 100 ms while idle.",
     () => processMetrics.eventLoopDelay,
   );
   registry.counter(

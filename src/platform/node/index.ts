@@ -1,5 +1,6 @@
 /** The production platform: the real clock, random generator, file system and sockets. */
 import type { FailpointSlots } from "../../base/failpoints.ts";
+import { CoalescingClock } from "../coalescing-clock.ts";
 import type { Logger } from "../logger.ts";
 import type { Platform } from "../platform.ts";
 import { NodeClock } from "./clock.ts";
@@ -22,13 +23,16 @@ export interface NodePlatformOptions {
    * started. Default false.
    */
   readonly isBackground?: boolean;
+  /** For a process that is one server; see {@link CoalescingClock}. Default false. */
+  readonly coalescesTickers?: boolean;
 }
 
 export function createNodePlatform(options: NodePlatformOptions): Platform {
   const { log, failpoints, isBackground = false } = options;
   const resolver = new NodeResolver();
+  const clock = new NodeClock(isBackground);
   return {
-    clock: new NodeClock(isBackground),
+    clock: options.coalescesTickers === true ? new CoalescingClock(clock) : clock,
     random: new NodeRandom(),
     disk: new NodeDisk(log.withCaller("platform/node/disk.ts"), !isBackground),
     network: new NodeNetwork(isBackground, resolver),

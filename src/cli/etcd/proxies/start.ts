@@ -18,7 +18,7 @@ export function proxyPlatform(level: "info" | "debug", caller: string): Platform
   exitOnBugs(log);
   const memoryLimit = proxyMemoryLimit();
   applyMemoryLimit(memoryLimit, log);
-  const platform = createNodePlatform({ log });
+  const platform = createNodePlatform({ log, coalescesTickers: true });
   const stalls = createStallMonitor(platform, memoryLimit);
   platform.clock.nextIteration(() => stalls.start());
   return platform;
