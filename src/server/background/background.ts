@@ -34,7 +34,7 @@ export class Background {
     const { config, platform, log, bootstrapped, applied, consensus, lifecycle } = parts.base;
     const { state, snapshotSource, leaseRequests } = parts;
     const { clock, disk, failpoints = failpointsOff } = platform;
-    const { dirs, wal, storage } = bootstrapped;
+    const { dirs, wal, storage, savedSnapshot, skippedBytes } = bootstrapped;
     const { backend, membership, consistentIndex, lessor, store, auth, alarms } = state;
     this.snapshotter = new Snapshotter({
       config,
@@ -45,6 +45,8 @@ export class Background {
       backend,
       wal,
       storage,
+      savedSnapshot,
+      skippedBytes,
       membership,
       consistentIndex,
       applied,

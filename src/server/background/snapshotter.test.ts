@@ -42,6 +42,8 @@ function createSnapshotter(dataBytes: number, { holdsLog = false, memory = memor
     clock: { monotonic: () => clock.monotonic(), setTicker },
     log,
     storage,
+    savedSnapshot: { index: 0, term: 0 },
+    skippedBytes: 0,
     applied,
     backend: { commit: () => Promise.resolve() },
     wal: {

@@ -31,7 +31,7 @@ import type { Snapshot } from "../../wire/raft/types.ts";
 import type { Applied } from "../consensus/applied.ts";
 import type { ConsistentIndex } from "../apply/consistent-index.ts";
 import type { MemberConfig } from "../contract/config.ts";
-import type { DataDir } from "../contract/bootstrapped.ts";
+import type { Bootstrapped, DataDir } from "../contract/bootstrapped.ts";
 
 /**
  * Entries applied between two compactions of the in-memory log. etcd uses 100; here each compaction copies the retained
@@ -54,6 +54,9 @@ export interface SnapshotterParts {
   readonly backend: Backend;
   readonly wal: Wal;
   readonly storage: MemoryStorage;
+  /** See {@link Bootstrapped}. */
+  readonly savedSnapshot: Bootstrapped["savedSnapshot"];
+  readonly skippedBytes: number;
   readonly membership: Membership;
   readonly consistentIndex: ConsistentIndex;
   readonly applied: Applied;
@@ -70,7 +73,7 @@ export class Snapshotter {
   #diskIndex: number;
   #memoryIndex: number;
   /** The Raft log's `appendedBytes` at the last disk snapshot, in-memory compaction and purge. */
-  #diskBytes = 0;
+  #diskBytes: number;
   #memoryBytes = 0;
   #purgeBytes = 0;
   #isForced = false;
@@ -84,8 +87,9 @@ export class Snapshotter {
 
   constructor(parts: SnapshotterParts) {
     this.#parts = parts;
-    this.#diskIndex = parts.storage.snapshot().metadata.index;
-    this.#memoryIndex = this.#diskIndex;
+    this.#diskIndex = parts.savedSnapshot.index;
+    this.#diskBytes = -parts.skippedBytes;
+    this.#memoryIndex = parts.storage.snapshot().metadata.index;
     this.#purgeTimer = parts.clock.setTicker(() => {
       this.#shrinkWhenIdle();
       void this.#purge();

@@ -7,7 +7,8 @@
  *     database: consistent index  ────┴── must be consistent ────┘
  *
  * In both cases Raft then starts with the snapshot's configuration and emits every committed entry after it, and the
- * entries above the consistent index are applied. Source: etcd server/etcdserver/bootstrap.go.
+ * entries above the consistent index are applied. The oldest entries of a long WAL are skipped (skipped-entries.ts).
+ * Source: etcd server/etcdserver/bootstrap.go.
  */
 import { join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
@@ -24,7 +25,7 @@ import { Backend } from "../../storage/backend/backend.ts";
 import { readStorageVersion, readConsistentIndex } from "../../storage/backend/schema.ts";
 import type { DataDirLock } from "./data-dir-lock.ts";
 import { loadNewestSnapshot, newestSnapshotName, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
-import { type ReadWal, readValidSnapshots, tryReadWal } from "../../storage/wal/wal-reader.ts";
+import { type ReadWal, readValidSnapshots, readWal, type Skip, tryReadWal } from "../../storage/wal/wal-reader.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import { type OpenedWal, Wal, type WalOptions } from "../../storage/wal/wal.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
@@ -48,6 +49,7 @@ import { LostDatabaseError, MemberLookupError, StartError, UsedIdError } from ".
 import { WalMetrics } from "../contract/wal-metrics.ts";
 import { writeForcedMarker } from "../cluster/forced-marker.ts";
 import { hasUsedIdMarker, removeUsedIdMarker } from "../cluster/used-id-marker.ts";
+import { chooseSkip, firstPass, startAfterSkipped } from "./skipped-entries.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
 /** Larger requests can delay heartbeats and elections. etcd warns above this size. */
@@ -115,6 +117,8 @@ async function startNew(context: Context): Promise<Bootstrapped> {
       membership: Membership.open(backend, config.maxLearners),
       storage: memoryStorage(undefined, hardState, entries),
       replayTable: membersAt(undefined, dirs.snapDir),
+      savedSnapshot: { index: 0, term: 0 },
+      skippedBytes: 0,
       remotes: cluster.remotes,
     };
   } catch (error) {
@@ -173,7 +177,9 @@ async function restart(context: Context): Promise<Bootstrapped> {
       "wal-dir": dirs.walDir,
     });
   }
-  const { snapshot: newest, read, recorded } = newestSnapshot(context);
+  // A forced new cluster is built from all entries.
+  const firstSkip = config.forceNewCluster ? undefined : firstPass(config);
+  const { snapshot: newest, read, recorded } = newestSnapshot(context, firstSkip);
   if (newest === undefined) log.info("No snapshot found. Recovering WAL from scratch!");
   const promoted = membersAt(newest, dirs.snapDir);
   if (newest !== undefined) checkV2Keys(newest, { snapDir: dirs.snapDir, log, skips: config.skipsV2KeysCheck });
@@ -186,7 +192,12 @@ async function restart(context: Context): Promise<Bootstrapped> {
     const databaseCoversSnapshot =
       config.forceNewCluster && recorded !== undefined && recorded.index <= readConsistentIndex(backend);
     const from = newest?.metadata ?? (databaseCoversSnapshot ? recorded : { index: 0, term: 0 });
-    const opened = await Wal.open(platform.disk, dirs.walDir, from, walOptions(context), read);
+    const stored = { config, snapDir: dirs.snapDir, snapshot: newest, backend, membership };
+    const skip =
+      firstSkip === undefined
+        ? undefined
+        : chooseSkip(stored, (read ?? readWal(platform.disk, dirs.walDir, from, undefined, firstSkip)).contents);
+    const opened = await Wal.open(platform.disk, dirs.walDir, from, { ...walOptions(context), skip }, read);
     wal = opened.wal;
     const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(opened.metadata);
     const ids = { memberId, clusterId };
@@ -197,9 +208,10 @@ async function restart(context: Context): Promise<Bootstrapped> {
       ? force(context, wal, { ...found, from }, { ...ids, backend, membership })
       : undefined;
     const { snapshot, hardState, entries } = forced?.history ?? found;
-    checkLog({ snapshot, hardState, entries, memberId, backend, dirs, maxLearners: config.maxLearners });
+    const checked = [...opened.skipped.kept, ...entries];
+    checkLog({ snapshot, hardState, entries: checked, memberId, backend, dirs, maxLearners: config.maxLearners });
     // Only etcd 3.5 and older serve the v2 API, and they store no storage version.
-    if (readStorageVersion(backend) === undefined) checkV2Entries(entries, { log, skips: config.skipsV2KeysCheck });
+    if (readStorageVersion(backend) === undefined) checkV2Entries(checked, { log, skips: config.skipsV2KeysCheck });
     for (const member of membership.syncPromotionsFrom(promoted)) {
       log.warn("Syncing member in v3store", { member: memberToText(member) });
     }
@@ -207,8 +219,8 @@ async function restart(context: Context): Promise<Bootstrapped> {
     if (forced === undefined) {
       log.info("restarting local member", { ...idFields(ids), "commit-index": hardState.commit });
     }
-    const replayTable = snapshot === newest ? promoted : membersAt(snapshot, dirs.snapDir);
-    const storage = memoryStorage(snapshot, hardState, entries);
+    const start = startAfterSkipped({ ...stored, snapshot }, opened.skipped);
+    const storage = memoryStorage(start.snapshot, hardState, entries);
     const { walMetrics } = context;
     const remotes: ClusterMember[] = [];
     return {
@@ -222,7 +234,9 @@ async function restart(context: Context): Promise<Bootstrapped> {
       walMetrics,
       storage,
       hardState,
-      replayTable,
+      replayTable: start.table,
+      savedSnapshot: snapshot?.metadata ?? { index: 0, term: 0 },
+      skippedBytes: opened.skipped.sizes.reduce((sum, size) => sum + size, 0),
       remotes,
     };
   } catch (error) {
@@ -236,11 +250,10 @@ async function restart(context: Context): Promise<Bootstrapped> {
  * The snapshot to start from, and the WAL after it if that was read too. Normally this is the newest snapshot file, and
  * only the later segments are read, once. The whole WAL is searched only if they do not match.
  */
-export function newestSnapshot({
-  platform,
-  log,
-  dirs,
-}: Pick<Context, "platform" | "log"> & { readonly dirs: Pick<DataDir, "snapDir" | "walDir"> }): {
+export function newestSnapshot(
+  { platform, log, dirs }: Pick<Context, "platform" | "log"> & { readonly dirs: Pick<DataDir, "snapDir" | "walDir"> },
+  skip?: Skip,
+): {
   readonly snapshot: Snapshot | undefined;
   readonly read: ReadWal | undefined;
   /** The newest snapshot recorded in the WAL, if no snapshot file exists. */
@@ -248,7 +261,7 @@ export function newestSnapshot({
 } {
   const { disk } = platform;
   const newest = newestSnapshotName(disk, dirs.snapDir);
-  const read = newest === undefined ? undefined : tryReadWal(disk, dirs.walDir, newest);
+  const read = newest === undefined ? undefined : tryReadWal(disk, dirs.walDir, newest, skip);
   if (newest !== undefined && read !== undefined) {
     const snapshot = loadNewestSnapshot(disk, log, dirs.snapDir, [newest]);
     if (snapshot !== undefined || newest.index === 0) return { snapshot, read };

@@ -12,7 +12,7 @@
  * Nothing is written until all startup checks have passed. The write is then atomic or can be repeated. Source: etcd
  * server/etcdserver/bootstrap.go and server/storage/util.go.
  */
-import { confChangeContextToJson, formatId, memberToJson } from "../../membership/member.ts";
+import { type ClusterMember, confChangeContextToJson, formatId, memberToJson } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
@@ -135,7 +135,7 @@ export function historyFromDatabase(
   // Databases from before 3.5 do not store the term.
   const term = readTerm(backend) || hardState.term;
   // After a restore, the stored ConfState still describes the former cluster.
-  const confState = { ...createConfState(), ...confStateOf(membership) };
+  const confState = { ...createConfState(), ...confStateOf(membership.members()) };
   return {
     snapshot: { data: membership.toV2Store(), metadata: { index, term, confState } },
     entries: found.entries.filter((entry) => entry.index > index),
@@ -147,8 +147,7 @@ export function historyFromDatabase(
   };
 }
 
-function confStateOf(membership: Membership): Pick<ConfState, "voters" | "learners"> {
-  const members = membership.members();
+export function confStateOf(members: readonly ClusterMember[]): Pick<ConfState, "voters" | "learners"> {
   return {
     voters: members.filter(({ isLearner }) => !isLearner).map(({ id }) => id),
     learners: members.filter(({ isLearner }) => isLearner).map(({ id }) => id),

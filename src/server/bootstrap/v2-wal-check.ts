@@ -12,20 +12,23 @@ const clientKeysPath = /^\/1(\/|$)/;
  * @throws {StartError}
  */
 export function checkV2Entries(entries: readonly Entry[], { log, skips }: { log: Logger; skips: boolean }): void {
-  for (const { type, data } of entries) {
-    if (type !== EntryType.Normal || data.length === 0) continue;
-    const request = decodeEntryRequest(data);
-    if (
-      request.kind !== "v2Request" ||
-      request.v2Request.Method === "QGET" ||
-      !clientKeysPath.test(request.v2Request.Path)
-    )
-      continue;
-    const { Method, Path } = request.v2Request;
+  for (const entry of entries) {
+    const write = v2WriteOf(entry);
+    if (write === undefined) continue;
+    const { Method, Path } = write;
     if (skips) return log.warn("discarding v2 API writes in the WAL", { "first-key": Path });
     throw new StartError(
       `detected disallowed v2 WAL for stage --v2-deprecation=write-only: the WAL holds a ${Method} of ${JSON.stringify(Path)}; ` +
         "delete the v2 keys with etcd 3.5 and let it take a snapshot, or discard them with --v2-deprecation=write-only-skip-check",
     );
   }
+}
+
+/** The write to a client's v2 key that the entry holds, if any. */
+export function v2WriteOf({ type, data }: Entry): { readonly Method: string; readonly Path: string } | undefined {
+  if (type !== EntryType.Normal || data.length === 0) return undefined;
+  const request = decodeEntryRequest(data);
+  if (request.kind !== "v2Request") return undefined;
+  const { v2Request } = request;
+  return v2Request.Method !== "QGET" && clientKeysPath.test(v2Request.Path) ? v2Request : undefined;
 }

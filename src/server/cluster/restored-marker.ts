@@ -14,7 +14,7 @@ export function detectRestore({ platform: { disk }, bootstrapped, log }: MemberC
   const { memberDir } = bootstrapped.dirs;
   const path = join(memberDir, "restored");
   if (disk.exists(path)) return true;
-  if (bootstrapped.storage.snapshot().metadata.term !== BOOTSTRAP_TERM) return false;
+  if (bootstrapped.savedSnapshot.term !== BOOTSTRAP_TERM) return false;
   try {
     disk.open(path, "create", 0o600).close();
     disk.syncDirectorySync(memberDir);

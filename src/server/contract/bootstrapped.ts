@@ -26,10 +26,14 @@ export interface Bootstrapped {
   readonly membership: Membership;
   readonly wal: Wal;
   readonly walMetrics: WalMetrics;
-  /** The Raft log after the snapshot. */
+  /** The Raft log after its snapshot, which is later than {@link savedSnapshot} if a restart skipped entries. */
   readonly storage: MemoryStorage;
+  /** The newest Raft snapshot on disk at startup; zeros if there is none. */
+  readonly savedSnapshot: { readonly index: number; readonly term: number };
+  /** The data size of the entries between the two snapshots. */
+  readonly skippedBytes: number;
   readonly hardState: HardState;
-  /** Members as of the snapshot. */
+  /** Members as of the snapshot in {@link storage}. */
   readonly replayTable: MemberTable;
   /** Members of the cluster that is being joined, which are not in the local Raft log yet. */
   readonly remotes: readonly ClusterMember[];

@@ -9,7 +9,7 @@ import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { decodeEntry, decodeHardState } from "../../wire/raft/entry-codec.ts";
 import { RaftDecodeError } from "../../wire/raft/reader.ts";
-import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
+import { type Entry, EntryType, type HardState, NONE } from "../../wire/raft/types.ts";
 import { RecordReader } from "./record-reader.ts";
 import { FRAME_SIZE, isEndMark, RecordType } from "./record.ts";
 import { checkSequence, listSegments, type SegmentName, selectSegments } from "./segment.ts";
@@ -18,16 +18,40 @@ import { decodeWalSnapshot, type WalSnapshot } from "./wal-snapshot.ts";
 /** Entry data is copied out of the window into blocks of this size: an array for each would cost far more memory. */
 const BLOCK_SIZE = 256 << 10;
 
+/** Selects the oldest entries that a read checks but does not hold in memory. */
+export interface Skip {
+  /** Entries up to this index are skipped. */
+  readonly through: number;
+  /** All entries are skipped if the others take more memory than this. */
+  readonly allAboveBytes?: number;
+  /** Selects skipped entries for {@link SkippedEntries.kept}. The entry's data is borrowed. */
+  readonly keeps?: ((entry: Entry) => boolean) | undefined;
+}
+
+/** The entries between the snapshot and {@link WalContents.entries}. Overwritten entries are not included. */
+export interface SkippedEntries {
+  /** The data size of each entry, oldest first. */
+  readonly sizes: number[];
+  /** The term of the last entry. */
+  lastTerm: number;
+  /** The ConfChange entries, and those that {@link Skip.keeps} selected. */
+  readonly kept: Entry[];
+}
+
+/** The approximate memory of an entry without its data. */
+const ENTRY_OVERHEAD_BYTES = 200;
+
 export interface WalContents {
   /** The metadata record (etcd's encoded member and cluster ID); empty when there is none. The caller owns it. */
   readonly metadata: Uint8Array;
   /** The last HardState; zeros when there is none. */
   readonly hardState: HardState;
   /**
-   * Contiguous entries after the snapshot. Entries with an index above `hardState.commit` are uncommitted and may be
-   * overwritten. The caller owns the array.
+   * Contiguous entries after the snapshot and the skipped entries. Entries with an index above `hardState.commit` are
+   * uncommitted and may be overwritten. The caller owns the array.
    */
   readonly entries: Entry[];
+  readonly skipped: SkippedEntries;
 }
 
 /** The end of a WAL, where writing resumes. */
@@ -58,11 +82,11 @@ export interface ReadWal {
  * @throws {CorruptionError} on corruption, a gap between entries, conflicting metadata, or if the WAL does not record
  * `from`.
  */
-export function readWal(disk: Disk, directory: string, from: WalSnapshot, log?: Logger): ReadWal {
+export function readWal(disk: Disk, directory: string, from: WalSnapshot, log?: Logger, skip?: Skip): ReadWal {
   const segments = selectSegments(directory, listSegments(disk, directory, log), from.index);
   const reader = new RecordReader(disk, pathsOf(directory, segments));
   try {
-    const collector = new Collector(from, reader);
+    const collector = new Collector(from, reader, skip);
     while (reader.next()) collector.add();
     collector.finish();
     const { crc, ending, path, lastValidOffset: offset } = reader;
@@ -79,9 +103,9 @@ export function readWal(disk: Disk, directory: string, from: WalSnapshot, log?: 
  * @returns undefined unless the snapshot is recorded and committed and the WAL is valid to its end. The caller then
  *   falls back to {@link readValidSnapshots} and {@link readWal}.
  */
-export function tryReadWal(disk: Disk, directory: string, from: WalSnapshot): ReadWal | undefined {
+export function tryReadWal(disk: Disk, directory: string, from: WalSnapshot, skip?: Skip): ReadWal | undefined {
   try {
-    const read = readWal(disk, directory, from);
+    const read = readWal(disk, directory, from, undefined, skip);
     return read.tail.ending === "end" && from.index <= read.contents.hardState.commit ? read : undefined;
   } catch (error) {
     if (error instanceof CorruptionError) return undefined;
@@ -224,14 +248,20 @@ class RecordChecks {
 class Collector implements WalContents {
   hardState: HardState = { term: 0, vote: NONE, commit: 0 };
   readonly entries: Entry[] = [];
+  readonly skipped: SkippedEntries = { sizes: [], lastTerm: 0, kept: [] };
   lastIndex = 0;
+  readonly #skip: Skip;
+  #skipThrough: number;
+  #copiedBytes = 0;
   readonly #from: WalSnapshot;
   readonly #reader: RecordReader;
   readonly #checks: RecordChecks;
   #block: Uint8Array = new Uint8Array(0);
   #blockUsed = 0;
 
-  constructor(from: WalSnapshot, reader: RecordReader) {
+  constructor(from: WalSnapshot, reader: RecordReader, skip: Skip = { through: 0 }) {
+    this.#skip = skip;
+    this.#skipThrough = skip.through;
     this.#from = from;
     this.#reader = reader;
     this.#checks = new RecordChecks(from, reader);
@@ -262,15 +292,36 @@ class Collector implements WalContents {
     this.lastIndex = entry.index;
     const position = entry.index - this.#from.index - 1;
     if (position < 0) return;
-    if (position > this.entries.length) {
+    const count = this.skipped.sizes.length + this.entries.length;
+    if (position > count) {
       throw this.#reader.corruption(
         `wal: slice bounds out of range, snapshot[Index: ${this.#from.index}, Term: ${this.#from.term}], ` +
-          `current entry[Index: ${entry.index}, Term: ${entry.term}], len(ents): ${this.entries.length}`,
+          `current entry[Index: ${entry.index}, Term: ${entry.term}], len(ents): ${count}`,
       );
     }
+    if (entry.index <= this.#skipThrough) {
+      this.entries.length = 0;
+      this.#addSkipped(entry);
+      return;
+    }
     entry.data = this.#copyToBlock(entry.data);
-    this.entries.length = position;
+    this.entries.length = position - this.skipped.sizes.length;
     this.entries.push(entry);
+    this.#copiedBytes += entry.data.length + ENTRY_OVERHEAD_BYTES;
+    if (this.#copiedBytes <= (this.#skip.allAboveBytes ?? Infinity)) return;
+    this.#skipThrough = Infinity;
+    for (const copied of this.entries.splice(0)) this.#addSkipped(copied);
+  }
+
+  #addSkipped(entry: Entry): void {
+    const { sizes, kept } = this.skipped;
+    sizes.length = entry.index - this.#from.index - 1;
+    sizes.push(entry.data.length);
+    this.skipped.lastTerm = entry.term;
+    while (kept.length > 0 && kept[kept.length - 1].index >= entry.index) kept.pop();
+    if (entry.type === EntryType.ConfChange || this.#skip.keeps?.(entry) === true) {
+      kept.push({ ...entry, data: copyBytes(entry.data) });
+    }
   }
 
   #copyToBlock(data: Uint8Array): Uint8Array {

@@ -52,6 +52,41 @@ const save = (wal: Wal, hardState: HardState | undefined, entries: Entry[], must
     wal.save(hardState, entries, mustSync, (error) => (error === undefined ? resolve() : reject(error)));
   });
 
+test("a read that skips entries agrees with a complete read, whatever was overwritten", async () => {
+  const write = fc.record({ back: fc.nat(5), size: fc.nat(300), isChange: fc.boolean() });
+  const skip = fc.record({ through: fc.nat(12), allAboveBytes: fc.nat(10_000) });
+  await fc.assert(
+    fc.asyncProperty(fc.array(write, { maxLength: 40, size: "max" }), skip, async (writes, limits) => {
+      const world = newWorld(1, 2048);
+      const wal = await create(world);
+      let index = 0;
+      for (const [at, { back, size, isChange }] of writes.entries()) {
+        index = Math.max(1, index + 1 - (back > 3 ? back - 3 : 0));
+        const type = isChange ? EntryType.ConfChange : EntryType.Normal;
+        await world.scheduler.run(save(wal, state(0, at + 1), [{ ...entry(index, size, at + 1), type }]));
+      }
+      await world.scheduler.run(wal.close());
+      const keeps = ({ data }: Entry): boolean => data.length % 3 === 0;
+      const whole = readWal(world.disk, "/m/wal", start);
+      const { contents, tail } = readWal(world.disk, "/m/wal", start, undefined, { ...limits, keeps });
+      const all = whole.contents.entries;
+      const count = contents.skipped.sizes.length;
+      expect([Math.min(limits.through, all.length), all.length]).toContain(count);
+      expect(contents.entries).toEqual(all.slice(count));
+      expect(contents.entries.reduce((sum, { data }) => sum + data.length, 0)).toBeLessThanOrEqual(
+        limits.allAboveBytes,
+      );
+      const skipped = all.slice(0, count);
+      expect(contents.skipped).toEqual({
+        sizes: skipped.map(({ data }) => data.length),
+        lastTerm: skipped.at(-1)?.term ?? 0,
+        kept: skipped.filter((each) => each.type === EntryType.ConfChange || keeps(each)),
+      });
+      expect([contents.hardState, tail]).toEqual([whole.contents.hardState, whole.tail]);
+    }),
+  );
+});
+
 test("a new WAL holds only its metadata, and creating a second one fails", async () => {
   const world = newWorld();
   const wal = await create(world);

@@ -25,7 +25,7 @@ import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
-import { isUnchanged, type WalContents, type ReadWal, readWal } from "./wal-reader.ts";
+import { isUnchanged, type WalContents, type ReadWal, readWal, type Skip } from "./wal-reader.ts";
 import { makeFirstSegment } from "./first-segment.ts";
 import { lockDirectory } from "./lock-directory.ts";
 import { purgeSegments, removeSpareSegments } from "./purge.ts";
@@ -136,7 +136,8 @@ export class Wal {
    * Opens the WAL for writing and reads everything after the snapshot `from`, which must be recorded in it. A torn tail
    * is truncated first (the old segment is kept as `.broken`), and stale bytes after the last record are removed.
    *
-   * @param before - the result of an earlier read that was valid to the end; reused unless the WAL has changed.
+   * @param before - the result of an earlier read that was valid to the end; reused unless the WAL has changed or
+   *   either read skips entries.
    * @throws {CorruptionError} if the WAL is corrupt; nothing is changed then. {DiskError} `EWOULDBLOCK` if another
    *   process has it open.
    */
@@ -144,13 +145,14 @@ export class Wal {
     disk: Disk,
     directory: string,
     from: WalSnapshot,
-    options: WalOptions,
+    options: WalOptions & { readonly skip?: Skip | undefined },
     before?: ReadWal,
   ): Promise<OpenedWal> {
     const lock = options.isLocked === true ? undefined : await lockDirectory(disk, directory);
     try {
-      const canReuse = before !== undefined && before.from.index === from.index && isUnchanged(disk, directory, before);
-      const { contents, tail } = canReuse ? before : readWal(disk, directory, from, options.log);
+      const isComplete = options.skip === undefined && before?.contents.skipped.sizes.length === 0;
+      const canReuse = isComplete && before.from.index === from.index && isUnchanged(disk, directory, before);
+      const { contents, tail } = canReuse ? before : readWal(disk, directory, from, options.log, options.skip);
       const last = tail.segments[tail.segments.length - 1];
       await removeSpareSegments(disk, directory, options.log);
       if (tail.ending === "torn") await repairTornTail(disk, tail, options.log);
@@ -159,10 +161,10 @@ export class Wal {
       // Truncating and extending zeroes the bytes after the last record: stale bytes must never follow new records.
       file.truncate(tail.offset);
       file.truncate(size);
-      const { metadata, hardState, entries } = contents;
+      const { metadata, hardState, entries, skipped } = contents;
       const wal = new Wal(disk, directory, metadata, options, { ...tail, lock, file });
       wal.#hardState = hardState;
-      return { wal, metadata, hardState, entries };
+      return { wal, metadata, hardState, entries, skipped };
     } catch (error) {
       lock?.release();
       throw error;
