@@ -40,6 +40,17 @@ function minutes(count: number): void {
 }
 
 describe("periodic", () => {
+  test("the duration of a compaction does not lengthen the period", () => {
+    const times: number[] = [];
+    const compact: AutoCompactorOptions["compact"] = (_, callback) => {
+      times.push(clock.monotonic() / MINUTE_MS);
+      clock.setTimer(() => callback(undefined), 5);
+    };
+    startAutoCompaction({ mode: "periodic", retentionMs: 10 * MINUTE_MS }, { ...options, compact });
+    minutes(35);
+    expect(times).toEqual([10, 20, 30]);
+  });
+
   test("retains the history of the retention period and compacts once per period", () => {
     startAutoCompaction({ mode: "periodic", retentionMs: 10 * MINUTE_MS }, options);
     minutes(9);

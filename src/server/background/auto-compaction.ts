@@ -59,7 +59,8 @@ function startPeriodic(retentionMs: number, options: AutoCompactorOptions): Time
         }
         log.info("completed auto periodic compaction", fields);
         lastRevision = revision;
-        lastSuccessMs = clock.monotonic();
+        // The slack keeps the time that the compaction took from delaying the next one by a sample.
+        lastSuccessMs = clock.monotonic() - sampleMs / 2;
       });
     }
     samples.push(options.currentRevision());
