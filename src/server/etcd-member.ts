@@ -32,7 +32,7 @@ import { Leadership } from "./cluster/leadership.ts";
 import { ProgressMonitor } from "./cluster/progress-monitor.ts";
 import { Publication } from "./cluster/publication.ts";
 import { SnapshotInstall } from "./cluster/snapshot-install.ts";
-import { storageVersion } from "./cluster/version-monitor.ts";
+import { isStorageAheadOfCluster, storageVersion } from "./cluster/version-monitor.ts";
 import { Applied } from "./consensus/applied.ts";
 import { Consensus } from "./consensus/consensus.ts";
 import { advanceFirstElection } from "./consensus/first-election.ts";
@@ -191,6 +191,8 @@ export class EtcdMember implements Member {
     entries.onClusterChange = () => recorder.noteEntry();
     install.onInstalled = () => recorder.skipChanges();
     lifecycle.onEnd = () => this.#cancelPendingWork();
+    // A crash may have interrupted the snapshot that a downgrade forces.
+    if (isStorageAheadOfCluster(backend, membership)) snapshotter.force();
     versions.isLogReady = () => !snapshotter.isDue;
     snapshotter.onSaved = () => versions.check();
     membership.onVersionChange = () => {

@@ -55,6 +55,12 @@ export function storageVersion(backend: Backend): Version | undefined {
   return readTerm(backend) > 0 ? unmarkedStorageVersion : undefined;
 }
 
+/** Whether the cluster version was lowered and this member's files are not prepared for it yet. */
+export function isStorageAheadOfCluster(backend: Backend, { clusterVersion }: Membership): boolean {
+  if (clusterVersion === undefined || compareVersions(clusterVersion, minClusterVersion) === 0) return false;
+  return compareVersions(storageVersion(backend) ?? unmarkedStorageVersion, toMinor(clusterVersion)) > 0;
+}
+
 export class VersionMonitor {
   /** False until the snapshot that a downgrade requires is on disk. The older etcd cannot read all entries before it. */
   isLogReady: () => boolean = () => true;
