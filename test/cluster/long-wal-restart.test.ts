@@ -92,3 +92,21 @@ test("all entries are replayed if their configuration changes do not lead to the
   await cluster.scheduler.runFor(1_000);
   expect(await restart(cluster, first)).toBe(0);
 });
+
+test("skipped entries still prove that a member has another history", async () => {
+  // Equal seeds give both clusters the same member and directory IDs.
+  const [old, current] = [await bootstrap(3), await bootstrap(3)];
+  await write(old, await old.leader(), 40);
+  await old.scheduler.runFor(1_000);
+  await current.run(put((await current.leader()).member, "k0", "new"));
+  await current.scheduler.runFor(1_000);
+  const intruder = current.members[2];
+  old.crash(old.members[2]);
+  current.crash(intruder);
+  Object.assign(intruder, { drive: old.members[2].drive });
+  await current.run(current.start(intruder));
+  expect(intruder.member.committedLog.firstIndexInMemory).toBeGreaterThan(30);
+  await current.scheduler.runFor(5_000);
+  expect(intruder.hasLogged("the committed Raft entries differ")).toBe(true);
+  expect(current.members[0].member.store.keyCount).toBe(1);
+});

@@ -34,7 +34,7 @@ export class Background {
     const { config, platform, log, bootstrapped, applied, consensus, lifecycle } = parts.base;
     const { state, snapshotSource, leaseRequests } = parts;
     const { clock, disk, failpoints = failpointsOff } = platform;
-    const { dirs, wal, storage, savedSnapshot, skippedBytes } = bootstrapped;
+    const { dirs, wal, storage, savedSnapshot, skipped } = bootstrapped;
     const { backend, membership, consistentIndex, lessor, store, auth, alarms } = state;
     this.snapshotter = new Snapshotter({
       config,
@@ -46,7 +46,7 @@ export class Background {
       wal,
       storage,
       savedSnapshot,
-      skippedBytes,
+      skippedBytes: skipped.sizes.reduce((sum, size) => sum + size, 0),
       membership,
       consistentIndex,
       applied,

@@ -54,8 +54,8 @@ export interface SnapshotterParts {
   readonly backend: Backend;
   readonly wal: Wal;
   readonly storage: MemoryStorage;
-  /** See {@link Bootstrapped}. */
   readonly savedSnapshot: Bootstrapped["savedSnapshot"];
+  /** The data size of {@link Bootstrapped.skipped}. */
   readonly skippedBytes: number;
   readonly membership: Membership;
   readonly consistentIndex: ConsistentIndex;

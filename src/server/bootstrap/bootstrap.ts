@@ -118,7 +118,7 @@ async function startNew(context: Context): Promise<Bootstrapped> {
       storage: memoryStorage(undefined, hardState, entries),
       replayTable: membersAt(undefined, dirs.snapDir),
       savedSnapshot: { index: 0, term: 0 },
-      skippedBytes: 0,
+      skipped: { sizes: [], terms: [], checksums: [] },
       remotes: cluster.remotes,
     };
   } catch (error) {
@@ -236,7 +236,7 @@ async function restart(context: Context): Promise<Bootstrapped> {
       hardState,
       replayTable: start.table,
       savedSnapshot: snapshot?.metadata ?? { index: 0, term: 0 },
-      skippedBytes: opened.skipped.sizes.reduce((sum, size) => sum + size, 0),
+      skipped: opened.skipped,
       remotes,
     };
   } catch (error) {

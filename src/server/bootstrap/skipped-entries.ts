@@ -7,7 +7,8 @@
  *                  Raft starts here                        consistent index
  *
  * A first pass validates the WAL and, unless it is short, retains only entry sizes and configuration changes. A second
- * pass loads the entries. Raft then starts as if its log had been compacted in memory; nothing changes on disk.
+ * pass loads the entries. Raft then starts as if its log had been compacted in memory; nothing changes on disk. The terms
+ * and checksums of the skipped entries are retained, because they can prove that a peer has another history.
  */
 import { emptyBytes } from "../../base/bytes.ts";
 import type { MemberTable } from "../../membership/member-table.ts";
@@ -16,6 +17,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readStorageVersion } from "../../storage/backend/schema.ts";
 import type { Skip, SkippedEntries, WalContents } from "../../storage/wal/wal-reader.ts";
 import { type ConfState, createConfState, type Entry, EntryType, type Snapshot } from "../../wire/raft/types.ts";
+import { checksumOf } from "../cluster/log-history.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { applyChanges, membersAt } from "./bootstrap-checks.ts";
 import { confStateOf } from "./force-new-cluster.ts";
@@ -59,7 +61,7 @@ export function chooseSkip(stored: Stored, { hardState, skipped }: WalContents):
   if (applied.some(({ index }) => index <= through) && !leadsToDatabase(stored, applied)) return undefined;
   // Only etcd 3.5 and older serve the v2 API, and they store no storage version.
   const mayHaveV2Writes = readStorageVersion(backend) === undefined;
-  return { through, keeps: mayHaveV2Writes ? (entry) => v2WriteOf(entry) !== undefined : undefined };
+  return { through, checksumOf, keeps: mayHaveV2Writes ? (entry) => v2WriteOf(entry) !== undefined : undefined };
 }
 
 /**
@@ -68,7 +70,7 @@ export function chooseSkip(stored: Stored, { hardState, skipped }: WalContents):
  */
 export function startAfterSkipped(
   { config, snapDir, snapshot }: Stored,
-  { sizes, lastTerm: term, kept }: SkippedEntries,
+  { sizes, terms, kept }: SkippedEntries,
 ): { readonly snapshot: Snapshot | undefined; readonly table: MemberTable } {
   const table = membersAt(snapshot, snapDir);
   if (sizes.length === 0) return { snapshot, table };
@@ -76,7 +78,8 @@ export function startAfterSkipped(
   const saved = snapshot?.metadata ?? { index: 0, confState: createConfState() };
   const hasChanges = kept.some(({ type }) => type === EntryType.ConfChange);
   const confState = hasChanges ? { ...createConfState(), ...confStateOf(table.list()) } : saved.confState;
-  return { snapshot: { data: emptyBytes, metadata: { index: saved.index + sizes.length, term, confState } }, table };
+  const metadata = { index: saved.index + sizes.length, term: terms[terms.length - 1], confState };
+  return { snapshot: { data: emptyBytes, metadata }, table };
 }
 
 /**

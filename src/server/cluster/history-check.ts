@@ -69,7 +69,7 @@ export class HistoryCheck {
     this.#parts = parts;
     this.#logger = log.withCaller("server/cluster/history-check.ts");
     this.#memberId = bootstrapped.memberId;
-    this.log = new LogHistory(storage, applied);
+    this.log = new LogHistory(storage, applied, bootstrapped);
     this.comparison = new StateComparison(parts);
     this.gate = new PeerGate({
       clock: platform.clock,

@@ -8,6 +8,7 @@ import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import { type Entry, EntryType, type Message, MessageType } from "../../wire/raft/types.ts";
 import { decodeEntryRequest, shortEntryBytesMax } from "../apply/entry-request.ts";
 import type { Applied } from "../consensus/applied.ts";
+import type { Bootstrapped } from "../contract/bootstrapped.ts";
 
 /** The term of a bootstrapped or restored log. Every leader has a higher term. */
 export const BOOTSTRAP_TERM = 1;
@@ -18,12 +19,23 @@ const SAMPLE_BYTES = 256;
 /** Bounds the search for publications among the entries that are not applied yet. */
 const UNAPPLIED_BYTES_MAX = 256 * 1024;
 
+/** Undefined if the entry does not identify a history. Every member writes the bootstrap entries itself, from its own flags. */
+export function checksumOf({ term, data }: Entry): number | undefined {
+  if (term <= BOOTSTRAP_TERM || data.length === 0) return undefined;
+  return updateCrc32c(updateCrc32c(0, data.subarray(0, SAMPLE_BYTES)), data.subarray(-SAMPLE_BYTES));
+}
+
+type Restart = Pick<Bootstrapped, "savedSnapshot" | "skipped">;
+
 export class LogHistory {
   readonly #storage: MemoryStorage;
   readonly #applied: Pick<Applied, "index" | "term">;
   readonly #commitAtStart: number;
+  readonly #restart: Restart | undefined;
 
-  constructor(storage: MemoryStorage, applied: Pick<Applied, "index" | "term">) {
+  /** @param restart - the entries before `storage` that were not loaded. */
+  constructor(storage: MemoryStorage, applied: Pick<Applied, "index" | "term">, restart?: Restart) {
+    this.#restart = restart;
     this.#storage = storage;
     this.#applied = applied;
     this.#commitAtStart = storage.initialState().hardState.commit;
@@ -79,17 +91,25 @@ export class LogHistory {
   }
 
   #mayHave(index: number, term: number): boolean {
-    return (this.#storage.term(index) ?? term) === term;
+    return (this.#storage.term(index) ?? this.#skippedAt(index)?.term ?? term) === term;
   }
 
   #checksumAt(index: number): EntryChecksum | undefined {
-    const term = index > 0 && index <= this.committed ? this.#storage.term(index) : undefined;
-    if (term === undefined) return undefined;
-    // Every member writes the bootstrap entries itself, from its own flags.
-    const data = term > BOOTSTRAP_TERM ? this.#storage.entries(index, index + 1, Infinity)?.[0].data : undefined;
-    if (data === undefined || data.length === 0) return { index, term };
-    const head = updateCrc32c(0, data.subarray(0, SAMPLE_BYTES));
-    return { index, term, checksum: updateCrc32c(head, data.subarray(-SAMPLE_BYTES)) };
+    if (index <= 0 || index > this.committed) return undefined;
+    const term = this.#storage.term(index);
+    const entry = term === undefined ? undefined : this.#storage.entries(index, index + 1, Infinity)?.[0];
+    if (entry !== undefined) return entryChecksum(index, entry.term, checksumOf(entry));
+    return this.#skippedAt(index) ?? (term === undefined ? undefined : { index, term });
+  }
+
+  #skippedAt(index: number): EntryChecksum | undefined {
+    if (this.#restart === undefined) return undefined;
+    const { savedSnapshot, skipped } = this.#restart;
+    if (skipped.terms.length === 0) return undefined;
+    if (index === savedSnapshot.index) return { index, term: savedSnapshot.term };
+    const position = index - savedSnapshot.index - 1;
+    if (position < 0 || position >= skipped.terms.length) return undefined;
+    return entryChecksum(index, skipped.terms[position], skipped.checksums[position]);
   }
 
   #publishing(): bigint[] {
@@ -98,6 +118,10 @@ export class LogHistory {
     const entries = start < end ? this.#storage.entries(start, end, UNAPPLIED_BYTES_MAX) : undefined;
     return entries?.flatMap(publisherOf) ?? [];
   }
+}
+
+function entryChecksum(index: number, term: number, checksum: number | undefined): EntryChecksum {
+  return checksum === undefined ? { index, term } : { index, term, checksum };
 }
 
 function publisherOf({ type, data }: Entry): bigint[] {

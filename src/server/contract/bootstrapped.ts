@@ -4,6 +4,7 @@ import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
+import type { SkippedEntries } from "../../storage/wal/wal-reader.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 import type { HardState } from "../../wire/raft/types.ts";
 import type { WalMetrics } from "./wal-metrics.ts";
@@ -30,8 +31,8 @@ export interface Bootstrapped {
   readonly storage: MemoryStorage;
   /** The newest Raft snapshot on disk at startup; zeros if there is none. */
   readonly savedSnapshot: { readonly index: number; readonly term: number };
-  /** The data size of the entries between the two snapshots. */
-  readonly skippedBytes: number;
+  /** The entries between the two snapshots. */
+  readonly skipped: Omit<SkippedEntries, "kept">;
   readonly hardState: HardState;
   /** Members as of the snapshot in {@link storage}. */
   readonly replayTable: MemberTable;

@@ -26,14 +26,16 @@ export interface Skip {
   readonly allAboveBytes?: number;
   /** Selects skipped entries for {@link SkippedEntries.kept}. The entry's data is borrowed. */
   readonly keeps?: ((entry: Entry) => boolean) | undefined;
+  /** Computes {@link SkippedEntries.checksums}. The entry's data is borrowed. */
+  readonly checksumOf?: (entry: Entry) => number | undefined;
 }
 
 /** The entries between the snapshot and {@link WalContents.entries}. Overwritten entries are not included. */
 export interface SkippedEntries {
   /** The data size of each entry, oldest first. */
   readonly sizes: number[];
-  /** The term of the last entry. */
-  lastTerm: number;
+  readonly terms: number[];
+  readonly checksums: (number | undefined)[];
   /** The ConfChange entries, and those that {@link Skip.keeps} selected. */
   readonly kept: Entry[];
 }
@@ -248,7 +250,7 @@ class RecordChecks {
 class Collector implements WalContents {
   hardState: HardState = { term: 0, vote: NONE, commit: 0 };
   readonly entries: Entry[] = [];
-  readonly skipped: SkippedEntries = { sizes: [], lastTerm: 0, kept: [] };
+  readonly skipped: SkippedEntries = { sizes: [], terms: [], checksums: [], kept: [] };
   lastIndex = 0;
   readonly #skip: Skip;
   #skipThrough: number;
@@ -314,10 +316,11 @@ class Collector implements WalContents {
   }
 
   #addSkipped(entry: Entry): void {
-    const { sizes, kept } = this.skipped;
-    sizes.length = entry.index - this.#from.index - 1;
+    const { sizes, terms, checksums, kept } = this.skipped;
+    sizes.length = terms.length = checksums.length = entry.index - this.#from.index - 1;
     sizes.push(entry.data.length);
-    this.skipped.lastTerm = entry.term;
+    terms.push(entry.term);
+    checksums.push(this.#skip.checksumOf?.(entry));
     while (kept.length > 0 && kept[kept.length - 1].index >= entry.index) kept.pop();
     if (entry.type === EntryType.ConfChange || this.#skip.keeps?.(entry) === true) {
       kept.push({ ...entry, data: copyBytes(entry.data) });

@@ -67,8 +67,9 @@ test("a read that skips entries agrees with a complete read, whatever was overwr
       }
       await world.scheduler.run(wal.close());
       const keeps = ({ data }: Entry): boolean => data.length % 3 === 0;
+      const checksumOf = ({ data }: Entry): number => data[0] + data.length || 0;
       const whole = readWal(world.disk, "/m/wal", start);
-      const { contents, tail } = readWal(world.disk, "/m/wal", start, undefined, { ...limits, keeps });
+      const { contents, tail } = readWal(world.disk, "/m/wal", start, undefined, { ...limits, keeps, checksumOf });
       const all = whole.contents.entries;
       const count = contents.skipped.sizes.length;
       expect([Math.min(limits.through, all.length), all.length]).toContain(count);
@@ -79,7 +80,8 @@ test("a read that skips entries agrees with a complete read, whatever was overwr
       const skipped = all.slice(0, count);
       expect(contents.skipped).toEqual({
         sizes: skipped.map(({ data }) => data.length),
-        lastTerm: skipped.at(-1)?.term ?? 0,
+        terms: skipped.map(({ term }) => term),
+        checksums: skipped.map(checksumOf),
         kept: skipped.filter((each) => each.type === EntryType.ConfChange || keeps(each)),
       });
       expect([contents.hardState, tail]).toEqual([whole.contents.hardState, whole.tail]);
