@@ -1,5 +1,5 @@
-// Runs a bundled program in this process. The V8 code cache from the build saves most of the compile time; other
-// Node.js versions ignore it. Written in ES5, so that an outdated Node.js can still print the version error.
+// Runs a bundled program in this process, with its compile cache (src/cli/launcher). Written in ES5, so that an outdated
+// Node.js can still print the version error.
 "use strict";
 var fs = require("fs");
 var path = require("path");
@@ -21,25 +21,22 @@ module.exports = function runTool(name) {
   }
   var root = path.dirname(__dirname);
   var filename = path.join(root, "dist", "tools", name + ".cjs");
-  // See cacheName in scripts/bundle-options.mjs.
-  var cacheName = [name, process.platform, process.arch, process.version, "cache"].join(".");
-  var cache = path.join(root, "dist", "tools", cacheName);
-  var source;
+  var loader = path.join(root, "dist", "tools", "compile-cache.cjs");
+  var bundle;
   try {
-    source = fs.readFileSync(filename, "utf8");
+    bundle = new (require(loader).CachedBundle)(filename);
   } catch (error) {
-    if (error.code !== "ENOENT") fail(name, "cannot read " + filename + ": " + error.message);
+    var isMissing = error.code === "ENOENT" || error.code === "MODULE_NOT_FOUND";
+    if (!isMissing) fail(name, "cannot read " + filename + ": " + error.message);
+    var missing = fs.existsSync(filename) ? loader : filename;
     // A checkout contains src/; an installed package does not.
     var isCheckout = fs.existsSync(path.join(root, "src"));
     fail(
       name,
       isCheckout
         ? "quorate is not built: run `npm ci && npm run build` in " + root
-        : "the installation in " + root + " is not complete (" + filename + " is missing): install quorate again",
+        : "the installation in " + root + " is not complete (" + missing + " is missing): install quorate again",
     );
   }
-  var Script = require("vm").Script;
-  var cachedData = fs.existsSync(cache) ? fs.readFileSync(cache) : undefined;
-  var script = new Script(require("module").wrap(source), { filename: filename, cachedData: cachedData });
-  script.runInThisContext()(exports, require, module, filename, path.dirname(filename));
+  bundle.load(require).main();
 };

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { build } from "esbuild";
-import { bundleOptions, cacheName } from "./bundle-options.mjs";
+import { bundleOptions } from "./bundle-options.mjs";
 import { root, run } from "./setup.mjs";
 
 /**
@@ -62,43 +62,30 @@ export interface BinaryReader {
 `;
 
 /**
- * Loads the bundle with V8's code cache, which saves most of the startup time. Other Node.js versions ignore the cache.
- * Test runners with their own global scope (Jest) must load the library through their own `require`.
+ * Loads the bundle with its compile cache, which saves most of the startup time. Test runners with their own global scope
+ * (Jest) must load the library through their own `require`, and Bun and Deno have their own caches.
  */
 const loader = `"use strict";
-const { existsSync, readFileSync } = require("node:fs");
-const { join } = require("node:path");
-const { runInThisContext, Script } = require("node:vm");
-${cacheName.toString()}
-const cache = join(__dirname, cacheName("library"));
-if (runInThisContext("globalThis") !== globalThis || !existsSync(cache)) module.exports = require("./library.cjs");
+const { bun, deno } = process.versions;
+if (bun || deno || require("node:vm").runInThisContext("globalThis") !== globalThis) module.exports = require("./library.cjs");
 else {
-  const filename = join(__dirname, "library.cjs");
-  const source = require("node:module").wrap(readFileSync(filename, "utf8"));
-  const script = new Script(source, { filename, cachedData: readFileSync(cache) });
-  script.runInThisContext()(exports, require, module, filename, __dirname);
+  const { CachedBundle } = require("../tools/compile-cache.cjs");
+  module.exports = new CachedBundle(require("node:path").join(__dirname, "library.cjs")).load(require);
 }
 `;
 
-// Runs a typical test workload, then writes V8's code cache.
-const produceCache = `
-const { readFileSync, writeFileSync } = require("node:fs");
-const { wrap } = require("node:module");
-const { Script } = require("node:vm");
-const { dirname } = require("node:path");
-const [filename, cache] = process.argv.slice(1);
-const script = new Script(wrap(readFileSync(filename, "utf8")), { filename });
-const module_ = { exports: {} };
-script.runInThisContext()(module_.exports, require("node:module").createRequire(filename), module_, filename, dirname(filename));
+// Runs a typical test workload to fill the compile cache.
+const trainCache = `
+const [loader, bundle] = process.argv.slice(1);
+const { CachedBundle } = require(loader);
+const { startCluster, startEtcd } = new CachedBundle(bundle).load(require("node:module").createRequire(bundle), true);
 (async () => {
-  const { startCluster, startEtcd } = module_.exports;
   for (const start of [startEtcd, startCluster]) {
     const started = await start();
     await started.client.put("warm", "1");
     await started.client.get("warm");
     await started.close();
   }
-  writeFileSync(cache, script.createCachedData());
 })();
 `;
 
@@ -161,7 +148,9 @@ async function bundleTesting(target) {
     minifyWhitespace: true,
     lineLimit: 160,
   });
-  execFileSync(process.execPath, ["-e", produceCache, bundle, join(target, cacheName("library"))], { env: {} });
+  execFileSync(process.execPath, ["-e", trainCache, join(root, "dist", "tools", "compile-cache.cjs"), bundle], {
+    env: {},
+  });
   writeFileSync(join(target, "testing.cjs"), loader);
   const names = Object.keys(createRequire(import.meta.url)(join(target, "testing.cjs")));
   // Uses require, because an import would make Node.js parse the whole library again to detect its exports.

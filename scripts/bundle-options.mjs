@@ -27,11 +27,6 @@ export const bundleOptions = {
   logLevel: "warning",
 };
 
-/** V8 accepts a code cache that the same V8 version wrote on another platform, and then crashes. So the name identifies the build. */
-export function cacheName(bundle) {
-  return [bundle, process.platform, process.arch, process.version, "cache"].join(".");
-}
-
 /** The folder of the package that contains a bundled file, relative to the checkout; undefined for quorate's own files. */
 function packageFolder(input) {
   return /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input)?.[0];

@@ -1,44 +1,51 @@
-// Bundles each program into one file in dist/tools, with a V8 code cache. Scripts start etcdctl and etcdutl thousands
-// of times, and loading a few hundred modules would take longer than the command itself.
+// Bundles each program into one file in dist/tools. Scripts start etcdctl and etcdutl thousands of times, and loading a few
+// hundred modules would take longer than the command itself.
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, writeFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { basename, join, sep } from "node:path";
 import { build } from "esbuild";
-import { bundleOptions, cacheName } from "./bundle-options.mjs";
+import { bundleOptions } from "./bundle-options.mjs";
 import { root } from "./setup.mjs";
 
-/** For each program, arguments that exercise most of its code without a server. */
-const warmUps = {
-  etcdctl: ["get", "warm", "--endpoints=127.0.0.1:0", "--command-timeout=50ms"],
-  etcdutl: ["version"],
-  etcd: ["--help"],
-  quorate: ["--version"],
-};
+const programs = ["etcdctl", "etcdutl", "etcd", "quorate"];
 
-// Compiles and runs the bundle, then writes V8's code cache.
-const produceCache = `
-const { readFileSync, writeFileSync } = require("node:fs");
-const { wrap } = require("node:module");
-const { Script } = require("node:vm");
-const { dirname } = require("node:path");
-const [filename, cache, ...args] = process.argv.slice(1);
-const script = new Script(wrap(readFileSync(filename, "utf8")), { filename });
-process.argv = [process.argv[0], filename, ...args];
-process.on("exit", () => writeFileSync(cache, script.createCachedData()));
-script.runInThisContext()({}, require, {}, filename, dirname(filename));
-`;
+/** Modules that take milliseconds to load, or that a startup snapshot cannot contain. */
+const lazyPattern =
+  /^(?:node:(?:child_process|crypto|dns|dns\/promises|fs\/promises|https?|module|net|os|perf_hooks|stream\/promises|timers\/promises|tls|tty|v8|vm|worker_threads|zlib)|bcryptjs|pino|yaml)$/;
+
+/**
+ * Loads those modules when one of their named exports is first read. The proxy is the prototype, because esbuild copies a
+ * module's own properties when it imports it.
+ */
+const lazyModules = {
+  name: "lazy-modules",
+  setup(bundler) {
+    bundler.onResolve({ filter: lazyPattern }, ({ path, kind, importer }) =>
+      kind === "import-statement" && importer.startsWith(join(root, "src") + sep)
+        ? { path, namespace: "lazy" }
+        : undefined,
+    );
+    bundler.onLoad({ filter: /./, namespace: "lazy" }, ({ path }) => ({
+      contents: `let loaded;
+        const get = (_, name) => (name === "__esModule" ? undefined : (loaded ??= require("${path}"))[name]);
+        module.exports = Object.create(new Proxy({}, { get }));`,
+      resolveDir: root,
+    }));
+  },
+};
 
 /** @returns esbuild's metafile of each program. */
 export async function bundleTools() {
   const target = join(root, "dist", "tools");
   mkdirSync(target, { recursive: true });
   const metafiles = [await bundleConsolePage(target)];
-  for (const [name, warmUp] of Object.entries(warmUps)) {
-    const filename = join(target, `${name}.cjs`);
+  for (const name of programs) {
     const { metafile } = await build({
       ...bundleOptions,
       entryPoints: [join(root, "src", "cli", name, "main.ts")],
-      outfile: filename,
+      outfile: join(target, `${name}.cjs`),
+      plugins: [lazyModules],
+      footer: { js: "if (require.main === module) module.exports.main();" },
       // A vm.Script has no import() loader, so import() becomes a lazy require.
       supported: { "dynamic-import": false },
       // Strips comments. V8 keeps the source in memory (5.6 MB for `etcd` with comments), at two bytes per character if
@@ -47,10 +54,18 @@ export async function bundleTools() {
       lineLimit: 160,
     });
     metafiles.push(metafile);
-    const cache = join(target, cacheName(name));
-    spawnSync(process.execPath, ["-e", produceCache, filename, cache, ...warmUp], { stdio: "ignore", env: {} });
-    if (!existsSync(cache)) throw new Error(`failed to create the code cache of ${name}`);
   }
+  await build({
+    ...bundleOptions,
+    entryPoints: ["compile-cache", "embedded", "snapshot", "train"].map((name) => `src/cli/launcher/${name}.ts`),
+    outdir: target,
+    outExtension: { ".js": ".cjs" },
+    // Only train.cjs needs its own location, which must not end up in a snapshot.
+    define: { "import.meta.filename": "__filename" },
+    banner: {},
+  });
+  // If this fails, it prints the reason, and the programs write their caches when they run.
+  spawnSync(process.execPath, [join(target, "train.cjs")], { stdio: "inherit" });
   return [...metafiles, await bundleS3(target)];
 }
 

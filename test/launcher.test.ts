@@ -67,17 +67,6 @@ test("a launcher reports a missing Node.js", () => {
   expect(stderr).toMatch(/^etcdctl: this launcher needs Node\.js in PATH.*\n$/);
 });
 
-test.each(["./bin/run-tool.cjs", "./dist/library/testing.cjs"])("%s loads only this platform's code cache", (path) => {
-  const usesCache = (platform: string): string => {
-    const probe = `
-      Object.defineProperty(process, "platform", { value: "${platform}" });
-      require("node:vm").Script = function (_, { cachedData }) { console.log(cachedData ? "cached" : ""); process.exit(); };
-      require("${path}").call?.(undefined, "etcdctl");`;
-    return runSync(process.execPath, ["-e", probe], { cwd: root }).stdout.trim();
-  };
-  expect([usesCache(process.platform), usesCache("aix")]).toEqual(["cached", ""]);
-});
-
 test("quorate --version prints the package version and the etcd version", () => {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
   expect(quorateVersion).toBe(version);

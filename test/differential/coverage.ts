@@ -52,7 +52,7 @@ export class Coverage {
     });
     if (built.status !== 0) throw new Error("the bundle for coverage could not be built");
     const command = join(this.#folder, "etcd");
-    writeFileSync(command, '#!/usr/bin/env node\nrequire("./etcd.cjs");\n', { mode: 0o755 });
+    writeFileSync(command, '#!/usr/bin/env node\nrequire("./etcd.cjs").main();\n', { mode: 0o755 });
     this.instrumented = { command, env: { NODE_V8_COVERAGE: this.#output } };
     this.#text = withShortSteps(readFileSync(this.#bundle, "utf8"));
     writeFileSync(this.#bundle, this.#text);

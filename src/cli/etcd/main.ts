@@ -36,7 +36,7 @@ import { serviceManager } from "./service-manager/notify.ts";
 import { resolveSettings, type Settings, StartSettingError } from "../../embed/settings/settings.ts";
 import { versionText } from "../../embed/version.ts";
 
-async function main(args: readonly string[]): Promise<void> {
+async function serve(args: readonly string[]): Promise<void> {
   enlargeThreadPool();
   setVerify(process.env["ETCD_VERIFY"]);
   raiseEventLoopPriority();
@@ -52,6 +52,7 @@ async function main(args: readonly string[]): Promise<void> {
     );
   }
   for (const warning of settings.warnings) log.warn(warning);
+  loadBuiltins(settings);
   applyMemoryLimit(settings.memoryLimit, log);
   logMemoryBudget(settings.memoryLimit, log);
   syncThread.start(log);
@@ -133,6 +134,14 @@ async function main(args: readonly string[]): Promise<void> {
     reportFailedStart(log, settings, asError(error));
     process.exit(exitCodes.failed);
   }
+}
+
+/** The heap budget changes V8's flags, after which V8 rejects the code caches of Node.js's own modules. */
+function loadBuiltins({ values }: Settings): void {
+  const names = ["child_process", "dns", "fs/promises", "http", "perf_hooks", "tty", "vm", "worker_threads"];
+  const urls = [...values["listen-client-urls"], ...values["listen-peer-urls"]];
+  if (urls.some((url) => /^(?:https|unixs):/.test(url))) names.push("tls");
+  for (const name of [...names, "crypto"]) process.getBuiltinModule(name);
 }
 
 function reportFailedStart(log: Logger, { values }: Settings, error: Error): void {
@@ -251,7 +260,7 @@ async function run(args: readonly string[]): Promise<void> {
     showAsProgram();
     ignoreStraySignals();
     exitOnSignalsAsPid1();
-    return main(args);
+    return serve(args);
   }
   const [{ runProgram }, { program }] = await Promise.all([
     import("../shared/run-program.ts"),
@@ -260,4 +269,6 @@ async function run(args: readonly string[]): Promise<void> {
   await runProgram(program, () => undefined);
 }
 
-void run(process.argv.slice(2));
+export function main(): void {
+  void run(process.argv.slice(2));
+}

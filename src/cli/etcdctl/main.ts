@@ -3,4 +3,6 @@ import { runProgram } from "../shared/run-program.ts";
 import { closeClients } from "./connect.ts";
 import { program } from "./program.ts";
 
-void runProgram(program, closeClients);
+export function main(): void {
+  void runProgram(program, closeClients);
+}

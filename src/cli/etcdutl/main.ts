@@ -4,6 +4,8 @@ import { limitToolMemory } from "../../platform/node/heap.ts";
 import { runProgram } from "../shared/run-program.ts";
 import { program } from "./program.ts";
 
-setVerify(process.env["ETCD_VERIFY"]);
-limitToolMemory();
-void runProgram(program, () => undefined);
+export function main(): void {
+  setVerify(process.env["ETCD_VERIFY"]);
+  limitToolMemory();
+  void runProgram(program, () => undefined);
+}

@@ -4,5 +4,7 @@ import { closeClients } from "../etcdctl/connect.ts";
 import { runProgram } from "../shared/run-program.ts";
 import { program } from "./program.ts";
 
-limitToolMemory();
-void runProgram(program, closeClients);
+export function main(): void {
+  limitToolMemory();
+  void runProgram(program, closeClients);
+}

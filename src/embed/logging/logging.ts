@@ -2,7 +2,7 @@
  * The server log: JSON lines with etcd's keys (`level`, `ts`, `caller`, `msg`, fields), or the tab-separated console
  * format. As in etcd, each message is sampled: the first 100 lines per second, then every 100th.
  */
-import pino from "pino";
+import { pino } from "pino";
 import { redactUrls } from "../../base/redact.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { LogFields, Logger, LogLevel } from "../../platform/logger.ts";

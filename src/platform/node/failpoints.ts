@@ -14,7 +14,7 @@ export function failpointsOfProcess(environment: Readonly<Record<string, string 
       writeSync(2, `panic: ${message}\n`);
       // SIGKILL runs no handlers, flushes no buffers and does not wait for the thread pool.
       process.kill(process.pid, "SIGKILL");
-      for (;;) Atomics.wait(neverWoken, 0, 0);
+      for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
     },
     delay: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
     random: Math.random,
@@ -23,5 +23,3 @@ export function failpointsOfProcess(environment: Readonly<Record<string, string 
   failpoints.setAll(terms);
   return failpoints;
 }
-
-const neverWoken = new Int32Array(new SharedArrayBuffer(4));

@@ -89,10 +89,9 @@ class SyncThread {
   #isReady = false;
   #hasExited = false;
   #pending: PendingWrite | undefined;
-  #memory = new SharedArrayBuffer(0);
-  #words = new Int32Array(this.#memory);
-  #numbers = new Float64Array(this.#memory);
-  #bytes = new Uint8Array(this.#memory);
+  #words: Int32Array = new Int32Array(0);
+  #numbers: Float64Array = new Float64Array(0);
+  #bytes: Uint8Array = new Uint8Array(0);
 
   /**
    * Copies the bytes before returning.
@@ -126,7 +125,6 @@ class SyncThread {
     if (this.#worker !== undefined) return;
     this.#log = log;
     const memory = new SharedArrayBuffer(BYTES_OFFSET + BYTES_MAX);
-    this.#memory = memory;
     this.#words = new Int32Array(memory, 0, 4);
     this.#numbers = new Float64Array(memory, NUMBERS_OFFSET, 2);
     this.#bytes = new Uint8Array(memory, BYTES_OFFSET);
