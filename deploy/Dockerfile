@@ -2,16 +2,18 @@
 # unpacked archive of `npm run package`; either way the image contains that archive's files:
 #     docker build -f deploy/Dockerfile -t registry.example.com/quorate/etcd:3.6.18-quorate.0.3.0 .
 
-FROM node:24-slim AS package
+FROM node:26-slim AS package
 WORKDIR /src
 COPY . .
 RUN if [ -d src ]; then rm -rf dist && npm ci --ignore-scripts && npm run package -- --archive-only; else mkdir release && tar -czf release/quorate.tar.gz --exclude=./release .; fi \
  && mkdir /opt/quorate \
  && tar -xzf release/quorate*.tar.gz --strip-components=1 --no-same-owner -C /opt/quorate
+# The compile caches, for containers with a read-only file system.
+RUN node /opt/quorate/dist/tools/train.cjs
 # kubespray copies these two tools out of the image, so they must work without it.
 RUN sh deploy/make-executables.sh "$(node -p process.execPath)" /opt/executables etcdctl etcdutl
 
-FROM node:24-slim
+FROM node:26-slim
 ENV NODE_ENV=production
 COPY --from=package /opt/quorate /opt/quorate
 COPY --from=package /opt/executables/ /usr/local/bin/

@@ -152,7 +152,7 @@ test("the image is built from what the build needs, and has the programs where t
   for (const name of [...folders, "src", "scripts", "package.json", "package-lock.json"]) {
     expect(ignore, name).toContain(`!${name}`);
   }
-  expect(dockerfile.match(/^FROM node:24-slim/gm)).toHaveLength(2);
+  expect(dockerfile.match(/^FROM node:26-slim/gm)).toHaveLength(2);
   const linked = /for name in (.*); do ln -s/.exec(dockerfile)?.[1].split(" ");
   const embedded = /make-executables.* \/opt\/executables (.*)/.exec(dockerfile)?.[1].split(" ");
   expect(new Set([linked, embedded].flat())).toEqual(new Set(Object.keys(bin)));
@@ -171,6 +171,7 @@ test("the package holds what it needs to run, and the files to deploy it", () =>
   for (const name of ["etcd", "etcdctl", "etcdutl", "quorate"]) {
     expect(paths).toEqual(expect.arrayContaining([`bin/${name}`, `dist/tools/${name}.cjs`]));
   }
+  expect(paths.filter((path) => path.includes("v8cache"))).toEqual([]);
   expect(paths).toEqual(expect.arrayContaining(["deploy/etcd.service", "deploy/etcd.yaml", "deploy/Dockerfile"]));
   expect(paths).toEqual(expect.arrayContaining(["deploy/prometheus-rules.yaml", "deploy/grafana-dashboard.json"]));
   expect(paths.filter((path) => /\.test\.|\.map$/.test(path))).toEqual([]);

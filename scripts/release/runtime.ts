@@ -6,10 +6,10 @@ import { dirname, join, resolve } from "node:path";
 import { pack, unpack } from "./archive.ts";
 
 /** The fallback, from the npm packages node-linux-ARCH. Its major version is also the oldest that may be embedded. */
-const pinnedVersion = "24.24.0";
+const pinnedVersion = "26.15.1";
 const pinnedSha512: Partial<Record<NodeJS.Architecture, string>> = {
-  x64: "xYN4A7XAcYxmqIBttSk7fqc+bJzsZoID7vOkRt0Q15P21Sjc9NdoOQWk94YYs8LQNaCUhN7P0Kz0quC7Q6+/TA==",
-  arm64: "pxQg6NSyNSbDkc/kp1M+AiVWL5piml+GwA7qVlho/cwdJ/7EHbxWGlyM4rnaDtsSN6opRIRQb3mt0tzoslDotQ==",
+  x64: "82fwYN3CqtVzekJVN9X42nvUc15qwR7kfgT0+njmxH/edUbwyqicOE+8pZ0CMxFqb1lZRi6kUjpoN7JQ5fkmLQ==",
+  arm64: "NK7EaNKQmgpHGI3bk48eZsXdgLUlg5Bj3kFw0xZqdDcNnZqlIZzcmUeR9NmMTIanFSIpVzrcTi9zOzfdFoyxFQ==",
 };
 
 export interface Runtime {

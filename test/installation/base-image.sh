@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# base-image.sh NODE_PREFIX FOLDER: fills FOLDER with a stand-in for node:24-slim, so that no image registry is needed.
+# base-image.sh NODE_PREFIX FOLDER: fills FOLDER with a stand-in for node:26-slim, so that no image registry is needed.
 # It has that Node.js, and this machine's npm and copies of the programs that deploy/Dockerfile runs.
 set -euo pipefail
 node=$1 image=$2

@@ -37,7 +37,7 @@ function buildImage(): void {
     ${buildah} from --name base scratch
     bash test/installation/base-image.sh ${dirname(dirname(program))} "$(${buildah} mount base)"
     ${buildah} config --env PATH=/usr/local/bin:/usr/bin base
-    ${buildah} commit --quiet --rm base docker.io/library/node:24-slim
+    ${buildah} commit --quiet --rm base docker.io/library/node:26-slim
     ${buildah} bud --isolation chroot --pull-never --volume "$(npm config get cache):/root/.npm" -f deploy/Dockerfile -t ${shipped.image} .
     ${buildah} from --pull-never --name etcd ${shipped.image}`);
 }
@@ -121,6 +121,12 @@ describe.skipIf(lacksRoot)("the image", () => {
     expect(JSON.parse(shell.run("PATH= ./etcdutl snapshot status snapshot.db -w json", host))).toMatchObject({
       revision: 2,
     });
+  });
+
+  test("has its compile caches built in", () => {
+    const listed = shell.run(`ls "$(${buildah} mount etcd)"/opt/quorate/dist/tools`);
+    // The member alone would have written only its own.
+    expect(listed).toMatch(/^etcd\..*\.v8cache$[^]*^quorate\..*\.v8cache$/m);
   });
 
   test("runs as the user etcd", () => {

@@ -49,10 +49,19 @@ describe.skipIf(process.platform !== "linux")("the single executables", () => {
 
   test("work", () => expectWorkingPrograms(executables()));
 
-  test("embed Node.js 24 or newer, which their SBOM lists", () => {
+  test("embed Node.js 26 or newer, which their SBOM lists", () => {
     const [, version = ""] = /node(\d\S+)/.exec(shell.run("PATH= ./etcd --version", executables())) ?? [];
-    expect(Number.parseInt(version)).toBeGreaterThanOrEqual(24);
+    expect(Number.parseInt(version)).toBeGreaterThanOrEqual(26);
     expect(componentsOf(join(executables(), "sbom.cdx.json"))).toContain(`node ${version}`);
+  });
+
+  test("take the working directory, environment and time from the run, not from their snapshot", () => {
+    const run = (command: string): string => shell.run(`${command} 2>&1 || true`, shell.home);
+    shell.run("echo text >relative.pem", shell.home);
+    const get = `${executables()}/etcdctl get key --endpoints=127.0.0.1:0 --command-timeout=1ms`;
+    expect(run(`ETCDCTL_CACERT=relative.pem ${get}`)).toContain("relative.pem: no certificate in this file");
+    const before = Date.now();
+    expect(Date.parse(/"ts":"(.*?)"/.exec(run(get))?.[1] ?? "")).toBeGreaterThanOrEqual(before);
   });
 
   test("pass the launchers' tests of signals, nohup and systemd", () => {
