@@ -10,6 +10,8 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$folder"
 cp dist/tools/*.cjs dist/tools/console.json "$work"
+# A snapshot records the path of the binary that builds it.
+cp "$node" "$work/node"
 trained=
 for program; do
   cp "$work/$program.cjs" "$work/program.cjs"
@@ -17,7 +19,7 @@ for program; do
     etcdctl | etcdutl) start='"main":"snapshot.cjs","useSnapshot":true' ;;
     *)
       # A member takes a third more CPU time to start from a snapshot than from a cache of only the functions that it runs.
-      [ -n "$trained" ] || "$node" "$work/train.cjs"
+      [ -n "$trained" ] || "$work/node" "$work/train.cjs"
       trained=yes
       cp "$work/$program".*.v8cache "$work/program.v8cache"
       assets='"program.cjs":"program.cjs","program.v8cache":"program.v8cache","s3.cjs":"s3.cjs"'
@@ -26,6 +28,6 @@ for program; do
       ;;
   esac
   printf '{%s,"output":"executable","disableExperimentalSEAWarning":true}' "$start" >"$work/sea.json"
-  (cd "$work" && "$node" --no-warnings --build-sea sea.json)
+  (cd "$work" && ./node --no-warnings --build-sea sea.json)
   install -m 0755 "$work/executable" "$folder/$program"
 done
