@@ -15,6 +15,7 @@ const observer = `
     }
   };`;
 
+let scripts = 0;
 let folder: string;
 let bundle: string;
 let userCache: string;
@@ -44,8 +45,11 @@ interface Start {
 
 function argumentsOf({ before = "", after = "", modules = [] }: Start): string[] {
   const script = `${observer}${before};
-    new (require(process.argv[1]).CachedBundle)(process.argv[2]).load(require).main(${JSON.stringify(modules)});${after}`;
-  return ["-e", script, join(tools, "compile-cache.cjs"), bundle];
+    new (require(process.argv[2]).CachedBundle)(process.argv[3]).load(require).main(${JSON.stringify(modules)});${after}`;
+  // Under `node -e` the built-in modules are globals, which would hide a missing import.
+  const path = join(folder, "installed", `start-${scripts++}.cjs`);
+  fs.writeFileSync(path, script);
+  return [path, join(tools, "compile-cache.cjs"), bundle];
 }
 
 function start(options: Start = {}): string {

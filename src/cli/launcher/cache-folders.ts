@@ -10,6 +10,7 @@ import {
   lstatSync,
   mkdirSync,
   openSync,
+  readdirSync,
   readFileSync,
   realpathSync,
   renameSync,
@@ -101,8 +102,7 @@ export function writeCacheFile({ path }: CacheFolder, name: string, content: () 
 
 /** Also removes the temporary files of killed writers, eventually. */
 function removeOldest(folder: string): void {
-  const files = fs
-    .readdirSync(folder)
+  const files = readdirSync(folder)
     .filter((name) => cacheFilePattern.test(name))
     .map((name) => join(folder, name))
     .map((path) => ({ path, writtenMs: lstatSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0 }))
