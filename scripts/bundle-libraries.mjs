@@ -1,7 +1,7 @@
 // Bundles `quorate/testing` and `quorate/client` into dist/library. Each is one CommonJS file, so `import` and `require` share its
 // classes and state. The extension is `.cjs` because Jest would spend seconds transforming a `.js` file of a linked checkout.
 // The declarations are generated from the sources that each entry point reaches.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { execFileSync } from "node:child_process";
 import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, relative } from "node:path";
@@ -69,7 +69,7 @@ const loader = `"use strict";
 const { bun, deno } = process.versions;
 if (bun || deno || require("node:vm").runInThisContext("globalThis") !== globalThis) module.exports = require("./library.cjs");
 else {
-  const { CachedBundle } = require("../tools/compile-cache.cjs");
+  const { CachedBundle } = require("./compile-cache.cjs");
   module.exports = new CachedBundle(require("node:path").join(__dirname, "library.cjs")).load(require);
 }
 `;
@@ -148,7 +148,9 @@ async function bundleTesting(target) {
     minifyWhitespace: true,
     lineLimit: 160,
   });
-  execFileSync(process.execPath, ["-e", trainCache, join(root, "dist", "tools", "compile-cache.cjs"), bundle], {
+  const cacheLoader = join(target, "compile-cache.cjs");
+  copyFileSync(join(root, "dist", "tools", "compile-cache.cjs"), cacheLoader);
+  execFileSync(process.execPath, ["-e", trainCache, cacheLoader, bundle], {
     env: {},
   });
   writeFileSync(join(target, "testing.cjs"), loader);
