@@ -209,8 +209,11 @@ class RunBuilder {
    * ConfChange entries: its database holds more than they describe, so they cannot be replayed onto an empty one.
    */
   addSnapshot({ index, term }: WalPosition): void {
-    if (index === 0 || (index <= this.#last && this.#hasRequests)) return;
-    if (index <= this.#last) this.#isOpen = false;
+    if (index === 0) return;
+    if (index <= this.#last && !this.#hasRequests) this.#isOpen = false;
+    // Within the run, only a snapshot of another term was received: it replaced entries that were never committed.
+    else if (index <= this.#last && (this.#terms.findLast((each) => each.index <= index)?.term ?? term) === term)
+      return;
     this.end();
     this.#begin({ index, term });
   }

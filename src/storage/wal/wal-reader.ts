@@ -255,6 +255,10 @@ class Collector implements WalContents {
   readonly #skip: Skip;
   #skipThrough: number;
   #copiedBytes = 0;
+  /** The term of the entry at the snapshot's index; undefined if the log has none. */
+  #termAtSnapshot: number | undefined;
+  /** The snapshot came from a leader and replaced a conflicting log, of which the collected entries are the rest. */
+  #isSuperseded = false;
   readonly #from: WalSnapshot;
   readonly #reader: RecordReader;
   readonly #checks: RecordChecks;
@@ -279,21 +283,39 @@ class Collector implements WalContents {
     else if (type === RecordType.HardState) this.hardState = decode(this.#reader, decodeHardState);
     else {
       this.#checks.add();
-      if (type === RecordType.Snapshot) {
-        this.lastIndex = Math.max(this.lastIndex, decode(this.#reader, decodeWalSnapshot).index);
-      }
+      if (type === RecordType.Snapshot) this.#addSnapshot(decode(this.#reader, decodeWalSnapshot));
     }
   }
 
   finish(): void {
     this.#checks.finish();
+    if (this.#isSuperseded && this.hardState.commit <= this.#from.index) this.#discardAll();
   }
 
-  /** A later record with the same index replaces that entry and all after it, which were never committed. */
+  #addSnapshot({ index, term }: WalSnapshot): void {
+    this.lastIndex = Math.max(this.lastIndex, index);
+    const conflicts = index === this.#from.index && (this.#termAtSnapshot ?? term) !== term;
+    if (conflicts && this.hardState.commit < index) this.#isSuperseded = true;
+  }
+
+  #discardAll(): void {
+    const { sizes, terms, checksums, kept } = this.skipped;
+    this.entries.length = sizes.length = terms.length = checksums.length = kept.length = 0;
+  }
+
+  /**
+   * A later record with the same index replaces that entry and all after it, which were never committed. That includes
+   * records before the snapshot, which etcd ignores, so that it can restart with overwritten entries.
+   */
   #addEntry(entry: Entry): void {
     this.lastIndex = entry.index;
     const position = entry.index - this.#from.index - 1;
-    if (position < 0) return;
+    if (position <= 0) this.#isSuperseded = false;
+    if (position < 0) {
+      this.#termAtSnapshot = position === -1 ? entry.term : undefined;
+      if (this.entries.length + this.skipped.sizes.length > 0) this.#discardAll();
+      return;
+    }
     const count = this.skipped.sizes.length + this.entries.length;
     if (position > count) {
       throw this.#reader.corruption(

@@ -1,11 +1,13 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { equalBytes } from "../../base/bytes.ts";
+import { promised } from "../../base/promised.ts";
 import { DiskError } from "../../platform/disk.ts";
 import { createStderrLogger } from "../../platform/node/stderr-logger.ts";
 import { Scheduler, SeededRandom, VirtualClock, VirtualDisk, VirtualDrive } from "../../platform/virtual/index.ts";
 import { type Entry, EntryType, type HardState } from "../../wire/raft/types.ts";
 import { isUnchanged, readWal, readValidSnapshots, tryReadWal } from "./wal-reader.ts";
+import { salvageWal } from "./salvage.ts";
 import { walExists } from "./segment.ts";
 import { type OpenedWal, Wal, type WalOptions } from "./wal.ts";
 
@@ -87,6 +89,80 @@ test("a read that skips entries agrees with a complete read, whatever was overwr
       expect([contents.hardState, tail]).toEqual([whole.contents.hardState, whole.tail]);
     }),
   );
+});
+
+describe.each([undefined, { through: 6 }, { through: 0, allAboveBytes: 0 }])(
+  "an uncommitted tail, with skip %j",
+  (skip) => {
+    const entries = (first: number, last: number, term: number): Entry[] =>
+      Array.from({ length: last - first + 1 }, (_, at) => entry(first + at, 10, term));
+
+    /** Writes entries 1 to 9 of term 1, of which two are committed, then `more`. @returns the terms after the snapshot at index 5. */
+    async function termsAfter(
+      term: number,
+      more: (wal: Wal, snapshot: () => Promise<void>) => Promise<void>,
+    ): Promise<number[]> {
+      const world = newWorld();
+      const wal = await create(world);
+      const snapshot = (): Promise<void> => promised((done) => wal.saveSnapshot({ index: 5, term, confState }, done));
+      await world.scheduler.run(save(wal, state(2), entries(1, 9, 1)));
+      await world.scheduler.run(more(wal, snapshot));
+      await world.scheduler.run(wal.close());
+      const { contents } = readWal(world.disk, "/m/wal", { index: 5, term }, undefined, skip);
+      return [...contents.skipped.terms, ...contents.entries.map((each) => each.term)];
+    }
+
+    test("does not return after entries up to the snapshot overwrote it", async () => {
+      const terms = await termsAfter(2, async (wal, snapshot) => {
+        await save(wal, state(5, 2), entries(3, 5, 2));
+        await snapshot();
+      });
+      expect(terms).toEqual([]);
+    });
+
+    test.each([0, 2])(
+      "does not return after a received snapshot replaced it, followed by %i entries",
+      async (count) => {
+        const terms = await termsAfter(2, async (wal, snapshot) => {
+          await snapshot();
+          await save(wal, state(5, 2), entries(6, 5 + count, 2));
+        });
+        expect(terms).toEqual(Array.from({ length: count }, () => 2));
+      },
+    );
+
+    test("remains after a snapshot of the same log", async () => {
+      const terms = await termsAfter(1, async (wal, snapshot) => {
+        await snapshot();
+        await save(wal, state(5), []);
+      });
+      expect(terms).toEqual([1, 1, 1, 1]);
+    });
+  },
+);
+
+test("salvage starts a new run at a received snapshot that lies within an uncommitted tail", async () => {
+  const world = newWorld();
+  const wal = await create(world);
+  await world.scheduler.run(
+    save(
+      wal,
+      state(1),
+      [1, 2, 3, 4].map((index) => entry(index)),
+    ),
+  );
+  for (const [index, term] of [
+    [1, 1],
+    [3, 2],
+  ]) {
+    await world.scheduler.run(promised((done) => wal.saveSnapshot({ index, term, confState }, done)));
+  }
+  await world.scheduler.run(save(wal, state(4, 2), [entry(4, 10, 2)]));
+  await world.scheduler.run(wal.close());
+  expect(salvageWal(world.disk, "/m/wal").runs).toMatchObject([
+    { first: 0, last: 4 },
+    { first: 3, last: 4, terms: [{ index: 3, term: 2 }] },
+  ]);
 });
 
 test("a new WAL holds only its metadata, and creating a second one fails", async () => {
