@@ -75,7 +75,7 @@ function run<Output>(
   env: NodeJS.ProcessEnv = {},
 ): Promise<Output> {
   return new Promise((resolve, reject) => {
-    const options = { env: { ...env, PATH: process.env["PATH"] ?? "" }, maxBuffer: outputBytesMax, signal };
+    const options = { env: { ...env, ...runtimeEnv() }, maxBuffer: outputBytesMax, signal };
     const command = [...program.args, "backup", ...args, "--write-out=json"];
     const child = execFile(program.file, command, options, (error, stdout, stderr) => {
       if (error === null) resolve(JSON.parse(stdout) as Output);
@@ -83,6 +83,13 @@ function run<Output>(
     });
     lowerPriority(child.pid);
   });
+}
+
+/** What the child needs to start as this process did. Other Node.js options, such as a heap limit, are for the member. */
+function runtimeEnv(): NodeJS.ProcessEnv {
+  const { PATH = "", LD_LIBRARY_PATH, NODE_DISABLE_COMPILE_CACHE, NODE_OPTIONS = "" } = process.env;
+  const isJitless = [...process.execArgv, ...NODE_OPTIONS.split(/\s+/)].includes("--jitless");
+  return { PATH, LD_LIBRARY_PATH, NODE_DISABLE_COMPILE_CACHE, ...(isJitless ? { NODE_OPTIONS: "--jitless" } : {}) };
 }
 
 /** At the lowest priority a busy machine would starve the child, and a timeline is not restorable before its first base. */
