@@ -11,9 +11,6 @@ import { LeveledLogger } from "../../platform/leveled-logger.ts";
 import { formatTimestamp } from "../../platform/node/stderr-logger.ts";
 import type { Sink } from "./terminal.ts";
 
-/** Length of `2026-11-25T01:42:34`. */
-const secondsLength = 19;
-
 export class ConsoleLogger extends LeveledLogger {
   readonly #sink: Sink;
   readonly #caller: string;
@@ -30,7 +27,7 @@ export class ConsoleLogger extends LeveledLogger {
 
   log(level: LogLevel, message: string, fields?: LogFields): void {
     if (!this.enabled(level)) return;
-    const parts = [`${formatTimestamp().slice(0, secondsLength)}Z`, level, this.#caller, message];
+    const parts = [secondsOf(formatTimestamp()), level, this.#caller, message];
     if (fields !== undefined) parts.push(spacedJson(fields));
     this.#sink.write(redactUrls(`${parts.join("\t")}\n`));
   }
@@ -38,6 +35,11 @@ export class ConsoleLogger extends LeveledLogger {
   withCaller(caller: string): Logger {
     return new ConsoleLogger(this.#sink, caller);
   }
+}
+
+/** RFC 3339, without a fraction. */
+function secondsOf(timestamp: string): string {
+  return timestamp.replace(/\.\d+/, "").replace(/([+-]\d\d)(\d\d)$/, "$1:$2");
 }
 
 /** JSON with a space after each colon and comma. */
