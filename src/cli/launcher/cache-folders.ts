@@ -6,6 +6,7 @@ import {
   closeSync,
   constants,
   existsSync,
+  fchmodSync,
   fstatSync,
   lstatSync,
   mkdirSync,
@@ -89,6 +90,8 @@ export function writeCacheFile({ path }: CacheFolder, name: string, content: () 
   const descriptor = openSync(temporary, "wx", 0o644);
   try {
     try {
+      // Whatever the umask, the service's user must be able to read what root wrote.
+      fchmodSync(descriptor, 0o644);
       writeFileSync(descriptor, content());
     } finally {
       closeSync(descriptor);

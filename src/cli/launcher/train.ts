@@ -4,7 +4,7 @@
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { accessSync, constants, mkdtempSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -43,6 +43,8 @@ async function run(args: readonly string[], whileServing?: (address: string) => 
 }
 
 async function train(dataDir: string): Promise<void> {
+  // The programs would fall back to this user's cache folder, which a service does not read.
+  accessSync(join(self, ".."), constants.W_OK);
   const url = "https://127.0.0.1:0";
   const urlFlags = ["listen-client", "advertise-client", "listen-peer", "initial-advertise-peer"];
   const member = [
