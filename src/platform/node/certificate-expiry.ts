@@ -57,7 +57,9 @@ export async function servedExpiry(
     const [{ connect }, { readKeyPair }] = await Promise.all([import("node:tls"), import("./certificate-files.ts")]);
     const { cert, key } = certFile === undefined || keyFile === undefined ? {} : readKeyPair(certFile, keyFile);
     const name = isIP(serverName) === 0 ? { servername: serverName } : {};
-    const socket = connect({ ...address, ...name, cert, key, rejectUnauthorized: false });
+    // Since Node.js 24, the default security level rejects a client certificate with a 1024-bit key.
+    const ciphers = "DEFAULT:@SECLEVEL=1";
+    const socket = connect({ ...address, ...name, cert, key, ciphers, rejectUnauthorized: false });
     try {
       await once(
         socket.on("error", () => undefined),

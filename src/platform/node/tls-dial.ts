@@ -66,6 +66,7 @@ function handshake(
 ): Promise<SecureSocket> {
   return new Promise((resolve, reject) => {
     const chain = pair?.chain ?? [];
+    const servername = tls.serverName.replace(/\.$/, "");
     const socket = connect({
       ...target,
       secureContext: context,
@@ -73,7 +74,7 @@ function handshake(
       // The certificate is verified below. Nothing is read or written before that.
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
-      ...(isIP(tls.serverName) === 0 && tls.serverName !== "" ? { servername: tls.serverName.replace(/\.$/, "") } : {}),
+      ...(isIP(servername) === 0 && servername !== "" ? { servername } : {}),
     });
     const timer = timeoutMs > 0 ? setTimeout(() => socket.destroy(timedOut(timeoutMs)), remainingMs) : undefined;
     const fail = (error: Error): void => {

@@ -1,6 +1,9 @@
 /** Translates OpenSSL's and Node's handshake errors into the messages of Go's crypto/tls. */
 
-/** TLS alerts by the suffix of OpenSSL's error code. The prefix names the protocol version that introduced the alert. */
+/**
+ * TLS alerts by the suffix of OpenSSL's error code. The prefix names a protocol version and varies with OpenSSL's: `SSLV3`
+ * became `SSL/TLS` in 3.2.
+ */
 const alerts: Readonly<Record<string, string>> = {
   BAD_CERTIFICATE: "bad certificate",
   CERTIFICATE_EXPIRED: "expired certificate",
@@ -18,7 +21,7 @@ const alerts: Readonly<Record<string, string>> = {
 
 /** Go's message for an alert from the remote end. @returns undefined if the Node.js error `code` is not an alert. */
 export function alertText(code: string): string | undefined {
-  const name = /^ERR_SSL_(?:SSLV3|TLSV1|TLSV13)_ALERT_(.+)$/.exec(code)?.[1];
+  const name = /^ERR_SSL_[A-Z\d/]+_ALERT_(.+)$/.exec(code)?.[1];
   return name === undefined || !(name in alerts) ? undefined : `remote error: tls: ${alerts[name]}`;
 }
 

@@ -19,6 +19,7 @@ import type { Certificate } from "../../x509/certificate.ts";
 import type { Logger } from "../logger.ts";
 import type { Connection, Listener } from "../network.ts";
 import type { CertificateObserver, ClientTls, ServerTls, TlsVersion } from "../tls.ts";
+import { servedExpiry } from "./certificate-expiry.ts";
 import { NodeNetwork } from "./network.ts";
 
 const log = { warn() {} } as unknown as Logger;
@@ -151,6 +152,29 @@ test.each(versions)(
 test.each(versions)("%s: 1024-bit RSA keys are accepted, as in Go", async (maxVersion) => {
   const local = leaf({ key: "rsa1024" });
   expect(await ping(await listen(pairOf(local)), local, { maxVersion })).toBe("ping");
+});
+
+test.each(versions)("%s: a CA with a 1024-bit RSA key is accepted, as in Go", async (maxVersion) => {
+  const weakRoot = makeCertificate({ name: "weak root", key: "rsa1024", extensions: [isAuthority()] });
+  const [local, caFile] = [leaf({ issuer: weakRoot }), write(weakRoot.pem)];
+  expect(await ping(await listen({ ...pairOf(local), caFile }), local, { maxVersion, caFile })).toBe("ping");
+});
+
+test("a client with a 1024-bit RSA key can read the server's expiry date", async () => {
+  const options = { ...pairOf(leaf({ key: "rsa1024" })), serverName: "localhost", timeoutMs: 20_000 };
+  expect(await servedExpiry({ host: "127.0.0.1", port: await listen() }, options)).toMatchObject({
+    subject: "CN=server",
+  });
+});
+
+test("an IP address with a trailing dot is not sent as the server name", async () => {
+  expect(await ping(await listen(), leaf(), { serverName: "127.0.0.1.", verifiesServer: false })).toBe("ping");
+});
+
+test("an alert is reported with Go's message", async () => {
+  const port = await listen({ ciphers: "ECDHE-ECDSA-AES256-GCM-SHA384" });
+  const other = { maxVersion: "TLSv1.2", ciphers: "ECDHE-ECDSA-AES128-GCM-SHA256" } as const;
+  expect(await ping(port, leaf(), other)).toBe("remote error: tls: handshake failure");
 });
 
 test("an intermediate CA can be the only trust anchor", async () => {
