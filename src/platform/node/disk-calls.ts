@@ -38,7 +38,8 @@ export function diskError(path: string, cause: unknown): DiskError {
   if (cause instanceof DiskError) return cause;
   const { code = "EIO", errno, syscall } = cause as NodeJS.ErrnoException;
   // Worded as in Go, `open PATH: no such file or directory`, because operators search for these messages.
-  const text = errno === undefined ? undefined : getSystemErrorMap().get(errno)?.[1];
+  // Looked up by code, because since Node.js 23 `rmSync` reports the system's error number instead of libuv's.
+  const text = errno === undefined ? undefined : [...getSystemErrorMap().values()].find(([name]) => name === code)?.[1];
   return new DiskError(code, path, text === undefined ? messageOf(cause) : `${syscall} ${path}: ${text}`, { cause });
 }
 

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { DiskError, type DiskFile } from "../disk.ts";
+import { diskError } from "./disk-calls.ts";
 import { NodeDisk } from "./disk.ts";
 import { createStderrLogger, formatTimestamp } from "./stderr-logger.ts";
 
@@ -190,3 +191,8 @@ function exitCode(program: string, args: string[]): Promise<number | null> {
     spawn(program, args, { stdio: "ignore" }).once("exit", resolve).once("error", reject);
   });
 }
+
+test.each([-13, 13])("a failed removal with error number %i is worded as in Go", (errno) => {
+  const cause = Object.assign(new Error("EACCES, Permission denied: '/d'"), { code: "EACCES", errno, syscall: "rm" });
+  expect(diskError("/d", cause)).toMatchObject({ code: "EACCES", message: "rm /d: permission denied" });
+});
