@@ -20,6 +20,11 @@ import { StallMonitor } from "./stall-monitor.ts";
 const bufferCheckMs = 20;
 /** With a smaller allowance for garbage, buffers are also checked during work that the stall monitor does not see. */
 const bufferCheckBelowBytes = 32 << 20;
+/**
+ * A small buffer keeps its whole pool alive, and the client budget charges only the buffer. With the 64 KiB pools of
+ * Node.js 26, each event in the queue of a stalled watcher could hold that much.
+ */
+const bufferPoolBytes = 8 << 10;
 const backgroundClock = new NodeClock(true);
 
 function cpuMs(): number {
@@ -32,6 +37,7 @@ export function applyMemoryLimit(limit: MemoryLimit, log: Logger): void {
   for (const warning of limit.warnings) log.warn(warning);
   processMetrics.memoryLimitBytes = limit.bytes ?? 0;
   limitHeap(budget);
+  Buffer.poolSize = bufferPoolBytes;
   if (budget.garbageBytes < bufferCheckBelowBytes) {
     backgroundClock.setTicker(bufferCollector(budget.garbageBytes / 2), bufferCheckMs);
   }

@@ -1,4 +1,5 @@
 /** The memory budget and the stall monitor in a real process. */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { put, withClient } from "../support/client.ts";
@@ -7,8 +8,17 @@ import { removeFolder, ServerProcess, temporaryFolder } from "../support/process
 const folder = temporaryFolder();
 let server: ServerProcess;
 
+/** On SIGUSR2, uses up the current pool and prints how much memory a small buffer keeps alive. */
+const reportPool = `process.on("SIGUSR2", () => {
+  const buffers = Array.from({ length: 100 }, () => Buffer.allocUnsafe(1000));
+  require("node:fs").writeSync(2, "pool bytes: " + buffers[99].buffer.byteLength + "\\n");
+});`;
+
 beforeAll(async () => {
-  server = await ServerProcess.start({ dataDir: join(folder, "data"), env: { GOMEMLIMIT: "128MiB" } });
+  const preload = join(folder, "report-pool.cjs");
+  writeFileSync(preload, reportPool);
+  const env = { GOMEMLIMIT: "128MiB", NODE_OPTIONS: `--require=${preload}` };
+  server = await ServerProcess.start({ dataDir: join(folder, "data"), env });
 });
 
 afterAll(async () => {
@@ -33,6 +43,12 @@ test("buffers stay well below the amount of data written", async () => {
     for (let count = 0; count < 90; count++) await put(client, "k", value);
   });
   expect(await metric("go_memstats_other_sys_bytes")).toBeLessThan(75e6);
+});
+
+test("a small buffer, such as an event for a stalled watcher, keeps little other memory alive", async () => {
+  server.signal("SIGUSR2");
+  expect(await server.waitForLine("pool bytes")).toBe(true);
+  expect(Number(/pool bytes: (\d+)/.exec(server.lines.join("\n"))?.[1])).toBeLessThan(9 << 10);
 });
 
 test("a suspended process logs a stall and records the delay", async () => {
