@@ -1,10 +1,10 @@
 /** Log outputs, and what happens when they cannot be written. */
 import { spawn } from "node:child_process";
-import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
+import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, program, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
+import { freePorts, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 function flagsFor(folder: string, [client, peer]: readonly number[]): string[] {
   const url = `http://127.0.0.1:${client}`;
@@ -74,6 +74,23 @@ test("a rotated log file holds every line; an invalid output or rotation setting
     expect(startupError("--logger=capnslog")).toBe("--logger=capnslog is removed in v3.5");
   } finally {
     child.kill("SIGKILL");
+    removeFolder(folder);
+  }
+});
+
+test("a warning from Node.js becomes a JSON line", async () => {
+  const folder = temporaryFolder();
+  const preload = join(folder, "warn.cjs");
+  writeFileSync(preload, 'process.on("SIGUSR2", () => process.emitWarning("too old", "DeprecationWarning", "DEP0"));');
+  const env = { NODE_OPTIONS: `--require=${preload}` };
+  const server = await ServerProcess.start({ dataDir: join(folder, "data"), env });
+  try {
+    server.signal("SIGUSR2");
+    expect(await server.waitForLine("too old")).toBe(true);
+    const lines = server.lines.filter((line) => line.includes("too old")).map((line): unknown => JSON.parse(line));
+    expect(lines).toMatchObject([{ level: "warn", msg: "warning from Node.js", code: "DEP0", warning: "too old" }]);
+  } finally {
+    await server.stop();
     removeFolder(folder);
   }
 });

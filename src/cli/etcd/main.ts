@@ -30,6 +30,7 @@ import { writeStandard } from "../shared/standard-streams.ts";
 import { parseArguments, UsageError } from "../../embed/settings/parse.ts";
 import { startupError, runtimeError } from "./fatal-errors.ts";
 import { exitCodes, exitOnBugs, stopOnSignals } from "./process-exit.ts";
+import { logProcessWarnings } from "./process-warnings.ts";
 import { applyMemoryLimit, createStallMonitor, logMemoryBudget } from "../../embed/process-runtime.ts";
 import { type RunningMember, runMember } from "../../embed/run-member.ts";
 import { serviceManager } from "./service-manager/notify.ts";
@@ -44,6 +45,7 @@ async function serve(args: readonly string[]): Promise<void> {
   const settings = readSettings(args);
   const log = openLog(settings);
   exitOnBugs(log);
+  logProcessWarnings(log);
   log.info("Running: ", { args: ["etcd", ...redactArguments(args)] });
   if (settings.file !== undefined) {
     log.info(

@@ -9,6 +9,7 @@ import { applyMemoryLimit, createStallMonitor } from "../../../embed/process-run
 import { chooseMemoryLimit, type MemoryLimit } from "../../../embed/settings/memory-limit.ts";
 import { cgroupMemoryLimit } from "../../../platform/node/cgroup.ts";
 import { exitOnBugs } from "../process-exit.ts";
+import { logProcessWarnings } from "../process-warnings.ts";
 
 /** @param caller - the file that logs. */
 export function proxyPlatform(level: "info" | "debug", caller: string): Platform {
@@ -16,6 +17,7 @@ export function proxyPlatform(level: "info" | "debug", caller: string): Platform
   const { clock } = createNodePlatform({ log: early });
   const log = createLogger({ level, format: "json", outputs: ["default"] }, clock).withCaller(caller);
   exitOnBugs(log);
+  logProcessWarnings(log);
   const memoryLimit = proxyMemoryLimit();
   applyMemoryLimit(memoryLimit, log);
   const platform = createNodePlatform({ log, coalescesTickers: true });
