@@ -90,7 +90,7 @@ export class Relays {
       lastMs = Math.max(lastMs, performance.now() + this.#delayOf(sender));
       waiting.push(action);
       // Timers with millisecond resolution may fire out of order, so each runs the oldest queued action.
-      setTimeout(() => waiting.shift()?.(), lastMs - performance.now());
+      setTimeout(() => waiting.shift()?.(), Math.max(0, lastMs - performance.now()));
     };
     source.on("data", (chunk: Buffer) => {
       inFlight += chunk.length;
