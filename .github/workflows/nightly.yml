@@ -25,7 +25,9 @@ jobs:
           - upstream-full
           - simulator-full mutations-full
           - interop-full upgrade
-          - long-full
+          - long-full tests-26
+          - long-oldest interop-oldest
+          - kubernetes
           - installation-full node-24 node-newest
           - s3 control-plane console
           - fuzz-full torture-full
