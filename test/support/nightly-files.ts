@@ -26,6 +26,10 @@ export const nightlyFiles: readonly string[] = [
   "test/crash/overwritten-wal.long.test.ts",
   // test/interop/lost-volumes.test.ts
   "test/cluster/second-cluster.long.test.ts",
+  // test/tls/kubernetes-guide-recovery.long.test.ts, test/process/member-replace.long.test.ts
+  "test/cluster/kubernetes-guide-members.long.test.ts",
+  // test/grpc-transcripts/replay.test.ts, and the scene `cluster3` of test/etcdctl-transcripts
+  "test/grpc-transcripts/cluster3.long.test.ts",
   // test/cluster/space.long.test.ts
   "test/interop/space.test.ts",
   // test/security/slow-and-endless.long.test.ts
