@@ -197,7 +197,13 @@ test("with authentication only root reads the statistics, and the bundle has no 
     await client.call(methods.userGrantRole, { user: "root", role: "root" });
     await client.call(methods.authEnable, {});
   });
-  await runInProcess(etcdctl, [`--endpoints=${endpoint}`, "--user=guest:guest-password", "lease", "list"]);
+  const guest = [
+    `--endpoints=${endpoint}`,
+    "--user=guest:guest-password",
+    "--dial-timeout=60s",
+    "--command-timeout=60s",
+  ];
+  await runInProcess(etcdctl, [...guest, "lease", "list"]);
   const asGuest = await doctor(endpoint, "--user=guest:guest-password");
   expect(asGuest).toMatchObject({ hasQuorum: true, members: [{ statistics: "not-permitted", role: "leader" }] });
   expect(asGuest.limitations).toEqual([expect.stringContaining("Only root may read")]);
