@@ -47,12 +47,17 @@ export const snapshotWaitingBytesMax = 4 << 20;
 export const snapshotStallMs = 60_000;
 /** Replaces {@link snapshotStallMs} if the snapshot's view is about to make writes fail. */
 export const snapshotBlockingStallMs = 1000;
+/** The time that a peer is allowed for one pass over its database: 20 MB/s, as on a slow disk. */
+export function databaseScanMs(databaseBytes: number): number {
+  return Math.ceil(databaseBytes / 20_000);
+}
 /**
- * From the last byte of a snapshot to the response, while socket buffers drain and the receiver fsyncs the file: 15 seconds plus
- * one per 64 kB, at most five minutes. On a half-open connection, replication to the follower is paused for this long.
+ * From the last byte of a snapshot to the response. Socket buffers drain and the receiver fsyncs the file: 15 seconds plus one
+ * per 64 kB, at most five minutes. Then it indexes and hashes the copy, and waits for its witnesses' hashes: three scans. On a
+ * half-open connection, replication to the follower is paused for this long.
  */
 export function snapshotResponseMs(databaseBytes: number): number {
-  return Math.min(15_000 + Math.ceil(databaseBytes / 64), 5 * 60_000);
+  return Math.min(15_000 + Math.ceil(databaseBytes / 64), 5 * 60_000) + 3 * databaseScanMs(databaseBytes);
 }
 
 /** etcd: `proberInterval`; shorter than {@link connectionTimeoutMs}. */

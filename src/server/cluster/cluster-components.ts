@@ -66,7 +66,7 @@ export class ClusterComponents {
       client,
       isolate: (id, difference) => this.history.isolate(id, difference),
     });
-    this.snapshots = new SnapshotSource({ backend, clock, log, memberId, quotaBytes: state.quota.limitBytes });
+    this.snapshots = new SnapshotSource({ backend, node, clock, log, memberId, quotaBytes: state.quota.limitBytes });
     this.history = new HistoryCheck({
       ...parts,
       client,

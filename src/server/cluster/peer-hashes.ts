@@ -5,6 +5,7 @@ import type { HashSource, KeyValueHash } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { PeerClient } from "../../peer/client.ts";
 import type { RevisionHash } from "../../peer/handlers.ts";
+import { databaseScanMs } from "../../peer/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -24,10 +25,6 @@ export const declined = {
 
 /** Time for a follower to apply a revision that it reported as a future one. */
 const LAG_RETRY_MS = 200;
-/** A slow disk: 20 MB/s. */
-const HASHED_BYTES_PER_MS = 20_000;
-/** Well below the time that the sender of a snapshot waits for its response. */
-const HASH_MS_MAX = 120_000;
 
 export interface PeerHashesParts {
   readonly memberId: bigint;
@@ -109,7 +106,7 @@ export async function requestCounterpart(
 }
 
 export function hashTimeoutMs(requestTimeoutMs: number, databaseBytes: number): number {
-  return requestTimeoutMs + Math.min(Math.ceil(databaseBytes / HASHED_BYTES_PER_MS), HASH_MS_MAX);
+  return requestTimeoutMs + databaseScanMs(databaseBytes);
 }
 
 /** @param databaseBytes - extends the timeout. */

@@ -6,28 +6,36 @@
  *             ├─ members, cluster version ───────────► its payload (the v2 store)
  *             └─ all bytes ──────────────────────────► the body after it
  *
- * During a transfer and briefly after it, the in-memory log is not compacted, because the receiver continues from it.
+ * Until the receiver has installed the snapshot and caught up, the in-memory log is not compacted, because it continues from it.
  * Source: etcd server/etcdserver/snapshot_merge.go, `sendMergedSnap`.
  */
 import { formatDuration } from "../../base/duration.ts";
 import { formatId } from "../../membership/member.ts";
 import { v2StoreOf, readMemberTable } from "../../membership/membership.ts";
+import { databaseScanMs } from "../../peer/limits.ts";
 import type { PeerTransport } from "../../peer/transport.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
 import type { Backend, SnapshotImage } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { type ConfState, createConfState, type Message } from "../../wire/raft/types.ts";
 
 /** The same limit as in etcd. Each transfer pins the pages of its image. */
 const SENDING_MAX = 16;
-/** How long the log is retained after a transfer, so that the receiver can fetch the later entries. */
+/** The log is retained for at least this long after a transfer, so that the receiver can fetch the later entries. */
 const RELEASE_DELAY_MS = 30_000;
+const CATCH_UP_CHECK_MS = 1_000;
+/** A receiver responds to heartbeats while it installs. One that has sent nothing for this long is down. */
+const SILENCE_MS_MAX = 10_000;
+/** An installation scans the database for free pages, and again for the key index. */
+const SCANS_PER_INSTALLATION = 2;
 /** Every commit frees a few pages, so an image that holds less is not the cause of a shortage. */
 const HARMLESS_BYTES_MAX = 1 << 20;
 
 export interface SnapshotSourceParts {
   readonly backend: Backend;
+  readonly node: Pick<RawNode, "status">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly memberId: bigint;
@@ -57,7 +65,10 @@ export class SnapshotSource {
     this.#parts.backend.snapshot().then(
       (image) => this.#sendImage(message, image, transport),
       // The backend has already reported the fatal error to the member.
-      () => this.#release(false),
+      () => {
+        this.#sending--;
+        this.#holds--;
+      },
     );
     return true;
   }
@@ -88,9 +99,11 @@ export class SnapshotSource {
         blocksWrites: () => this.#pinsTooMuch(),
         close: (sent) => {
           image.close();
-          if (sent)
+          this.#sending--;
+          if (sent) {
             log.info("sent merged snapshot", { ...fields, took: formatDuration(clock.monotonic() - startedMs) });
-          this.#release(sent);
+            this.#releaseAfterCatchUp(message.to, image.size, transport);
+          } else this.#holds--;
         },
       },
     );
@@ -103,10 +116,26 @@ export class SnapshotSource {
     return pinnedBytes > Math.max(HARMLESS_BYTES_MAX, (quotaBytes - backend.sizeInUse) / 4);
   }
 
-  #release(sent: boolean): void {
-    this.#sending--;
-    if (sent) this.#parts.clock.setTimer(() => this.#holds--, RELEASE_DELAY_MS);
-    else this.#holds--;
+  /**
+   * A receiver acknowledges no entries while it installs the snapshot, which takes minutes for a large database. If the log
+   * were compacted meanwhile, it would need one snapshot after another.
+   */
+  #releaseAfterCatchUp(id: bigint, databaseBytes: number, transport: PeerTransport): void {
+    const { clock, node } = this.#parts;
+    const deadlineMs = clock.monotonic() + RELEASE_DELAY_MS + SCANS_PER_INSTALLATION * databaseScanMs(databaseBytes);
+    // The connection status is no sign of life: a new member rejects streams until the snapshot tells it its peers.
+    const counters = transport.metrics.of(id);
+    let heard = { bytes: counters.receivedBytes, atMs: clock.monotonic() };
+    const check = (previousLastIndex: number): void => {
+      const nowMs = clock.monotonic();
+      if (counters.receivedBytes !== heard.bytes) heard = { bytes: counters.receivedBytes, atMs: nowMs };
+      const { progress, lastIndex } = node.status();
+      const isLagging = (progress.get(id)?.match ?? Infinity) < previousLastIndex;
+      const isWaitedFor = isLagging && nowMs - heard.atMs < SILENCE_MS_MAX && nowMs < deadlineMs;
+      if (isWaitedFor) clock.setTimer(() => check(lastIndex), CATCH_UP_CHECK_MS);
+      else this.#holds--;
+    };
+    clock.setTimer(() => check(node.status().lastIndex), RELEASE_DELAY_MS);
   }
 }
 
