@@ -58,6 +58,8 @@ const unpinnedAttemptsMax = 8;
 const rowsCheckedMax = 1_000;
 
 export class Compaction {
+  /** Batches whose commit was requested and is not yet durable. */
+  uncommittedBatches = 0;
   readonly #core: Core;
   readonly #hashes: CompactionHashes;
   readonly #batchRows: number;
@@ -233,7 +235,11 @@ export class Compaction {
     this.#batchRowsLeft = this.#batchRows;
     this.#batchBytes = 0;
     this.#passFailpoint("compactBeforeCommitBatch");
-    this.#core.commit(() => void this.#passFailpoint("compactAfterCommitBatch"));
+    this.uncommittedBatches++;
+    this.#core.commit(() => {
+      this.uncommittedBatches--;
+      this.#passFailpoint("compactAfterCommitBatch");
+    });
     return "pause";
   }
 

@@ -351,6 +351,10 @@ export class Store {
     return this.#compaction.pendingCount;
   }
 
+  get uncommittedCompactionBatches(): number {
+    return this.#compaction.uncommittedBatches;
+  }
+
   /**
    * HashKV at `revision` (0: now), in slices. For the revision of one of the last 10 compactions it is the cached hash.
    *

@@ -24,6 +24,8 @@ const PAUSE_FACTOR = 2;
 /** A compaction does not pause until it has worked for this long. */
 const UNPAUSED_WORK_MS = 5;
 const BACKEND_POLL_MS = 20;
+/** A deletion takes a few bytes of the write buffer, but its commit holds the whole leaf in memory, as read and as rewritten. */
+const UNCOMMITTED_BATCHES_MAX = 8;
 
 export interface CompactionLoopOptions {
   readonly store: Store;
@@ -122,7 +124,8 @@ export class CompactionLoop {
     this.#isScheduled = false;
     if (this.#isStopped) return;
     // Deletions would accumulate in memory.
-    if (this.#store.pendingCompactions > 0 && (this.#backend.overloaded || this.#backend.isDefragmenting)) {
+    const isAhead = this.#store.uncommittedCompactionBatches >= UNCOMMITTED_BATCHES_MAX;
+    if (this.#store.pendingCompactions > 0 && (isAhead || this.#backend.overloaded || this.#backend.isDefragmenting)) {
       this.#isScheduled = true;
       this.#timer = this.#clock.setTimer(this.#step, BACKEND_POLL_MS);
       return;
