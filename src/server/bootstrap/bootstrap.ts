@@ -348,6 +348,7 @@ async function openBackend({ config, platform, dirs, lock, onFatal }: Context): 
     batchIntervalMs: config.backendBatchIntervalMs,
     batchLimit: config.backendBatchLimit,
     pageCacheBytes: config.memory.pageCacheBytes,
+    keepsBranches: true,
     bufferBytesMax: config.memory.writeBufferBytes,
     noSync: config.unsafeNoFsync,
     failpoints: platform.failpoints ?? failpointsOff,

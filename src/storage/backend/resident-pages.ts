@@ -4,7 +4,7 @@
  */
 import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
-import { Page } from "../bbolt/page.ts";
+import { type Page, withOwnMemory } from "../bbolt/page.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import { allBuckets, type Bucket, buckets } from "./bucket.ts";
 
@@ -57,9 +57,4 @@ function* loadTree(tx: Tx, root: number, previous: ResidentPages): Steps<TreePag
     yield;
   }
   return pages;
-}
-
-/** Copies a page that shares its buffer with other pages, as a page that was just written does. */
-function withOwnMemory(page: Page): Page {
-  return page.bytes.length === page.bytes.buffer.byteLength ? page : new Page(page.id, new Uint8Array(page.bytes));
 }

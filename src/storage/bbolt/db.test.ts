@@ -291,3 +291,33 @@ test("opening and checking a file of large values neither caches them nor reads 
   step.value.close();
   expect(added.mock.calls.filter(([page]) => page.bytes.length > 4096).length).toBe(0);
 });
+
+test.each([true, false])(
+  "keepsBranches = %s: whether branches that exceed the cache stay in it",
+  async (keepsBranches) => {
+    const rows = 2000;
+    const keyOf = (index: number): Uint8Array => bytes(String(index).padStart(17, "0"));
+    const options = { noSync: true, pageCacheBytes: 32 << 10, keepsBranches };
+    const add = vi.spyOn(PageCache.prototype, "add");
+    onTestFinished(() => add.mockRestore());
+    const rereadsBranches = (db: BoltDb): boolean => {
+      for (let round = 0; round < 2; round++) {
+        add.mockClear();
+        for (let index = 0; index < rows; index += 7)
+          db.peek()
+            .bucket(bytes("key"))!
+            .get(keyOf((index * 331) % rows));
+      }
+      db.close();
+      return add.mock.calls.some(([page]) => !page.isLeaf);
+    };
+    const grown = BoltDb.open(disk, join(directory, "db"), options);
+    const tx = grown.begin(true);
+    const bucket = tx.root.createBucket(bytes("key"));
+    bucket.fillPercent = 0.9;
+    for (let index = 0; index < rows; index++) bucket.put(keyOf(index), new Uint8Array(3500));
+    await tx.commit();
+    expect(rereadsBranches(grown), "after growing").toBe(!keepsBranches);
+    expect(rereadsBranches(BoltDb.open(disk, grown.path, options)), "after opening").toBe(!keepsBranches);
+  },
+);

@@ -32,6 +32,8 @@ export interface BoltOptions {
   readonly noSync?: boolean;
   /** Maximum bytes of pages kept in memory. Default 64 MiB. */
   readonly pageCacheBytes?: number;
+  /** Caches branch pages in addition, up to {@link branchShare} of the database, so that a lookup reads only its leaf. */
+  readonly keepsBranches?: boolean;
   /** Page size of a new file (a power of two). Default 4096. */
   readonly pageSize?: number;
   /** bbolt's mmap size, which determines how the file grows; etcd sets 10 GiB. Default 0. */
@@ -41,6 +43,8 @@ export interface BoltOptions {
 }
 
 const pageCacheBytesDefault = 64 << 20;
+/** A branch page has about a hundred children. */
+const branchShare = 0.01;
 /** Staged reads get as much memory as the page cache, up to this. */
 const stagedBytesMax = 4 << 20;
 /** Once the mapping is larger than this, the file grows by this much more than is needed. */
@@ -93,6 +97,7 @@ export class BoltDb {
     this.#fileSize = size;
     this.#mapSize = mapSizeFor(Math.max(this.#fileSize, options.initialMmapSize ?? 0));
     this.#host = this.#createHost(meta);
+    this.#reserveForBranches(meta);
   }
 
   /**
@@ -281,6 +286,7 @@ export class BoltDb {
       corrupt: (what, page) => this.#corrupt(what, page),
       committed: (next) => {
         this.#host.meta = next;
+        this.#reserveForBranches(next);
         this.#freeAfterCommit = this.#host.freelist.freeCount;
         this.#writing = false;
         this.#closeIfIdle();
@@ -299,6 +305,10 @@ export class BoltDb {
         this.#closeIfIdle();
       },
     };
+  }
+
+  #reserveForBranches({ highWater, pageSize }: Meta): void {
+    if (this.#options.keepsBranches === true) this.#cache.branchReserveBytes = highWater * pageSize * branchShare;
   }
 
   #page(id: number, highWater: number, firstPage?: Uint8Array): Page {

@@ -38,3 +38,24 @@ test("a hot page survives a scan, and a loop smaller than the cache misses only 
   }
   expect(misses).toBe(10);
 });
+
+test("branches beyond their reserve count toward the limit", () => {
+  const cache = new PageCache(10 * 1424);
+  cache.branchReserveBytes = 5 * 1424;
+  const ids = Array.from({ length: 100 }, (_, index) => index + 2);
+  for (const id of ids) {
+    const bytes = new Uint8Array(1024);
+    writePageHeader(new Uint32Array(bytes.buffer), 0, id, PageFlag.branch, 0, 0);
+    cache.add(new Page(id, bytes));
+  }
+  expect(ids.filter((id) => cache.peek(id) !== undefined)).toHaveLength(15);
+});
+
+test("a reserved branch does not keep the buffer of its commit alive", () => {
+  const cache = new PageCache(20_000);
+  cache.branchReserveBytes = 20_000;
+  const buffer = new ArrayBuffer(16 * 1024);
+  writePageHeader(new Uint32Array(buffer), 0, 2, PageFlag.branch, 0, 0);
+  cache.add(new Page(2, new Uint8Array(buffer, 0, 1024)));
+  expect(cache.peek(2)?.bytes.buffer.byteLength).toBe(1024);
+});

@@ -4,13 +4,15 @@
  *
  * Pages are immutable and owned by the garbage collector: a view that is still referenced stays valid after eviction.
  */
-import { Page } from "./page.ts";
+import { type Page, withOwnMemory } from "./page.ts";
 
 /** Memory overhead of a cached page, in addition to its bytes. */
 const pageOverheadBytes = 400;
 const missesPerAdmission = 16;
 
 export class PageCache {
+  /** Up to this many bytes of branch pages are neither evicted nor counted toward the limit. */
+  branchReserveBytes = 0;
   readonly #bytesMax: number;
   readonly #pages = new Map<number, Page>();
   /** The clock's ring. Each page records its slot; the slots of removed pages are reused. */
@@ -18,14 +20,16 @@ export class PageCache {
   readonly #emptySlots: number[] = [];
   #hand = 0;
   #bytes = 0;
+  #branchBytes = 0;
   #misses = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
+  /** The bytes that count toward the limit. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#bytes - Math.min(this.#branchBytes, this.branchReserveBytes);
   }
 
   get(id: number): Page | undefined {
@@ -44,14 +48,17 @@ export class PageCache {
    * soon admitted, and cold pages cost no allocation and evict nothing.
    */
   admits(): boolean {
-    return this.#bytes < this.#bytesMax * 0.9 || ++this.#misses % missesPerAdmission === 0;
+    return this.bytes < this.#bytesMax * 0.9 || ++this.#misses % missesPerAdmission === 0;
   }
 
   /** Adds a page, replacing any cached page with the same ID, whose place in the file was reused. */
-  add(page: Page): void {
+  add(added: Page): void {
+    // A reserved branch stays for long, and would keep the rest of a shared buffer alive.
+    const page = added.isLeaf || this.branchReserveBytes === 0 ? added : withOwnMemory(added);
     this.remove(page.id);
     this.#bytes += costOf(page);
-    if (this.#bytes > this.#bytesMax) this.#evict();
+    if (!page.isLeaf) this.#branchBytes += costOf(page);
+    if (this.bytes > this.#bytesMax) this.#evict();
     // The slot emptied last is the one that the hand just passed, so the page gets a full round before it can be
     // evicted.
     const slot = this.#emptySlots.pop() ?? this.#ring.length;
@@ -65,6 +72,7 @@ export class PageCache {
     if (page === undefined) return;
     this.#pages.delete(id);
     this.#bytes -= costOf(page);
+    if (!page.isLeaf) this.#branchBytes -= costOf(page);
     this.#ring[page.cacheSlot] = undefined;
     this.#emptySlots.push(page.cacheSlot);
   }
@@ -75,16 +83,18 @@ export class PageCache {
     this.#emptySlots.length = 0;
     this.#hand = 0;
     this.#bytes = 0;
+    this.#branchBytes = 0;
   }
 
   #evict(): void {
     // The first round clears all reference marks, so two rounds always free enough.
-    for (let steps = this.#ring.length * 2; this.#bytes > this.#bytesMax && steps > 0; steps--) {
+    for (let steps = this.#ring.length * 2; this.bytes > this.#bytesMax && steps > 0; steps--) {
       if (this.#hand >= this.#ring.length) this.#hand = 0;
       const page = this.#ring[this.#hand];
       this.#hand++;
       if (page === undefined) continue;
-      if (page.referenced) this.#spare(page);
+      const isReserved = !page.isLeaf && this.#branchBytes <= this.branchReserveBytes;
+      if (page.referenced || isReserved) this.#spare(page);
       else this.remove(page.id);
     }
   }
@@ -92,8 +102,8 @@ export class PageCache {
   /** Clears the mark. A page that shares its buffer is copied, or it would keep the memory of evicted pages alive. */
   #spare(page: Page): void {
     page.referenced = false;
-    if (page.bytes.length === page.bytes.buffer.byteLength) return;
-    const moved = new Page(page.id, new Uint8Array(page.bytes));
+    const moved = withOwnMemory(page);
+    if (moved === page) return;
     moved.cacheSlot = page.cacheSlot;
     this.#ring[page.cacheSlot] = moved;
     this.#pages.set(page.id, moved);

@@ -186,3 +186,8 @@ function isAscending(bytes: Uint8Array, a: number, aSize: number, b: number, bSi
   }
   return aSize < bSize;
 }
+
+/** Copies a page that shares its buffer with other pages, as a page that was just written does. */
+export function withOwnMemory(page: Page): Page {
+  return page.bytes.length === page.bytes.buffer.byteLength ? page : new Page(page.id, new Uint8Array(page.bytes));
+}
