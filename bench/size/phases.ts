@@ -1,0 +1,93 @@
+/** Measures one operation at a time: its duration, each member's CPU time and memory, and what a probe client sees. */
+import type { Client } from "../../src/client/tools/client.ts";
+import { print } from "../report.ts";
+import type { Member, Usage } from "./member.ts";
+import { probe } from "./probe.ts";
+
+const sampleMs = 50;
+const header = [
+  "phase",
+  "s",
+  "CPU s",
+  "disk read MiB",
+  "anon MiB",
+  "peak",
+  "RSS MiB",
+  "peak",
+  "stall ms",
+  "failures",
+  "elections",
+];
+
+export class Phases {
+  readonly #lines = [header];
+  hasFailed = false;
+
+  /** A failed operation is reported in its line. @param prober - undefined if no member serves clients meanwhile. */
+  async measure(
+    name: string,
+    members: readonly Member[],
+    prober: Client | undefined,
+    operation: () => Promise<unknown>,
+  ): Promise<void> {
+    const meters = members.map((member) => new Meter(member));
+    const sampler = setInterval(() => meters.forEach((meter) => meter.sample()), sampleMs);
+    let isDone = false;
+    const probing = prober && probe(prober, () => isDone);
+    const started = performance.now();
+    const outcome = await operation().then(
+      () => "",
+      (error: unknown) => ` FAILED: ${String(error)}`,
+    );
+    const seconds = ((performance.now() - started) / 1000).toFixed(1);
+    isDone = true;
+    clearInterval(sampler);
+    const usages = meters.map((meter) => meter.figures());
+    const seen = await probing;
+    const probed = seen ? [seen.stallMs.toFixed(0), String(seen.failures), String(seen.elections)] : ["-", "-", "-"];
+    this.hasFailed ||= outcome !== "";
+    members.forEach((member, index) => {
+      const line = [
+        `${name}${members.length > 1 ? `: ${member.name}` : ""}${outcome}`,
+        seconds,
+        ...usages[index],
+        ...probed,
+      ];
+      this.#lines.push(line);
+      console.error(`  ${line.join("  ")}`);
+    });
+  }
+
+  print(): void {
+    print(this.#lines);
+  }
+}
+
+class Meter {
+  readonly #member: Member;
+  readonly #before: Usage;
+  #anonymousPeak = 0;
+  #residentPeak = 0;
+
+  constructor(member: Member) {
+    this.#member = member;
+    this.#before = this.sample();
+  }
+
+  sample(): Usage {
+    const usage = this.#member.usage();
+    this.#anonymousPeak = Math.max(this.#anonymousPeak, usage.anonymousBytes);
+    this.#residentPeak = Math.max(this.#residentPeak, usage.residentBytes);
+    return usage;
+  }
+
+  figures(): string[] {
+    const now = this.sample();
+    const read = now.diskReadBytes - this.#before.diskReadBytes;
+    const sizes = [read, now.anonymousBytes, this.#anonymousPeak, now.residentBytes, this.#residentPeak];
+    return [
+      (now.cpuSeconds - this.#before.cpuSeconds).toFixed(1),
+      ...sizes.map((bytes) => (bytes / 2 ** 20).toFixed(0)),
+    ];
+  }
+}
