@@ -2,7 +2,7 @@
  * npm run bench: quorate and upstream etcd alternately on the same disk and cores, at the same priority and under the same load
  * generator. Prints the medians of the rounds. The default is three members with mutual TLS.
  *
- *     npm run bench -- [--generator quorate|etcd] [--only LOAD,...] [--quick] [--rounds N] [--tail]
+ *     npm run bench -- [--generator quorate|etcd] [--only LOAD,...] [--quick] [--rounds N] [--tail] [--other-node PATH]
  *     npm run bench -- --matrix [--members N] [--tls] [--only put,range,...] [--streams 1,100] [--connections N|each] [--split]
  *                      [--seconds N] [--warm-up SECONDS] [--keys N]
  *     npm run bench -- --nodes 5000 [--members N] [--beside 0,2,10] [--seconds N] [--rounds N]
@@ -57,6 +57,7 @@ const { values: options } = parseArgs({
     matrix: { type: "boolean", default: false },
     generator: { type: "string", default: "quorate" },
     tail: { type: "boolean", default: false },
+    "other-node": { type: "string" },
     heartbeats: { type: "string" },
     lists: { type: "boolean", default: false },
     nodes: { type: "string" },
@@ -371,6 +372,7 @@ if (options.nodes !== undefined) {
 } else {
   const samples = await compareProduction({
     contenders: contenders(),
+    otherNode: options["other-node"],
     root: options.root,
     folder,
     rounds,

@@ -1,8 +1,10 @@
 /** The default benchmark: three members with mutual TLS on the client and peer ports, and 2 KiB values. */
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RunningCluster } from "../cluster.ts";
 import { median, print } from "../report.ts";
-import { type Contender, makeCertificate } from "../servers.ts";
+import { atEqualPriority, type Contender, makeCertificate } from "../servers.ts";
 import { buildEtcdGenerator, runEtcdGenerator } from "./etcd-generator.ts";
 import { type LoadJob, type LoadResult, loads } from "./loads.ts";
 import { TailTrace } from "./tail.ts";
@@ -10,10 +12,13 @@ import { TailTrace } from "./tail.ts";
 const settleMs = 2_000;
 const idleSeconds = 5;
 
+type Server = readonly [label: string, contender: Contender];
 type Generator = (job: LoadJob) => Promise<LoadResult>;
 
 interface ProductionOptions {
   readonly contenders: readonly Contender[];
+  /** Another Node.js executable, on which quorate is measured as a third contender. */
+  readonly otherNode: string | undefined;
   readonly root: string;
   readonly folder: string;
   readonly rounds: number;
@@ -28,7 +33,8 @@ interface ProductionOptions {
 
 interface Sample {
   readonly load: string;
-  readonly server: Contender["name"];
+  /** `quorate`, `etcd`, or `quorate on vX.Y.Z`. */
+  readonly server: string;
   /** By the names in {@link figures}. */
   readonly values: Readonly<Record<string, number>>;
 }
@@ -41,9 +47,10 @@ export async function compareProduction(options: ProductionOptions): Promise<Sam
   if (unknown !== undefined) throw new Error(`unknown load "${unknown}"; choose from ${names.join(",")}`);
   const generate = generatorOf(options);
   const samples: Sample[] = [];
+  const servers = serversOf(options);
   for (let round = 0; round < options.rounds; round++) {
-    for (const contender of round % 2 === 0 ? options.contenders : options.contenders.toReversed()) {
-      for await (const sample of runRound(options, contender, generate)) {
+    for (const server of round % 2 === 0 ? servers : servers.toReversed()) {
+      for await (const sample of runRound(options, server, generate)) {
         const values = Object.entries(sample.values).map(([name, value]) => `${format(value)} ${name}`);
         console.log(`round ${round + 1}/${options.rounds}, ${sample.server}, ${sample.load}: ${values.join(", ")}`);
         samples.push(sample);
@@ -52,6 +59,14 @@ export async function compareProduction(options: ProductionOptions): Promise<Sam
   }
   printMedians(samples);
   return samples;
+}
+
+function serversOf({ contenders, otherNode, root }: ProductionOptions): Server[] {
+  const servers = contenders.map((contender): Server => [contender.name, contender]);
+  if (otherNode === undefined) return servers;
+  const version = execFileSync(otherNode, ["--version"], { encoding: "utf8" }).trim();
+  const contender = atEqualPriority({ name: "quorate", command: otherNode, args: [join(root, "bin", "etcd")] });
+  return [...servers, [`quorate on ${version}`, contender]];
 }
 
 function generatorOf({ generator, tracesTail, root, drive }: ProductionOptions): Generator {
@@ -65,13 +80,12 @@ function generatorOf({ generator, tracesTail, root, drive }: ProductionOptions):
 
 async function* runRound(
   options: ProductionOptions,
-  contender: Contender,
+  [server, contender]: Server,
   generate: Generator,
 ): AsyncGenerator<Sample> {
   const { folder, only, scale } = options;
-  const server = contender.name;
   const tls = makeCertificate(folder);
-  const trace = options.tracesTail && server === "quorate" ? new TailTrace(folder) : undefined;
+  const trace = options.tracesTail && contender.name === "quorate" ? new TailTrace(folder) : undefined;
   const started = trace?.traced(contender) ?? contender;
   const cluster = await RunningCluster.start(started, folder, 3, { tls, isMutual: true, isSplit: false });
   try {
@@ -102,16 +116,18 @@ async function* runRound(
 }
 
 function printMedians(samples: readonly Sample[]): void {
+  const others = [...new Set(samples.map(({ server }) => server))].filter((name) => !["quorate", "etcd"].includes(name));
   const rows = [...new Set(samples.map(({ load }) => load))].flatMap((load) =>
     figures.flatMap((figure) => {
       const valuesOf = (server: Sample["server"]): number[] =>
         samples.flatMap((each) => (each.load === load && each.server === server ? (each.values[figure] ?? []) : []));
       const [quorate, upstream] = [valuesOf("quorate"), valuesOf("etcd")];
       if (quorate.length + upstream.length === 0) return [];
-      return [[`${load}, ${figure}`, summary(quorate), summary(upstream), format(median(quorate) / median(upstream))]];
+      const ratio = format(median(quorate) / median(upstream));
+      return [[`${load}, ${figure}`, summary(quorate), summary(upstream), ratio, ...others.map(valuesOf).map(summary)]];
     }),
   );
-  print([["median (range)", "quorate", "etcd", "quorate/etcd"], ...rows]);
+  print([["median (range)", "quorate", "etcd", "quorate/etcd", ...others], ...rows]);
 }
 
 function summary(values: readonly number[]): string {
