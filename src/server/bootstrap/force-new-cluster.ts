@@ -18,7 +18,7 @@ import type { Disk } from "../../platform/disk.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { BackendReader } from "../../storage/backend/bucket.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
-import { saveSnapshot } from "../../storage/snap/snap-files.ts";
+import { quarantineSnapshotsAfter, saveSnapshot } from "../../storage/snap/snap-files.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 import { decodeConfChange, encodeConfChange } from "../../wire/raft/conf-change-codec.ts";
@@ -160,6 +160,8 @@ export async function saveForced(
   before: History,
   { snapshot, added, hardState }: ForcedHistory,
 ): Promise<void> {
+  // A snapshot that was received but never committed would become valid when the new history passes its index.
+  await quarantineSnapshotsAfter(disk, snapDir, snapshot?.metadata.index ?? 0);
   const newSnapshot = snapshot === before.snapshot ? undefined : snapshot;
   if (newSnapshot !== undefined) await saveSnapshot(disk, snapDir, newSnapshot);
   const isAppended = newSnapshot === undefined && (added.length === 0 || added[0].index > lastIndexOf(before));

@@ -121,6 +121,16 @@ export function newestSnapshotName(disk: Disk, directory: string): SnapshotRecor
   return Number.isSafeInteger(term) && Number.isSafeInteger(index) ? { index, term } : undefined;
 }
 
+/** Renames the snapshots and received databases after `index` to `*.broken`. Durable when the promise resolves. */
+export async function quarantineSnapshotsAfter(disk: Disk, directory: string, index: number): Promise<void> {
+  for (const name of disk.list(directory)) {
+    const hex = /([0-9a-f]{16})\.snap(?:\.db)?$/.exec(name)?.[1];
+    if (hex === undefined || Number.parseInt(hex, 16) <= index) continue;
+    disk.rename(join(directory, name), join(directory, `${name}.broken`));
+  }
+  await disk.syncDirectory(directory);
+}
+
 /** Deletes the received databases that are older than the snapshot at `index`, ignoring failures. */
 export async function removeOrphanedDatabases(
   disk: Disk,
