@@ -18,7 +18,7 @@ export interface BackgroundParts {
   readonly base: MemberContext;
   readonly state: MemberState;
   /** Outgoing snapshots, whose receivers need the Raft log after them. */
-  readonly snapshotSource: { readonly holdsLog: boolean };
+  readonly snapshotSource: { readonly heldIndex: number };
   /** Forwards lease renewals to the leader. */
   readonly leaseRequests: { renew(id: bigint, renewLocally: () => Promise<number>): Promise<number> };
 }
@@ -51,7 +51,7 @@ export class Background {
       consistentIndex,
       applied,
       failpoints,
-      holdsLog: () => snapshotSource.holdsLog,
+      heldIndex: () => snapshotSource.heldIndex,
       fatal: (error) => lifecycle.fail(error),
     });
     const root = (): Caller => ({ username: rootUser, revision: auth.revision });

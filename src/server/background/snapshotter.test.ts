@@ -19,7 +19,7 @@ afterEach(() => {
 });
 
 /** Creates a snapshotter whose log entries share one buffer, so that a log of gigabytes takes no memory. */
-function createSnapshotter(dataBytes: number, { holdsLog = false, memory = memoryBudget(undefined) } = {}) {
+function createSnapshotter(dataBytes: number, { heldIndex = Infinity, memory = memoryBudget(undefined) } = {}) {
   const directory = temporaryDirectory();
   directories.push(directory);
   const config = memberConfig({ dataDir: directory, memory });
@@ -53,7 +53,7 @@ function createSnapshotter(dataBytes: number, { holdsLog = false, memory = memor
     },
     membership: { toV2Store: () => emptyBytes },
     consistentIndex: { index: 0 },
-    holdsLog: () => holdsLog,
+    heldIndex: () => heldIndex,
     failpoints: {},
     fatal: (error: Error) => {
       throw error;
@@ -113,7 +113,7 @@ test("a forced snapshot is saved at an index at which the log was already compac
 test("a log that is held for a follower's snapshot is bounded only under a memory limit", async () => {
   const retainedMiB = async (limitBytes: number | undefined): Promise<number> => {
     const { snapshotter, storage, apply } = createSnapshotter(1 << 20, {
-      holdsLog: true,
+      heldIndex: 0,
       memory: memoryBudget(limitBytes),
     });
     apply(200);
@@ -125,6 +125,14 @@ test("a log that is held for a follower's snapshot is bounded only under a memor
   const limited = await retainedMiB(256 << 20);
   expect(limited).toBeGreaterThan(40);
   expect(limited).toBeLessThan(60);
+});
+
+test("entries before the oldest snapshot in flight are not held", async () => {
+  const { snapshotter, storage, apply } = createSnapshotter(1 << 20, { heldIndex: 100 });
+  apply(300);
+  await snapshotter.settled();
+  snapshotter.stop();
+  expect(storage.firstIndex()).toBe(101);
 });
 
 test("the databases of snapshots that are not yet installed are not purged", async () => {

@@ -60,8 +60,8 @@ export interface SnapshotterParts {
   readonly membership: Membership;
   readonly consistentIndex: ConsistentIndex;
   readonly applied: Applied;
-  /** True while a follower that received a snapshot still needs the in-memory log. */
-  readonly holdsLog: () => boolean;
+  /** Followers that receive a snapshot need the in-memory log after this index. Infinity if there are none. */
+  readonly heldIndex: () => number;
   readonly failpoints: FailpointSlots;
   /** Called if a snapshot cannot be saved, which is fatal. */
   readonly fatal: (error: Error) => void;
@@ -161,20 +161,22 @@ export class Snapshotter {
   }
 
   #shrinkWhenIdle(): void {
-    const { storage, config, holdsLog } = this.#parts;
+    const { storage, config } = this.#parts;
     const isIdle = storage.appendedBytes - this.#purgeBytes < IDLE_BYTES;
     this.#purgeBytes = storage.appendedBytes;
-    if (isIdle && !holdsLog()) this.#compactLog(this.#memoryIndex, config.memory.raftLogBytes * IDLE_SHARE);
+    if (isIdle && this.#parts.heldIndex() === Infinity)
+      this.#compactLog(this.#memoryIndex, config.memory.raftLogBytes * IDLE_SHARE);
   }
 
   #compactLog(appliedIndex: number, retainedBytes: number): void {
-    const { storage, config, holdsLog, log } = this.#parts;
-    const isHeld = holdsLog();
-    const byCount = isHeld ? 0 : appliedIndex - Math.max(1, config.snapshotCatchUpEntries);
-    const byBytes =
-      Math.min(storage.firstWithin(isHeld ? config.memory.heldRaftLogBytes : retainedBytes), appliedIndex) - 1;
-    const index = Math.max(byCount, byBytes);
-    if (isHeld && index < storage.firstIndex()) log.info("skip compaction since there is an inflight snapshot");
+    const { storage, config, log } = this.#parts;
+    const heldIndex = this.#parts.heldIndex();
+    const byBytes = (bytes: number): number => Math.min(storage.firstWithin(bytes), appliedIndex) - 1;
+    let index = Math.max(appliedIndex - Math.max(1, config.snapshotCatchUpEntries), byBytes(retainedBytes));
+    if (heldIndex !== Infinity) {
+      index = Math.max(Math.min(index, heldIndex), byBytes(Math.max(retainedBytes, config.memory.heldRaftLogBytes)));
+      if (index <= heldIndex) log.info("skip compaction since there is an inflight snapshot");
+    }
     if (index >= storage.firstIndex()) storage.compact(index);
   }
 

@@ -34,7 +34,7 @@ async function sendSnapshot(size: number) {
   await clock.settle();
   const holdsLogAfter = (ms: number): boolean => {
     clock.advance(ms);
-    return source.holdsLog;
+    return source.heldIndex !== Infinity;
   };
   return { clock, receiver, progress, holdsLogAfter };
 }

@@ -43,37 +43,43 @@ export interface SnapshotSourceParts {
   readonly quotaBytes: number;
 }
 
+/** A receiver needs the entries after `index`. */
+interface Hold {
+  index: number;
+}
+
 export class SnapshotSource {
   readonly #parts: SnapshotSourceParts;
   #sending = 0;
-  #holds = 0;
+  readonly #holds = new Set<Hold>();
 
   constructor(parts: SnapshotSourceParts) {
     this.#parts = parts;
   }
 
-  /** True while a receiver needs the in-memory log to stay uncompacted. */
-  get holdsLog(): boolean {
-    return this.#holds > 0;
+  /** The in-memory log must not be compacted beyond this index. Infinity if no receiver needs it. */
+  get heldIndex(): number {
+    return Math.min(...[...this.#holds].map(({ index }) => index));
   }
 
   /** @returns false if too many transfers are in flight. Otherwise the transport reports the result. */
   send(message: Message, transport: PeerTransport): boolean {
     if (this.#sending >= SENDING_MAX) return false;
     this.#sending++;
-    this.#holds++;
+    const hold = { index: message.snapshot?.metadata.index ?? 0 };
+    this.#holds.add(hold);
     this.#parts.backend.snapshot().then(
-      (image) => this.#sendImage(message, image, transport),
+      (image) => this.#sendImage(message, image, transport, hold),
       // The backend has already reported the fatal error to the member.
       () => {
         this.#sending--;
-        this.#holds--;
+        this.#holds.delete(hold);
       },
     );
     return true;
   }
 
-  #sendImage(message: Message, image: SnapshotImage, transport: PeerTransport): void {
+  #sendImage(message: Message, image: SnapshotImage, transport: PeerTransport, hold: Hold): void {
     const { clock, log, memberId } = this.#parts;
     const snapshot = {
       data: v2StoreOf(image),
@@ -83,6 +89,7 @@ export class SnapshotSource {
         confState: confStateOf(image),
       },
     };
+    hold.index = snapshot.metadata.index;
     const fields = { from: formatId(memberId), to: formatId(message.to), bytes: image.size };
     const startedMs = clock.monotonic();
     log.info("sending merged snapshot", fields);
@@ -102,8 +109,8 @@ export class SnapshotSource {
           this.#sending--;
           if (sent) {
             log.info("sent merged snapshot", { ...fields, took: formatDuration(clock.monotonic() - startedMs) });
-            this.#releaseAfterCatchUp(message.to, image.size, transport);
-          } else this.#holds--;
+            this.#releaseAfterCatchUp(message.to, image.size, transport, hold);
+          } else this.#holds.delete(hold);
         },
       },
     );
@@ -120,7 +127,7 @@ export class SnapshotSource {
    * A receiver acknowledges no entries while it installs the snapshot, which takes minutes for a large database. If the log
    * were compacted meanwhile, it would need one snapshot after another.
    */
-  #releaseAfterCatchUp(id: bigint, databaseBytes: number, transport: PeerTransport): void {
+  #releaseAfterCatchUp(id: bigint, databaseBytes: number, transport: PeerTransport, hold: Hold): void {
     const { clock, node } = this.#parts;
     const deadlineMs = clock.monotonic() + RELEASE_DELAY_MS + SCANS_PER_INSTALLATION * databaseScanMs(databaseBytes);
     // The connection status is no sign of life: a new member rejects streams until the snapshot tells it its peers.
@@ -133,7 +140,7 @@ export class SnapshotSource {
       const isLagging = (progress.get(id)?.match ?? Infinity) < previousLastIndex;
       const isWaitedFor = isLagging && nowMs - heard.atMs < SILENCE_MS_MAX && nowMs < deadlineMs;
       if (isWaitedFor) clock.setTimer(() => check(lastIndex), CATCH_UP_CHECK_MS);
-      else this.#holds--;
+      else this.#holds.delete(hold);
     };
     clock.setTimer(() => check(node.status().lastIndex), RELEASE_DELAY_MS);
   }
