@@ -116,7 +116,9 @@ async function* runRound(
 }
 
 function printMedians(samples: readonly Sample[]): void {
-  const others = [...new Set(samples.map(({ server }) => server))].filter((name) => !["quorate", "etcd"].includes(name));
+  const others = [...new Set(samples.map(({ server }) => server))].filter(
+    (name) => !["quorate", "etcd"].includes(name),
+  );
   const rows = [...new Set(samples.map(({ load }) => load))].flatMap((load) =>
     figures.flatMap((figure) => {
       const valuesOf = (server: Sample["server"]): number[] =>
