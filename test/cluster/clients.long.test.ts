@@ -48,6 +48,11 @@ test("an alarm raised by one member is reported and enforced by all members unti
     await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true });
   });
   for (const member of [first, second, third]) {
+    // The response to a physical compaction covers only the member that served it.
+    await eventually(`${member.name} has compacted`, async () => {
+      const { dbSizeInUse } = await withClient(member.endpoint, (client) => client.call(methods.status, {}));
+      expect(dbSizeInUse).toBeLessThan(value.length);
+    });
     await withClient(member.endpoint, (client) => client.call(methods.defragment, {}));
   }
   const disarm = ["--endpoints", second.endpoint, "alarm", "disarm"];

@@ -133,6 +133,7 @@ test("a Secret is masked in its value, history and raw bytes until it is reveale
   await shows(page.locator(".removed"), btoa("old-password"));
   await shows(page.locator(".added"), btoa("new-password"));
   await rows(page).last().click();
+  await page.getByRole("switch", { name: "Reveal secrets", checked: false }).waitFor();
   await shows(page, "kind: Secret");
   expect(await page.content()).not.toMatch(content);
   await expectAccessible(page);
