@@ -122,7 +122,8 @@ test("clients that keep running see no revision go backwards, and relist automat
 test("nothing is changed without the cluster ID, for a directory in use, or for an unreachable source", async () => {
   await write(1);
   expect(recover(["--from", dataDir]).stderr).toContain(`${dataDir} is in use: stop the member`);
-  await server.kill();
+  // A graceful shutdown commits the database, so that a copy without the WAL is as good as the original.
+  await server.stop();
   const before = readdirSync(dataDir);
   const dryRun = recover(["--from", dataDir]);
   expect([dryRun.code, dryRun.stdout]).toEqual([0, expect.stringContaining("Nothing was changed.\n")]);
