@@ -159,6 +159,7 @@ const allowed = {
   proxy: [...protocols, "http1", "client", "discovery", "http-api"],
   backup: [...protocols, "http1", "peer", ...formats, ...replicated, "server", ...serverModules],
   repair: [...member, "client", "server", ...serverModules],
+  "auto-join": [...member, "client", ...serverModules, "backup", "repair", "offline/restore"],
   "offline/inspect": ["base", "wire", ...formats, "mvcc"],
   "offline/unpack": ["base", "platform", "storage/bbolt"],
   "tools/kubernetes": ["base", "wire"],
@@ -189,7 +190,7 @@ const allowed = {
     "tools/history",
     "tools/console",
   ],
-  embed: [...belowEmbed, "x509"],
+  embed: [...belowEmbed, "x509", "auto-join"],
   // Reads a member's flags from its unit file or manifest.
   "tools/recovery/launch": ["base", "embed"],
   cli: [

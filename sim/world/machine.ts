@@ -12,9 +12,11 @@
  *    +--- exit: failed start, fatal error, removal or bug ---+
  * ```
  */
-// A member loads this on demand. It must be loaded already, because virtual time does not wait for the module loader.
+// A member loads these on demand. They must be loaded already, because virtual time does not wait for the module loader.
 // oxlint-disable-next-line import/no-unassigned-import
 import "../../src/backup/continuous/continuous-backup.ts";
+// oxlint-disable-next-line import/no-unassigned-import
+import "../../src/embed/auto-join-host.ts";
 import type { ContinuousBackup } from "../../src/backup/continuous/continuous-backup.ts";
 import { asError } from "../../src/base/errors.ts";
 import { Failpoints } from "../../src/base/failpoints.ts";

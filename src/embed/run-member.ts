@@ -2,6 +2,7 @@
  * Runs a member with its listeners: binds them, starts the member, serves clients once it is ready, and shuts down
  * gracefully (shutdown.ts). The command line runs one per process.
  */
+import type { AutoJoin } from "../auto-join/auto-join.ts";
 import { asError } from "../base/errors.ts";
 import type { HandledListener } from "../grpc/calls.ts";
 import { evictionLog } from "../grpc/eviction-log.ts";
@@ -10,6 +11,7 @@ import { HealthService, ServingStatus } from "../grpc/health.ts";
 import { pprofHandler, pprofPrefix } from "../http-api/pprof/pprof-handlers.ts";
 import type { Handler } from "../http-api/handler.ts";
 import { formatId } from "../membership/member.ts";
+import type { PeerServer } from "../peer/server.ts";
 import { type Disk, isLockSocket } from "../platform/disk.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -47,7 +49,7 @@ export interface RunOptions {
   readonly backupHost?: BackupHost;
   /** Started when the member has opened its data. */
   readonly stalls?: StallMonitor;
-  /** Called when the member contacts a discovery service, where it waits for the other initial members. */
+  /** Called when the member begins to wait for other members: at a discovery service, or with auto-join. */
   readonly onDiscovery?: () => void;
   /** Called when the member has stopped after a fatal error. */
   readonly onFatal: (error: Error) => void;
@@ -80,6 +82,14 @@ export interface RunningMember {
  * @throws {Error} when the data directory cannot be used.
  */
 export async function runMember(options: RunOptions): Promise<RunningMember> {
+  for (;;) {
+    const running = await runOnce(options);
+    if (running !== undefined) return running;
+  }
+}
+
+/** @returns undefined if the member has auto-join, and learns of its removal before it serves clients. */
+async function runOnce(options: RunOptions): Promise<RunningMember | undefined> {
   const { platform, onFatal, onRemoved } = options;
   const log = platform.log.withCaller("embed/run-member.ts");
   checkDataDirectory(options.settings, platform, log);
@@ -100,6 +110,9 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     onHandled,
     onSent: (call, tookMs) => statistics?.requests.onSent(call, tookMs),
   });
+  let autoJoin: AutoJoin | undefined;
+  let isServing = false;
+  let stoppedToRejoin: Promise<void> | undefined;
   try {
     const host = new Host(values, platform.clock);
     const tls = await memberTls(values, platform, log, host);
@@ -113,9 +126,21 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     log.info("starting an etcd server", effectiveConfiguration(settings, peerLocalAddress, platform.disk));
     const discovery = withDiscoveryCallback(discoveryOf(values, platform), options.onDiscovery);
     const config = { ...settings.member, ...discovery, peerTls: tls.peerDial, peerLocalAddress };
-    const member = await startOrRepair(config, values, platform);
+    if (values["quorate-auto-join"]) {
+      const { createAutoJoin } = await import("./auto-join-host.ts");
+      const onWaiting = (server: PeerServer): void => {
+        servers.openPeersEarly(server);
+        options.onDiscovery?.();
+      };
+      autoJoin = createAutoJoin({ settings, config, platform, backupHost: options.backupHost, onWaiting });
+    }
+    const member = await startOrRepair(config, values, platform, autoJoin);
     member.lifecycle.onFatal = onFatal;
-    member.lifecycle.onRemoved = onRemoved;
+    member.lifecycle.onRemoved = () => {
+      autoJoin?.noteRemoved(isServing);
+      if (autoJoin === undefined || isServing) onRemoved();
+      else stoppedToRejoin = member.stop();
+    };
     tracer?.setMember(member);
     host.peerUrls = () => member.membership.member(member.memberId)?.peerUrls;
     const health = new HealthService();
@@ -133,6 +158,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     statistics.start();
     if (options.stalls !== undefined) options.stalls.onStall = (stall) => services.statistics.noteStall(stall);
     routes.attachMember(member, services, grpc);
+    autoJoin?.attach(member, servers.peerServer);
     servers.openPeers(member, log);
     log.info("now serving peer/client/metrics", {
       "local-member-id": formatId(member.memberId),
@@ -145,6 +171,9 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     options.stalls?.start();
     options.onStarted?.(member);
     await member.whenReady();
+    await autoJoin?.becomeVoter(member);
+    if (stoppedToRejoin !== undefined) throw new Error("the member was removed");
+    isServing = true;
     log.info("ready to serve client requests");
     if (values["quorate-auto-promote"] || values["quorate-repair"]) promoteWhenReady(member);
     if (values["quorate-repair"]) monitorCorruptAlarm(member, options.onOutvoted ?? onFatal);
@@ -171,10 +200,13 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
     };
   } catch (error) {
     statistics?.stop();
+    autoJoin?.close();
     await servers.close();
     grpc.close();
     servers.destroy();
-    throw error;
+    if (stoppedToRejoin === undefined) throw error;
+    await Promise.all([stoppedToRejoin, tracer?.stop()]);
+    return undefined;
   }
 }
 

@@ -1,5 +1,6 @@
 /** Starts a member. If its files are corrupt, repairs them from its peers first. */
 import { AlarmType } from "../alarm/alarm-store.ts";
+import type { AutoJoin } from "../auto-join/auto-join.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import { asError, messageOf } from "../base/errors.ts";
 import { Client } from "../client/tools/client.ts";
@@ -22,10 +23,16 @@ const alarmCheckMs = 2_000;
 const limits = { dialTimeoutMs: 2_000, keepaliveTimeMs: 0, keepaliveTimeoutMs: 0, maxSendBytes: 0, maxReceiveBytes: 0 };
 
 /** @throws the original error of `startMember` if the member cannot be repaired. */
-export async function startOrRepair(config: MemberConfig, values: FlagValues, platform: Platform): Promise<Member> {
+export async function startOrRepair(
+  config: MemberConfig,
+  values: FlagValues,
+  platform: Platform,
+  autoJoin?: AutoJoin,
+): Promise<Member> {
   const lock = await lockDataDir(config, platform);
+  const start = (chosen: MemberConfig): Promise<Member> => startOrRepairLocked(chosen, values, platform, lock);
   try {
-    return await startOrRepairLocked(config, values, platform, lock);
+    return await (autoJoin?.start(start) ?? start(config));
   } catch (error) {
     lock.release();
     throw error;
@@ -97,7 +104,7 @@ function otherPeerUrls({ initialCluster, name, initialAdvertisePeerUrls }: Membe
 }
 
 /** Dials peers' client ports with this member's client-side certificate, assuming that all members use the same CA. */
-function connector(values: FlagValues, { network, clock, random }: Platform, log: Logger) {
+export function connector(values: FlagValues, { network, clock, random }: Platform, log: Logger) {
   const file = (name: "client-cert-file" | "client-key-file" | "cert-file" | "key-file" | "trusted-ca-file") =>
     values[name] === "" ? undefined : values[name];
   const security = {

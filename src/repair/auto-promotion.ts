@@ -6,13 +6,20 @@
 import { messageOf } from "../base/errors.ts";
 import { formatId } from "../membership/member.ts";
 import type { Member } from "../server/contract/member.ts";
-import { caughtUpMs } from "./learner-progress.ts";
+import { caughtUpMs as usualCaughtUpMs } from "./learner-progress.ts";
 
 const pollMs = 1_000;
-/** The retry delay after the leader has rejected the promotion. */
-const retryMs = 30_000;
 
-export function promoteWhenReady(member: Member): void {
+export interface PromotionOptions {
+  readonly caughtUpMs?: number;
+  /** The delay after the leader has rejected the promotion. */
+  readonly retryMs?: number;
+  /** Another way to request the promotion, tried after a rejection. */
+  readonly fallback?: () => Promise<unknown>;
+}
+
+export function promoteWhenReady(member: Member, options: PromotionOptions = {}): void {
+  const { caughtUpMs = usualCaughtUpMs, retryMs = 30_000, fallback } = options;
   const log = member.platform.log.withCaller("repair/auto-promotion.ts");
   const local = { "local-member-id": formatId(member.memberId) };
   const { clock } = member.platform;
@@ -26,7 +33,10 @@ export function promoteWhenReady(member: Member): void {
     else sinceMs ??= startedMs;
     if (sinceMs === undefined || now - sinceMs < caughtUpMs) return member.lifecycle.after(pollMs, () => void poll());
     try {
-      await member.changes.promote(member.memberId, undefined);
+      await member.changes.promote(member.memberId, undefined).catch((error: unknown) => {
+        if (fallback === undefined || member.lifecycle.isStopping) throw error;
+        return fallback();
+      });
       log.info("promoted this learner to a voting member", local);
     } catch (error) {
       if (member.lifecycle.isStopping) return;

@@ -337,6 +337,10 @@ export class EtcdMember implements Member {
     return this.#consensus.proposals.timeline;
   }
 
+  isConnectedTo(peerId: bigint): boolean {
+    return this.#cluster.peers.activeSince(peerId) !== undefined;
+  }
+
   raftStatus(): RaftStatus {
     return this.#consensus.node.status();
   }

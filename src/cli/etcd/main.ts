@@ -75,9 +75,10 @@ async function serve(args: readonly string[]): Promise<void> {
     const exit = (): void => {
       log.fatal("the member has been permanently removed from the cluster", {
         "data-dir": settings.values["data-dir"],
-        advice:
-          "remove its data directory, which can no longer be used; to rejoin, run `etcdctl member add` and start " +
-          "the member with an empty directory and the settings that the command prints",
+        advice: settings.values["quorate-auto-join"]
+          ? "leave it stopped if it is no longer needed; if it is restarted, it rejoins as a new member after 10 minutes"
+          : "remove its data directory, which can no longer be used; to rejoin, run `etcdctl member add` and start " +
+            "the member with an empty directory and the settings that the command prints",
       });
       process.exit(exitCodes.failed);
     };

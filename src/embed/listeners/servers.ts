@@ -88,6 +88,11 @@ export class Servers {
     }
   }
 
+  /** Serves the peer port until {@link openPeers}. The caller closes `peers`. */
+  openPeersEarly(peers: PeerServer): void {
+    this.#peer.serve({ peers });
+  }
+
   openPeers(member: Member, log: Logger): void {
     member.registerPeerEndpoints(this.peerServer);
     this.#peer.serve({ peers: this.peerServer });

@@ -240,6 +240,30 @@ export const flags = {
     [],
     "Peer URLs of a running cluster to join. --initial-cluster and any URL flags that are not set are derived from that cluster.",
   ),
+  "quorate-auto-join": flag(
+    "Clustering",
+    bool,
+    false,
+    "With an empty or removed data directory, join the cluster in --initial-cluster as a learner, in place of any member with this peer URL. Bootstrap a cluster only if all listed members are empty.",
+  ),
+  "quorate-auto-join-restore": flag(
+    "Clustering",
+    bool,
+    false,
+    "If all members are empty and the backup repository holds data, restore its latest state instead of waiting.",
+  ),
+  "quorate-auto-join-timeline": flag(
+    "Clustering",
+    text,
+    "",
+    "Timeline for --quorate-auto-join-restore, by ID or number, if the latest state is ambiguous.",
+  ),
+  "quorate-auto-join-identity-file": flag(
+    "Clustering",
+    text,
+    "",
+    "File with age identities that decrypt the backup for --quorate-auto-join-restore.",
+  ),
   "quorate-auto-promote": flag(
     "Clustering",
     bool,

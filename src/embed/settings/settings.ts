@@ -216,7 +216,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
     corruptCheckTimeMs: values["corrupt-check-time"],
     compactHashCheckTimeMs: gates.CompactHashCheck ? values["compact-hash-check-time"] : 0,
     downgradeCheckTimeMs: values["downgrade-check-time"],
-    promotesOnRequest: values["quorate-auto-promote"] || values["quorate-repair"],
+    promotesOnRequest: values["quorate-auto-promote"] || values["quorate-repair"] || values["quorate-auto-join"],
     requestedVersion: toMinor(values["quorate-etcd-version"] === "3.7" ? newestVersion : defaultVersion),
   });
 }

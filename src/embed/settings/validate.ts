@@ -5,6 +5,7 @@ import { Url } from "../../base/url.ts";
 import type { FlagName, FlagValues } from "./flags.ts";
 import { formerNames } from "./flags.ts";
 import { checkRotationOutputs, parseLogRotation } from "../logging/log-rotation.ts";
+import { checkAutoJoin } from "./validate-auto-join.ts";
 
 /** Longest election timeout in milliseconds. */
 const electionTimeoutMaxMs = 50_000;
@@ -42,6 +43,7 @@ export function validate(input: ValidationInput): void {
   }
   checkBootstrap(values, given);
   checkJoin(values, given);
+  checkAutoJoin(values, given);
   checkTimes(values);
   if (!fromFile && given.has("listen-client-urls") && !given.has("advertise-client-urls")) {
     throw new Error("--advertise-client-urls is required when --listen-client-urls is set explicitly");

@@ -17,7 +17,7 @@ import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type Entry, EntryType, type HardState, type Snapshot } from "../../wire/raft/types.ts";
 import { rejectNewerCluster } from "../apply/membership-applier.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
-import { MismatchedDataError, StartError } from "../contract/start-error.ts";
+import { MismatchedDataError, RemovedError, StartError } from "../contract/start-error.ts";
 import { storageVersion } from "../cluster/version-monitor.ts";
 
 /** The members as of a snapshot; empty without a snapshot. @throws {CorruptionError} if its payload is not a v2 store. */
@@ -145,7 +145,7 @@ export function applyChanges(table: MemberTable, entries: readonly Entry[], maxL
 /** Only a committed removal is final; an uncommitted one may be overwritten. */
 function checkNotRemoved(table: MemberTable, memberId: bigint): void {
   if (!table.isRemoved(memberId)) return;
-  throw new StartError(
+  throw new RemovedError(
     `the member has been permanently removed from the cluster (${formatId(memberId)}); remove its data directory`,
   );
 }

@@ -48,6 +48,7 @@ import { logRecoveredMembership } from "./recovered-membership.ts";
 import { LostDatabaseError, MemberLookupError, StartError, UsedIdError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
 import { writeForcedMarker } from "../cluster/forced-marker.ts";
+import { removeRemovedMarker } from "../cluster/removed-marker.ts";
 import { hasUsedIdMarker, removeUsedIdMarker } from "../cluster/used-id-marker.ts";
 import { chooseSkip, firstPass, startAfterSkipped } from "./skipped-entries.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
@@ -317,6 +318,7 @@ function force(
     await writeForcedMarker(disk, memberDir);
     await saveForced({ disk, snapDir, wal }, found, history);
     await removeUsedIdMarker(disk, memberDir);
+    await removeRemovedMarker(disk, memberDir);
     const commits = { "wal-commit-index": found.hardState.commit, "commit-index": history.hardState.commit };
     log.info("forcing restart member", { ...idFields(member), ...commits });
   };

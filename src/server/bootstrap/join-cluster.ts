@@ -23,7 +23,7 @@ import { type ClusterMembers, PeerClient } from "../../peer/client.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { NONE } from "../../wire/raft/types.ts";
-import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
+import { type Admission, type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 import { deriveMemberId } from "../consensus/ids.ts";
 import { type InitialCluster, ownMember } from "./initial-cluster.ts";
 import { peerDialTimeoutMs } from "../cluster/peers.ts";
@@ -46,13 +46,9 @@ export async function joinCluster(
   config: MemberConfig,
   platform: Platform,
 ): Promise<InitialCluster & { readonly remotes: readonly ClusterMember[] }> {
-  ownMember(config);
   const context = createContext(config, platform);
-  const { clusterId, members } = await fetchCluster(context);
-  const own = await matchMembers(context, { clusterId, members });
-  if (isPublished(own)) throw new UsedIdError(formatId(own.id), config);
-  await rejectIfBootstrapped(config, platform, own.id);
-  const peers = members.filter((member) => member.id !== own.id);
+  const { clusterId, memberId, members } = config.admission ?? (await findAdmission(context));
+  const peers = members.filter((member) => member.id !== memberId);
   if (!(await isCompatible(context, peers))) throw new StartError("incompatible with current running cluster");
   const learners = members.filter((member) => member.isLearner).length;
   if (learners > config.maxLearners) {
@@ -61,12 +57,23 @@ export async function joinCluster(
     );
   }
   return {
-    memberId: own.id,
+    memberId,
     clusterId,
     entries: [],
     hardState: { term: 0, vote: NONE, commit: 0 },
     remotes: peers,
   };
+}
+
+/** Finds the member that an operator has added for this process. */
+async function findAdmission(context: JoinContext): Promise<Admission> {
+  const { config, platform } = context;
+  ownMember(config);
+  const cluster = await fetchCluster(context);
+  const own = await matchMembers(context, cluster);
+  if (isPublished(own)) throw new UsedIdError(formatId(own.id), config);
+  await rejectIfBootstrapped(config, platform, own.id);
+  return { ...cluster, memberId: own.id };
 }
 
 /** @throws {StartError} if any peer lists this member as started. One peer is enough, because the other peers may lag. */

@@ -5,6 +5,7 @@
  * member. The only TLS settings are how the member dials peers and whether certificates identify users. Defaults are
  * etcd 3.6's and are defined only in {@link memberConfigDefaults}.
  */
+import type { ClusterMember } from "../../membership/member.ts";
 import type { NamedUrls } from "../../membership/peer-urls.ts";
 import { toMinor, defaultVersion, type Version } from "../../membership/version.ts";
 import type { ClientTls } from "../../platform/tls.ts";
@@ -31,6 +32,14 @@ export type Discovery =
       readonly version: 2 | 3;
       readonly join: (memberId: bigint, own: NamedUrls) => Promise<readonly NamedUrls[]>;
     };
+
+/** The result of adding a member to a running cluster. */
+export interface Admission {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  /** Includes the new member. */
+  readonly members: readonly ClusterMember[];
+}
 
 /** Durations are in milliseconds and sizes in bytes. Each comment starts with the corresponding flag. */
 export interface MemberConfig {
@@ -91,6 +100,8 @@ export interface MemberConfig {
   readonly discovery?: Discovery | undefined;
   /** `--initial-cluster-state`. */
   readonly initialClusterState: "new" | "existing";
+  /** Set by auto-join. A new member starts with this ID, because a peer's member list may still show its predecessor. */
+  readonly admission?: Admission | undefined;
   /** `--initial-cluster-token`. */
   readonly initialClusterToken: string;
   /** `--strict-reconfig-check`: reject membership changes that could cause quorum loss. */

@@ -255,6 +255,9 @@ export interface Member {
 
   readonly changes: MembershipChanges;
 
+  /** Whether the transport currently reaches a peer. */
+  isConnectedTo(peerId: bigint): boolean;
+
   /** Metrics of the traffic to and from peers. */
   readonly peerMetrics: PeerTransport["metrics"];
 

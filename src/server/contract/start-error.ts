@@ -35,6 +35,11 @@ export class DifferentDataError extends StartError {
   }
 }
 
+/** The member's own Raft log shows that it was removed. */
+export class RemovedError extends StartError {
+  override readonly name = "RemovedError";
+}
+
 /** This member ID was used with another data directory before, so its votes and acknowledged entries are lost. */
 export class UsedIdError extends StartError {
   override readonly name = "UsedIdError";

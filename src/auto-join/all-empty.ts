@@ -1,0 +1,72 @@
+/** The condition for a bootstrap: every listed member responds that it is empty, and has the same list. */
+import { formatUrlsMap, type NamedUrls } from "../membership/peer-urls.ts";
+import type { MemberConfig } from "../server/contract/config.ts";
+import type { WaitingStatus } from "./protocol.ts";
+import type { PeerState } from "./survey.ts";
+import { Wait } from "./wait.ts";
+
+export interface EmptyPeer {
+  readonly url: string;
+  readonly status: WaitingStatus;
+}
+
+/** The member that decides on a bootstrap. With a single decider, two bootstraps cannot split the members. */
+export function firstMember(initialCluster: readonly NamedUrls[]): string {
+  return initialCluster.map(({ name }) => name).sort()[0];
+}
+
+/**
+ * @param peers - the responses of the listed members, and of any other known member. None has a quorum.
+ * @returns the other listed members.
+ * @throws {Wait}
+ */
+export function requireAllEmpty({ name, initialCluster }: MemberConfig, peers: readonly PeerState[]): EmptyPeer[] {
+  const running = peers.filter(({ kind }) => kind === "running").map(({ url }) => url);
+  if (running.length > 0) {
+    throw new Wait(
+      `the cluster at ${running.join(", ")} has no quorum`,
+      "start the members that still have their data. If a quorum is permanently lost, stop all members and run " +
+        "`quorate recover` with the remaining data directories",
+    );
+  }
+  if (!initialCluster.some((member) => member.name === name)) {
+    throw new Wait("no cluster responds, and this member is not in --initial-cluster", "start the listed members");
+  }
+  const list = formatUrlsMap(initialCluster);
+  const empty: EmptyPeer[] = [];
+  const silent: string[] = [];
+  for (const member of initialCluster.filter((each) => each.name !== name)) {
+    const responses = peers.filter(({ url }) => member.peerUrls.includes(url));
+    const peer = responses.find((response) => response.kind === "waiting");
+    if (peer === undefined) {
+      const errors = responses.flatMap((response) => (response.kind === "silent" ? response.error : []));
+      silent.push(`${member.name} (${errors.join("; ")})`);
+      continue;
+    }
+    checkEmpty(member.name, peer, list);
+    empty.push(peer);
+  }
+  if (silent.length === 0) return empty;
+  throw new Wait(
+    `no response from ${silent.join(", ")}, which may have data`,
+    "start every member of --initial-cluster with --quorate-auto-join. If a member with data is permanently lost, " +
+      "start it with an empty data directory; if only its disk is left, run `quorate recover`",
+  );
+}
+
+function checkEmpty(name: string, { url, status }: EmptyPeer, list: string): void {
+  if (status.name !== name) throw new Wait(`${url} is listed as ${name}, but leads to ${status.name}`);
+  if (status.state === "starting") throw new Wait(`${name} is starting or restoring a backup`);
+  if (status.state === "removed") {
+    throw new Wait(
+      `${name} has the data of a removed member`,
+      `to keep that data, run \`quorate recover\` with it; otherwise move the data directory of ${name} away and restart it`,
+    );
+  }
+  if (status.initialCluster !== list) {
+    throw new Wait(
+      `${name} has another --initial-cluster, ${status.initialCluster}`,
+      "restart the members with the same list",
+    );
+  }
+}

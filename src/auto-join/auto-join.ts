@@ -1,0 +1,206 @@
+/** `--quorate-auto-join`: starts a member on whatever its data directory holds, and brings it to the state of a voter. */
+import { AlarmType } from "../alarm/alarm-store.ts";
+import { messageOf } from "../base/errors.ts";
+import { methods } from "../client/methods.ts";
+import { formatId } from "../membership/member.ts";
+import { parseUrlsMap } from "../membership/peer-urls.ts";
+import { PeerClient } from "../peer/client.ts";
+import type { PeerServer } from "../peer/server.ts";
+import type { Logger } from "../platform/logger.ts";
+import type { Platform } from "../platform/platform.ts";
+import { promoteWhenReady } from "../repair/auto-promotion.ts";
+import { type ClusterAccess, pause } from "../repair/cluster-health.ts";
+import { writeRemovedMarker } from "../server/cluster/removed-marker.ts";
+import type { MemberConfig } from "../server/contract/config.ts";
+import type { Member } from "../server/contract/member.ts";
+import { RemovedError, StartError, UsedIdError } from "../server/contract/start-error.ts";
+import { registerJoinEndpoints } from "./admit-member.ts";
+import { BackupSource, type BackupSourceOptions } from "./backup-source.ts";
+import type { BootstrapPlan } from "./bootstrap-plan.ts";
+import { MemberDirectory } from "./member-directory.ts";
+import { withClient } from "./request-admission.ts";
+import { currentMembers, peerClientOptions } from "./survey.ts";
+import { Wait } from "./wait.ts";
+import { type Decision, rejoinDelayMs, WaitingMember } from "./waiting-member.ts";
+
+/** The pause between attempts grows with the time for which the reason has been the same. */
+const retryMs = { first: 250, max: 2_000 };
+/** An attempt that fails after the admission changes the membership twice. */
+const failedStartRetryMs = 5_000;
+const reminderMs = 30_000;
+const orphanCheckMs = 5_000;
+const voterPollMs = 100;
+/** The cluster has one voter less until the promotion, so it comes sooner than with `--quorate-auto-promote`. */
+const promotion = { caughtUpMs: 3_000, retryMs: 3_000 };
+
+export interface AutoJoinOptions {
+  readonly config: MemberConfig;
+  readonly platform: Platform;
+  readonly backups: BackupSourceOptions;
+  readonly mayRestore: boolean;
+  /** Connects to client URLs with this member's certificate. */
+  readonly connect: ClusterAccess["connect"];
+  /** Called when the member begins to wait, with the server for its peer port. */
+  readonly onWaiting: (server: PeerServer) => void;
+}
+
+export class AutoJoin {
+  readonly #options: AutoJoinOptions;
+  readonly #log: Logger;
+  readonly #directory: MemberDirectory;
+  #waiting: WaitingMember | undefined;
+  #logged = { reason: "", sinceMs: 0, atMs: 0 };
+
+  constructor(options: AutoJoinOptions) {
+    this.#options = options;
+    this.#log = options.platform.log.withCaller("auto-join/auto-join.ts");
+    this.#directory = new MemberDirectory(options.config, options.platform);
+  }
+
+  /**
+   * Call with the data directory locked. With valid data, it does not contact any peer.
+   *
+   * @param start - starts the member; it may be called several times.
+   */
+  async start(start: (config: MemberConfig) => Promise<Member>): Promise<Member> {
+    const { config, platform } = this.#options;
+    const directory = this.#directory;
+    for (;;) {
+      const contents = directory.inspect();
+      const decision =
+        contents.kind === "data"
+          ? { plan: directory.record.plan }
+          : await this.#decide(contents.kind === "removed" ? contents.rejoinAtMs : undefined);
+      if (decision === undefined) continue;
+      try {
+        const member = await start(configFor(config, decision));
+        // No Raft message has been sent yet: that takes an iteration of the event loop.
+        const { claim, plan } = directory.record;
+        if (claim !== undefined) directory.record = { plan };
+        return member;
+      } catch (error) {
+        if (error instanceof RemovedError || error instanceof UsedIdError) {
+          this.#log.warn("this data directory can no longer take part in its cluster", { error });
+          writeRemovedMarker(platform.disk, directory.memberDir, 0);
+        } else if ("admission" in decision && error instanceof StartError && !directory.hasWal) {
+          this.#report(error);
+          await pause(platform.clock, failedStartRetryMs);
+        } else {
+          throw error;
+        }
+      }
+    }
+  }
+
+  /** Call before the member's own server takes over the peer port. */
+  attach(member: Member, server: PeerServer): void {
+    this.close();
+    registerJoinEndpoints(server, member, this.#directory.record.plan);
+    member.lifecycle.after(orphanCheckMs, () => void this.#checkOrphan(member));
+  }
+
+  close(): void {
+    this.#waiting?.close();
+  }
+
+  /** Call when the cluster has removed the member. */
+  noteRemoved(wasServing: boolean): void {
+    const { disk, clock } = this.#options.platform;
+    try {
+      writeRemovedMarker(disk, this.#directory.memberDir, wasServing ? clock.now() + rejoinDelayMs : 0);
+    } catch (error) {
+      this.#log.warn("failed to record the removal of this member", { error });
+    }
+  }
+
+  /**
+   * Promotes a ready learner. Clients are admitted only afterwards, because a learner rejects most requests.
+   *
+   * @throws {Error} if the member stops first.
+   */
+  async becomeVoter(member: Member): Promise<void> {
+    const { membership, memberId, lifecycle, alarms } = member;
+    const isVoter = (): boolean => membership.member(memberId)?.isLearner === false;
+    if (isVoter()) return;
+    promoteWhenReady(member, { ...promotion, fallback: () => this.#promoteAsClient(member) });
+    while (!isVoter()) {
+      await pause(member.platform.clock, voterPollMs);
+      if (lifecycle.isStopping) throw new Error("the member stopped before its promotion");
+    }
+    // The ID in the alarm does not prove which member was wrong, so it is not disarmed automatically.
+    if (!alarms.isRaised(AlarmType.Corrupt)) return;
+    const advice = "run `quorate disarm CORRUPT`, which compares the members first";
+    this.#log.warn("this member has joined, but the CORRUPT alarm is still active", { advice });
+  }
+
+  /** @returns undefined after a pause, if the member must go on waiting. */
+  async #decide(rejoinAtMs: number | undefined): Promise<Decision | undefined> {
+    const { platform, backups, onWaiting } = this.#options;
+    const isFirst = this.#waiting === undefined;
+    const source = { directory: this.#directory, backups: new BackupSource(backups, platform) };
+    this.#waiting ??= new WaitingMember({ ...this.#options, ...source });
+    if (isFirst) onWaiting(this.#waiting.server);
+    try {
+      return await this.#waiting.decide(rejoinAtMs);
+    } catch (error) {
+      const unchangedMs = this.#report(error);
+      await pause(platform.clock, Math.min(retryMs.first + unchangedMs / 10, retryMs.max));
+      return undefined;
+    }
+  }
+
+  /** Logs a new reason immediately, and an unchanged one periodically. @returns the time since it last changed. */
+  #report(error: unknown): number {
+    const nowMs = this.#options.platform.clock.monotonic();
+    const reason = messageOf(error);
+    const isNew = reason !== this.#logged.reason;
+    if (isNew || nowMs - this.#logged.atMs >= reminderMs) {
+      this.#logged = { reason, sinceMs: isNew ? nowMs : this.#logged.sinceMs, atMs: nowMs };
+      const advice = error instanceof Wait ? error.advice : undefined;
+      this.#log.warn("waiting to join a cluster", advice === undefined ? { reason } : { reason, advice });
+    }
+    return nowMs - this.#logged.sinceMs;
+  }
+
+  /** With authentication, a leader without auto-join accepts a promotion only from root. */
+  #promoteAsClient({ membership, memberId }: Member): Promise<unknown> {
+    const endpoints = membership.voters().flatMap(({ clientUrls }) => clientUrls);
+    return withClient(this.#options, endpoints, (client) =>
+      client.call(methods.memberPromote, { ID: memberId }, { timeoutMs: 10_000 }),
+    );
+  }
+
+  /**
+   * A member that restarts before it has received the membership does not know its current peers. If it was removed
+   * meanwhile, they do not dial it either.
+   */
+  async #checkOrphan(member: Member): Promise<void> {
+    const { config, platform } = this.#options;
+    const { lifecycle, memberId, clusterId } = member;
+    if (member.isReady) return;
+    const urls = config.initialCluster.flatMap(({ name, peerUrls }) => (name === config.name ? [] : peerUrls));
+    const client = new PeerClient(peerClientOptions(config, platform));
+    const lists = await Promise.all(urls.map((url) => currentMembers(client, url)));
+    client.close();
+    if (lifecycle.isStopping) return;
+    if (lists.some((list) => list?.clusterId === clusterId && !list.members.some(({ id }) => id === memberId))) {
+      return lifecycle.removed(0);
+    }
+    const foreign = lists.find((list) => list !== undefined && list.clusterId !== clusterId);
+    if (foreign !== undefined) {
+      const reason = `this member has data of cluster ${formatId(clusterId)}, but its peers form ${formatId(foreign.clusterId)}`;
+      this.#report(new Wait(reason, `to join them, move ${config.dataDir} away and restart this member`));
+    }
+    lifecycle.after(orphanCheckMs, () => void this.#checkOrphan(member));
+  }
+}
+
+/** Only a plan can bootstrap a cluster. It is also needed to complete an interrupted first start. */
+function configFor(config: MemberConfig, decision: Decision | { plan: BootstrapPlan | undefined }): MemberConfig {
+  const existing = { ...config, discovery: undefined, initialClusterState: "existing" } as const;
+  if ("admission" in decision) return { ...existing, admission: decision.admission };
+  if (decision.plan === undefined) return existing;
+  const { token, initialCluster } = decision.plan;
+  const planned = { initialCluster: parseUrlsMap(initialCluster), initialClusterToken: token };
+  return { ...existing, ...planned, initialClusterState: "new" };
+}

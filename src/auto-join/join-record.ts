@@ -1,0 +1,58 @@
+/**
+ * `member/auto-join.json`, which upstream etcd ignores. It is in `member/` so that it disappears with the data.
+ * The functions are synchronous, so that no request is handled between a decision and its record.
+ */
+import { join } from "node:path";
+import { asObject, asString } from "../membership/json.ts";
+import type { Disk } from "../platform/disk.ts";
+import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
+import { type BootstrapPlan, parsePlan } from "./bootstrap-plan.ts";
+
+const fileName = "auto-join.json";
+const bytesMax = 1 << 20;
+
+export interface JoinRecord {
+  /**
+   * The token of the only cluster in which this directory may become an initial member. It is erased before the member
+   * sends its first Raft message, so it also proves that the member has never voted.
+   */
+  readonly claim?: string | undefined;
+  /** How this member was bootstrapped. It counts only together with a WAL. */
+  readonly plan?: BootstrapPlan | undefined;
+}
+
+export function hasJoinRecord(disk: Disk, memberDir: string): boolean {
+  return disk.exists(join(memberDir, fileName));
+}
+
+/** Empty if the file is missing or invalid. That is safe: the member then joins like any other. */
+export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
+  if (!hasJoinRecord(disk, memberDir)) return {};
+  const file = disk.open(join(memberDir, fileName), "read");
+  try {
+    const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
+    const { claim, plan } = asObject(JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))));
+    return { claim: asString(claim) || undefined, plan: plan === undefined ? undefined : parsePlan(plan) };
+  } catch (error) {
+    if (error instanceof SyntaxError) return {};
+    throw error;
+  } finally {
+    file.close();
+  }
+}
+
+/** Atomic and durable. */
+export function writeJoinRecord(disk: Disk, memberDir: string, record: JoinRecord): void {
+  const path = join(memberDir, fileName);
+  disk.makeDirectory(memberDir);
+  const file = disk.open(`${path}.tmp`, "create", 0o600);
+  try {
+    file.truncate(0);
+    file.writeSync(Buffer.from(`${JSON.stringify(record)}\n`), 0);
+    file.syncSync();
+  } finally {
+    file.close();
+  }
+  disk.rename(`${path}.tmp`, path);
+  syncDirectoryEntries(disk, [path, memberDir]);
+}

@@ -1,0 +1,125 @@
+/** The data directory as auto-join sees it: whether it holds data, its quarantine, and the installation of a restore. */
+import { dirname, join, resolve } from "node:path";
+import { CorruptionError } from "../base/corruption.ts";
+import type { Platform } from "../platform/platform.ts";
+import { brokenName } from "../repair/quarantine.ts";
+import { throwMissingWal } from "../server/bootstrap/data-dir.ts";
+import { rejectUnfinishedRestore, unfinishedWalDir } from "../server/bootstrap/interrupted-restore.ts";
+import { hasWal } from "../server/bootstrap/stored-identity.ts";
+import { readRemovedMarker } from "../server/cluster/removed-marker.ts";
+import type { MemberConfig } from "../server/contract/config.ts";
+import { readConsistentIndex } from "../storage/backend/schema.ts";
+import { BoltDb } from "../storage/bbolt/db.ts";
+import { hasJoinRecord, type JoinRecord, readJoinRecord, writeJoinRecord } from "./join-record.ts";
+
+export type Contents = { readonly kind: "data" | "empty" } | { readonly kind: "removed"; readonly rejoinAtMs: number };
+
+export class MemberDirectory {
+  readonly memberDir: string;
+  /** Where a restore is built, because the data directory may hold quarantined data. */
+  readonly staging: { readonly dataDir: string; readonly walDir: string | undefined };
+  readonly #platform: Platform;
+  readonly #dataDir: string;
+  /** Undefined if the WAL is in `member/wal`. */
+  readonly #walDir: string | undefined;
+
+  constructor({ dataDir, walDir }: MemberConfig, platform: Platform) {
+    this.#platform = platform;
+    this.#dataDir = dataDir;
+    this.memberDir = join(dataDir, "member");
+    this.#walDir = walDir === undefined || resolve(walDir) === resolve(this.memberDir, "wal") ? undefined : walDir;
+    this.staging = { dataDir: join(dataDir, "auto-join.restoring"), walDir: this.#walDir && `${this.#walDir}.staged` };
+  }
+
+  get record(): JoinRecord {
+    return readJoinRecord(this.#platform.disk, this.memberDir);
+  }
+
+  set record(record: JoinRecord) {
+    writeJoinRecord(this.#platform.disk, this.memberDir, record);
+  }
+
+  /**
+   * Completes or discards an interrupted restore of auto-join first.
+   *
+   * @throws {StartError} for data without a WAL, whose volume may only be unmounted.
+   */
+  inspect(): Contents {
+    const { disk } = this.#platform;
+    this.settleRestore();
+    rejectUnfinishedRestore(disk, this.#dataDir);
+    const rejoinAtMs = readRemovedMarker(disk, this.memberDir);
+    if (rejoinAtMs !== undefined) return { kind: "removed", rejoinAtMs };
+    if (this.hasWal) return { kind: "data" };
+    if (!this.#hasAppliedEntries()) return { kind: "empty" };
+    const walDir = this.#walDir ?? join(this.memberDir, "wal");
+    // Startup completes an interrupted `etcdutl snapshot restore`.
+    if (!disk.exists(walDir) && disk.exists(unfinishedWalDir(walDir))) return { kind: "data" };
+    return throwMissingWal(join(this.memberDir, "snap"), walDir);
+  }
+
+  get hasWal(): boolean {
+    return hasWal(this.#platform.disk, this.#dataDir, this.#walDir);
+  }
+
+  /** Renames the member's directories. `member/` has the marker of the removal, so it goes last. @returns the new paths. */
+  quarantine(): string[] {
+    const { disk, clock } = this.#platform;
+    const paths = [this.#walDir, this.memberDir].filter((path) => path !== undefined);
+    return paths
+      .filter((path) => disk.exists(path))
+      .map((path) => {
+        const target = brokenName(path, clock);
+        this.#rename(path, target);
+        return target;
+      });
+  }
+
+  /** Makes the restore in {@link staging} final. */
+  commitRestore(record: JoinRecord): void {
+    writeJoinRecord(this.#platform.disk, join(this.staging.dataDir, "member"), record);
+    this.settleRestore();
+  }
+
+  /** Moves a committed restore into place, and deletes any other. */
+  settleRestore(): void {
+    const { disk } = this.#platform;
+    const { dataDir, walDir } = this.staging;
+    const staged = join(dataDir, "member");
+    if (hasJoinRecord(disk, staged) && !this.#hasAppliedEntries()) {
+      // The record may not be durable yet if the process was killed while writing it.
+      disk.syncDirectorySync(staged);
+      if (walDir !== undefined && this.#walDir !== undefined && disk.exists(walDir)) this.#rename(walDir, this.#walDir);
+      disk.remove(this.memberDir, { recursive: true });
+      this.#rename(staged, this.memberDir);
+    }
+    const leftovers = walDir === undefined ? [dataDir] : [dataDir, walDir, unfinishedWalDir(walDir)];
+    for (const path of leftovers) if (disk.exists(path)) disk.remove(path, { recursive: true });
+  }
+
+  #rename(from: string, to: string): void {
+    const { disk } = this.#platform;
+    disk.rename(from, to);
+    for (const parent of new Set([dirname(to), dirname(from)])) disk.syncDirectorySync(parent);
+  }
+
+  /** An interrupted first start leaves a database without entries. An unreadable one may have had some. */
+  #hasAppliedEntries(): boolean {
+    const { disk } = this.#platform;
+    const snapDir = join(this.memberDir, "snap");
+    const path = join(snapDir, "db");
+    if (disk.exists(snapDir) && disk.list(snapDir).some((name) => name.endsWith(".snap"))) return true;
+    if (!disk.exists(path) || disk.stat(path).size === 0) return false;
+    try {
+      const db = BoltDb.open(disk, path, { readOnly: true });
+      try {
+        return readConsistentIndex({ get: (bucket, key) => db.peek().bucket(bucket.bytes)?.get(key) }) > 0;
+      } finally {
+        db.close();
+      }
+    } catch (error) {
+      if (error instanceof CorruptionError) return true;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,11 @@
+/** A reason why a member can neither join nor bootstrap a cluster yet. */
+export class Wait extends Error {
+  override readonly name = "Wait";
+  /** What ends the wait, if it does not end automatically. */
+  readonly advice: string | undefined;
+
+  constructor(reason: string, advice?: string) {
+    super(reason);
+    this.advice = advice;
+  }
+}

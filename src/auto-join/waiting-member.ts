@@ -1,0 +1,278 @@
+/**
+ * A member without usable data. It responds to its peers, and repeats one decision until it can start:
+ *
+ *     a peer has the plan that this directory was claimed for   become an initial member
+ *     a cluster has a quorum                                     join it as a learner
+ *     all listed members are empty                               the first of them claims the others and bootstraps
+ *     otherwise                                                  wait
+ *
+ * The argument is in docs/decisions/0017-auto-join.md.
+ */
+import { formatDuration } from "../base/duration.ts";
+import { messageOf } from "../base/errors.ts";
+import { asString } from "../membership/json.ts";
+import { formatId, isPublished } from "../membership/member.ts";
+import { formatUrlsMap } from "../membership/peer-urls.ts";
+import { PeerClient } from "../peer/client.ts";
+import { PeerServer, respondError } from "../peer/server.ts";
+import type { Logger } from "../platform/logger.ts";
+import type { Platform } from "../platform/platform.ts";
+import type { ClusterAccess } from "../repair/cluster-health.ts";
+import type { Admission, MemberConfig } from "../server/contract/config.ts";
+import { firstMember, requireAllEmpty } from "./all-empty.ts";
+import type { BackupSource } from "./backup-source.ts";
+import type { BootstrapPlan } from "./bootstrap-plan.ts";
+import { IncomingDials } from "./incoming-dials.ts";
+import type { MemberDirectory } from "./member-directory.ts";
+import { JoinClient, paths, servePost, serveStatus, type WaitingStatus } from "./protocol.ts";
+import { type LiveCluster, requestAdmission } from "./request-admission.ts";
+import { currentMembers, membersAt, peerClientOptions, type PeerState, survey } from "./survey.ts";
+import { Wait } from "./wait.ts";
+
+/** A member that was removed while it served is probably about to be shut down. */
+export const rejoinDelayMs = 10 * 60_000;
+/** How long a process listens for members that are not listed before it agrees to a bootstrap. */
+const listenMs = 2_000;
+/** Limit on the URLs that are surveyed besides the listed ones. */
+const learnedUrlsMax = 64;
+
+export interface WaitingMemberParts {
+  readonly config: MemberConfig;
+  readonly platform: Platform;
+  readonly directory: MemberDirectory;
+  readonly backups: BackupSource;
+  /** `--quorate-auto-join-restore`. */
+  readonly mayRestore: boolean;
+  readonly connect: ClusterAccess["connect"];
+}
+
+export type Decision = { readonly plan: BootstrapPlan } | { readonly admission: Admission };
+
+export class WaitingMember {
+  /** Serves the peer port until the member runs. */
+  readonly server: PeerServer;
+  readonly #parts: WaitingMemberParts;
+  readonly #log: Logger;
+  readonly #client: JoinClient;
+  readonly #peerClient: PeerClient;
+  readonly #dials: IncomingDials;
+  readonly #processId: string;
+  readonly #startedMs: number;
+  #state: WaitingStatus["state"] = "starting";
+  #hasBackup: boolean | undefined;
+  /** The peer URLs in the last membership that was read. */
+  #memberUrls: readonly string[] = [];
+
+  constructor(parts: WaitingMemberParts) {
+    const { config, platform } = parts;
+    this.#parts = parts;
+    this.#log = platform.log.withCaller("auto-join/waiting-member.ts");
+    this.#client = new JoinClient(peerClientOptions(config, platform));
+    this.#peerClient = new PeerClient(peerClientOptions(config, platform));
+    this.#dials = new IncomingDials(platform.clock);
+    this.#processId = this.#randomId();
+    this.#startedMs = platform.clock.monotonic();
+    this.server = new PeerServer(platform);
+    this.server.route(paths.status, (exchange) => serveStatus(exchange, this.#status()));
+    this.server.route(paths.claim, (exchange) => servePost(exchange, ({ token }) => this.#claim(asString(token))));
+    this.server.route("/", (exchange) => {
+      this.#dials.note(exchange);
+      respondError(exchange, 503, "this member is waiting to join a cluster");
+    });
+  }
+
+  close(): void {
+    this.server.close();
+    this.#client.close();
+    this.#peerClient.close();
+  }
+
+  /**
+   * Makes one attempt. After a success, the data directory is ready for the member to start.
+   *
+   * @param rejoinAtMs - undefined for an empty directory.
+   * @throws {Error} with the reason to wait.
+   */
+  async decide(rejoinAtMs: number | undefined): Promise<Decision> {
+    const state = rejoinAtMs === undefined ? "empty" : "removed";
+    this.#state = state;
+    try {
+      return await this.#decide(rejoinAtMs);
+    } catch (error) {
+      this.#state = state;
+      throw error;
+    }
+  }
+
+  async #decide(rejoinAtMs: number | undefined): Promise<Decision> {
+    const { config, directory } = this.#parts;
+    const peers = await survey(this.#client, this.#peerUrls());
+    if (peers.some(({ kind }) => kind !== "waiting")) this.#hasBackup = undefined;
+    const { claim } = directory.record;
+    const plans = peers.flatMap((peer) => (peer.kind === "running" ? (peer.status?.plan ?? []) : []));
+    const plan = this.#state === "empty" ? plans.find(({ token }) => token === claim) : undefined;
+    let failure: unknown;
+    try {
+      if (plan !== undefined) return await this.#follow(plan);
+    } catch (error) {
+      // If the other initial members have formed a quorum, this one can get the data from them.
+      this.#state = "empty";
+      failure = error;
+    }
+    const cluster = await this.#findCluster(peers);
+    if (cluster !== undefined) return this.#join(cluster, rejoinAtMs);
+    if (failure !== undefined) throw new Wait(`cannot restore the backup: ${messageOf(failure)}`);
+    if (rejoinAtMs !== undefined) {
+      throw new Wait(
+        "this member was removed from its cluster, and no cluster with a quorum responds",
+        `start the other members; to take part in a new cluster instead, move ${config.dataDir} away and restart`,
+      );
+    }
+    return this.#bootstrap(peers);
+  }
+
+  #peerUrls(): string[] {
+    const { initialCluster, initialAdvertisePeerUrls, name } = this.#parts.config;
+    const listed = initialCluster.flatMap((member) => (member.name === name ? [] : member.peerUrls));
+    const learned = [...this.#dials.recent().flatMap(({ peerUrls }) => peerUrls), ...this.#memberUrls];
+    return [...listed, ...learned.slice(0, learnedUrlsMax)].filter((url) => !initialAdvertisePeerUrls.includes(url));
+  }
+
+  async #findCluster(peers: readonly PeerState[]): Promise<LiveCluster | undefined> {
+    const running = peers.filter((peer) => peer.kind === "running");
+    const lists = await Promise.all(running.map(({ url }) => currentMembers(this.#peerClient, url)));
+    const cluster = lists.find((list) => list !== undefined);
+    if (cluster === undefined) return undefined;
+    const other = lists.find((list) => list !== undefined && list.clusterId !== cluster.clusterId);
+    if (other !== undefined) {
+      throw new Wait(
+        `two clusters respond, ${formatId(cluster.clusterId)} and ${formatId(other.clusterId)}`,
+        "correct --initial-cluster, or stop the cluster that is not wanted",
+      );
+    }
+    this.#memberUrls = cluster.members.flatMap(({ peerUrls }) => peerUrls);
+    return { ...cluster, peers: running.filter((_, at) => lists[at] !== undefined) };
+  }
+
+  async #join(cluster: LiveCluster, rejoinAtMs: number | undefined): Promise<Decision> {
+    const { config, directory, connect } = this.#parts;
+    if (rejoinAtMs !== undefined) this.#checkMayRejoin(cluster, rejoinAtMs);
+    const { claim } = directory.record;
+    const parts = { config, connect, processId: this.#processId, client: this.#client, dials: this.#dials };
+    const admission = await requestAdmission(parts, cluster);
+    if (directory.record.claim !== claim) throw new Wait("the cluster has lost its data while it added this member");
+    this.#state = "starting";
+    if (rejoinAtMs !== undefined) {
+      const fields = { "set-aside": directory.quarantine() };
+      this.#log.warn("the data of the removed member is quarantined and may be deleted", fields);
+    }
+    directory.record = {};
+    this.#log.info("joining the cluster as a learner", {
+      "cluster-id": formatId(admission.clusterId),
+      "local-member-id": formatId(admission.memberId),
+    });
+    return { admission };
+  }
+
+  #checkMayRejoin({ members }: LiveCluster, rejoinAtMs: number): void {
+    const { name, initialAdvertisePeerUrls: urls } = this.#parts.config;
+    const remainingMs = rejoinAtMs - this.#parts.platform.clock.now();
+    // A longer time means that the clock was set back.
+    if (remainingMs <= 0 || remainingMs > rejoinDelayMs) return;
+    if (membersAt(members, urls).some((member) => !isPublished(member))) return;
+    throw new Wait(
+      `this member was removed while it was running, and rejoins ${formatDuration(rejoinDelayMs)} after that`,
+      `stop it if it is no longer needed; to rejoin now, run \`etcdctl member add ${name} --learner --peer-urls=${urls.join(",")}\``,
+    );
+  }
+
+  async #bootstrap(peers: readonly PeerState[]): Promise<Decision> {
+    const { config, directory, backups, mayRestore } = this.#parts;
+    const others = requireAllEmpty(config, peers);
+    const url = await backups.findData().catch((error: unknown) => {
+      this.#hasBackup = undefined;
+      const advice = "make the repository readable; it may hold the only copy of the data";
+      throw new Wait(`all members are empty, and the backup repository cannot be read: ${messageOf(error)}`, advice);
+    });
+    this.#hasBackup = url !== undefined;
+    if (url !== undefined && !mayRestore) {
+      throw new Wait(
+        `all members are empty, but the backup repository ${url} holds data`,
+        "to restore it, restart the members with --quorate-auto-join-restore; for an empty cluster, give them an empty repository",
+      );
+    }
+    const first = firstMember(config.initialCluster);
+    if (first !== config.name) throw new Wait(`all members are empty, and ${first} bootstraps the cluster`);
+    for (const { status } of others) {
+      if (status.hasBackup === undefined) throw new Wait(`${status.name} has not yet found all members empty`);
+      if (status.hasBackup === this.#hasBackup) continue;
+      throw new Wait(
+        `the backup repository of ${status.name} ${status.hasBackup ? "holds data" : "is empty"}, unlike this member's`,
+        "give all members the same repository, or run `quorate restore` on each",
+      );
+    }
+    this.#checkNoCluster();
+    const restore = url === undefined ? undefined : await backups.pin(url);
+    // Every attempt on this directory uses one token, so a delayed claim cannot replace a later one.
+    const { claim } = directory.record;
+    const token = claim?.startsWith(`${first}/`) === true ? claim : `${first}/${this.#randomId()}`;
+    this.#claim(token);
+    await Promise.all(others.map((peer) => this.#client.claim(peer.url, token)));
+    return this.#follow({ token, initialCluster: formatUrlsMap(config.initialCluster), restore });
+  }
+
+  /** @throws {Wait} unless the directory is empty and now reserved for that cluster. */
+  #claim(token: string): object {
+    if (token === "") throw new SyntaxError("the token is missing");
+    if (this.#state !== "empty") throw new Wait(`${this.#parts.config.name} is no longer empty`);
+    this.#checkNoCluster();
+    this.#parts.directory.record = { claim: token };
+    return {};
+  }
+
+  /** Members that were added later are not listed, but they dial their former peers. */
+  #checkNoCluster(): void {
+    const { config, platform } = this.#parts;
+    const dial = this.#dials.recent().at(0);
+    if (dial !== undefined) {
+      throw new Wait(
+        `member ${formatId(dial.from)} at ${dial.peerUrls.join(",")} has data and dials ${config.name}`,
+        "to keep its data, stop all members and run `quorate recover` with its directory; otherwise stop it",
+      );
+    }
+    if (platform.clock.monotonic() - this.#startedMs < listenMs) throw new Wait(`${config.name} has just started`);
+  }
+
+  async #follow(plan: BootstrapPlan): Promise<Decision> {
+    const { config, directory, backups } = this.#parts;
+    const { token, initialCluster, restore } = plan;
+    if (directory.record.claim !== token) throw new Wait("this member was claimed for another cluster");
+    this.#state = "starting";
+    this.#log.info("bootstrapping a cluster, because all members are empty", { "initial-cluster": initialCluster });
+    if (restore === undefined) {
+      directory.record = { claim: token, plan };
+      return { plan };
+    }
+    const member = { ...directory.staging, name: config.name, initialCluster, initialClusterToken: token };
+    const clusterId = await backups.restore(restore, member);
+    if (clusterId !== (restore.clusterId ?? clusterId)) throw new Error("the result differs from the first member's");
+    const restored = { ...plan, restore: { ...restore, clusterId } };
+    directory.commitRestore({ plan: restored });
+    return { plan: restored };
+  }
+
+  #status(): WaitingStatus {
+    const { name, initialCluster } = this.#parts.config;
+    return {
+      state: this.#state,
+      name,
+      processId: this.#processId,
+      initialCluster: formatUrlsMap(initialCluster),
+      hasBackup: this.#hasBackup,
+    };
+  }
+
+  #randomId(): string {
+    return Buffer.from(this.#parts.platform.random.bytes(16)).toString("hex");
+  }
+}
