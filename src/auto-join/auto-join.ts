@@ -10,7 +10,6 @@ import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { type ClusterAccess, pause } from "../repair/cluster-health.ts";
-import { writeRemovedMarker } from "../server/cluster/removed-marker.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
 import { RemovedError, StartError, UsedIdError } from "../server/contract/start-error.ts";
@@ -81,7 +80,7 @@ export class AutoJoin {
       } catch (error) {
         if (error instanceof RemovedError || error instanceof UsedIdError) {
           this.#log.warn("this data directory can no longer take part in its cluster", { error });
-          writeRemovedMarker(platform.disk, directory.memberDir, 0);
+          directory.markRemoved();
         } else if ("admission" in decision && error instanceof StartError && !directory.hasWal) {
           this.#report(error);
           await pause(platform.clock, failedStartRetryMs);
@@ -105,9 +104,8 @@ export class AutoJoin {
 
   /** Call when the cluster has removed the member. */
   noteRemoved(wasServing: boolean): void {
-    const { disk, clock } = this.#options.platform;
     try {
-      writeRemovedMarker(disk, this.#directory.memberDir, wasServing ? clock.now() + rejoinDelayMs : 0);
+      this.#directory.markRemoved(wasServing ? this.#options.platform.clock.now() + rejoinDelayMs : 0);
     } catch (error) {
       this.#log.warn("failed to record the removal of this member", { error });
     }

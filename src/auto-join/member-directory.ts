@@ -6,7 +6,7 @@ import { brokenName } from "../repair/quarantine.ts";
 import { throwMissingWal } from "../server/bootstrap/data-dir.ts";
 import { rejectUnfinishedRestore, unfinishedWalDir } from "../server/bootstrap/interrupted-restore.ts";
 import { hasWal } from "../server/bootstrap/stored-identity.ts";
-import { readRemovedMarker } from "../server/cluster/removed-marker.ts";
+import { readRemovedMarker, writeRemovedMarker } from "../server/cluster/removed-marker.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import { readConsistentIndex } from "../storage/backend/schema.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
@@ -60,6 +60,11 @@ export class MemberDirectory {
 
   get hasWal(): boolean {
     return hasWal(this.#platform.disk, this.#dataDir, this.#walDir);
+  }
+
+  /** @param rejoinAtMs - the earliest time to join again, in milliseconds since 1970. */
+  markRemoved(rejoinAtMs = 0): void {
+    writeRemovedMarker(this.#platform.disk, this.memberDir, rejoinAtMs);
   }
 
   /** Renames the member's directories. `member/` has the marker of the removal, so it goes last. @returns the new paths. */

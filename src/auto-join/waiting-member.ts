@@ -179,7 +179,8 @@ export class WaitingMember {
     const remainingMs = rejoinAtMs - this.#parts.platform.clock.now();
     // A longer time means that the clock was set back.
     if (remainingMs <= 0 || remainingMs > rejoinDelayMs) return;
-    if (membersAt(members, urls).some((member) => !isPublished(member))) return;
+    // An operator has added it. That is recorded, because the admission removes the unstarted member.
+    if (membersAt(members, urls).some((member) => !isPublished(member))) return this.#parts.directory.markRemoved();
     throw new Wait(
       `this member was removed while it was running, and rejoins ${formatDuration(rejoinDelayMs)} after that`,
       `stop it if it is no longer needed; to rejoin now, run \`etcdctl member add ${name} --learner --peer-urls=${urls.join(",")}\``,

@@ -9,13 +9,16 @@ const pattern = /^removed-(\d{1,15})$/;
 
 /** @returns the time in milliseconds since 1970, or undefined without a marker. */
 export function readRemovedMarker(disk: Disk, memberDir: string): number | undefined {
-  const times = markers(disk, memberDir).map((name) => Number(pattern.exec(name)?.[1]));
-  return times.length === 0 ? undefined : Math.max(...times);
+  const name = markers(disk, memberDir).at(0);
+  return name === undefined ? undefined : Number(pattern.exec(name)?.[1]);
 }
 
-/** Synchronous: the member is stopping. */
+/** Replaces any earlier marker. Synchronous: the member is not serving. */
 export function writeRemovedMarker(disk: Disk, memberDir: string, rejoinAtMs: number): void {
-  disk.open(join(memberDir, `removed-${Math.floor(rejoinAtMs)}`), "create", 0o600).close();
+  const name = `removed-${Math.floor(rejoinAtMs)}`;
+  const earlier = markers(disk, memberDir).at(0);
+  if (earlier === undefined) disk.open(join(memberDir, name), "create", 0o600).close();
+  else if (earlier !== name) disk.rename(join(memberDir, earlier), join(memberDir, name));
   disk.syncDirectorySync(memberDir);
 }
 
