@@ -1,0 +1,212 @@
+import { describe, expect, test } from "vitest";
+import { rejoinDelayMs } from "../../src/auto-join/waiting-member.ts";
+import { dataDir, type Machine } from "../world/machine.ts";
+import { Fleet, type FleetOptions } from "./fleet.ts";
+
+const backupFlags = ["--quorate-backup-url=s3://simulated/etcd"];
+
+async function formed(options: Partial<FleetOptions> = {}): Promise<Fleet> {
+  const fleet = new Fleet({ seed: 1, size: 3, ...options });
+  fleet.start(...fleet.machines);
+  await fleet.requireSettled();
+  await fleet.runFor(6_000);
+  return fleet;
+}
+
+function lastWait({ log }: Machine): string | undefined {
+  return log.lines().findLast((line) => line.includes("waiting to join a cluster"));
+}
+
+function idOf({ member }: Machine): bigint {
+  if (member === undefined) throw new Error("the member does not serve");
+  return member.memberId;
+}
+
+function quarantined({ drive }: Machine): string[] {
+  const directory = drive.find(dataDir);
+  return directory?.kind === "directory"
+    ? [...directory.current.keys()].filter((name) => name.endsWith(".broken"))
+    : [];
+}
+
+async function expectWaiting(fleet: Fleet, machine: Machine, reason: RegExp): Promise<void> {
+  await fleet.runFor(12_000);
+  expect(machine.isUp).toBe(true);
+  expect(machine.isServing).toBe(false);
+  expect(lastWait(machine)).toMatch(reason);
+}
+
+async function expectComplete(fleet: Fleet): Promise<void> {
+  await fleet.requireSettled();
+  expect(await fleet.finish()).toEqual([]);
+}
+
+function restartWith(fleet: Fleet, flags: readonly string[]): void {
+  for (const machine of fleet.machines) {
+    fleet.halt(machine);
+    machine.flags = [...machine.flags, ...flags];
+  }
+  fleet.start(...fleet.machines);
+}
+
+describe("bootstrap", { timeout: 60_000 }, () => {
+  test("needs a response from every listed member", async () => {
+    const fleet = new Fleet({ seed: 1, size: 3 });
+    fleet.start(...fleet.machines.slice(0, 2));
+    await expectWaiting(fleet, fleet.machines[0], /no response from m3/);
+    fleet.start(fleet.machines[2]);
+    await expectComplete(fleet);
+  });
+
+  test("needs the same list on every member", async () => {
+    const fleet = new Fleet({ seed: 1, size: 3 });
+    const [m1, m2] = fleet.machines;
+    m2.flags = [...m2.flags, `--initial-cluster=m1=${m1.peerUrl},m2=${m2.peerUrl}`];
+    fleet.start(...fleet.machines);
+    await expectWaiting(fleet, m1, /m2 has another --initial-cluster/);
+    expect(await fleet.finish()).toEqual([]);
+    expect(fleet.acknowledged.size).toBe(0);
+  });
+
+  test("gives each cluster a new ID", async () => {
+    const fleet = await formed({ size: 1 });
+    fleet.wipe(fleet.machines[0]);
+    await fleet.requireSettled();
+    await fleet.runFor(3_000);
+    expect(fleet.acknowledged.size).toBe(2);
+    await expectComplete(fleet);
+  });
+
+  test("does not happen while the only member with data is down or has no quorum", async () => {
+    const fleet = await formed();
+    const [m1, m2, m3] = fleet.machines;
+    fleet.halt(m3);
+    for (const machine of [m1, m2]) fleet.wipe(machine);
+    await expectWaiting(fleet, m1, /no response from m3/);
+    fleet.start(m3);
+    await expectWaiting(fleet, m1, /has no quorum.*quorate recover/);
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test("does not happen while a member that is not listed has data", async () => {
+    const fleet = await formed();
+    const listed = [...fleet.machines];
+    fleet.start(fleet.addMachine());
+    await fleet.requireSettled();
+    for (const machine of listed) fleet.wipe(machine);
+    await expectWaiting(fleet, listed[0], /10\.0\.0\.4:2380 has no quorum/);
+    expect(await fleet.finish()).toEqual([]);
+    expect(fleet.acknowledged.size).toBe(1);
+  });
+});
+
+describe("with a backup repository", { timeout: 60_000 }, () => {
+  test("empty members wait until it is readable and they may restore it", async () => {
+    const fleet = await formed({ flags: backupFlags });
+    const [m1] = fleet.machines;
+    const backedUp = [...[...fleet.acknowledged.values()][0].keys()];
+    await fleet.runFor(3_000);
+    const endFault = fleet.world.backupStore.inject("down");
+    for (const machine of fleet.machines) fleet.wipe(machine);
+    await fleet.runFor(30_000);
+    await expectWaiting(fleet, m1, /repository cannot be read/);
+    endFault();
+    await expectWaiting(fleet, m1, /holds data.*--quorate-auto-join-restore/);
+    restartWith(fleet, ["--quorate-auto-join-restore"]);
+    await fleet.requireSettled();
+    expect([...((await fleet.keysOn(m1))?.keys ?? [])]).toEqual(expect.arrayContaining(backedUp));
+    await expectComplete(fleet);
+  });
+
+  test("a timeline that was already restored is not restored again", async () => {
+    const fleet = await formed({
+      flags: [...backupFlags, "--quorate-auto-join-restore", "--quorate-auto-join-timeline=1"],
+    });
+    for (const machine of fleet.machines) fleet.wipe(machine);
+    await fleet.requireSettled();
+    await fleet.runFor(6_000);
+    const second = [...[...fleet.acknowledged.values()][1].keys()][0];
+    for (const machine of fleet.machines) fleet.wipe(machine);
+    await expectWaiting(fleet, fleet.machines[0], /which timeline 000002-\w+ continues/);
+    restartWith(fleet, ["--quorate-auto-join-timeline="]);
+    await fleet.requireSettled();
+    expect((await fleet.keysOn(fleet.machines[0]))?.keys).toContain(second);
+    await expectComplete(fleet);
+  });
+});
+
+describe("replacement", { timeout: 60_000 }, () => {
+  test("gives the member a new ID", async () => {
+    const fleet = await formed();
+    const [m1] = fleet.machines;
+    const before = idOf(m1);
+    fleet.wipe(m1);
+    await fleet.requireSettled();
+    expect(idOf(m1)).not.toBe(before);
+    await expectComplete(fleet);
+  });
+
+  test("leaves a member that responds at the peer URL", async () => {
+    const fleet = await formed();
+    const [m1, m2] = fleet.machines;
+    const twin = fleet.addMachine();
+    const copied = [`--initial-advertise-peer-urls=${m2.peerUrl}`, `--advertise-client-urls=${m2.clientUrl}`];
+    twin.flags = [...twin.flags, "--name=m2", ...copied];
+    fleet.start(twin);
+    await expectWaiting(fleet, twin, /another member responds/);
+    expect(m1.member?.membership.member(idOf(m2))).toBeDefined();
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test("leaves a partitioned member that responds to clients", async () => {
+    const fleet = await formed();
+    const [m1, m2, m3] = fleet.machines;
+    for (const { host } of [m1, m3]) fleet.world.internet.cut(m2.host, host);
+    const twin = fleet.addMachine();
+    twin.flags = [...twin.flags, "--name=m2", `--initial-advertise-peer-urls=${m2.peerUrl}`];
+    fleet.start(twin);
+    await expectWaiting(fleet, twin, /still responds at/);
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test("does not add a second member with one name", async () => {
+    const fleet = await formed();
+    const [m1, , m3] = fleet.machines;
+    const moved = fleet.addMachine();
+    moved.flags = [...moved.flags, "--name=m2", `--initial-cluster=m1=${m1.peerUrl},m3=${m3.peerUrl}`];
+    fleet.start(moved);
+    await expectWaiting(fleet, moved, /the member named m2 has another peer URL/);
+    expect(await fleet.finish()).toEqual([]);
+  });
+});
+
+describe("a removed member", { timeout: 120_000 }, () => {
+  test("that was down keeps its data in quarantine and rejoins without exiting", async () => {
+    const fleet = await formed();
+    const [m1, m2] = fleet.machines;
+    const id = idOf(m2);
+    fleet.halt(m2);
+    await fleet.runFor(3_000);
+    await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.remove(id)));
+    fleet.start(m2);
+    await fleet.requireSettled();
+    expect(m2.boots).toBe(2);
+    expect(quarantined(m2)).toHaveLength(1);
+    await expectComplete(fleet);
+  });
+
+  test.each(["the delay has passed", "an operator adds it"])("that was running rejoins when %s", async (event) => {
+    const fleet = await formed();
+    const [m1, , m3] = fleet.machines;
+    await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.remove(idOf(m3))));
+    await expectWaiting(fleet, m3, /removed while it was running.*etcdctl member add m3/);
+    expect(quarantined(m3)).toEqual([]);
+    if (event === "an operator adds it") {
+      await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.add([m3.peerUrl], true)));
+    } else if (m3.platform !== undefined) {
+      m3.platform.clock.wallOffsetMs += rejoinDelayMs;
+    }
+    await expectComplete(fleet);
+    expect(quarantined(m3)).toHaveLength(1);
+  });
+});
