@@ -1,0 +1,66 @@
+/**
+ * npm run bench:auto-join -- [--megabytes 100] [--rounds 3]
+ *
+ * Three members with mutual TLS. In each round a follower is killed, loses its data directory and is restarted. Prints the
+ * time from that start until it votes, and the failures of a client that writes and reads through all three endpoints.
+ */
+import { randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { methods } from "../src/client/methods.ts";
+import { AutoJoinCluster } from "../test/support/auto-join-cluster.ts";
+import { get, put } from "../test/support/client.ts";
+
+const { values: options } = parseArgs({
+  options: { megabytes: { type: "string", default: "100" }, rounds: { type: "string", default: "3" } },
+});
+const valueBytes = 4096;
+const fillStreams = 32;
+const all = [0, 1, 2];
+const launchOptions = { env: { ETCD_VERIFY: "" } };
+
+async function fill(cluster: AutoJoinCluster): Promise<void> {
+  const client = cluster.connect(...all);
+  let remaining = (Number(options.megabytes) * 1e6) / valueBytes;
+  const stream = async (): Promise<void> => {
+    while (remaining > 0) await put(client, `data/${remaining--}`, randomBytes(valueBytes));
+  };
+  await Promise.all(Array.from({ length: fillStreams }, stream));
+}
+
+async function measure(cluster: AutoJoinCluster): Promise<string> {
+  const statuses = await Promise.all(all.map((index) => cluster.connect(index).call(methods.status, {})));
+  const victim = statuses.findIndex(({ header, leader }) => header?.memberId !== leader);
+  await cluster.wipe(victim);
+  const client = cluster.connect(...all);
+  const load = { isOver: false, requests: 0, failures: 0, longestMs: 0 };
+  const send = async (): Promise<void> => {
+    while (!load.isOver) {
+      const startedMs = performance.now();
+      const request = load.requests++ % 2 === 0 ? put(client, "load", "value") : get(client, "load");
+      await request.catch(() => load.failures++);
+      load.longestMs = Math.max(load.longestMs, performance.now() - startedMs);
+      await sleep(10);
+    }
+  };
+  const senders = Array.from({ length: 4 }, send);
+  const startedMs = performance.now();
+  await cluster.start([victim], launchOptions);
+  const seconds = (performance.now() - startedMs) / 1000;
+  // Also lets the members be connected for the five seconds that the next change requires.
+  await sleep(6_000);
+  load.isOver = true;
+  await Promise.all(senders);
+  const { failures, requests, longestMs } = load;
+  return `votes after ${seconds.toFixed(1)} s; ${failures} of ${requests} requests failed; the longest took ${longestMs.toFixed(0)} ms`;
+}
+
+const cluster = await AutoJoinCluster.create();
+try {
+  await cluster.start(all, launchOptions);
+  await fill(cluster);
+  for (let round = 1; round <= Number(options.rounds); round++)
+    console.log(`round ${round}: ${await measure(cluster)}`);
+} finally {
+  await cluster.close();
+}

@@ -1,0 +1,92 @@
+/** docs/operations/auto-join.md on three members with mutual TLS. The orders of faults are in sim/auto-join. */
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { methods } from "../../src/client/methods.ts";
+import { AutoJoinCluster } from "../support/auto-join-cluster.ts";
+import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
+import { get, put } from "../support/client.ts";
+import { eventually } from "../support/eventually.ts";
+import { program, runAsync } from "../support/process.ts";
+import { titleOf } from "../support/tls-fixture.ts";
+import { httpsRequest } from "../support/tls-member.ts";
+
+const all = [0, 1, 2];
+let cluster: AutoJoinCluster;
+
+describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"), { timeout: 240_000 }, () => {
+  beforeEach(async () => {
+    cluster = await AutoJoinCluster.create();
+  });
+  afterEach(() => cluster.close());
+
+  test("a member waits live but not ready, and only a peer certificate reaches it", async () => {
+    const { authority, memberPair: pair } = cluster;
+    const member = await cluster.launch(0);
+    expect(await member.waitForLine("no response from m1")).toBe(true);
+    const probe = (path: string) => httpsRequest({ port: member.port, path, authority, pair });
+    expect([(await probe("/livez")).status, (await probe("/readyz")).status]).toEqual([200, 503]);
+
+    const headers = { "Content-Type": "application/json" };
+    const claim = { port: member.peerPort, path: "/quorate/join/claim", authority, headers };
+    const foreign = new CertificateAuthority(cluster.folder, "foreign").sign("member");
+    for (const each of [undefined, foreign]) {
+      await expect(httpsRequest({ ...claim, pair: each, body: '{"token":"t"}' })).rejects.toThrow();
+    }
+    for (const body of ["{", "[]", "{}", '{"token":1}']) {
+      expect((await httpsRequest({ ...claim, pair, body })).status).toBe(400);
+    }
+    expect(readdirSync(member.dataDir)).not.toContain("member");
+  });
+
+  test("with authentication, members replace a lost volume, scale out, and rejoin after a removal", async () => {
+    await cluster.start(all);
+    await put(cluster.connect(0), "key", "value");
+    await cluster.enableAuth();
+    const before = await cluster.list(0);
+
+    await cluster.wipe(0);
+    const interrupted = await cluster.launch(0);
+    expect(await interrupted.waitForLine("joining the cluster as a learner")).toBe(true);
+    await interrupted.kill();
+    await cluster.start([0]);
+    await cluster.start([3]);
+    const after = await cluster.list(0);
+    expect(after.map(({ name, isLearner }) => [name, isLearner])).toEqual(
+      ["m0", "m1", "m2", "m3"].map((name) => [name, false]),
+    );
+    expect(all.map((index) => after[index].ID === before[index].ID)).toEqual([false, true, true]);
+
+    await cluster.members[3]?.kill();
+    const client = cluster.connect(0);
+    await eventually("m3 is removed", () => client.call(methods.memberRemove, { ID: after[3].ID }));
+    await cluster.start([3]);
+    expect(readdirSync(cluster.dataDir(3)).filter((name) => name.endsWith(".broken"))).toHaveLength(1);
+    for (const index of [0, 3]) expect(await get(cluster.connect(index), "key")).toBe("value");
+  });
+
+  test("after the loss of all volumes, the members restore an encrypted backup only when told to", async () => {
+    const identity = await generateX25519Identity();
+    const [identityFile, repository] = ["identity", "backups"].map((name) => join(cluster.folder, name));
+    writeFileSync(identityFile, `${identity}\n`);
+    const recipient = await identityToRecipient(identity);
+    const flags = [`--quorate-backup-url=${repository}`, `--quorate-backup-age-recipients=${recipient}`];
+    await cluster.start(all, { flags });
+    const revision = await put(cluster.connect(0), "key", "value");
+    await eventually("the write is in the backup", async () => {
+      const args = ["restore", `--from=${repository}`, `--to-revision=${revision}`, "--dry-run"];
+      expect((await runAsync(program("quorate"), args)).code).toBe(0);
+    });
+
+    await cluster.wipe(...all);
+    for (const member of await Promise.all(all.map((index) => cluster.launch(index, { flags })))) {
+      expect(await member.waitForLine("--quorate-auto-join-restore;")).toBe(true);
+    }
+    for (const member of cluster.members) await member?.kill();
+    const restore = ["--quorate-auto-join-restore", `--quorate-auto-join-identity-file=${identityFile}`];
+    await cluster.start(all, { flags: [...flags, ...restore] });
+    for (const index of all) expect(await get(cluster.connect(index), "key")).toBe("value");
+    expect(await put(cluster.connect(2), "key", "later")).toBeGreaterThan(1_000_000_000);
+  });
+});
