@@ -43,7 +43,7 @@ export function registerJoinEndpoints(server: PeerServer, member: Member, plan: 
 async function admit(member: Member, request: AdmitRequest): Promise<Admission> {
   const { changes, membership, clusterId, platform } = member;
   const log = platform.log.withCaller("auto-join/admit-member.ts");
-  await promised<void>((done) => member.readIndex(done));
+  await promised((done) => member.readIndex(done));
   const predecessors = membersAt(membership.members(), request.peerUrls);
   await confirmCaller(
     member,
