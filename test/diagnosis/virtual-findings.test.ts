@@ -12,7 +12,7 @@ import type { Observation, ObservedMember } from "../../src/tools/diagnosis/obse
 import type { Diagnosis, Finding, HistoryPoint } from "../../src/tools/diagnosis/types.ts";
 import { NetworkError } from "../../src/platform/network.ts";
 import { Code, reasons } from "../../src/wire/errors.ts";
-import { AlarmRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { AlarmRequest, CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { DescribeResponse } from "../../src/wire/gen/quoratepb/host.ts";
 import { flipBit } from "../support/flip-bit.ts";
 import { memberOf, write } from "../support/lost-volumes.ts";
@@ -265,6 +265,33 @@ describe("three voters and a learner", () => {
     expect(checksWith(500, 0)).toEqual(["high-latency", "heavy-load"]);
   });
 
+  test("differ from no learner that lags, and get the reason if it lags behind a compaction", async () => {
+    const voters = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
+    const compare = async (): Promise<string> => {
+      const { findings, limitations } = await examine(inspectorOf(["m1"]));
+      expect(findings.map(({ check }) => check)).not.toContain("inconsistent-data");
+      return [...findings.flatMap(({ evidence }) => evidence), ...limitations].join("\n");
+    };
+    const compact = async (revision: number): Promise<void> => {
+      const request = CompactionRequest.encode({ revision: BigInt(revision), physical: false }).finish();
+      await fleet.run(propose(memberOf(fleet, "m1"), "compaction", request));
+    };
+    const common = memberOf(fleet, "m4").store.currentRevision;
+    for (const host of voters) fleet.internet.cut(host, "10.0.0.4");
+    await write(fleet, "m1", "x".repeat(1_000), 2);
+    expect(await compare()).toContain(`its hash equals a voter's at revision ${common}`);
+    // Before, at and after the learner's revision.
+    for (const revision of [common - 1, common, common + 2]) {
+      await compact(revision);
+      expect(await compare()).toMatch(/learner m4 was not compared: .* lags behind/);
+    }
+    fleet.internet.healAll();
+    await fleet.advance(10_000);
+    expect(await compare()).toContain(`its hash equals a voter's at revision ${common + 2}`);
+    await write(fleet, "m1", "AMOUNT-1000");
+    await write(fleet, "m1", "x".repeat(1_000), 12);
+  });
+
   test("get an unconditional promotion only if the learner's hash is equal", async () => {
     const actionOf = async (inspector: Inspector) => findingOf(await examine(inspector), "learner").steps[0].action;
     expect(await actionOf(inspectorOf(["m1"]))).toBe("Promote it.");
@@ -272,7 +299,7 @@ describe("three voters and a learner", () => {
     expect(await actionOf(upstream)).toContain("was not compared");
     flipBit(fleet.diskOf("m4"), "/etcd/member/snap/db", "AMOUNT-1000");
     const diverged = await examine(inspectorOf(["m1"]));
-    expect(findingOf(diverged, "inconsistent-data").members).toEqual(["m1", "m4"]);
+    expect(findingOf(diverged, "inconsistent-data").members).toEqual(["m4"]);
     expect(findingOf(diverged, "learner").commands.join()).not.toContain("promote");
   });
 });

@@ -2,27 +2,16 @@
  * Compares the data of the members over their client ports. Neither lag nor concurrent writes can cause a difference:
  * revisions are compared after a linearizable read, and hashes at one revision and compact revision.
  */
-import { ClientError } from "../../client/client-error.ts";
 import { methods } from "../../client/methods.ts";
-import { formatId } from "../../membership/member.ts";
-import { reasons } from "../../wire/errors.ts";
 import { type Connections, isDenied } from "./connections.ts";
+import { compareLearner, type LearnerComparison } from "./learner-comparison.ts";
+import { hashAll, type MemberHash, pause, type Replica } from "./member-hashes.ts";
 import type { MemberList } from "./member-lists.ts";
 import type { SurveyedMember } from "./survey.ts";
 import { listNames, printableError } from "./text.ts";
 
 /** A concurrent compaction makes hashes incomparable. */
 const attemptsMax = 3;
-const pauseMs = 500;
-/** A slow disk: 20 MB/s. */
-const hashedBytesPerMs = 20_000;
-
-export interface MemberHash {
-  readonly name: string;
-  readonly revision: number;
-  readonly compactRevision: number;
-  readonly hash: number;
-}
 
 export interface Consistency {
   /** The highest revision that a member reported before the linearizable reads. */
@@ -33,23 +22,15 @@ export interface Consistency {
   readonly differing: readonly MemberHash[];
   /** IDs of the members whose hash was compared with a voter's and is equal. */
   readonly matching: readonly string[];
+  /** One result for each learner. {@link differing} and {@link matching} include them. */
+  readonly learners: readonly LearnerComparison[];
   /** Member lists that are not all equal; empty if there are none. */
   readonly memberLists: readonly MemberList[];
-  /** Why some hashes were not compared. */
+  /** Why some voters' hashes were not compared. */
   readonly limitation: string | undefined;
 }
 
 type Comparison = Pick<Consistency, "differing" | "matching" | "limitation">;
-
-interface Replica {
-  readonly id: string;
-  readonly isLearner: boolean;
-  readonly name: string;
-  readonly endpoint: string;
-  readonly revision: number;
-  readonly bytes: number;
-  readonly hasLeader: boolean;
-}
 
 export async function compareMembers(
   connections: Connections,
@@ -63,7 +44,10 @@ export async function compareMembers(
   });
   const voters = replicas.filter(({ isLearner }) => !isLearner);
   const omission = omissionOf(members);
-  if (voters.length === 0) return { newest: undefined, behind: [], differing: [], matching: [], limitation: omission };
+  if (voters.length === 0) {
+    const learners = await compareLearners(connections, members, replicas, "no voter responds");
+    return { newest: undefined, behind: [], differing: [], matching: [], learners, limitation: omission };
+  }
   const newest = voters.reduce((one, other) => (other.revision > one.revision ? other : one));
   const current = await Promise.all(voters.map((voter) => afterLinearizableRead(connections, voter)));
   const behind = current.filter((voter) => voter !== undefined).filter(({ revision }) => revision < newest.revision);
@@ -72,20 +56,35 @@ export async function compareMembers(
     voters.length > 1
       ? await compareHashes(connections, latest)
       : { differing: [], matching: [], limitation: undefined };
-  // Each learner is compared separately, because it may lag or reject the request.
-  const learners = ofVoters.differing.length > 0 ? [] : replicas.filter(({ isLearner }) => isLearner);
-  const ofLearners = await Promise.all(learners.map((learner) => compareHashes(connections, [latest[0], learner])));
+  const reference = current.find((voter) => voter !== undefined) ?? latest[0];
+  const basis = ofVoters.differing.length > 0 ? "the voters' hashes differ" : reference;
+  const learners = await compareLearners(connections, members, replicas, basis);
+  const equal = learners.filter(({ outcome }) => outcome === "equal").map(({ id }) => id);
   return {
     newest,
     behind,
-    differing: [ofVoters, ...ofLearners].find(({ differing }) => differing.length > 0)?.differing ?? [],
-    matching: [
-      ...ofVoters.matching,
-      ...(voters.length === 1 ? ofLearners.flatMap(({ matching }) => matching) : []),
-      ...learners.filter((_, at) => ofLearners[at].matching.length > 0).map(({ id }) => id),
-    ],
+    differing: learners.find((learner) => learner.outcome === "different")?.hashes ?? ofVoters.differing,
+    matching: [...ofVoters.matching, ...(voters.length === 1 && equal.length > 0 ? [reference.id] : []), ...equal],
+    learners,
     limitation: ofVoters.limitation ?? omission,
   };
+}
+
+/** @param basis - the voter to compare with, or the reason why there is none. */
+function compareLearners(
+  connections: Connections,
+  members: readonly SurveyedMember[],
+  replicas: readonly Replica[],
+  basis: Replica | string,
+): Promise<LearnerComparison[]> {
+  const compare = async ({ id, name, error }: SurveyedMember): Promise<LearnerComparison> => {
+    const learner = replicas.find((replica) => replica.id === id);
+    if (learner === undefined)
+      return { id, name, outcome: "unknown", reason: isDenied(error) ? "this needs root" : "no response" };
+    if (typeof basis === "string") return { id, name, outcome: "unknown", reason: basis };
+    return { id, name, ...(await compareLearner(connections, basis, learner)) };
+  };
+  return Promise.all(members.filter(({ isLearner }) => isLearner).map(compare));
 }
 
 /** Names the voters that reported no status, unless no member responded at all. */
@@ -107,7 +106,6 @@ async function afterLinearizableRead(connections: Connections, voter: Replica): 
 }
 
 async function compareHashes(connections: Connections, replicas: readonly Replica[]): Promise<Comparison> {
-  const pause = (): Promise<void> => new Promise((resolve) => void connections.access.clock.setTimer(resolve, pauseMs));
   const revisions = new Set(replicas.map((replica) => replica.revision));
   // At the revision of a compaction some members return a cached hash. The current revision, 0, is always computed.
   let revision = revisions.size === 1 ? 0 : Math.min(...revisions);
@@ -119,8 +117,8 @@ async function compareHashes(connections: Connections, replicas: readonly Replic
     if (differing === undefined && groups.length === 1 && errors.length === 0)
       return { differing: [], matching: replicas.map(({ id }) => id), limitation: undefined };
     reason = errors.length > 0 ? printableError(errors[0]) : "their compact revisions differ";
-    if (errors.some((error) => isDenied(error) || isRejectedByLearner(error))) break;
-    await pause();
+    if (errors.some(isDenied)) break;
+    await pause(connections);
     if (differing !== undefined) {
       // While a compaction runs, upstream's hash of one revision can change. A real difference stays the same.
       const again = await hashAll(connections, replicas, revision);
@@ -132,34 +130,6 @@ async function compareHashes(connections: Connections, replicas: readonly Replic
     revision = revision === 0 ? (lowest ?? 0) : 0;
   }
   return { differing: [], matching: [], limitation: `The hashes of some members were not compared: ${reason}.` };
-}
-
-/** Upstream etcd and earlier releases serve no HashKV on a learner. */
-function isRejectedByLearner(error: unknown): boolean {
-  return error instanceof ClientError && error.description === reasons.notSupportedForLearner.message;
-}
-
-/** @param revision - 0 is each member's current one. @returns also the lowest current revision. */
-async function hashAll(connections: Connections, replicas: readonly Replica[], revision: number) {
-  const errors: unknown[] = [];
-  const current: number[] = [];
-  const hashOf = async ({ id, name, endpoint, bytes }: Replica): Promise<MemberHash[]> => {
-    const timeoutMs = connections.access.timeoutMs + Math.ceil(bytes / hashedBytesPerMs);
-    try {
-      const response = await connections.call(endpoint, methods.hashKv, { revision: BigInt(revision) }, { timeoutMs });
-      // A load balancer or a proxy may have chosen another member.
-      if (formatId(response.header?.memberId ?? 0n) !== id) throw new Error(`another member responded for ${name}`);
-      const present = Number(response.header?.revision ?? 0n);
-      current.push(present);
-      const hashed = revision || Number(response.hashRevision) || present;
-      return [{ name, revision: hashed, compactRevision: Number(response.compactRevision), hash: response.hash }];
-    } catch (error) {
-      errors.push(error);
-      return [];
-    }
-  };
-  const hashes = (await Promise.all(replicas.map(hashOf))).flat();
-  return { hashes, errors, lowest: current.length > 0 ? Math.min(...current) : undefined };
 }
 
 function comparableGroups(hashes: readonly MemberHash[]): MemberHash[][] {

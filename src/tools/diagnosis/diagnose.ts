@@ -11,8 +11,9 @@ import { checkDisks } from "./checks/disks.ts";
 import { checkElections } from "./checks/elections.ts";
 import { checkClusterIds, checkEndpoints } from "./checks/endpoints.ts";
 import { checkCompaction } from "./checks/history.ts";
+import { checkLearners } from "./checks/learners.ts";
 import { checkLinks } from "./checks/links.ts";
-import { checkLag, checkLearners, checkVersions } from "./checks/members.ts";
+import { checkLag, checkVersions } from "./checks/members.ts";
 import { checkQuorum, checkReachability, hasQuorum } from "./checks/quorum.ts";
 import { type Draft, finish } from "./checks/remedies.ts";
 import { checkAlarms, checkSpace } from "./checks/space.ts";
@@ -64,15 +65,24 @@ export function diagnose(observation: Observation, options: CheckOptions = {}): 
     checks.flatMap((check) => check(observation, options)),
     observation,
   );
-  const uncompared = options.consistency?.limitation;
   return {
     at: observation.at,
     clusterId: clusterIdOf(observation),
     hasQuorum: hasQuorum(observation),
     members: observation.members.map((member) => summarize(member, observation)),
     findings: findings.sort((one, other) => ranks[one.severity] - ranks[other.severity]),
-    limitations: [...limitationsOf(observation), ...(uncompared === undefined ? [] : [uncompared])],
+    limitations: [...limitationsOf(observation), ...uncomparedHashes(options)],
   };
+}
+
+function uncomparedHashes({ consistency }: ConsistencyOptions): string[] {
+  const { limitation, learners = [] } = consistency ?? {};
+  return [
+    ...(limitation === undefined ? [] : [limitation]),
+    ...learners
+      .filter((learner) => learner.outcome === "unknown")
+      .map(({ name, reason }) => `The hash of the learner ${name} was not compared: ${reason}.`),
+  ];
 }
 
 function limitationsOf({ members: all, isComplete, loginError }: Observation): string[] {

@@ -5,6 +5,7 @@
 import { messageOf } from "../../../base/errors.ts";
 import { printableText } from "../../../base/printable-text.ts";
 import { formatDuration } from "../../../base/duration.ts";
+import { ClientError } from "../../../client/client-error.ts";
 import { methods } from "../../../client/methods.ts";
 import { defaultBackupAgeMs } from "../../../tools/diagnosis/checks/backups.ts";
 import { lagEntriesMax } from "../../../tools/diagnosis/checks/members.ts";
@@ -13,10 +14,12 @@ import { diagnose } from "../../../tools/diagnosis/diagnose.ts";
 import type { CheckName } from "../../../tools/diagnosis/types.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
+import { reasons } from "../../../wire/errors.ts";
 import {
   AlarmRequest_AlarmAction,
   AlarmType,
   DowngradeRequest_DowngradeAction,
+  type Member,
   type StatusResponse,
 } from "../../../wire/gen/etcdserverpb/rpc.ts";
 import { type Context, openContext } from "../../etcdctl/connect.ts";
@@ -27,12 +30,16 @@ import { hex } from "../../shared/go-number.ts";
 import { observeTwice, ownCertificates, readBackupDirectory } from "../doctor/examine.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
+import type { Finding } from "./finding.ts";
+import { checkLearner } from "./learner.ts";
 
-type Verdict = "ok" | "warn" | "FAIL";
-
-interface Finding {
-  readonly verdict: Verdict;
-  readonly text: string;
+interface Membership {
+  /** One client URL of each voter, or the given endpoints if the member list is not available. */
+  readonly endpoints: readonly string[];
+  /** The learners that have started. */
+  readonly learners: readonly Member[];
+  readonly token: string | undefined;
+  readonly found: readonly Finding[];
 }
 
 interface EndpointStatus {
@@ -47,8 +54,9 @@ export const preflightCommand: Command = {
   name: "preflight",
   summary: "Checks the cluster and its backup before an upgrade, a downgrade or other maintenance",
   description:
-    "Checks that every member serves, follows the same leader and has caught up, that no alarm is raised, and that " +
-    "--dir holds a recent verified backup. Prints one line for each check, then the other findings of doctor as warnings.",
+    "Checks that every voter serves, follows the same leader and has caught up, that no alarm is raised, and that " +
+    "--dir holds a recent verified backup. A learner that is down or lags is a warning. " +
+    "Prints one line for each check, then the other findings of doctor as warnings.",
   example: "quorate preflight --dir /var/backups/etcd\nquorate preflight --dir /var/backups/etcd --downgrade-to 3.5",
   exitCodes: {
     0: "No check failed; there may be warnings.",
@@ -80,7 +88,8 @@ async function run(invocation: Invocation): Promise<void> {
   const context = await openContext(invocation);
   const isJson = wantsJson(flags);
   const findings: Finding[] = [];
-  const { endpoints, found: membership } = await checkMembership(context);
+  const target = flags.text("downgrade-to");
+  const { endpoints, learners, token, found: membership } = await checkMembership(context);
   findings.push(...membership);
   const members: EndpointStatus[] = [];
   for (const endpoint of endpoints) {
@@ -89,12 +98,14 @@ async function run(invocation: Invocation): Promise<void> {
     findings.push(finding);
   }
   if (members.length > 0) findings.push(...compareMembers(members));
+  const commitIndex = highestIndexOf(members);
+  for (const learner of learners)
+    findings.push(...(await checkLearner(context, learner, { token, commitIndex, target })));
   const clusterId = members[0]?.status.header?.clusterId;
   const log = new ConsoleLogger(terminal.error, "preflight/command.ts");
   const age = flags.duration("max-backup-age");
   findings.push(checkBackup(new NodeDisk(log), flags.text("dir"), clusterId, age));
-  const target = flags.text("downgrade-to");
-  if (target !== "") findings.push(await checkDowngrade(context, target));
+  if (target !== "") findings.push(await checkDowngrade(context, endpoints, target));
   if (members.length > 0) findings.push(...(await doctorWarnings(context, age)));
   if (isJson) terminal.output.write(`${JSON.stringify(findings)}\n`);
   else
@@ -104,11 +115,7 @@ async function run(invocation: Invocation): Promise<void> {
 }
 
 /** Checks the member list and the alarms. */
-async function checkMembership({
-  connect,
-  endpoints: given,
-  timeoutMs,
-}: Context): Promise<{ endpoints: readonly string[]; found: Finding[] }> {
+async function checkMembership({ connect, endpoints: given, timeoutMs }: Context): Promise<Membership> {
   const client = await connect();
   try {
     const { members } = await client.call(methods.memberList, { linearizable: true }, { timeoutMs });
@@ -118,20 +125,28 @@ async function checkMembership({
       text: `member ${hex(memberID)} has raised the alarm ${alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT"}`,
     }));
     if (alarms.length === 0) found.push({ verdict: "ok", text: "no alarms" });
-    for (const { name, ID, isLearner } of members) {
+    for (const { name, ID } of members) {
       if (name === "") found.push({ verdict: "FAIL", text: `member ${hex(ID)} was added and has never started` });
-      if (isLearner)
-        found.push({ verdict: "warn", text: `member ${hex(ID)} is a learner: promote or remove it first` });
     }
-    if (members.length < 3) {
-      found.push({ verdict: "warn", text: `${members.length} member(s): the cluster loses quorum while one is down` });
+    const voters = members.filter(({ isLearner }) => !isLearner);
+    if (voters.length < 3) {
+      const count = `${voters.length} ${voters.length < members.length ? "voting " : ""}member(s)`;
+      found.push({ verdict: "warn", text: `${count}: the cluster loses quorum while one is down` });
     }
-    return { endpoints: members.flatMap(({ clientURLs }) => clientURLs.slice(0, 1)), found };
-  } catch (error) {
     return {
-      endpoints: given,
-      found: [{ verdict: "FAIL", text: `the cluster does not respond: ${messageOf(error)}` }],
+      endpoints: voters.flatMap(({ clientURLs }) => clientURLs.slice(0, 1)),
+      learners: members.filter(({ isLearner, name }) => isLearner && name !== ""),
+      token: client.token,
+      found,
     };
+  } catch (error) {
+    const unknown = { learners: [], token: undefined };
+    if (error instanceof ClientError && error.description === reasons.notSupportedForLearner.message) {
+      const text = "the endpoint is a learner, which cannot list the members: pass a voter in --endpoints";
+      return { ...unknown, endpoints: [], found: [{ verdict: "FAIL", text }] };
+    }
+    const text = `the cluster does not respond: ${messageOf(error)}`;
+    return { ...unknown, endpoints: given, found: [{ verdict: "FAIL", text }] };
   } finally {
     client.close();
   }
@@ -170,7 +185,7 @@ function compareMembers(members: readonly EndpointStatus[]): Finding[] {
       text: `versions are mixed (${[...versions].join(", ")}): an upgrade or downgrade is in progress`,
     });
   }
-  const highestIndex = members.reduce((most, { status }) => (status.raftIndex > most ? status.raftIndex : most), 0n);
+  const highestIndex = highestIndexOf(members);
   for (const { endpoint, status } of members) {
     const lag = highestIndex - status.raftAppliedIndex;
     if (lag > lagEntriesMax) findings.push({ verdict: "FAIL", text: `${endpoint} is ${lag} entries behind` });
@@ -184,6 +199,10 @@ function compareMembers(members: readonly EndpointStatus[]): Finding[] {
     findings.push({ verdict: "warn", text: `a downgrade to ${downgradeInfo.targetVersion} is enabled` });
   }
   return findings;
+}
+
+function highestIndexOf(members: readonly EndpointStatus[]): bigint {
+  return members.reduce((most, { status }) => (status.raftIndex > most ? status.raftIndex : most), 0n);
 }
 
 /** Checks that a recent verified backup exists. */
@@ -221,8 +240,12 @@ async function doctorWarnings(context: Context, maxBackupAgeMs: number): Promise
   }
 }
 
-async function checkDowngrade({ connect, timeoutMs }: Context, version: string): Promise<Finding> {
-  const client = await connect();
+async function checkDowngrade(
+  { connect, timeoutMs }: Context,
+  voters: readonly string[],
+  version: string,
+): Promise<Finding> {
+  const client = await connect(voters.length > 0 ? voters : undefined);
   try {
     const action = DowngradeRequest_DowngradeAction.VALIDATE;
     const response = await client.call(methods.downgrade, { action, version }, { timeoutMs });

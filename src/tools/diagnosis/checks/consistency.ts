@@ -1,14 +1,20 @@
 /** Members whose data differs. The majority may be the wrong side, so no command here removes or overwrites data. */
 import type { Consistency } from "../consistency.ts";
-import { nameOf, type Observation, positionOf } from "../observation.ts";
+import { nameOf, type Observation, type ObservedMember, positionOf } from "../observation.ts";
 import { listNames } from "../text.ts";
 import { connected } from "../shell.ts";
 import type { Step } from "../types.ts";
-import { change, type Draft, inspect, statusStep, thisMachine } from "./remedies.ts";
+import { change, type Draft, inspect, logStep, statusStep, thisMachine } from "./remedies.ts";
 
 export interface ConsistencyOptions {
   /** Undefined if the members were not compared. */
   readonly consistency?: Consistency | undefined;
+}
+
+interface Position {
+  readonly name: string;
+  readonly index: bigint;
+  readonly revision: number;
 }
 
 export const keepHistoryAdvice =
@@ -72,34 +78,68 @@ export function checkConsistency(observation: Observation, { consistency }: Cons
   const diverged = lacking.length > 0 ? [] : divergedRevisions(observation);
   const involved = [...differing, ...lacking, ...diverged];
   if (involved.length === 0) return [];
+  const evidence = [
+    ...behind.map(
+      (one) =>
+        `${one.name} is at revision ${one.revision} after a linearizable read, but ${newest?.name} was already at ${newest?.revision}`,
+    ),
+    ...diverged.map((one) => `${one.name} is at revision ${one.revision} after applying index ${one.index}`),
+    ...differing.map((one) => `${one.name}: HashKV ${one.hash} at revision ${one.revision}`),
+  ];
+  const finding = { check: "inconsistent-data", severity: "critical", evidence } as const;
+  const learners = consistency === undefined ? [] : outvotedLearners(observation, consistency, diverged);
+  if (learners.length > 0) {
+    const names = learners.map(({ name }) => name);
+    return [
+      {
+        ...finding,
+        summary: `The data of the learner ${listNames(names)} differs from the voters'`,
+        members: names,
+        advice:
+          "The voters agree with each other and need no repair. Do not promote the learner or read from it. Keep its " +
+          "data directory and server log to find the cause, and remove it from the cluster.",
+        steps: learners.map((learner) => logStep(learner, observation)),
+      },
+    ];
+  }
   const members = [...new Set(involved.map(({ name }) => name))].sort();
   const revision = Math.min(...involved.map((one) => one.revision));
   const hashes = connected(observation, `etcdctl endpoint hashkv --cluster --rev ${revision}`);
   return [
     {
-      check: "inconsistent-data",
-      severity: "critical",
+      ...finding,
       summary: `The data of ${listNames(members)} is not the same`,
       members,
-      evidence: [
-        ...behind.map(
-          (one) =>
-            `${one.name} is at revision ${one.revision} after a linearizable read, but ${newest?.name} was already at ${newest?.revision}`,
-        ),
-        ...diverged.map((one) => `${one.name} is at revision ${one.revision} after applying index ${one.index}`),
-        ...differing.map((one) => `${one.name}: HashKV ${one.hash} at revision ${one.revision}`),
-      ],
       advice: keepHistoryAdvice,
       steps: keepHistorySteps(observation, inspect(thisMachine, "Compare the hashes.", hashes)),
     },
   ];
 }
 
+/** The learners whose data differs, if all voters, and at least two, have equal data. */
+function outvotedLearners(
+  { members }: Observation,
+  { behind, matching, learners }: Consistency,
+  diverged: readonly Position[],
+): ObservedMember[] {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  if (voters.length < 2 || behind.length > 0 || !voters.every(({ id }) => matching.includes(id))) return [];
+  const ofVoters = diverged.filter(({ name }) => voters.some((voter) => voter.name === name));
+  const contradictsVoter = (one: Position): boolean =>
+    ofVoters.some(({ index, revision }) => index === one.index && revision !== one.revision);
+  if (ofVoters.some(contradictsVoter)) return [];
+  const differing = [
+    ...learners.filter(({ outcome }) => outcome === "different"),
+    ...diverged.filter(contradictsVoter),
+  ];
+  return members.filter((member) => differing.some(({ name }) => name === member.name));
+}
+
 /**
  * Members that have applied the same entries but are at different revisions. This needs no quorum and covers learners. A
  * status is not read atomically, so only members that were idle in two observations count.
  */
-function divergedRevisions({ members, earlier }: Observation): { name: string; index: bigint; revision: number }[] {
+function divergedRevisions({ members, earlier }: Observation): Position[] {
   const idle = members.flatMap((member) => {
     const { name, status } = member;
     if (status?.header === undefined || earlier?.positions.has(positionOf(member)) !== true) return [];

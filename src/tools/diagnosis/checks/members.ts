@@ -1,19 +1,9 @@
-/** Members that lag, learners that were never promoted, and unfinished version changes. */
+/** Members that lag, and unfinished version changes. */
 import { printableText } from "../../../base/printable-text.ts";
 import { commitIndexOf, type Observation, type ObservedMember } from "../observation.ts";
-import { counted, duration, listNames, printableError } from "../text.ts";
-import { asTable, connected } from "../shell.ts";
-import type { ConsistencyOptions } from "./consistency.ts";
-import {
-  change,
-  type Draft,
-  logStep,
-  replaceStep,
-  restartStep,
-  startStep,
-  statusStep,
-  thisMachine,
-} from "./remedies.ts";
+import { counted, duration, listNames } from "../text.ts";
+import { connected } from "../shell.ts";
+import { change, type Draft, logStep, replaceStep, restartStep, statusStep, thisMachine } from "./remedies.ts";
 
 /** A member that lags by more cannot be relied on while another one is down. */
 export const lagEntriesMax = 1000;
@@ -48,63 +38,10 @@ export function checkLag(observation: Observation): Draft[] {
 }
 
 /** The members respond at slightly different times, so under load an earlier commit index is the better measure. */
-function isLagging({ status }: ObservedMember, { members, earlier }: Observation): boolean {
+export function isLagging({ status }: ObservedMember, { members, earlier }: Observation): boolean {
   if (status === undefined) return false;
   const commitIndex = commitIndexOf(members);
   return Number(status.raftAppliedIndex) < Math.min(commitIndex, earlier?.commitIndex ?? commitIndex - lagEntriesMax);
-}
-
-export function checkLearners(observation: Observation, { consistency }: ConsistencyOptions): Draft[] {
-  return observation.members
-    .filter(({ isLearner }) => isLearner)
-    .map((member) => {
-      const { id, name, status, error } = member;
-      const finding = { check: "learner", severity: "warning", members: [name] } as const;
-      // The command only lists the members: by the time it is pasted, the learner may have started and been promoted.
-      const removal = connected(observation, `etcdctl member remove ${id}`);
-      const remove = change(
-        "destructive",
-        thisMachine,
-        `Only if it is no longer needed, and the list below still shows it as a learner, remove it with: ${removal}`,
-        "Its data directory can never be used again. Removing a learner does not affect the quorum.",
-        connected(observation, asTable("etcdctl member list")),
-      );
-      if (status === undefined) {
-        const advice = "Start it or remove it: it counts toward --max-learners.";
-        const evidence = [printableError(error)];
-        const steps = [startStep(member, observation), remove];
-        return { ...finding, summary: `The learner ${name} is not serving`, evidence, advice, steps };
-      }
-      const evidence = [`it has applied index ${status.raftAppliedIndex} of ${commitIndexOf(observation.members)}`];
-      if (isLagging(member, observation) || !member.hasQuorum) {
-        const advice = "Promote it when it has caught up.";
-        return {
-          ...finding,
-          severity: "info",
-          summary: `The learner ${name} is catching up`,
-          evidence,
-          advice,
-          steps: [statusStep(observation, "Compare its applied index with the leader's.")],
-        };
-      }
-      const isCompared = consistency?.matching.includes(id) === true;
-      const advice = "A learner does not vote. Promote it, or remove it if it is no longer needed.";
-      return {
-        ...finding,
-        summary: `The learner ${name} has caught up but was not promoted`,
-        evidence,
-        advice,
-        steps: [
-          change(
-            "low",
-            thisMachine,
-            isCompared ? "Promote it." : "Its data was not compared with the voters'. Promote it only if you trust it.",
-            "It then counts toward the quorum, and can become the leader.",
-            connected(observation, `etcdctl member promote ${id}`),
-          ),
-        ],
-      };
-    });
 }
 
 export function checkVersions(observation: Observation): Draft[] {
