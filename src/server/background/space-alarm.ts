@@ -1,6 +1,7 @@
 /**
  * Raises this member's NOSPACE alarm through Raft, once, however many concurrent requests trigger it. Each full member
- * has its own alarm, and the cluster accepts writes again when the last is disarmed.
+ * has its own alarm, and the cluster accepts writes again when the last is disarmed. A learner raises none: it keeps
+ * applying entries beyond its quota.
  */
 import { type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -18,6 +19,7 @@ export interface SpaceAlarmParts {
 export class SpaceAlarm {
   readonly #parts: SpaceAlarmParts;
   #waiting: (() => void)[] | undefined;
+  #hasWarnedAsLearner = false;
 
   constructor(parts: SpaceAlarmParts) {
     this.#parts = parts;
@@ -29,6 +31,14 @@ export class SpaceAlarm {
   raiseFirst(callback: () => void): void {
     if (this.#parts.alarms.isRaised(AlarmType.NoSpace)) callback();
     else this.raise(callback);
+  }
+
+  /** Logs once. */
+  warnAsLearner(): void {
+    if (this.#hasWarnedAsLearner) return;
+    this.#hasWarnedAsLearner = true;
+    const { log, quotaBytes } = this.#parts;
+    log.warn("exceeded the backend quota; only a voter raises the alarm", { "quota-size-bytes": quotaBytes });
   }
 
   /** Calls back when the alarm is raised or the proposal fails; immediately if it is already raised. */

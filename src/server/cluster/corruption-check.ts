@@ -2,7 +2,7 @@
  * Compares this member's HashKV with its peers': at startup (feature gate `InitialCorruptCheck`) and, on the leader,
  * periodically over all data (`--corrupt-check-time`) or over the hashes of recent compactions (`CompactHashCheck`).
  * A mismatch at the same revision and compact revision prevents the start, or raises the CORRUPT alarm, which stops all writes.
- * Source: etcd server/etcdserver/corrupt.go.
+ * Unlike in etcd, learners are not asked, so that a learner cannot stop the cluster. Source: etcd server/etcdserver/corrupt.go.
  */
 import { memberVerdict } from "../../base/corruption-verdicts.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
@@ -336,18 +336,19 @@ export class CorruptionCheck {
   }
 }
 
+/** The other voters. */
 export function peersOf({ membership, memberId }: CorruptionCheckParts): ClusterMember[] {
-  return membership.members().filter(({ id }) => id !== memberId);
+  return membership.members().filter(({ id, isLearner }) => id !== memberId && !isLearner);
 }
 
-/** Which side's data a majority of all members holds. */
+/** Which side's data a majority holds, among the voters and this member. */
 export function majorityOf(
-  { membership, isVerified }: CorruptionCheckParts,
+  parts: CorruptionCheckParts,
   { agreeing, differing }: Pick<HashComparison, "agreeing" | "differing">,
 ): "local" | "peers" | "none" {
   return memberVerdict({
-    members: membership.members().length,
-    isVerified: isVerified(),
+    members: peersOf(parts).length + 1,
+    isVerified: parts.isVerified(),
     agreeing: agreeing.length,
     differing: differing.map((ids) => ids.length),
   });

@@ -21,6 +21,7 @@ export const PRESENT = 0;
 export const declined = {
   unverified: "the database is an unverified copy",
   corrupt: "the database file is corrupt",
+  learner: "a learner takes no part in corruption checks",
 } as const;
 
 /** Time for a follower to apply a revision that it reported as a future one. */
