@@ -183,11 +183,14 @@ for (const release of releasesOr("3.6")) {
       await cluster.addLearner();
       learner = await cluster.startLearner({ ...learnerEnv, ETCD_QUOTA_BACKEND_BYTES: `${quotaBytes}` });
       await fillQuota();
+      const before = votersLogged("starting defragment");
       const { members } = await client.call(methods.memberList, {});
       const { ID } = members.find(({ isLearner }) => isLearner)!;
       await eventually("the learner is promoted", () => client.call(methods.memberPromote, { ID }));
       await learner.waitForLine("compacting old revisions to free space");
-      await learner.waitForLine("defragmenting a member");
+      // 3.5 does not report its quota, so its small file is not considered full.
+      if (release !== "3.5")
+        await eventually("a voter is defragmented", () => votersLogged("starting defragment") > before);
     });
   });
 }
