@@ -9,7 +9,7 @@ import { VirtualFleet } from "../support/virtual-fleet.ts";
 let fleet: VirtualFleet;
 afterEach(() => fleet.close());
 
-const alarmedIds = (type: AlarmType): bigint[] =>
+const alarmedIds = (type: number): bigint[] =>
   memberOf(fleet, "m1")
     .alarms.list(type)
     .map(({ memberId }) => memberId);
