@@ -3,8 +3,8 @@
  * tie. Each verdict counts a different set of votes, because the cost of a wrong or missing verdict differs:
  *
  *     verdict    decides                         counted                     why
- *     member     whether a member's database     all members, including      it starts the overwrite unattended, and
- *                is overwritten                  unreachable and learners    waiting costs nothing
+ *     member     whether a member's database     itself and all voters,      it starts the overwrite unattended, and
+ *                is overwritten                  also unreachable ones       waiting costs nothing
  *     snapshot   whether a follower installs     the sender and the          quorum may depend on the follower, so a
  *                a received database             witnesses that respond      missing response must not block it
  *     source     whose data a new member may     the voters that respond     it runs because a member is missing, and
@@ -17,7 +17,7 @@
 import { quorumSize } from "./quorum.ts";
 
 export interface MemberVotes {
-  /** The size of the membership, including the local member. */
+  /** The number of voters; the local member always counts. */
   readonly members: number;
   /** False while the local database is an unverified copy, which does not count as a vote. */
   readonly isVerified: boolean;

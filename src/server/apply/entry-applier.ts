@@ -43,7 +43,7 @@ export interface EntryApplierParts {
   readonly leadership: { termStarted(term: number): void };
   readonly quota: Pick<Quota, "isAvailable">;
   /** Raises the NOSPACE alarm through Raft, then calls back; immediately if it is already raised. */
-  readonly spaceAlarm: { raiseFirst(callback: () => void): void };
+  readonly spaceAlarm: { raiseFirst(callback: () => void): void; warnAsLearner(): void };
 }
 
 interface LastRequest {
@@ -138,7 +138,8 @@ export class EntryApplier {
     try {
       const fits = this.#parts.quota.isAvailable(requestCost(request));
       result = yield* applyRequest(this.#parts, request, isProposer);
-      if (!fits) throw new EtcdError("noSpace");
+      if (!fits && this.#consensus.isVoter) throw new EtcdError("noSpace");
+      if (!fits) this.#parts.spaceAlarm.warnAsLearner();
       this.lastRequest.result = result;
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;

@@ -198,13 +198,14 @@ export class ClusterComponents {
     const { changes, ownVersion, integrity } = this;
     const leaseParts = { leases, leaseRequests: this.leaseRequests };
     const { promotesOnRequest } = config;
-    const { clusterId } = bootstrapped;
+    const { memberId, clusterId } = bootstrapped;
     const { clock } = platform;
     this.peers.register(server);
     registerHistoryHandler(server, (index) => this.history.report(index));
     registerHandlers(
       server,
       peerServices({
+        memberId,
         clusterId,
         log,
         clock,

@@ -10,12 +10,13 @@ const handshakeTimeoutMs = 10_000;
 export function peerDial(
   { peerTls, peerServerName, peerLocalAddress: localAddress }: MemberConfig,
   { network }: Platform,
+  alpn?: readonly string[],
 ): Dial {
   return (url, address, timeoutMs) => {
     const isSecure = url.scheme === "https" || url.scheme === "unixs";
     if (!isSecure) return network.connect(address, { timeoutMs, localAddress, proxy: "http" });
     if (peerTls === undefined) return Promise.reject(new Error(`no TLS is set up to reach ${url.origin}`));
-    const tls = { ...peerTls, serverName: peerServerName ?? url.hostname };
+    const tls = { ...peerTls, alpn: alpn ?? peerTls.alpn, serverName: peerServerName ?? url.hostname };
     return network.connect(address, { timeoutMs, handshakeTimeoutMs, tls, localAddress, proxy: "http" });
   };
 }

@@ -19,6 +19,7 @@ import { declined, hashKv } from "./peer-hashes.ts";
 import { storageVersion } from "./version-monitor.ts";
 
 export interface PeerServicesParts {
+  readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly log: Logger;
   readonly clock: Clock;
@@ -68,10 +69,14 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
 }
 
 async function hashForPeer(
-  { integrity, state: { store }, clock }: PeerServicesParts,
+  { memberId, integrity, state: { store, membership }, clock }: PeerServicesParts,
   revision: number,
 ): Promise<RevisionHash> {
   if (!integrity.isVerified) throw new Error(declined.unverified);
+  // If a learner's hash differs, upstream etcd raises CORRUPT for the cluster, or refuses to start. A request for a future
+  // revision only asks whether the database is verified.
+  const isLearner = membership.member(memberId)?.isLearner ?? membership.members().length > 0;
+  if (isLearner && revision <= store.currentRevision) throw new Error(declined.learner);
   try {
     return await hashKv({ store, clock }, revision);
   } catch (cause) {

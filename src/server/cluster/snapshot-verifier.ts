@@ -1,6 +1,6 @@
 /**
  * Verifies the database of a received snapshot before Raft sees it. bbolt pages have no checksums, so the sender cannot know
- * that its file is intact. The copy's HashKV is compared with that of the witnesses: the members other than sender and receiver.
+ * that its file is intact. The copy's HashKV is compared with that of the witnesses: the voters other than sender and receiver.
  *
  *     most members agree with the copy    install it
  *     they do not                         reject it; the local database is unchanged
@@ -297,7 +297,7 @@ export class SnapshotVerifier {
   #witnesses(members: readonly ClusterMember[], senderId: bigint): ClusterMember[] {
     const { bootstrapped, config } = this.#parts.base;
     const excluded = [bootstrapped.memberId, senderId, ...(config.corruptPeerIds ?? [])];
-    return members.filter(({ id, name }) => name !== "" && !excluded.includes(id));
+    return members.filter(({ id, name, isLearner }) => name !== "" && !isLearner && !excluded.includes(id));
   }
 
   /** Keeps a dead witness from delaying the snapshot by the long timeout of a hash request. */

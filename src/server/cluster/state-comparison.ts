@@ -110,14 +110,14 @@ export class StateComparison {
     return (await slicer.run("hash", counting)).response.count > 0;
   }
 
-  /** Undefined if the peer's database is a copy that it received and could not verify yet. */
+  /** Undefined if the peer is a learner, or its database is a copy that it received and could not verify yet. */
   async #remoteHash(url: string, revision: number): Promise<RevisionHash | undefined> {
     const { base, state, client } = this.#parts;
     const timeoutMs = hashTimeoutMs(requestTimeoutMs(base.config), state.backend.size);
     try {
       return await client.hashKv(url, base.bootstrapped.clusterId, revision, timeoutMs);
     } catch (error) {
-      if (isDeclined(error, "unverified")) return undefined;
+      if (isDeclined(error, "unverified") || isDeclined(error, "learner")) return undefined;
       throw error;
     }
   }

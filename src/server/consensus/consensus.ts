@@ -157,6 +157,11 @@ export class Consensus {
     this.#queue(callback, (nowMs) => this.proposals.proposeConfChange(change, callback, nowMs, asLeader));
   }
 
+  /** False for a learner, and for a new member that has not applied its own addition yet. */
+  get isVoter(): boolean {
+    return this.#parts.applied.confState.voters.includes(this.#parts.memberId);
+  }
+
   /** A leader's state is current once it has applied an entry of its own term. */
   get #isEstablishedLeader(): boolean {
     return this.node.isLeader && this.#parts.applied.term === this.node.term;
@@ -165,6 +170,8 @@ export class Consensus {
   #rejectionOf(kind: RequestKind): ReasonName | undefined {
     const { lifecycle, applied, config } = this.#parts;
     if (lifecycle.isStopping) return "stopped";
+    // A learner is passive. These are the only changes to the cluster that a follower proposes without a client.
+    if ((kind === "alarm" || kind === "compaction") && !this.isVoter) return "notSupportedForLearner";
     const isLagging = isTooFarBehind(this.node.committed - applied.index, kind, config.priorityRequest);
     return isLagging ? "tooManyRequests" : undefined;
   }

@@ -58,10 +58,10 @@ export class PeerUsage {
     return state.kind === "upstream";
   }
 
-  /** Polls all peers. */
+  /** Polls the other voters. A learner's usage must not cause a compaction or delay disarming. */
   poll(isAlarmRaised: boolean): Promise<MemberSpace[]> {
     const { membership, memberId } = this.#parts;
-    const peers = membership.members().filter(({ id }) => id !== memberId);
+    const peers = membership.members().filter(({ id, isLearner }) => id !== memberId && !isLearner);
     for (const id of this.#states.keys()) if (!peers.some((candidate) => candidate.id === id)) this.#states.delete(id);
     return Promise.all(peers.map((member) => this.#pollMember(member, isAlarmRaised)));
   }

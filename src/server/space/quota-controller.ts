@@ -6,7 +6,7 @@
  *     files have free pages                                   ► reclaim them, one member at a time, the leader last
  *     all files are well below their limits for a while       ► disarm
  *
- * The decisions are made by the pure `*-rule.ts` modules in this folder.
+ * A learner takes no part, and only reclaims its own free pages. The decisions are made by the pure `*-rule.ts` modules in this folder.
  */
 import { type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import { humanSize } from "../../base/human-size.ts";
@@ -50,7 +50,7 @@ export interface QuotaControllerParts {
   readonly events: EventLog;
   readonly alarms: AlarmStore;
   readonly store: Store;
-  readonly consensus: Pick<Consensus, "propose" | "proposeAsLeader" | "node">;
+  readonly consensus: Pick<Consensus, "propose" | "proposeAsLeader" | "node" | "isVoter">;
   readonly history: RevisionHistory;
   readonly peers: Pick<PeerUsage, "isUpstream" | "poll" | "reclaim">;
   readonly reclaimer: Pick<Reclaimer, "run">;
@@ -95,8 +95,9 @@ export class QuotaController {
   }
 
   async #round(): Promise<void> {
-    const { consensus, peers, memberId, report } = this.#parts;
+    const { consensus, peers, memberId, report, reclaimer } = this.#parts;
     const { node } = consensus;
+    if (!consensus.isVoter) return report().reclaim === "wanted" ? reclaimer.run(this.#isAlarmRaised) : undefined;
     // A round that the leader began must not take effect under its successor.
     const propose = consensus[node.isLeader ? "proposeAsLeader" : "propose"].bind(consensus);
     if (!node.isLeader && !(await peers.isUpstream(node.lead))) return;

@@ -58,6 +58,8 @@ export class SpaceComponents {
     const { space } = config;
     const log = memberLog.withCaller("server/space/space-components.ts");
     const dial = peerDial(config, platform);
+    // Without ALPN, upstream's TLS client port serves HTTP/1.1 instead of gRPC.
+    const dialGrpc = peerDial(config, platform, ["h2"]);
     const describe = (): Record<string, unknown> => this.#describe();
     this.#parts = parts;
     this.#dialer = new HttpDialer({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
@@ -121,7 +123,7 @@ export class SpaceComponents {
         clusterId,
         membership,
         dialer: this.#dialer,
-        upstream: { dial: (url, timeoutMs) => dial(url, addressOf(url), timeoutMs), clock },
+        upstream: { dial: (url, timeoutMs) => dialGrpc(url, addressOf(url), timeoutMs), clock },
         reclaims: space.reclaims,
         own: { backend, store },
         clock,
