@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { rejoinDelayMs } from "../../src/auto-join/waiting-member.ts";
+import { initialClusterOf } from "../run/recover-machines.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
 import { Fleet, type FleetOptions } from "./fleet.ts";
 
@@ -88,13 +89,15 @@ describe("bootstrap", { timeout: 60_000 }, () => {
     expect(await fleet.finish()).toEqual([]);
   });
 
-  test("does not happen while a member that is not listed has data", async () => {
+  test("does not happen while a member that is not listed has data, even after it stops", async () => {
     const fleet = await formed();
     const listed = [...fleet.machines];
     fleet.start(fleet.addMachine());
     await fleet.requireSettled();
     for (const machine of listed) fleet.wipe(machine);
     await expectWaiting(fleet, listed[0], /10\.0\.0\.4:2380 has no quorum/);
+    fleet.halt(fleet.machines[3]);
+    await expectWaiting(fleet, listed[0], /m1 has seen a member with data at http:..10\.0\.0\.4/);
     expect(await fleet.finish()).toEqual([]);
     expect(fleet.acknowledged.size).toBe(1);
   });
@@ -166,6 +169,44 @@ describe("replacement", { timeout: 60_000 }, () => {
     twin.flags = [...twin.flags, "--name=m2", `--initial-advertise-peer-urls=${m2.peerUrl}`];
     fleet.start(twin);
     await expectWaiting(fleet, twin, /still responds at/);
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test("does not join a cluster that only had a member at the same address", async () => {
+    const fleet = await formed();
+    const [m1, , m3] = fleet.machines;
+    const id = idOf(m3);
+    m3.flags = [...m3.flags, `--initial-cluster=m3=${m3.peerUrl},m4=http://10.0.0.4:2380`];
+    fleet.wipe(m3);
+    await expectWaiting(fleet, m3, /has none of the other members of --initial-cluster/);
+    expect(m1.member?.membership.member(id)).toBeDefined();
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test("leaves a learner that was added without the flag a learner", async () => {
+    const fleet = await formed();
+    const [m1] = fleet.machines;
+    const learner = fleet.addMachine();
+    const { flags } = learner;
+    await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.add([learner.peerUrl], true)));
+    const list = `--initial-cluster=${initialClusterOf(fleet.machines)}`;
+    learner.flags = [...flags, list, "--quorate-auto-join=false", "--initial-cluster-state=existing"];
+    fleet.start(learner);
+    await fleet.runFor(3_000);
+    fleet.halt(learner);
+    learner.flags = flags;
+    fleet.start(learner);
+    await fleet.runFor(15_000);
+    expect([learner.isServing, learner.member?.raft.isLearner]).toEqual([true, true]);
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test("names the remedy if the quorum needs this member, which was added as a voter", async () => {
+    const fleet = await formed({ size: 1 });
+    const added = fleet.addMachine();
+    await fleet.world.scheduler.run(Promise.resolve(fleet.machines[0].member?.changes.add([added.peerUrl], false)));
+    fleet.start(added);
+    await expectWaiting(fleet, added, /a voter that has not started.*--join=/);
     expect(await fleet.finish()).toEqual([]);
   });
 

@@ -24,8 +24,8 @@ import { type Decision, rejoinDelayMs, WaitingMember } from "./waiting-member.ts
 
 /** The pause between attempts grows with the time for which the reason has been the same. */
 const retryMs = { first: 250, max: 2_000 };
-/** An attempt that fails after the admission changes the membership twice. */
-const failedStartRetryMs = 5_000;
+/** After a start that failed although the member was added. Each such attempt changes the membership twice. */
+const failedStartRetryMs = { first: 2_000, max: 300_000 };
 const reminderMs = 30_000;
 const orphanCheckMs = 5_000;
 const voterPollMs = 100;
@@ -64,13 +64,14 @@ export class AutoJoin {
   async start(start: (config: MemberConfig) => Promise<Member>): Promise<Member> {
     const { config, platform } = this.#options;
     const directory = this.#directory;
-    for (;;) {
+    for (let retryAfterMs = failedStartRetryMs.first; ;) {
       const contents = directory.inspect();
       const decision =
         contents.kind === "data"
           ? { plan: directory.record.plan }
           : await this.#decide(contents.kind === "removed" ? contents.rejoinAtMs : undefined);
       if (decision === undefined) continue;
+      if ("admission" in decision) this.#prepareToJoin(contents.kind === "removed");
       try {
         const member = await start(configFor(config, decision));
         // No Raft message has been sent yet: that takes an iteration of the event loop.
@@ -83,7 +84,8 @@ export class AutoJoin {
           directory.markRemoved();
         } else if ("admission" in decision && error instanceof StartError && !directory.hasWal) {
           this.#report(error);
-          await pause(platform.clock, failedStartRetryMs);
+          await pause(platform.clock, retryAfterMs);
+          retryAfterMs = Math.min(2 * retryAfterMs, failedStartRetryMs.max);
         } else {
           throw error;
         }
@@ -112,14 +114,14 @@ export class AutoJoin {
   }
 
   /**
-   * Promotes a ready learner. Clients are admitted only afterwards, because a learner rejects most requests.
+   * Promotes a ready learner that auto-join has added. Clients are admitted only afterwards, because a learner rejects most requests.
    *
    * @throws {Error} if the member stops first.
    */
   async becomeVoter(member: Member): Promise<void> {
     const { membership, memberId, lifecycle, alarms } = member;
     const isVoter = (): boolean => membership.member(memberId)?.isLearner === false;
-    if (isVoter()) return;
+    if (isVoter() || this.#directory.record.wasAdmitted !== true) return;
     promoteWhenReady(member, { ...promotion, fallback: () => this.#promoteAsClient(member) });
     while (!isVoter()) {
       await pause(member.platform.clock, voterPollMs);
@@ -131,13 +133,23 @@ export class AutoJoin {
     this.#log.warn("this member has joined, but the CORRUPT alarm is still active", { advice });
   }
 
+  /** A disk error ends the process, like any other at startup. */
+  #prepareToJoin(hasOldData: boolean): void {
+    if (hasOldData) {
+      const fields = { "set-aside": this.#directory.quarantine() };
+      this.#log.warn("the data of the removed member is quarantined and may be deleted", fields);
+    }
+    this.#directory.record = { wasAdmitted: true };
+  }
+
   /** @returns undefined after a pause, if the member must go on waiting. */
   async #decide(rejoinAtMs: number | undefined): Promise<Decision | undefined> {
     const { platform, backups, onWaiting } = this.#options;
-    const isFirst = this.#waiting === undefined;
-    const source = { directory: this.#directory, backups: new BackupSource(backups, platform) };
-    this.#waiting ??= new WaitingMember({ ...this.#options, ...source });
-    if (isFirst) onWaiting(this.#waiting.server);
+    if (this.#waiting === undefined) {
+      const own = { directory: this.#directory, backups: new BackupSource(backups, platform) };
+      this.#waiting = new WaitingMember({ ...this.#options, ...own });
+      onWaiting(this.#waiting.server);
+    }
     try {
       return await this.#waiting.decide(rejoinAtMs);
     } catch (error) {

@@ -2,8 +2,9 @@
 import { describePoint } from "../backup/repository/repository.ts";
 import { summarizeTimelines } from "../backup/repository/timeline-summary.ts";
 import type { ObjectStore } from "../backup/store/object-store.ts";
+import { messageOf } from "../base/errors.ts";
 import { formatId } from "../membership/member.ts";
-import { planRestore } from "../offline/restore/restore-plan.ts";
+import { planRestore, type RestorePlan } from "../offline/restore/restore-plan.ts";
 import { defaultBump, type MemberOptions, restorePoint } from "../offline/restore/restore-point.ts";
 import { listSavedSnapshots } from "../offline/restore/select-snapshot.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -22,42 +23,63 @@ export interface BackupSourceOptions {
 export class BackupSource {
   readonly #options: BackupSourceOptions;
   readonly #platform: Platform;
+  /** Logged once, although a waiting member selects the state repeatedly. */
+  readonly #warnings = new Set<string>();
 
   constructor(options: BackupSourceOptions, platform: Platform) {
     this.#options = options;
     this.#platform = platform;
   }
 
-  /** @returns the URL of the first repository that holds data. Rejects if one cannot be read. */
-  async findData(): Promise<string | undefined> {
+  /** @returns the URLs of the repositories that hold data. Rejects if one cannot be read. */
+  async findData(): Promise<string[]> {
+    const urls = new Set<string>();
     for (const open of this.#options.repositories) {
       const store = await open();
       try {
         const { summaries } = await summarizeTimelines(store);
-        if (summaries.length > 0 || (await listSavedSnapshots(store)).length > 0) return store.url;
+        if (summaries.length > 0 || (await listSavedSnapshots(store)).length > 0) urls.add(store.url);
       } finally {
         store.close();
       }
     }
-    return undefined;
+    return [...urls];
   }
 
-  /** Selects the latest state. */
-  pin(url: string): Promise<PinnedRestore> {
+  /** Selects the latest state in the repositories. The description is equal on members that would restore the same. */
+  async pin(urls: readonly string[]): Promise<{ readonly pinned: PinnedRestore; readonly description: string }> {
+    const plans = [];
+    for (const url of this.#options.timeline === undefined ? urls : urls.slice(0, 1)) {
+      plans.push({ url, ...(await this.#withStore(url, (store) => this.#planLatest(store))) });
+    }
+    const latest = plans.reduce((best, plan) => (plan.end.revision > best.end.revision ? plan : best));
+    const { url, end, timeline, clusterId, base } = latest;
+    const rival = plans.find((plan) => plan.end.timeMs > end.timeMs && plan.clusterId !== clusterId);
+    if (rival !== undefined) {
+      throw new Wait(
+        `${url} has the highest revision, but ${rival.url} has a later backup of another cluster`,
+        "configure only the repository that is to be restored",
+      );
+    }
+    const highestRevision = Math.max(...plans.map((plan) => plan.highestRevision));
+    const position = timeline === undefined ? end.revision : end.index;
+    const bumpRevision = defaultBump(end.revision, highestRevision);
+    return {
+      pinned: { url, sourceClusterId: clusterId, timeline: timeline?.id, position, bumpRevision },
+      description: `${url}/${timeline === undefined ? base.key : `timelines/${timeline.id} up to index ${position}`}`,
+    };
+  }
+
+  async #planLatest(store: ObjectStore): Promise<RestorePlan> {
     const { timeline, identities } = this.#options;
-    return this.#withStore(url, async (store) => {
-      const plan = await planRestore({ store, identities: await identities(), timeline }, { kind: "latest" });
-      if (timeline !== undefined) await rejectObsolete(store, plan.timeline?.id);
-      for (const warning of plan.warnings) this.#warn(warning);
-      const { end, highestRevision } = plan;
-      return {
-        url,
-        sourceClusterId: plan.clusterId,
-        timeline: plan.timeline?.id,
-        position: plan.timeline === undefined ? end.revision : end.index,
-        bumpRevision: defaultBump(end.revision, highestRevision),
-      };
+    const repository = { store, identities: await identities(), timeline };
+    const plan = await planRestore(repository, { kind: "latest" }).catch((error: unknown) => {
+      const advice = "here `--timeline` is --quorate-auto-join-timeline; or run `quorate restore` on each member";
+      throw new Wait(`cannot select the latest state: ${messageOf(error)}`, advice);
     });
+    if (timeline !== undefined) await rejectObsolete(store, plan.timeline?.id);
+    for (const warning of plan.warnings) this.#warn(warning);
+    return plan;
   }
 
   /** @returns the ID of the restored cluster in hex. */
@@ -81,6 +103,8 @@ export class BackupSource {
   }
 
   #warn(warning: string): void {
+    if (this.#warnings.has(warning)) return;
+    this.#warnings.add(warning);
     this.#platform.log.withCaller("auto-join/backup-source.ts").warn("the restore has a warning", { warning });
   }
 

@@ -34,8 +34,8 @@ export interface WaitingStatus {
   /** Random for each process. */
   readonly processId: string;
   readonly initialCluster: string;
-  /** Whether its backup repositories hold data. Undefined until it has found all members empty and checked. */
-  readonly hasBackup: boolean | undefined;
+  /** Describes what it would bootstrap from. Undefined until it has found all members empty and read its repositories. */
+  readonly source: string | undefined;
 }
 
 export interface MemberStatus {
@@ -105,7 +105,7 @@ function fieldsOf(status: number, body: Uint8Array): Fields {
 }
 
 function parseStatus(fields: Fields): JoinStatus {
-  const { state, name, processId, initialCluster, hasBackup, memberId, leaderId, plan } = fields;
+  const { state, name, processId, initialCluster, source, memberId, leaderId, plan } = fields;
   if (state === "member") {
     return {
       state,
@@ -120,7 +120,7 @@ function parseStatus(fields: Fields): JoinStatus {
     name: asString(name),
     processId: asString(processId),
     initialCluster: asString(initialCluster),
-    hasBackup: typeof hasBackup === "boolean" ? hasBackup : undefined,
+    source: asString(source) || undefined,
   };
 }
 

@@ -19,12 +19,12 @@ import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { ClusterAccess } from "../repair/cluster-health.ts";
 import type { Admission, MemberConfig } from "../server/contract/config.ts";
-import { firstMember, requireAllEmpty } from "./all-empty.ts";
 import type { BackupSource } from "./backup-source.ts";
-import type { BootstrapPlan } from "./bootstrap-plan.ts";
+import type { BootstrapPlan, PinnedRestore } from "./bootstrap-plan.ts";
 import { IncomingDials } from "./incoming-dials.ts";
+import { firstMember, isListedCluster, requireAllEmpty } from "./listed-members.ts";
 import type { MemberDirectory } from "./member-directory.ts";
-import { JoinClient, paths, servePost, serveStatus, type WaitingStatus } from "./protocol.ts";
+import { JoinClient, paths, probeTimeoutMs, servePost, serveStatus, type WaitingStatus } from "./protocol.ts";
 import { type LiveCluster, requestAdmission } from "./request-admission.ts";
 import { currentMembers, membersAt, peerClientOptions, type PeerState, survey } from "./survey.ts";
 import { Wait } from "./wait.ts";
@@ -33,8 +33,7 @@ import { Wait } from "./wait.ts";
 export const rejoinDelayMs = 10 * 60_000;
 /** How long a process listens for members that are not listed before it agrees to a bootstrap. */
 const listenMs = 2_000;
-/** Limit on the URLs that are surveyed besides the listed ones. */
-const learnedUrlsMax = 64;
+const unlistedUrlsMax = 64;
 
 export interface WaitingMemberParts {
   readonly config: MemberConfig;
@@ -59,9 +58,9 @@ export class WaitingMember {
   readonly #processId: string;
   readonly #startedMs: number;
   #state: WaitingStatus["state"] = "starting";
-  #hasBackup: boolean | undefined;
-  /** The peer URLs in the last membership that was read. */
-  #memberUrls: readonly string[] = [];
+  #source: string | undefined;
+  /** Unlisted peers that had data. Each prevents a bootstrap until it responds that it is empty. */
+  #unlistedUrls = new Set<string>();
 
   constructor(parts: WaitingMemberParts) {
     const { config, platform } = parts;
@@ -88,7 +87,7 @@ export class WaitingMember {
   }
 
   /**
-   * Makes one attempt. After a success, the data directory is ready for the member to start.
+   * Makes one attempt. A plan is recorded in the data directory; an admission is left to the caller.
    *
    * @param rejoinAtMs - undefined for an empty directory.
    * @throws {Error} with the reason to wait.
@@ -107,7 +106,10 @@ export class WaitingMember {
   async #decide(rejoinAtMs: number | undefined): Promise<Decision> {
     const { config, directory } = this.#parts;
     const peers = await survey(this.#client, this.#peerUrls());
-    if (peers.some(({ kind }) => kind !== "waiting")) this.#hasBackup = undefined;
+    if (peers.some(({ kind }) => kind !== "waiting")) this.#source = undefined;
+    for (const peer of peers) {
+      if (peer.kind === "waiting" && peer.status.state === "empty") this.#unlistedUrls.delete(peer.url);
+    }
     const { claim } = directory.record;
     const plans = peers.flatMap((peer) => (peer.kind === "running" ? (peer.status?.plan ?? []) : []));
     const plan = this.#state === "empty" ? plans.find(({ token }) => token === claim) : undefined;
@@ -122,6 +124,7 @@ export class WaitingMember {
     const cluster = await this.#findCluster(peers);
     if (cluster !== undefined) return this.#join(cluster, rejoinAtMs);
     if (failure !== undefined) throw new Wait(`cannot restore the backup: ${messageOf(failure)}`);
+    await this.#checkNotAwaited(peers);
     if (rejoinAtMs !== undefined) {
       throw new Wait(
         "this member was removed from its cluster, and no cluster with a quorum responds",
@@ -132,17 +135,50 @@ export class WaitingMember {
   }
 
   #peerUrls(): string[] {
-    const { initialCluster, initialAdvertisePeerUrls, name } = this.#parts.config;
-    const listed = initialCluster.flatMap((member) => (member.name === name ? [] : member.peerUrls));
-    const learned = [...this.#dials.recent().flatMap(({ peerUrls }) => peerUrls), ...this.#memberUrls];
-    return [...listed, ...learned.slice(0, learnedUrlsMax)].filter((url) => !initialAdvertisePeerUrls.includes(url));
+    const { initialCluster, name } = this.#parts.config;
+    this.#remember(this.#dials.recent().flatMap(({ peerUrls }) => peerUrls));
+    return [
+      ...initialCluster.flatMap((member) => (member.name === name ? [] : member.peerUrls)),
+      ...this.#unlistedUrls,
+    ];
+  }
+
+  #remember(urls: readonly string[]): void {
+    const { initialCluster, initialAdvertisePeerUrls } = this.#parts.config;
+    const known = new Set([...initialAdvertisePeerUrls, ...initialCluster.flatMap(({ peerUrls }) => peerUrls)]);
+    for (const url of urls)
+      if (!known.has(url) && this.#unlistedUrls.size < unlistedUrlsMax) this.#unlistedUrls.add(url);
+  }
+
+  /** A voter that was added by hand may be the reason why the cluster has no quorum. */
+  async #checkNotAwaited(peers: readonly PeerState[]): Promise<void> {
+    const { initialAdvertisePeerUrls } = this.#parts.config;
+    for (const { url } of peers.filter(({ kind }) => kind === "running")) {
+      const cluster = await this.#peerClient.members(url, probeTimeoutMs).catch(() => undefined);
+      const own = membersAt(cluster?.members ?? [], initialAdvertisePeerUrls).at(0);
+      if (own === undefined || own.isLearner || own.name !== "") continue;
+      throw new Wait(
+        `the cluster at ${url} has no quorum, and lists this member as a voter that has not started`,
+        `if this member has never run, start it once with --join=${url} in place of --quorate-auto-join and --initial-cluster`,
+      );
+    }
   }
 
   async #findCluster(peers: readonly PeerState[]): Promise<LiveCluster | undefined> {
     const running = peers.filter((peer) => peer.kind === "running");
-    const lists = await Promise.all(running.map(({ url }) => currentMembers(this.#peerClient, url)));
+    const { config } = this.#parts;
+    const all = await Promise.all(running.map(({ url }) => currentMembers(this.#peerClient, url)));
+    const lists = all.map((list) => (list !== undefined && isListedCluster(config, list.members) ? list : undefined));
     const cluster = lists.find((list) => list !== undefined);
-    if (cluster === undefined) return undefined;
+    if (cluster === undefined) {
+      const at = all.findIndex((list) => list !== undefined);
+      if (at < 0) return undefined;
+      throw new Wait(
+        `the cluster at ${running[at].url} has none of the other members of --initial-cluster, by name and URL`,
+        "if it is this member's cluster, update the list; otherwise remove this peer URL from it with " +
+          "`etcdctl member remove`, or use another address, and restart this member",
+      );
+    }
     const other = lists.find((list) => list !== undefined && list.clusterId !== cluster.clusterId);
     if (other !== undefined) {
       throw new Wait(
@@ -150,7 +186,8 @@ export class WaitingMember {
         "correct --initial-cluster, or stop the cluster that is not wanted",
       );
     }
-    this.#memberUrls = cluster.members.flatMap(({ peerUrls }) => peerUrls);
+    this.#unlistedUrls = new Set();
+    this.#remember(cluster.members.flatMap(({ peerUrls }) => peerUrls));
     return { ...cluster, peers: running.filter((_, at) => lists[at] !== undefined) };
   }
 
@@ -158,15 +195,12 @@ export class WaitingMember {
     const { config, directory, connect } = this.#parts;
     if (rejoinAtMs !== undefined) this.#checkMayRejoin(cluster, rejoinAtMs);
     const { claim } = directory.record;
+    // An unwritable directory must fail before the membership changes.
+    directory.record = { claim };
     const parts = { config, connect, processId: this.#processId, client: this.#client, dials: this.#dials };
     const admission = await requestAdmission(parts, cluster);
     if (directory.record.claim !== claim) throw new Wait("the cluster has lost its data while it added this member");
     this.#state = "starting";
-    if (rejoinAtMs !== undefined) {
-      const fields = { "set-aside": directory.quarantine() };
-      this.#log.warn("the data of the removed member is quarantined and may be deleted", fields);
-    }
-    directory.record = {};
     this.#log.info("joining the cluster as a learner", {
       "cluster-id": formatId(admission.clusterId),
       "local-member-id": formatId(admission.memberId),
@@ -188,38 +222,46 @@ export class WaitingMember {
   }
 
   async #bootstrap(peers: readonly PeerState[]): Promise<Decision> {
-    const { config, directory, backups, mayRestore } = this.#parts;
+    const { config, directory } = this.#parts;
     const others = requireAllEmpty(config, peers);
-    const url = await backups.findData().catch((error: unknown) => {
-      this.#hasBackup = undefined;
-      const advice = "make the repository readable; it may hold the only copy of the data";
-      throw new Wait(`all members are empty, and the backup repository cannot be read: ${messageOf(error)}`, advice);
+    const { pinned: restore, description } = await this.#selectSource().catch((error: unknown) => {
+      this.#source = undefined;
+      throw error;
     });
-    this.#hasBackup = url !== undefined;
-    if (url !== undefined && !mayRestore) {
-      throw new Wait(
-        `all members are empty, but the backup repository ${url} holds data`,
-        "to restore it, restart the members with --quorate-auto-join-restore; for an empty cluster, give them an empty repository",
-      );
-    }
+    this.#source = description;
+    this.#checkNoCluster();
     const first = firstMember(config.initialCluster);
     if (first !== config.name) throw new Wait(`all members are empty, and ${first} bootstraps the cluster`);
     for (const { status } of others) {
-      if (status.hasBackup === undefined) throw new Wait(`${status.name} has not yet found all members empty`);
-      if (status.hasBackup === this.#hasBackup) continue;
+      if (status.source === undefined) {
+        throw new Wait(`${status.name} has not agreed to a bootstrap yet; its server log has the reason`);
+      }
+      if (status.source === description) continue;
       throw new Wait(
-        `the backup repository of ${status.name} ${status.hasBackup ? "holds data" : "is empty"}, unlike this member's`,
-        "give all members the same repository, or run `quorate restore` on each",
+        `this member would start from ${description}, but ${status.name} from ${status.source}`,
+        "give all members the same repository, or copy the newest backup to each member's directory",
       );
     }
-    this.#checkNoCluster();
-    const restore = url === undefined ? undefined : await backups.pin(url);
     // Every attempt on this directory uses one token, so a delayed claim cannot replace a later one.
     const { claim } = directory.record;
     const token = claim?.startsWith(`${first}/`) === true ? claim : `${first}/${this.#randomId()}`;
     this.#claim(token);
     await Promise.all(others.map((peer) => this.#client.claim(peer.url, token)));
     return this.#follow({ token, initialCluster: formatUrlsMap(config.initialCluster), restore });
+  }
+
+  async #selectSource(): Promise<{ readonly pinned?: PinnedRestore; readonly description: string }> {
+    const { backups, mayRestore } = this.#parts;
+    const urls = await backups.findData().catch((error: unknown) => {
+      const advice = "make the repository readable; it may hold the only copy of the data";
+      throw new Wait(`all members are empty, and the backup repository cannot be read: ${messageOf(error)}`, advice);
+    });
+    if (urls.length === 0) return { description: "no backup" };
+    if (mayRestore) return backups.pin(urls);
+    throw new Wait(
+      `all members are empty, but the backup repository ${urls[0]} holds data`,
+      "to restore it, restart the members with --quorate-auto-join-restore; for an empty cluster, give them an empty repository",
+    );
   }
 
   /** @throws {Wait} unless the directory is empty and now reserved for that cluster. */
@@ -234,11 +276,11 @@ export class WaitingMember {
   /** Members that were added later are not listed, but they dial their former peers. */
   #checkNoCluster(): void {
     const { config, platform } = this.#parts;
-    const dial = this.#dials.recent().at(0);
-    if (dial !== undefined) {
+    const urls = [...this.#unlistedUrls, ...this.#dials.recent().flatMap(({ peerUrls }) => peerUrls)];
+    if (urls.length > 0) {
       throw new Wait(
-        `member ${formatId(dial.from)} at ${dial.peerUrls.join(",")} has data and dials ${config.name}`,
-        "to keep its data, stop all members and run `quorate recover` with its directory; otherwise stop it",
+        `${config.name} has seen a member with data at ${urls[0]}`,
+        `to keep that data, stop the empty members and run \`quorate recover\` with it; to discard it, stop that member and restart ${config.name}`,
       );
     }
     if (platform.clock.monotonic() - this.#startedMs < listenMs) throw new Wait(`${config.name} has just started`);
@@ -269,7 +311,7 @@ export class WaitingMember {
       name,
       processId: this.#processId,
       initialCluster: formatUrlsMap(initialCluster),
-      hasBackup: this.#hasBackup,
+      source: this.#source,
     };
   }
 

@@ -34,7 +34,8 @@ export const healthBeforeStart: HealthSource = {
   read: (serializable, callback) => callback(serializable ? undefined : new EtcdError("noLeader")),
 };
 
-export function memberHealth(member: Member): HealthSource {
+/** @param isHeld - while true, linearizable checks fail because clients are not served yet. */
+export function memberHealth(member: Member, isHeld: () => boolean = () => false): HealthSource {
   const readLocally = (callback: (error: Error | undefined) => void): void => {
     try {
       member.store.range(probe);
@@ -56,6 +57,7 @@ export function memberHealth(member: Member): HealthSource {
     },
     read(serializable, callback) {
       if (serializable) readLocally(callback);
+      else if (isHeld()) callback(new Error("the member is not serving clients yet"));
       // A member that is waiting for its peers reports that immediately, instead of after the read timeout.
       else if (!member.isReady && member.raft.leaderId === 0n) callback(new EtcdError("noLeader"));
       else member.readIndex((error) => (error === undefined ? readLocally(callback) : callback(error)));

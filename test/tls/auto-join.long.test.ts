@@ -10,10 +10,17 @@ import { get, put } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
 import { program, runAsync } from "../support/process.ts";
 import { titleOf } from "../support/tls-fixture.ts";
-import { httpsRequest } from "../support/tls-member.ts";
+import { clientFlags, httpsRequest } from "../support/tls-member.ts";
 
 const all = [0, 1, 2];
 let cluster: AutoJoinCluster;
+
+function backedUp(repository: string, revision: number): Promise<void> {
+  return eventually("the write is in the backup", async () => {
+    const args = ["restore", `--from=${repository}`, `--to-revision=${revision}`, "--dry-run"];
+    expect((await runAsync(program("quorate"), args)).code).toBe(0);
+  });
+}
 
 describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"), { timeout: 240_000 }, () => {
   beforeEach(async () => {
@@ -66,6 +73,30 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     for (const index of [0, 3]) expect(await get(cluster.connect(index), "key")).toBe("value");
   });
 
+  test("a restore takes the newest of two repositories, once every member has it", async () => {
+    const [repository, saved] = ["continuous", "saved"].map((name) => join(cluster.folder, name));
+    const continuous = `--quorate-backup-url=${repository}`;
+    await cluster.start(all, { flags: [continuous] });
+    await backedUp(repository, await put(cluster.connect(0), "key", "old"));
+    for (const member of cluster.members) await member?.kill();
+    await cluster.start(all);
+    await put(cluster.connect(0), "key", "new");
+    const connection = [`--endpoints=${cluster.endpoint(0)}`, ...clientFlags(cluster.authority, cluster.root)];
+    const save = await runAsync(program("quorate"), ["backup", "save", `--dir=${saved}`, ...connection]);
+    expect(save.code, save.stderr).toBe(0);
+
+    await cluster.wipe(...all);
+    const common = [continuous, "--quorate-auto-join-restore", "--quorate-backup-schedule=@yearly"];
+    const first = await cluster.launch(0, { flags: [...common, `--quorate-backup-dir=${saved}-missing`] });
+    const flags = [...common, `--quorate-backup-dir=${saved}`];
+    const others = await Promise.all([1, 2].map((index) => cluster.launch(index, { flags })));
+    expect(await first.waitForLine(`but m1 from ${saved}/etcd-`)).toBe(true);
+    await first.kill();
+    await cluster.start([0], { flags });
+    for (const member of others) await member.ready();
+    expect(await get(cluster.connect(1), "key")).toBe("new");
+  });
+
   test("after the loss of all volumes, the members restore an encrypted backup only when told to", async () => {
     const identity = await generateX25519Identity();
     const [identityFile, repository] = ["identity", "backups"].map((name) => join(cluster.folder, name));
@@ -73,11 +104,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     const recipient = await identityToRecipient(identity);
     const flags = [`--quorate-backup-url=${repository}`, `--quorate-backup-age-recipients=${recipient}`];
     await cluster.start(all, { flags });
-    const revision = await put(cluster.connect(0), "key", "value");
-    await eventually("the write is in the backup", async () => {
-      const args = ["restore", `--from=${repository}`, `--to-revision=${revision}`, "--dry-run"];
-      expect((await runAsync(program("quorate"), args)).code).toBe(0);
-    });
+    await backedUp(repository, await put(cluster.connect(0), "key", "value"));
 
     await cluster.wipe(...all);
     for (const member of await Promise.all(all.map((index) => cluster.launch(index, { flags })))) {

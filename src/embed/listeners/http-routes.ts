@@ -44,6 +44,7 @@ export class HttpRoutes {
   readonly #metricsHandler: MetricsHandler;
   readonly #prefixes: readonly (readonly [string, Handler])[];
   #member: Member | undefined;
+  #isComplete = false;
 
   /** @param pprof - the handler for `/debug/pprof/`, if enabled. */
   constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined, host: HostSource) {
@@ -74,7 +75,9 @@ export class HttpRoutes {
   attachMember(member: Member, services: Services, grpc: GrpcServer): void {
     this.#member = member;
     this.#attachMetrics({ member, services, grpc, backups: undefined });
-    const handlers = this.#statusHandlers(memberHealth(member));
+    // A member with auto-join can have a leader long before it serves clients.
+    const isHeld = (): boolean => this.#settings.values["quorate-auto-join"] && !this.#isComplete;
+    const handlers = this.#statusHandlers(memberHealth(member, isHeld));
     this.metrics.setRoutes({ handlers });
     this.client.setRoutes({ isOpening: true, ...this.#clientRoutes(handlers) });
   }
@@ -82,6 +85,7 @@ export class HttpRoutes {
   /** Call when the member is ready. Adds the remaining routes. */
   complete(served: ServedMember): void {
     const { member, grpc, backups } = served;
+    this.#isComplete = true;
     if (backups !== undefined) this.#attachMetrics(served);
     const routes = this.#clientRoutes(this.#statusHandlers(memberHealth(member)));
     if (!this.#settings.values["enable-grpc-gateway"]) {

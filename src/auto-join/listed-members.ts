@@ -1,8 +1,9 @@
-/** The condition for a bootstrap: every listed member responds that it is empty, and has the same list. */
+/** What `--initial-cluster` decides for auto-join: which cluster a member may join, and when and by whom one is bootstrapped. */
+import type { ClusterMember } from "../membership/member.ts";
 import { formatUrlsMap, type NamedUrls } from "../membership/peer-urls.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { WaitingStatus } from "./protocol.ts";
-import type { PeerState } from "./survey.ts";
+import { membersAt, type PeerState } from "./survey.ts";
 import { Wait } from "./wait.ts";
 
 export interface EmptyPeer {
@@ -16,6 +17,19 @@ export function firstMember(initialCluster: readonly NamedUrls[]): string {
 }
 
 /**
+ * Whether a cluster has another listed member, by name and URL. A cluster that only dials this member may be a stranger that
+ * once had a member at this address.
+ */
+export function isListedCluster({ name, initialCluster }: MemberConfig, members: readonly ClusterMember[]): boolean {
+  const others = initialCluster.filter((listed) => listed.name !== name);
+  return (others.length > 0 ? others : initialCluster).some((listed) =>
+    membersAt(members, listed.peerUrls).some((member) => member.name === listed.name),
+  );
+}
+
+/**
+ * Requires that every listed member responds that it is empty, and has the same list.
+ *
  * @param peers - the responses of the listed members, and of any other known member. None has a quorum.
  * @returns the other listed members.
  * @throws {Wait}
@@ -25,7 +39,7 @@ export function requireAllEmpty({ name, initialCluster }: MemberConfig, peers: r
   if (running.length > 0) {
     throw new Wait(
       `the cluster at ${running.join(", ")} has no quorum`,
-      "start the members that still have their data. If a quorum is permanently lost, stop all members and run " +
+      "start the members that still have their data. If a quorum is permanently lost, stop all members, the empty ones first, and run " +
         "`quorate recover` with the remaining data directories",
     );
   }
