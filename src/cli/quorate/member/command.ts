@@ -10,6 +10,7 @@ import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSpec } from "../../shared/flags.ts";
 import { confirmOnTerminal, yesFlag } from "../confirm.ts";
+import { scaleInCommand } from "./scale-in.ts";
 
 const jobFlags: readonly FlagSpec[] = [
   { name: "dry-run", type: "bool", initial: false, usage: "print the planned steps without performing them" },
@@ -30,7 +31,7 @@ const common = {
 
 export const memberCommand: Command = {
   name: "member",
-  summary: "Replaces and adds members without risking quorum loss",
+  summary: "Replaces, adds and removes members without risking quorum loss",
   commands: [
     {
       name: "replace",
@@ -77,6 +78,7 @@ export const memberCommand: Command = {
         return run(invocation, { old: undefined, ...newMember(args[0]) });
       },
     },
+    scaleInCommand,
   ],
 };
 
