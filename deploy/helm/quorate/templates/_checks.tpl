@@ -1,0 +1,85 @@
+{{/* Rules that the schema cannot express. */}}
+{{- define "quorate.checkValues" -}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" .Release.Name) }}
+  {{- fail "the release name is also the name of a Service and a StatefulSet: use at most 52 lowercase letters, digits and hyphens, and begin with a letter" }}
+{{- end }}
+{{- if and .Values.restore.enabled (not .Values.backup.url) }}
+  {{- fail "restore.enabled needs backup.url" }}
+{{- end }}
+{{- if has .Values.tls.peerCommonName (list "root" "client" "quorate-server") }}
+  {{- fail "tls.peerCommonName must differ from the common names of the other certificates" }}
+{{- end }}
+{{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
+  {{- if hasKey $.Values.podLabels $label }}
+    {{- fail (printf "podLabels cannot set %s, which selects the pods" $label) }}
+  {{- end }}
+{{- end }}
+{{- $reserved := "^--(name|data-dir|config-file|force-new-cluster|initial-cluster(-state)?|discovery.*|(initial-advertise-peer|advertise-client|listen-(peer|client|metrics))-urls|(peer-)?(cert|key|trusted-ca)-file|peer-cert-allowed-cn|quorate-auto-join.*)(=|$)" }}
+{{- range .Values.extraArgs }}
+  {{- if regexMatch $reserved . }}
+    {{- fail (printf "extraArgs cannot contain %s: the chart controls that flag" .) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The values on which peers must agree, as YAML. A pod with other values could not reach the remaining pods. */}}
+{{- define "quorate.fixedValues" -}}
+clusterDomain: {{ .Values.clusterDomain | quote }}
+tls.mode: {{ .Values.tls.mode | quote }}
+tls.peerCommonName: {{ .Values.tls.peerCommonName | quote }}
+{{- end }}
+
+{{/* Compares the values with the live objects. Without an API server `lookup` finds nothing, and nothing is checked. */}}
+{{- define "quorate.checkUpgrade" -}}
+{{- $config := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-members" .Release.Name) }}
+{{- range $key, $value := include "quorate.fixedValues" . | fromYaml }}
+  {{- $installed := dig "metadata" "annotations" (printf "quorate/%s" $key) $value $config }}
+  {{- if ne $installed $value }}
+    {{- fail (printf "%s cannot change from %q to %q: restarted members could not reach the others. Install a new release and restore a backup into it" $key $installed $value) }}
+  {{- end }}
+{{- end }}
+{{- /* After `kubectl scale`, either the StatefulSet or the member list may be the larger. */}}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $listed := dig "data" "ETCD_INITIAL_CLUSTER" "" $config | splitList "," | compact | len }}
+{{- $from := max $listed (dig "spec" "replicas" 0 $statefulSet) | int }}
+{{- $to := int .Values.replicas }}
+{{- $override := printf "%d-to-%d-at-revision-%d" $from $to .Release.Revision }}
+{{- if and (lt $to $from) (ne .Values.forceScaleIn $override) }}
+  {{- range $ordinal := until $from }}
+    {{- $name := printf "%s-%d" $.Release.Name $ordinal }}
+    {{- $state := include "quorate.podState" (lookup "v1" "Pod" $.Release.Namespace $name) }}
+    {{- $problem := "" }}
+    {{- if lt $ordinal $to }}
+      {{- if ne $state "ready" }}{{ $problem = "would remain, but is not ready" }}{{ end }}
+    {{- else if eq $state "ready" }}
+      {{- $problem = "is still a member" }}
+    {{- else if ne $state "removed" }}
+      {{- $problem = "may still be a member: its pod reports no removal in the last 9 minutes" }}
+    {{- end }}
+    {{- if $problem }}
+      {{- fail (printf "cannot lower replicas from %d to %d: %s %s. First run `kubectl exec -n %s %s-0 -- quorate member scale-in %d`, then upgrade again. If `etcdctl member list` shows only the members that remain, skip this check with --set forceScaleIn=%s" $from $to $name $problem $.Release.Namespace $.Release.Name $to $override) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+"ready", "removed" or "unknown". A pod that is merely not ready may still be a member. A removed member exits with a log
+line that becomes the container's termination message, and rejoins 10 minutes later.
+*/}}
+{{- define "quorate.podState" -}}
+{{- $state := "unknown" }}
+{{- range dig "status" "containerStatuses" list . }}
+  {{- if eq .name "etcd" }}
+    {{- $exit := dig "state" "terminated" (dig "lastState" "terminated" dict .) . }}
+    {{- if contains "the member has been permanently removed from the cluster" (dig "message" "" $exit) }}
+      {{- $age := sub (now | unixEpoch) (toDate "2006-01-02T15:04:05Z07:00" $exit.finishedAt | unixEpoch) }}
+      {{- if lt $age 540 }}{{ $state = "removed" }}{{ end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- range dig "status" "conditions" list . }}
+  {{- if and (eq .type "Ready") (eq .status "True") }}{{ $state = "ready" }}{{ end }}
+{{- end }}
+{{- $state }}
+{{- end }}

@@ -1,0 +1,29 @@
+{{- include "quorate.checkValues" . }}
+{{- include "quorate.checkUpgrade" . }}
+{{- $members := list }}
+{{- range until (int .Values.replicas) }}
+  {{- $name := printf "%s-%d" $.Release.Name . }}
+  {{- $members = append $members (printf "%s=%s://%s.%s:2380" $name (include "quorate.scheme" $) $name (include "quorate.podDomain" $)) }}
+{{- end }}
+# Settings that only a member without data needs. They are outside the pod template, so a change restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-members
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+  annotations:
+    {{- range $key, $value := include "quorate.fixedValues" . | fromYaml }}
+    quorate/{{ $key }}: {{ $value | quote }}
+    {{- end }}
+data:
+  ETCD_INITIAL_CLUSTER: {{ join "," $members | quote }}
+  {{- if .Values.restore.enabled }}
+  ETCD_QUORATE_AUTO_JOIN_RESTORE: "true"
+  {{- if .Values.restore.identitySecret }}
+  ETCD_QUORATE_AUTO_JOIN_IDENTITY_FILE: /etc/quorate/restore/identity
+  {{- end }}
+  {{- with .Values.restore.timeline }}
+  ETCD_QUORATE_AUTO_JOIN_TIMELINE: {{ quote . }}
+  {{- end }}
+  {{- end }}

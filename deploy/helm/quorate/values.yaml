@@ -1,0 +1,95 @@
+# The manual is docs/operations/kubernetes.md. The release name is the name of the StatefulSet and of the client Service.
+
+# Required: an image built from deploy/Dockerfile, with its tag or digest.
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# To raise it, only upgrade. Before you lower it, run `quorate member scale-in`.
+replicas: 3
+# Skips the check of one scale-in. The error of that check prints the value, which is valid for one release revision.
+forceScaleIn: ""
+
+# Cannot change after the installation.
+clusterDomain: cluster.local
+
+tls:
+  # generated, certManager, existing or disabled. Cannot change after the installation.
+  mode: generated
+  # Only a certificate with this common name is accepted as a peer. Cannot change after the installation.
+  peerCommonName: quorate-peer
+  # Further DNS names for the server certificate of the modes generated and certManager.
+  extraServerNames: []
+  generated:
+    validityDays: 3650
+  certManager:
+    # Its Secrets must contain ca.crt, as those of a CA or Vault issuer do. Example: {name: my-ca, kind: Issuer}
+    issuerRef: {}
+  # The names of Secrets with tls.crt, tls.key and ca.crt.
+  existing:
+    server: ""
+    peer: ""
+    admin: ""
+
+persistence:
+  size: 8Gi
+  # Empty selects the default class.
+  storageClass: ""
+
+# A member sizes its caches and heap from the memory limit.
+resources:
+  requests:
+    cpu: 250m
+    memory: 1Gi
+  limits:
+    memory: 1Gi
+
+backup:
+  # s3://bucket/prefix enables continuous backup.
+  url: ""
+  endpoint: ""
+  region: ""
+  retention: 7d
+  ageRecipients: []
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty for a workload identity.
+  credentialsSecret: ""
+
+# Used only when every volume is empty. Pods read these values when they start.
+restore:
+  # Restores the latest point of backup.url.
+  enabled: false
+  # Selects a timeline if the repository has several candidates. Clear it after the restore.
+  timeline: ""
+  # A Secret with the age identity in the key `identity`.
+  identitySecret: ""
+
+# Both need the Prometheus Operator.
+monitoring:
+  podMonitor: false
+  rules: false
+  labels: {}
+
+# required: one member for each node. preferred: members may share a node.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+serviceAccountAnnotations: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+
+# Further flags of etcd, each as --name=value.
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
