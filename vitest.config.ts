@@ -37,7 +37,7 @@ const suites = [
     ...quick,
     name: "integration",
     include: ["test/**/*.test.ts", "{src,sim}/**/*.integration.test.ts"],
-    exclude: ["test/{console,interop,kubernetes,control-plane,installation,s3,upgrade}/**", "**/*.long.test.ts"],
+    exclude: ["test/{console,helm,interop,kubernetes,control-plane,installation,s3,upgrade}/**", "**/*.long.test.ts"],
   },
   {
     ...common,
@@ -74,6 +74,12 @@ const suites = [
     include: ["test/s3/*.test.ts"],
     globalSetup: ["test/s3/install-programs.ts"],
     maxWorkers: 2,
+    env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
+  },
+  {
+    ...common,
+    name: "helm",
+    include: ["test/helm/*.test.ts"],
     env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
   },
   // One browser at a time.

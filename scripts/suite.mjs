@@ -6,4 +6,11 @@ const [projects, ...rest] = process.argv.slice(2);
 install();
 build();
 const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
-run(process.execPath, [vitest, "run", ...projects.split(",").map((name) => `--project=${name}`), ...rest]);
+const args = [vitest, "run", ...projects.split(",").map((name) => `--project=${name}`), ...rest];
+if (projects === "helm") {
+  // The suite builds a pod network, so it runs in private namespaces, where it cannot download its programs.
+  run("bash", [join(root, ".ci", "install-tools"), "helm", "kubernetes-server", "seaweedfs"]);
+  run("unshare", ["--net", "--pid", "--mount-proc", "--kill-child", process.execPath, ...args]);
+} else {
+  run(process.execPath, args);
+}

@@ -1,0 +1,100 @@
+/** What the chart renders and refuses without an API server. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { parse, parseAllDocuments } from "yaml";
+import type { KubeObject } from "../kubernetes/api-client.ts";
+import { removeFolder, root, temporaryFolder } from "../support/process.ts";
+import { chart, helm, setFlags } from "./helm.ts";
+
+const home = temporaryFolder();
+afterAll(() => removeFolder(home));
+
+async function render(values: readonly string[], name = "db"): Promise<KubeObject[]> {
+  const text = await helm(home, ["template", name, chart, ...setFlags(["image=x", "tls.mode=disabled", ...values])]);
+  return parseAllDocuments(text).map((document) => document.toJS() as KubeObject);
+}
+
+const ofKind = (objects: readonly KubeObject[], kind: string) => objects.filter((object) => object.kind === kind);
+
+test("passes Helm's lint, and has the package's version", async () => {
+  await helm(home, ["lint", "--strict", chart, "--set=image=x"]);
+  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
+  expect(parse(readFileSync(join(chart, "Chart.yaml"), "utf8"))).toMatchObject({ version, appVersion: version });
+});
+
+test("carries the rules of deploy/prometheus-rules.yaml; copy that file to the chart's files/ after a change", async () => {
+  const objects = await render(["monitoring.rules=true", "monitoring.podMonitor=true", "monitoring.labels.team=a"]);
+  const [rule] = ofKind(objects, "PrometheusRule");
+  expect(rule.spec).toEqual(parse(readFileSync(join(root, "deploy/prometheus-rules.yaml"), "utf8")));
+  expect(ofKind(objects, "PodMonitor")).toMatchObject([{ metadata: { labels: { team: "a" } } }]);
+});
+
+test("requests from cert-manager the Secrets that the pods mount", async () => {
+  const objects = await render(["tls.mode=certManager", "tls.certManager.issuerRef.name=ca"]);
+  const both = expect.arrayContaining(["client auth", "server auth"]) as unknown;
+  const pods = "*.db-peers.default.svc.cluster.local";
+  expect(ofKind(objects, "Certificate").map(({ spec }) => spec)).toMatchObject([
+    { secretName: "db-admin", commonName: "root", issuerRef: { name: "ca" } },
+    { secretName: "db-client", commonName: "client" },
+    { secretName: "db-peer", commonName: "quorate-peer", usages: both, dnsNames: [pods] },
+    { secretName: "db-server", usages: both, dnsNames: expect.arrayContaining([pods, "db.default.svc"]) as unknown },
+  ]);
+  expect(ofKind(objects, "Secret")).toEqual([]);
+  const mounted = JSON.stringify(ofKind(objects, "StatefulSet")).match(/(?<="secretName":")[^"]+/g);
+  expect(mounted).toEqual(["db-server", "db-peer", "db-admin"]);
+});
+
+test("passes scheduling values and extras to the pod", async () => {
+  const objects = await render([
+    "antiAffinity=preferred",
+    "nodeSelector.disk=ssd",
+    "tolerations[0].operator=Exists",
+    "priorityClassName=high",
+    "podLabels.team=a",
+    "extraArgs={--log-level=debug}",
+    "extraEnv[0].name=A,extraEnv[0].value=b: c",
+    "extraVolumes[0].name=ca,extraVolumes[0].configMap.name=ca",
+    "extraVolumeMounts[0].name=ca,extraVolumeMounts[0].mountPath=/ca",
+  ]);
+  const including = (item: unknown): unknown => expect.arrayContaining([item]);
+  expect(ofKind(objects, "StatefulSet")[0].spec?.["template"]).toMatchObject({
+    metadata: { labels: { team: "a", "app.kubernetes.io/instance": "db" } },
+    spec: {
+      affinity: { podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100 }] } },
+      nodeSelector: { disk: "ssd" },
+      tolerations: [{ operator: "Exists" }],
+      priorityClassName: "high",
+      volumes: including({ name: "ca", configMap: { name: "ca" } }),
+      containers: [
+        {
+          args: including("--log-level=debug"),
+          env: including({ name: "A", value: "b: c" }),
+          volumeMounts: including({ name: "ca", mountPath: "/ca" }),
+        },
+      ],
+    },
+  });
+});
+
+test.each([
+  ["image=", "set image"],
+  ["replicas=0", "replicas"],
+  ["replica=5", "replica"],
+  ["fullnameOverride=other", "fullnameOverride"],
+  ["forceScaleIn=true", "forceScaleIn"],
+  ["resources.limits=null", "limits"],
+  ["backup.url=/var/backups", "url"],
+  ["restore.enabled=true", "restore.enabled needs backup.url"],
+  ["tls.mode=existing", "needs tls.existing.server"],
+  ["tls.mode=certManager", "needs tls.certManager.issuerRef.name"],
+  ["tls.peerCommonName=client", "must differ"],
+  ["extraArgs={--listen-peer-urls=http://0.0.0.0:1}", "the chart controls that flag"],
+  ["extraArgs={--force-new-cluster}", "the chart controls that flag"],
+])("refuses %s", async (value, message) => {
+  await expect(render([value])).rejects.toThrow(message);
+});
+
+test("refuses a release name that cannot name a Service", async () => {
+  await expect(render([], "my.db")).rejects.toThrow("the release name");
+});
