@@ -8,7 +8,8 @@ import type { Pod } from "./kubelet/pod-spec.ts";
 
 export const namespace = "storage";
 
-const busyMachine = ["ETCDCTL_DIAL_TIMEOUT=15s", "ETCDCTL_COMMAND_TIMEOUT=20s"];
+/** `scale-in` waits for the command timeout each time it polls a missing member. */
+const busyMachine = ["ETCDCTL_DIAL_TIMEOUT=4s", "ETCDCTL_COMMAND_TIMEOUT=8s"];
 
 interface MemberList {
   readonly members: readonly { readonly ID: string; readonly name: string; readonly isLearner?: boolean }[];

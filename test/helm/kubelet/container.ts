@@ -36,10 +36,9 @@ export class Container {
     const { folder, pod, sandboxPid, env, command } = options;
     const { runAsUser, runAsGroup, fsGroup } = pod.spec.securityContext;
     const variables = { PATH: "/usr/local/bin:/usr/bin", HOME: "/var/lib/etcd", ...env };
-    this.#enter = [
-      ...["chroot", `--userspec=+${runAsUser}:+${runAsGroup}`, `--groups=+${fsGroup}`, join(folder, "root")],
-      ...["/usr/bin/env", "-i", "--chdir=/var/lib/etcd", ...Object.entries(variables).map((pair) => pair.join("="))],
-    ];
+    const chroot = ["chroot", `--userspec=+${runAsUser}:+${runAsGroup}`, `--groups=+${fsGroup}`, join(folder, "root")];
+    const assignments = Object.entries(variables).map((pair) => pair.join("="));
+    this.#enter = [...chroot, "/usr/bin/env", "-i", "--chdir=/var/lib/etcd", ...assignments];
     const mountAll = ["sh", "-c", 'mount --all --fstab "$0" && exec "$@"', prepareRoot(options)];
     const args = [`--target=${sandboxPid}`, "--net", "unshare", "--mount", ...mountAll, ...this.#enter, ...command];
     const child = spawn("nsenter", args, { stdio: ["ignore", "pipe", "pipe"] });
