@@ -1,4 +1,5 @@
 // npm test, npm run test:NAME [-- VITEST ARGUMENTS]: installs, builds and runs the given comma-separated projects of vitest.config.ts.
+import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { build, install, root, run } from "./setup.mjs";
 
@@ -7,10 +8,13 @@ install();
 build();
 const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
 const args = [vitest, "run", ...projects.split(",").map((name) => `--project=${name}`), ...rest];
-if (projects === "helm") {
+const namespaces = ["--net", "--pid", "--mount-proc", "--kill-child"];
+if (projects === "helm" && spawnSync("unshare", [...namespaces, "true"]).status !== 0) {
+  console.log("The helm suite is skipped: the user is not root, or may not create namespaces.");
+} else if (projects === "helm") {
   // The suite builds a pod network, so it runs in private namespaces, where it cannot download its programs.
   run("bash", [join(root, ".ci", "install-tools"), "helm", "kubernetes-server", "seaweedfs"]);
-  run("unshare", ["--net", "--pid", "--mount-proc", "--kill-child", process.execPath, ...args]);
+  run("unshare", [...namespaces, process.execPath, ...args]);
 } else {
   run(process.execPath, args);
 }

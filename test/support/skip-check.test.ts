@@ -60,7 +60,7 @@ test("outside CI, skips are not checked", () => {
 
 test("every file of `npm test` that can skip is listed, so that it passes on a machine with only npm", () => {
   const otherSuites =
-    /^test\/(console|control-plane|differential|installation|interop|kubernetes|s3|upgrade)\/|\.long\.test\.ts$/;
+    /^test\/(console|control-plane|differential|helm|installation|interop|kubernetes|s3|upgrade)\/|\.long\.test\.ts$/;
   const listed = new Set(allowedSkips.flatMap(({ files }) => files));
   const all = ["src", "test", "sim", "bench"].flatMap((top) =>
     readdirSync(join(root, top), { recursive: true, encoding: "utf8" }).map(
