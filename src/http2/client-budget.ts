@@ -12,7 +12,7 @@ import type { Steps } from "../base/steps.ts";
 import type { Address } from "../platform/address.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { TlsIdentity } from "../platform/network.ts";
-import { type Slicer, slicerOf } from "../platform/slicer.ts";
+import { type Share, type Slicer, slicerOf } from "../platform/slicer.ts";
 
 /** The resource that the holder withheld from other clients: memory, database pages, or a stream slot. */
 export const evictionReasons = ["memory", "database", "streams"] as const;
@@ -23,6 +23,8 @@ export interface Holder {
   readonly tls: TlsIdentity | undefined;
   /** The method or URL path. Undefined for a connection, which is evicted only after streams. */
   readonly path: string | undefined;
+  /** The identity that is charged for producing and sending its response. Without one, that work never waits for a turn. */
+  share?: Share | undefined;
   /** The memory that {@link ClientBudget.update} charges. */
   readonly heldBytes: number;
   /** The size of the chunks that it has charged with {@link ClientBudget.retain}. */

@@ -2,12 +2,12 @@
  * Sends the data that could not be sent immediately because a window was exhausted, the socket was full, or the message
  * was large. Streams with queued data and an open stream window are served round-robin, one slice each. A connection
  * sends at most {@link iterationBytes} of queued data per event loop iteration, so a large response does not delay
- * other clients.
+ * other clients. If all its queued streams belong to one identity, it sends only in the turns of that identity.
  */
 import type { Steps } from "../base/steps.ts";
 import type { Clock } from "../platform/clock.ts";
 import { emptyBytes } from "../base/bytes.ts";
-import { type Slicer, slicerOf } from "../platform/slicer.ts";
+import { type Job, type Share, type Slicer, slicerOf } from "../platform/slicer.ts";
 import type { ClientBudget } from "./client-budget.ts";
 import { ConnectionBacklog } from "./connection-backlog.ts";
 import { sliceBytes } from "./limits.ts";
@@ -22,6 +22,8 @@ const iterationBytes = 128 * 1024;
 const recentRequestMs = 10;
 /** A long response is produced while it is sent, which may take more time than its bytes suggest. */
 const runMsMax = 2;
+/** Above this part of the client budget, responses do not wait for turns: more of them could cause evictions. */
+const waitingShareMax = 1 / 4;
 /** A queue is compacted when it starts with this many served entries. */
 const compactAt = 1024;
 
@@ -48,6 +50,9 @@ export class SendScheduler {
   #isOutOfTime = false;
   #running = false;
   #isWaitingForSlice = false;
+  #slice: Job | undefined;
+  /** The share that all streams in `#ready` have. */
+  #commonShare: Share | undefined;
   /** Bytes sent in this event loop iteration. */
   #sentBytes = 0;
 
@@ -76,7 +81,24 @@ export class SendScheduler {
     this.backlog.count(stream, bytes, heldBytes);
     if (stream.listed || stream.listedBytes === 0) return;
     stream.listed = true;
+    if (this.#ready.length === this.#head) this.#commonShare = stream.share;
+    else if (stream.share !== this.#commonShare) this.#stopSharing();
     this.#ready.push(stream);
+  }
+
+  /** A watch or a keep-alive must not wait for the turn of the responses next to it. */
+  #stopSharing(): void {
+    if (this.#isWaitingForSlice && this.#commonShare?.isContended === true) {
+      this.#slice?.cancel();
+      this.#isWaitingForSlice = false;
+      this.#runNextIteration();
+    }
+    this.#commonShare = undefined;
+  }
+
+  get #share(): Share | undefined {
+    const budget = this.#shared?.budget;
+    return budget !== undefined && budget.bytes > budget.limitBytes * waitingShareMax ? undefined : this.#commonShare;
   }
 
   /** Drops the send queue of a closing stream. */
@@ -96,18 +118,19 @@ export class SendScheduler {
     this.#head = 0;
   }
 
-  /** Serves streams until none is ready, or the connection window, the socket or this iteration's share is exhausted. */
+  /** Serves streams until none is ready, or the connection window, the socket or this iteration's allowance is exhausted. */
   run(): void {
     this.#wakeReads();
     if (this.#running || this.#isWaitingForSlice || this.#ready.length === this.#head) return;
+    if (!this.#slicer.hasTurn(this.#share)) return this.#requestSlice();
     const session = this.#session;
     this.#running = true;
-    // Runs for every WINDOW_UPDATE, so the share must be tracked across runs.
+    // Runs for every WINDOW_UPDATE, so the allowance must be tracked across runs.
     const startMs = this.#clock.monotonic();
     const isShared = this.#shared !== undefined && startMs - this.#shared.lastRequestMs < recentRequestMs;
     const bytesMax = Math.min(iterationBytes, this.#slicer.meter.bytesPerStep);
-    const share = isShared ? bytesMax - this.#sentBytes : bytesMax;
-    let budget = share;
+    const allowance = isShared ? bytesMax - this.#sentBytes : bytesMax;
+    let budget = allowance;
     while (this.#head < this.#ready.length && session.sendWindow > 0 && budget > 0 && this.#maySend) {
       const stream = this.#ready[this.#head++];
       stream.listed = false;
@@ -125,7 +148,8 @@ export class SendScheduler {
       this.#ready.length = 0;
       this.#head = 0;
     }
-    this.#sentBytes += share - budget;
+    this.#sentBytes += allowance - budget;
+    this.#slicer.chargeShare(this.#commonShare, (allowance - budget) / bytesMax);
     if (this.#sentBytes > 0 || this.#isOutOfTime) this.#runNextIteration();
     this.#running = false;
     this.#wakeReads();
@@ -146,10 +170,13 @@ export class SendScheduler {
       this.#scheduled = false;
       this.#sentBytes = 0;
       this.#isOutOfTime = false;
-      if (this.#ready.length === this.#head) return;
-      this.#isWaitingForSlice = true;
-      this.#slicer.start("response sending", this.#runAsSlice(), () => undefined);
+      if (this.#ready.length > this.#head && !this.#isWaitingForSlice) this.#requestSlice();
     });
+  }
+
+  #requestSlice(): void {
+    this.#isWaitingForSlice = true;
+    this.#slice = this.#slicer.start("response sending", this.#runAsSlice(), () => undefined, undefined, this.#share);
   }
 
   /** Backlogged connections share the slicer's budget, however many there are. */

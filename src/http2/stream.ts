@@ -4,6 +4,7 @@
  */
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
+import type { Share } from "../platform/slicer.ts";
 import type { Holder } from "./client-budget.ts";
 import type { HeaderList } from "./hpack-decoder.ts";
 import type { Http2Session } from "./session.ts";
@@ -48,6 +49,8 @@ export abstract class Http2Stream implements Holder {
   /** This stream's contribution to the connection's backlog. */
   listedBytes = 0;
   listedHeldBytes = 0;
+  /** Set by the layer above. */
+  share: Share | undefined = undefined;
   /** Memory outside the queue: see {@link Http2Session.hold}. */
   heldBytes = 0;
   /** Bytes received or sent from the queue since the last {@link takeProgress}. */

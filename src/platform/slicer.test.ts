@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { countIterationWork } from "../../test/support/iteration-work.ts";
 import { ManualClock } from "../../test/support/manual-clock.ts";
 import type { Steps } from "../base/steps.ts";
-import { slicerOf } from "./slicer.ts";
+import { Share, slicerOf } from "./slicer.ts";
 
 function setUp() {
   const clock = new ManualClock();
@@ -72,4 +72,53 @@ test("a failing job does not affect other jobs", async () => {
   const results = Promise.allSettled([slicer.run("range", failing()), slicer.run("range", work(50_000))]);
   clock.advance(0);
   expect((await results).map(({ status }) => status)).toEqual(["rejected", "fulfilled"]);
+});
+
+function contendedShare(): Share {
+  return Object.assign(new Share(), { isContended: true });
+}
+
+test.each([
+  [true, 1],
+  [false, 8],
+])("a share whose isContended is %s runs %i steps per iteration, however many jobs it has", (isContended, steps) => {
+  const { clock, slicer, work } = setUp();
+  const share = Object.assign(new Share(), { isContended });
+  const counts = countIterationWork(clock);
+  for (let job = 0; job < 100; job++) slicer.start("range", work(5_120), () => undefined, undefined, share);
+  clock.advance(0);
+  expect([counts.max, counts.total]).toEqual([steps * slicer.meter.unitsPerStep, 512_000]);
+});
+
+test("shares get equal work, whatever the number and size of their jobs", () => {
+  const { clock, slicer, work } = setUp();
+  const [many, one] = [contendedShare(), contendedShare()];
+  let smallJobs = 0;
+  let smallJobsAtEnd = 0;
+  for (let job = 0; job < 2_000; job++) slicer.defer("range", work(64), () => smallJobs++, undefined, many);
+  slicer.defer("range", work(64_000), () => (smallJobsAtEnd = smallJobs), undefined, one);
+  clock.advance(0);
+  expect(Math.abs(smallJobsAtEnd - 1_000)).toBeLessThanOrEqual(16);
+  expect(smallJobs).toBe(2_000);
+});
+
+test("a small job runs immediately while another share is backlogged", () => {
+  const { slicer, work } = setUp();
+  const greedy = contendedShare();
+  for (let job = 0; job < 100; job++) slicer.start("range", work(5_000), () => undefined, undefined, greedy);
+  let isDone = false;
+  slicer.start("range", work(10), () => (isDone = true), undefined, contendedShare());
+  expect(isDone).toBe(true);
+});
+
+test.each([1, 8])("an apply and a hundred shares alternate, with %i steps per iteration", (stepsPerIteration) => {
+  const { clock, slicer, work } = setUp();
+  slicer.stepsPerIteration = stepsPerIteration;
+  const order: string[] = [];
+  slicer.onStep = (operation) => order.push(operation);
+  for (let job = 0; job < 100; job++) slicer.defer("range", work(5_000), () => undefined, undefined, contendedShare());
+  slicer.defer("apply", work(5_120), () => undefined);
+  clock.advance(0);
+  expect(order.slice(0, 20)).toEqual(Array.from({ length: 10 }, () => ["range", "apply"]).flat());
+  expect(clock.pendingTimers).toBe(0);
 });

@@ -3,12 +3,17 @@
  * number of jobs. Each iteration has one budget for the first steps of new jobs and one for all waiting jobs together.
  *
  * Scheduling is round-robin between operations, then between the jobs of an operation: a thousand large ranges delay
- * an apply no more than one does. See docs/internals/isolation.md.
+ * an apply no more than one does.
+ *
+ * While clients contend, the jobs of each wait in its {@link Share} instead. A share gets one turn per iteration, which
+ * keeps iterations short for a client with little work, and more turns while they alternate with the steps of other jobs.
+ * The event loop never sleeps while a job waits. See docs/internals/isolation.md.
  */
 import { asError } from "../base/errors.ts";
 import { type Steps, WorkMeter } from "../base/steps.ts";
 import type { Wait } from "../base/waits.ts";
 import type { Clock } from "./clock.ts";
+import { RoundRobin } from "./round-robin.ts";
 
 export interface Job {
   /** Runs the job's `finally` blocks and no further step or callback. Idempotent; may be called from the job's own step. */
@@ -25,11 +30,29 @@ export interface Pace {
   run<T>(steps: Steps<T>): Promise<T>;
 }
 
-/** Does one step. @returns whether another can follow now. */
-type Advance = () => boolean;
+/** A job as the queues hold it. */
+interface Task {
+  readonly operation: string;
+  readonly share: Share | undefined;
+  /** Does one step. @returns whether another can follow now. */
+  readonly advance: (task: Task) => boolean;
+}
+
+/** The account of one client identity. Only the slicer uses `usedTurns` and `waiting`. */
+export class Share {
+  /** Whether other identities are active. If not, the slicer ignores the share. */
+  isContended = false;
+  /** Work that its turns have not covered yet. It may run while this is below 1. */
+  usedTurns = 0;
+  readonly waiting = new RoundRobin<string, Task>();
+}
 
 const budgetMs = 2;
 const paceSliceMs = 1;
+/** A turn is this long or one full step, whichever is less. */
+const turnMs = 0.25;
+/** Limits the turns that a share loses to one long step, which may have included a garbage collection. */
+const usedTurnsMax = 4;
 const slicers = new WeakMap<Clock, Slicer>();
 
 /** The slicer shared by everything that runs on `clock`. */
@@ -48,8 +71,11 @@ export class Slicer {
   /** The simulator replaces this to let time pass between slices. */
   requestIteration = (run: () => void): void => this.#clock.nextIteration(run);
   readonly #clock: Clock;
-  /** Waiting jobs by operation. Insertion order is the round-robin order at both levels. */
-  readonly #waiting = new Map<string, Set<Advance>>();
+  /** Waiting jobs without a contended share, by operation. */
+  readonly #waiting = new RoundRobin<string, Task>();
+  /** The shares that have waiting jobs or used turns, in round-robin order. */
+  readonly #shares = new Set<Share>();
+  #isShareNext = false;
   #spentMs = 0;
   #spentSteps = 0;
   #isScheduled = false;
@@ -63,12 +89,19 @@ export class Slicer {
    *
    * @param operation - a constant name such as "range"; never user data.
    * @param onError - receives what a step throws. Without it the error is uncaught.
+   * @param share - of the client for which the job runs.
    */
-  start<T>(operation: string, steps: Steps<T>, done: (value: T) => void, onError?: (error: unknown) => void): Job {
+  start<T>(
+    operation: string,
+    steps: Steps<T>,
+    done: (value: T) => void,
+    onError?: (error: unknown) => void,
+    share?: Share,
+  ): Job {
     const job = new SteppedJob(steps, done, onError);
-    const advance = (): boolean => this.#step(operation, job);
+    const task = this.#taskOf(operation, job, share);
     this.#schedule();
-    if (!this.#hasBudget() || advance()) this.#enqueue(operation, advance);
+    if (!this.#hasBudget() || !this.hasTurn(share) || task.advance(task)) this.#enqueue(task);
     return job;
   }
 
@@ -84,24 +117,31 @@ export class Slicer {
     callbacks: { readonly done: (value: T) => void; readonly failed?: (error: unknown) => void },
   ): Job {
     const job = new SteppedJob(steps, callbacks.done, callbacks.failed);
-    if (wait === undefined) this.#enqueue(operation, () => this.#step(operation, job));
-    else this.#stepAfter(operation, wait, job);
+    const task = this.#taskOf(operation, job, undefined);
+    if (wait === undefined) this.#enqueue(task);
+    else this.#stepAfter(wait, task);
     return job;
   }
 
   /** Starts a wait. When it completes, `callback` runs as one step of `operation`. */
-  after(operation: string, wait: Wait, callback: () => void): void {
+  after(operation: string, wait: Wait, callback: () => void, share?: Share): void {
     // oxlint-disable-next-line require-yield
     function* step(): Steps<void> {
       callback();
     }
-    this.#stepAfter(operation, wait, new SteppedJob(step(), () => undefined, undefined));
+    this.#stepAfter(wait, this.#taskOf(operation, new SteppedJob(step(), () => undefined, undefined), share));
   }
 
   /** As {@link start}, but no step runs before this returns. */
-  defer<T>(operation: string, steps: Steps<T>, done: (value: T) => void, onError?: (error: unknown) => void): Job {
+  defer<T>(
+    operation: string,
+    steps: Steps<T>,
+    done: (value: T) => void,
+    onError?: (error: unknown) => void,
+    share?: Share,
+  ): Job {
     const job = new SteppedJob(steps, done, onError);
-    this.#enqueue(operation, () => this.#step(operation, job));
+    this.#enqueue(this.#taskOf(operation, job, share));
     return job;
   }
 
@@ -119,6 +159,19 @@ export class Slicer {
     this.onStep?.(operation, durationMs);
   }
 
+  /** Whether work for the share may run now. If not, it belongs in a job. */
+  hasTurn(share: Share | undefined): boolean {
+    return share === undefined || !share.isContended || share.usedTurns < 1;
+  }
+
+  /** Accounts for work that the meter does not count. @param turns - usually a fraction. */
+  chargeShare(share: Share | undefined, turns: number): void {
+    if (share?.isContended !== true || turns <= 0) return;
+    share.usedTurns = Math.min(share.usedTurns + turns, usedTurnsMax);
+    this.#shares.add(share);
+    this.#schedule();
+  }
+
   pace(operation: string): Pace {
     let startMs = this.#clock.monotonic();
     const resume = (resolve: () => void): boolean => {
@@ -130,7 +183,9 @@ export class Slicer {
     };
     const due = (): boolean => this.#clock.monotonic() - startMs >= paceSliceMs;
     const nextSlice = async (): Promise<void> => {
-      await new Promise<void>((resolve) => this.#enqueue(operation, () => resume(resolve)));
+      await new Promise<void>((resolve) =>
+        this.#enqueue({ operation, share: undefined, advance: () => resume(resolve) }),
+      );
       startMs = this.#clock.monotonic();
       // Its real duration is unknown: it may include waiting for I/O.
       this.onStep?.(operation, paceSliceMs);
@@ -147,12 +202,18 @@ export class Slicer {
     return { due, nextSlice, run };
   }
 
-  #stepAfter<T>(operation: string, wait: Wait, job: SteppedJob<T>): void {
-    wait.begin(() => this.#enqueue(operation, () => this.#step(operation, job)));
+  #taskOf<T>(operation: string, job: SteppedJob<T>, share: Share | undefined): Task {
+    return { operation, share, advance: (task) => this.#step(task, job) };
   }
 
-  #step<T>(operation: string, job: SteppedJob<T>): boolean {
+  #stepAfter(wait: Wait, task: Task): void {
+    wait.begin(() => this.#enqueue(task));
+  }
+
+  #step<T>(task: Task, job: SteppedJob<T>): boolean {
     const { meter } = this;
+    const { operation, share } = task;
+    const startTurns = share?.usedTurns ?? 0;
     const startMs = this.#clock.monotonic();
     const startUnits = meter.total;
     meter.beginStep();
@@ -162,9 +223,13 @@ export class Slicer {
     const units = meter.total - startUnits;
     this.#spentMs += durationMs;
     // A job that yields without using the meter has steps of unknown size.
-    this.#spentSteps += hasMore && units === 0 ? this.stepsPerIteration : Math.max(units, 1) / meter.unitsPerStep;
+    const size = hasMore && units === 0 ? this.stepsPerIteration : Math.max(units, 1) / meter.unitsPerStep;
+    this.#spentSteps += size;
+    // What was charged during the step is part of it.
+    if (share?.isContended === true)
+      this.chargeShare(share, startTurns + Math.max(size, durationMs / turnMs) - share.usedTurns);
     this.onStep?.(operation, durationMs);
-    if (typeof next === "object") this.#stepAfter(operation, next, job);
+    if (typeof next === "object") this.#stepAfter(next, task);
     return hasMore;
   }
 
@@ -177,8 +242,14 @@ export class Slicer {
     this.#spentSteps = 0;
   }
 
-  #enqueue(operation: string, advance: Advance): void {
-    this.#waiting.set(operation, (this.#waiting.get(operation) ?? new Set<Advance>()).add(advance));
+  #enqueue(task: Task): void {
+    const { operation, share } = task;
+    if (share?.isContended === true) {
+      share.waiting.add(operation, task);
+      this.#shares.add(share);
+    } else {
+      this.#waiting.add(operation, task);
+    }
     this.#schedule();
   }
 
@@ -191,21 +262,39 @@ export class Slicer {
   #runWaiting(): void {
     this.#resetBudget();
     try {
-      while (this.#waiting.size > 0 && this.#hasBudget()) this.#runNext();
+      this.#alternate();
     } finally {
       this.#resetBudget();
       this.#isScheduled = false;
-      if (this.#waiting.size > 0) this.#schedule();
+      if (!this.#waiting.isEmpty || this.#shares.size > 0) this.#schedule();
     }
   }
 
-  #runNext(): void {
-    const [[operation, jobs]] = this.#waiting;
-    const [advance] = jobs;
-    jobs.delete(advance);
-    this.#waiting.delete(operation);
-    if (jobs.size > 0) this.#waiting.set(operation, jobs);
-    if (advance()) this.#enqueue(operation, advance);
+  /** All shares together get as many turns as the other jobs get steps, so no number of clients starves an apply. */
+  #alternate(): void {
+    let turns = this.#shares.size;
+    while (this.#hasBudget() && (turns > 0 || !this.#waiting.isEmpty)) {
+      this.#isShareNext = this.#waiting.isEmpty || (!this.#isShareNext && this.#shares.size > 0);
+      if (this.#isShareNext) {
+        turns--;
+        this.#runTurn();
+      } else {
+        this.#runNext(this.#waiting);
+      }
+    }
+  }
+
+  #runTurn(): void {
+    const [share] = this.#shares;
+    share.usedTurns = Math.max(0, share.usedTurns - 1);
+    while (!share.waiting.isEmpty && this.hasTurn(share) && this.#hasBudget()) this.#runNext(share.waiting);
+    this.#shares.delete(share);
+    if (share.usedTurns > 0 || !share.waiting.isEmpty) this.#shares.add(share);
+  }
+
+  #runNext(queue: RoundRobin<string, Task>): void {
+    const task = queue.take();
+    if (task?.advance(task) === true) this.#enqueue(task);
   }
 }
 
