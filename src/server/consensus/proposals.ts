@@ -198,6 +198,7 @@ export class Proposals {
   #add(sequence: number, pending: Pending): void {
     this.#pending.add(sequence, pending);
     this.#pendingBytes += pending.entry.length;
+    pending.owner?.window?.proposed(pending.entry.length);
   }
 
   /** Passes queued proposals to Raft if there is a leader. Call at the start of a cycle. */
@@ -293,6 +294,7 @@ export class Proposals {
     const { kind, startedMs } = pending;
     if (kind !== undefined) this.durations.observe(kind, this.#nowMs(isApplied) - startedMs, isApplied);
     this.#pendingBytes -= pending.entry.length;
+    pending.owner?.window?.settled(pending.entry.length);
     const { timeline } = this;
     timeline.settling = sequence;
     timeline.isApplying = isApplied && kind !== undefined;

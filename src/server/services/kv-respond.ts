@@ -82,8 +82,12 @@ export function respondTxn(context: ServiceContext, call: UnaryCall, result: Sto
   const slicer = slicerOf(context.member.platform.clock);
   const parts = new ResponseParts();
   pin.retain();
-  slicer.defer("txn response", parts.addTxn(response, copyBytes(header), slicer.meter), () =>
-    send(context, call, parts, pin),
+  slicer.defer(
+    "txn response",
+    parts.addTxn(response, copyBytes(header), slicer.meter),
+    () => send(context, call, parts, pin),
+    undefined,
+    call.holder.share,
   );
 }
 
@@ -114,7 +118,7 @@ function chunkReader(call: UnaryCall, chunks: Iterator<Uint8Array | Wait, undefi
   return (maxBytes, resume) => {
     const chunk = rest.length > 0 ? rest : (chunks.next().value ?? emptyBytes);
     if (chunk instanceof Wait) {
-      slicer.after("response sending", chunk, resume);
+      slicer.after("response sending", chunk, resume, call.holder.share);
       return "later";
     }
     rest = chunk;

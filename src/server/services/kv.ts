@@ -4,7 +4,7 @@
  */
 import type { RowPin } from "../../mvcc/read-view.ts";
 import { copyShortLived, copyBytes } from "../../base/bytes.ts";
-import type { UnaryCall } from "../../grpc/calls.ts";
+import type { StreamCall, UnaryCall, UnaryHandler } from "../../grpc/calls.ts";
 import type { Steps } from "../../base/steps.ts";
 import { Wait } from "../../base/waits.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -27,7 +27,9 @@ import type { RequestStatistics } from "../statistics/request-statistics.ts";
 import { respondDeleteRange, respondPut, respondRange, respondTxn } from "./kv-respond.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import { streamRange } from "./range-stream.ts";
+import { type Classifier, classifyPut, classifyRange, classifyTxn } from "./request-class.ts";
 import type { ServiceContext } from "./service-context.ts";
+import type { QueuedMethod } from "./tenant.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 import type { PutSummary } from "../../wire/hot/request-text.ts";
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnly, isSerializable } from "./txn-check.ts";
@@ -52,29 +54,30 @@ export class KvService {
   }
 
   register(server: MethodRegistry): void {
-    const hot = (handle: (call: UnaryCall, bytes: Uint8Array) => void) => (call: UnaryCall, bytes: Uint8Array) => {
-      if (this.#context.admit(call, "unary")) this.#context.attempt(call, () => handle(call, bytes));
-    };
-    server.unary(
-      "/etcdserverpb.KV/Range",
-      hot((call, bytes) => this.#range(call, bytes)),
-    );
-    server.serverStream("/etcdserverpb.KV/RangeStream", (call, bytes) => {
-      if (!this.#context.admit(call, "stream")) return;
+    const hot = (classify: Classifier, handle: UnaryHandler): UnaryHandler => this.#inTurn("unary", classify, handle);
+    const stream = this.#inTurn<StreamCall>("stream", classifyRange, (call, bytes) => {
       this.#guard.track(call);
-      this.#context.attempt(call, () => streamRange(this.#context, call, bytes));
+      streamRange(this.#context, call, bytes);
     });
     server.unary(
+      "/etcdserverpb.KV/Range",
+      hot(classifyRange, (call, bytes) => this.#range(call, bytes)),
+    );
+    server.serverStream("/etcdserverpb.KV/RangeStream", stream);
+    server.unary(
       "/etcdserverpb.KV/Put",
-      hot((call, bytes) => this.#put(call, bytes)),
+      hot(classifyPut, (call, bytes) => this.#put(call, bytes)),
     );
     server.unary(
       "/etcdserverpb.KV/DeleteRange",
-      hot((call, bytes) => this.#deleteRange(call, bytes)),
+      hot(
+        () => "write",
+        (call, bytes) => this.#deleteRange(call, bytes),
+      ),
     );
     server.unary(
       "/etcdserverpb.KV/Txn",
-      hot((call, bytes) => this.#txn(call, bytes)),
+      hot(classifyTxn, (call, bytes) => this.#txn(call, bytes)),
     );
     server.unary(
       "/etcdserverpb.KV/Compact",
@@ -82,6 +85,19 @@ export class KvService {
         this.#compact(request, reply, call),
       ),
     );
+  }
+
+  /** Creates a handler that admits a call, and passes it to `handle` in the turn of its tenant. */
+  #inTurn<Call extends UnaryCall | StreamCall>(
+    kind: "unary" | "stream",
+    classify: Classifier,
+    handle: (call: Call, bytes: Uint8Array) => void,
+  ): (call: Call, bytes: Uint8Array) => void {
+    const context = this.#context;
+    const method: QueuedMethod<Call> = { classify, handle, attempt: (call, step) => context.attempt(call, step) };
+    return (call, bytes) => {
+      if (context.admit(call, kind)) context.attempt(call, () => context.tenants.submit(call, bytes, method));
+    };
   }
 
   #range(call: UnaryCall, bytes: Uint8Array): void {
@@ -116,14 +132,16 @@ export class KvService {
     request.key = copyBytes(request.key);
     request.rangeEnd = copyBytes(request.rangeEnd);
     const context = this.#context;
+    const { share } = call.holder;
     if (outcome === false || hasWaited)
-      return context.attemptInSlices(call, "range", this.#serveInSteps(call, request, startedMs));
+      return context.attemptInSlices(call, "range", this.#serveInSteps(call, request, startedMs), share);
     // One disk read is nearly always enough, and retrying costs less than running in steps.
     call.onCancel(() => outcome.release());
-    slicerOf(context.member.platform.clock).after("range", outcome, () => {
+    const retry = (): void => {
       context.attempt(call, () => this.#serveRange(call, request, startedMs, true));
       outcome.release();
-    });
+    };
+    slicerOf(context.member.platform.clock).after("range", outcome, retry, share);
   }
 
   #waitsForConnection(call: UnaryCall, request: RangeRequest, startedMs: number): boolean {
@@ -198,7 +216,13 @@ export class KvService {
       if (error !== undefined) return this.#context.fail(call, error);
       respondPut(this.#context, call, result as PutResult);
     };
-    this.#context.proposer.propose(call, "put", canonicalPutRequest(bytes, request), respond, call);
+    this.#context.proposer.propose(
+      call,
+      "put",
+      canonicalPutRequest(bytes, request),
+      respond,
+      this.#context.tenants.ownerOf(call),
+    );
   }
 
   #deleteRange(call: UnaryCall, bytes: Uint8Array): void {
@@ -211,7 +235,7 @@ export class KvService {
       respondDeleteRange(this.#context, call, result as DeleteRangeResult);
     };
     const canonical = canonicalDeleteRangeRequest(bytes, request);
-    this.#context.proposer.propose(call, "deleteRange", canonical, respond, call);
+    this.#context.proposer.propose(call, "deleteRange", canonical, respond, this.#context.tenants.ownerOf(call));
   }
 
   #txn(call: UnaryCall, bytes: Uint8Array): void {
@@ -231,7 +255,9 @@ export class KvService {
       return this.#readTxn(call, ownedBytes === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
     const { proposer } = this.#context;
     const canonical = canonicalTxnRequest(bytes, request);
-    if (!proposer.mustPrepare(request)) return proposer.propose(call, "txn", canonical, this.#txnResponder(call), call);
+    const owner = this.#context.tenants.ownerOf(call);
+    if (!proposer.mustPrepare(request))
+      return proposer.propose(call, "txn", canonical, this.#txnResponder(call), owner);
     const isOwned = ownedBytes !== undefined && canonical === bytes;
     const retained = isOwned ? ownedBytes : copyBytes(canonical);
     const steps = proposer.proposeTxn(
@@ -239,8 +265,9 @@ export class KvService {
       retained,
       isOwned ? request : decodeTxnRequest(retained),
       this.#txnResponder(call),
-      call,
+      owner,
     );
+    // Without the share: it has had its turn, and later writes must not overtake it.
     this.#context.attemptInSlices(call, "txn", steps);
   }
 
@@ -251,7 +278,13 @@ export class KvService {
       return this.#context.rejectForSpace(call, rejection, canonical, (copy) => this.#txn(call, copy));
     }
     if (isReadOnly(request)) return this.#readTxn(call, request);
-    yield* this.#context.proposer.proposeTxn(call, canonical, request, this.#txnResponder(call), call);
+    yield* this.#context.proposer.proposeTxn(
+      call,
+      canonical,
+      request,
+      this.#txnResponder(call),
+      this.#context.tenants.ownerOf(call),
+    );
   }
 
   #txnResponder(call: UnaryCall): ProposalCallback {
@@ -270,7 +303,8 @@ export class KvService {
     const ended = (isOk: boolean): void =>
       member.requestDurations.observe("readonlyTxn", clock.monotonic() - startedMs, isOk);
     const serve = (): void => {
-      if (!call.cancelled) this.#context.attemptInSlices(call, "txn", this.#serveReadTxn(call, request, ended, serve));
+      if (!call.cancelled)
+        this.#context.attemptInSlices(call, "txn", this.#serveReadTxn(call, request, ended, serve), call.holder.share);
     };
     const isLinearizable = !isSerializable(request);
     this.#statistics.noteReadOnlyTxn(call, isLinearizable);

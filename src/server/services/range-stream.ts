@@ -35,7 +35,7 @@ export function streamRange(context: ServiceContext, call: StreamCall, bytes: Ui
   call.request = request;
   context.statistics.requests.noteRange(call, request);
   const serve = (): void => {
-    if (!call.cancelled) context.attemptInSlices(call, "range", begin(context, call, request));
+    if (!call.cancelled) context.attemptInSlices(call, "range", begin(context, call, request), call.holder.share);
   };
   if (request.serializable) return serve();
   context.member.readIndex((error) => {
@@ -107,7 +107,12 @@ class Sender {
     const step = reading.next();
     if (step.done === true) return step.value;
     this.#reading = reading;
-    slicerOf(this.#context.member.platform.clock).after("response sending", step.value, () => this.send());
+    slicerOf(this.#context.member.platform.clock).after(
+      "response sending",
+      step.value,
+      () => this.send(),
+      this.#call.holder.share,
+    );
     return undefined;
   }
 

@@ -3,7 +3,7 @@
  * to statuses.
  */
 import type { Steps, WorkMeter } from "../../base/steps.ts";
-import { slicerOf } from "../../platform/slicer.ts";
+import { type Share, slicerOf } from "../../platform/slicer.ts";
 import type { Caller } from "../../auth/caller.ts";
 import { type LeasedKeys, requireRange, requireTxn } from "../../auth/request-permissions.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -28,6 +28,7 @@ import { permissionFor } from "./method-permissions.ts";
 import { PinnedViews } from "./pinned-views.ts";
 import { Proposer } from "./proposer.ts";
 import { ServiceMetrics } from "./service-metrics.ts";
+import { Tenants } from "./tenants.ts";
 
 /** Codec of one message, as generated. */
 export interface MessageCodec<T> {
@@ -56,6 +57,9 @@ const learnerMethods = new Set([
   "/quoratepb.Statistics/Heat",
 ]);
 
+/** The unary methods whose requests wait for the turn of their tenant. */
+const queuedMethods = new Set(["Range", "Put", "DeleteRange", "Txn"].map((name) => `/etcdserverpb.KV/${name}`));
+
 /** Upstream rejects HashKV too, but `quorate doctor` must compare a learner's data before it advises a promotion. */
 function isServedByLearner(call: AnyCall): boolean {
   if (learnerMethods.has(call.path)) return true;
@@ -72,6 +76,7 @@ export class ServiceContext {
   readonly metrics = new ServiceMetrics();
   readonly statistics: MemberStatistics;
   readonly callers: Callers;
+  readonly tenants: Tenants;
   /** For permission checks on the keys of a lease. */
   readonly leases: LeasedKeys;
   readonly proposer: Proposer;
@@ -98,6 +103,7 @@ export class ServiceContext {
     this.meter = slicerOf(member.platform.clock).meter;
     this.streamTracer = streamTracer;
     this.callers = new Callers(member);
+    this.tenants = new Tenants(member, this.callers);
     this.leases = { keysOf: (leaseId) => member.lessor.attachedKeys(leaseId) };
     this.proposer = new Proposer(member, this.callers, this.leases);
     this.#headers = new HeaderEncoder({ clusterId: member.clusterId, memberId: member.memberId });
@@ -115,7 +121,9 @@ export class ServiceContext {
   }
 
   /** Returns whether the call may proceed. If not, the call has been failed. */
-  admit(call: AnyCall, kind: "unary" | "stream"): boolean {
+  admit(call: UnaryCall | StreamCall, kind: "unary" | "stream"): boolean {
+    // A revocation, for example, never waits, and must be proposed after the earlier writes of its connection.
+    if (this.tenants.hasWaiting && kind === "unary" && !queuedMethods.has(call.path)) this.tenants.releaseWrites(call);
     if (this.member.raft.isLearner && !isServedByLearner(call)) {
       this.fail(call, new EtcdError("notSupportedForLearner"));
       return false;
@@ -207,13 +215,13 @@ export class ServiceContext {
     }
   }
 
-  /** As {@link attempt} for sliced work, which ends early if the call does. */
-  attemptInSlices(call: UnaryCall | StreamCall, operation: string, steps: Steps<void>): void {
+  /** As {@link attempt} for sliced work, which ends early if the call does. @param share - whose turns it waits for. */
+  attemptInSlices(call: UnaryCall | StreamCall, operation: string, steps: Steps<void>, share?: Share): void {
     const failed = (error: unknown): void => {
       if (!(error instanceof EtcdError)) throw error;
       this.fail(call, error);
     };
-    const job = slicerOf(this.member.platform.clock).start(operation, steps, () => undefined, failed);
+    const job = slicerOf(this.member.platform.clock).start(operation, steps, () => undefined, failed, share);
     if ("onCancel" in call) call.onCancel(() => job.cancel());
     else call.onClose(() => job.cancel());
   }

@@ -1,0 +1,76 @@
+import { expect, test } from "vitest";
+import { ManualClock } from "../../../test/support/manual-clock.ts";
+import type { RequestClass } from "./request-class.ts";
+import { Tenant } from "./tenant.ts";
+
+/** A contended tenant whose window is full. Requests are numbered by their first bytes. */
+function setUp(bytesMax = Infinity) {
+  const clock = new ManualClock();
+  const memory = { bytes: 0, bytesMax };
+  const tenant = new Tenant(clock, memory);
+  tenant.share.isContended = true;
+  tenant.proposed(2 << 20);
+  const started: number[] = [];
+  const submit = (kind: RequestClass, connectionNotes: object, id: number): void => {
+    const bytes = Buffer.alloc(744);
+    bytes.writeUint32BE(id);
+    tenant.submit({ cancelled: false, connectionNotes }, bytes, {
+      classify: () => kind,
+      handle: (_, request) => started.push(Buffer.from(request).readUint32BE()),
+      attempt: (_, step) => step(),
+    });
+    bytes.fill(0xee);
+  };
+  return { clock, memory, tenant, started, submit };
+}
+
+const [first, second] = [{}, {}];
+
+test("a full window holds writes but not reads, and connections then take turns", () => {
+  const { clock, memory, tenant, started, submit } = setUp();
+  for (const id of [1, 2, 3]) submit("write", first, id);
+  submit("write", second, 4);
+  submit("read", first, 5);
+  clock.advance(500);
+  expect(started).toEqual([5]);
+  tenant.settled(2 << 20);
+  clock.advance(0);
+  expect([started, memory.bytes, clock.pendingTimers]).toEqual([[5, 1, 4, 2, 3], 0, 0]);
+});
+
+test("a window without progress stops holding writes, until the next proposal settles", () => {
+  const { clock, tenant, started, submit } = setUp();
+  tenant.proposed(10);
+  submit("write", first, 1);
+  clock.advance(1000);
+  expect(started).toEqual([1]);
+  tenant.settled(10);
+  submit("write", first, 2);
+  clock.advance(0);
+  expect(started).toEqual([1]);
+});
+
+test("an urgent write starts immediately, after the earlier writes of its connection", () => {
+  const { started, submit } = setUp();
+  submit("write", first, 1);
+  submit("write", second, 2);
+  submit("urgent write", first, 3);
+  expect(started).toEqual([1, 3]);
+});
+
+test("when contention ends, a write does not overtake those that still wait", () => {
+  const { tenant, started, submit } = setUp();
+  submit("write", first, 1);
+  tenant.share.isContended = false;
+  submit("write", first, 2);
+  expect(started).toEqual([1, 2]);
+});
+
+test.each([
+  ["memory", 10_000, 10],
+  ["one connection", Infinity, 1024],
+])("at the limit of %s, the oldest requests start early", (_name, bytesMax, waiting) => {
+  const { memory, started, submit } = setUp(bytesMax);
+  for (let id = 0; id < waiting + 3; id++) submit("write", first, id);
+  expect([started, memory.bytes]).toEqual([[0, 1, 2], waiting * 1000]);
+});

@@ -1,0 +1,190 @@
+/**
+ * The key-value requests of one identity that wait for its turn. Connections are served round-robin, and the reads and the
+ * writes of each in order. Writes also wait while the tenant's unapplied proposals fill its window, which bounds
+ * what another tenant finds ahead of it in the WAL and in the apply queue.
+ *
+ * A waiting write has not been proposed, so dropping it when its call has ended is certain to have no effect.
+ */
+import { copyBytes } from "../../base/bytes.ts";
+import type { Steps } from "../../base/steps.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
+import { RoundRobin } from "../../platform/round-robin.ts";
+import { Share, type Slicer, slicerOf } from "../../platform/slicer.ts";
+import type { ProposalWindow } from "../contract/member.ts";
+import type { Classifier } from "./request-class.ts";
+
+/** A turn admits this many small requests. Their cost includes the proposal or ReadIndex, and the response. */
+const requestsPerTurn = 16;
+/** Or this many bytes of requests. */
+const requestBytesPerTurn = 128 * 1024;
+/** The window, and what an entry takes of it besides its size: about 240 small writes. */
+const windowBytes = 1024 * 1024;
+const entryOverheadBytes = 4096;
+/** A full window without progress is ignored after this time, so that writes time out as usual without a quorum. */
+const stalledWindowMs = 1000;
+/** Of the reads, and of the writes, of one connection. All of them may have to start in one iteration. */
+const waitingPerConnectionMax = 1024;
+/** The memory of a waiting request besides its bytes. */
+const waitingOverheadBytes = 256;
+
+export interface QueuedCall {
+  readonly cancelled: boolean;
+  /** Identifies the connection. */
+  readonly connectionNotes: object | undefined;
+}
+
+/** The memory of the waiting requests of all tenants. */
+export interface WaitingMemory {
+  bytes: number;
+  readonly bytesMax: number;
+}
+
+/** A method whose requests can wait. */
+export interface QueuedMethod<Call> {
+  readonly classify: Classifier;
+  /** @param bytes - borrowed. @throws {EtcdError} */
+  readonly handle: (call: Call, bytes: Uint8Array) => void;
+  /** Fails the call with the error that `step` throws. */
+  readonly attempt: (call: Call, step: () => void) => void;
+}
+
+interface Waiting {
+  readonly call: QueuedCall;
+  readonly bytes: number;
+  readonly start: () => void;
+}
+
+type Queue = RoundRobin<object | undefined, Waiting>;
+
+export class Tenant implements ProposalWindow {
+  readonly share = new Share();
+  readonly #clock: Clock;
+  readonly #slicer: Slicer;
+  readonly #memory: WaitingMemory;
+  readonly #reads: Queue = new RoundRobin();
+  readonly #writes: Queue = new RoundRobin();
+  /** The queues that have a job in the slicer. */
+  readonly #served = new Set<Queue>();
+  #proposedBytes = 0;
+  #stallTimer: Timer | undefined;
+  #isStalled = false;
+
+  constructor(clock: Clock, memory: WaitingMemory) {
+    this.#clock = clock;
+    this.#slicer = slicerOf(clock);
+    this.#memory = memory;
+  }
+
+  get hasWaiting(): boolean {
+    return !this.#reads.isEmpty || !this.#writes.isEmpty;
+  }
+
+  /** Handles a request now or in a later turn. @param bytes - borrowed. @throws {EtcdError} */
+  submit<Call extends QueuedCall>(call: Call, bytes: Uint8Array, method: QueuedMethod<Call>): void {
+    const hasTurn = this.#slicer.hasTurn(this.share);
+    if (!hasTurn || this.hasWaiting || this.#isWindowFull) {
+      const kind = method.classify(bytes);
+      const queue = kind === "read" || kind === "urgent read" ? this.#reads : this.#writes;
+      const mustWait = !hasTurn || !this.#isOpen(queue) || !queue.isEmpty;
+      if (mustWait && this.share.isContended && (kind === "read" || kind === "write")) {
+        const owned = copyBytes(bytes);
+        const start = (): void => method.attempt(call, () => method.handle(call, owned));
+        return this.#add(queue, { call, bytes: owned.length, start });
+      }
+      if (queue === this.#writes) this.releaseWrites(call);
+    }
+    this.#slicer.chargeShare(this.share, turnsOf(bytes.length));
+    method.handle(call, bytes);
+  }
+
+  /** Starts the waiting writes of the call's connection, so that the call does not overtake them. */
+  releaseWrites({ connectionNotes }: QueuedCall): void {
+    while (this.#startOldest(this.#writes, connectionNotes));
+  }
+
+  proposed(entryBytes: number): void {
+    this.#proposedBytes += entryBytes + entryOverheadBytes;
+  }
+
+  settled(entryBytes: number): void {
+    this.#proposedBytes -= entryBytes + entryOverheadBytes;
+    this.#isStalled = false;
+    this.#stallTimer?.cancel();
+    this.#stallTimer = undefined;
+    this.#serve(this.#writes);
+  }
+
+  get #isWindowFull(): boolean {
+    return this.#proposedBytes >= windowBytes && this.share.isContended && !this.#isStalled;
+  }
+
+  #isOpen(queue: Queue): boolean {
+    return queue === this.#reads || !this.#isWindowFull;
+  }
+
+  /** Nothing is rejected here: at a limit, requests start early and meet the limits of the later stages. */
+  #add(queue: Queue, waiting: Waiting): void {
+    const connection = waiting.call.connectionNotes;
+    const memory = this.#memory;
+    queue.add(connection, waiting);
+    memory.bytes += waiting.bytes + waitingOverheadBytes;
+    while (memory.bytes > memory.bytesMax || queue.sizeOf(connection) > waitingPerConnectionMax) {
+      if (!this.#startOldest(queue, connection)) break;
+    }
+    this.#serve(queue);
+  }
+
+  /** Starts a request out of turn. @returns false if the connection has none. */
+  #startOldest(queue: Queue, connection: object | undefined): boolean {
+    const waiting = queue.takeFrom(connection);
+    if (waiting === undefined) return false;
+    this.#slicer.chargeShare(this.share, turnsOf(waiting.bytes));
+    this.#start(waiting);
+    return true;
+  }
+
+  #start({ call, bytes, start }: Waiting): void {
+    this.#memory.bytes -= bytes + waitingOverheadBytes;
+    if (!call.cancelled) start();
+  }
+
+  #serve(queue: Queue): void {
+    if (queue.isEmpty || this.#served.has(queue)) return;
+    if (!this.#isOpen(queue)) {
+      this.#stallTimer ??= this.#clock.setTimer(() => this.#ignoreWindow(), stalledWindowMs);
+      return;
+    }
+    this.#served.add(queue);
+    const done = (): void => {
+      this.#served.delete(queue);
+      this.#serve(queue);
+    };
+    this.#slicer.defer("request admission", this.#startInSteps(queue), done, undefined, this.share);
+  }
+
+  #ignoreWindow(): void {
+    this.#stallTimer = undefined;
+    this.#isStalled = true;
+    this.#serve(this.#writes);
+  }
+
+  *#startInSteps(queue: Queue): Steps<void> {
+    const { meter } = this.#slicer;
+    // Counted here, because a handler may begin a step of its own on the meter.
+    let turns = 0;
+    while (this.#isOpen(queue)) {
+      const waiting = queue.take();
+      if (waiting === undefined) return;
+      this.#start(waiting);
+      meter.charge(turnsOf(waiting.bytes) * meter.unitsPerStep);
+      turns += turnsOf(waiting.bytes);
+      if (turns < 1 && this.#slicer.hasTurn(this.share)) continue;
+      turns = 0;
+      yield;
+    }
+  }
+}
+
+function turnsOf(requestBytes: number): number {
+  return 1 / requestsPerTurn + requestBytes / requestBytesPerTurn;
+}
