@@ -36,7 +36,7 @@ export class RawClient {
 
   /** @param files - the certificate of both sides, when the server uses TLS. */
   static async connect(port: number, files?: TlsFiles): Promise<RawClient> {
-    const identity = files && { caFile: files.cert, certFile: files.cert, keyFile: files.key };
+    const identity = files && { caFile: files.ca ?? files.cert, certFile: files.cert, keyFile: files.key };
     const tls = identity && { ...identity, serverName: "127.0.0.1", verifiesServer: true, alpn: ["h2"], log };
     const connection = await network.connect({ host: "127.0.0.1", port }, { tls });
     return new RawClient(new Http2Client(connection, { clock }), `127.0.0.1:${port}`);

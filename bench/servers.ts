@@ -28,6 +28,8 @@ export interface ListenerOptions {
 export interface TlsFiles {
   readonly cert: string;
   readonly key: string;
+  /** The trusted certificates; `cert` by default. */
+  readonly ca?: string;
 }
 
 /** A member's addresses and initial cluster. */
@@ -146,9 +148,9 @@ export class RunningServer {
   }
 }
 
-export function mutualTlsFlags({ cert, key }: TlsFiles): string[] {
-  const peer = [`--peer-cert-file=${cert}`, `--peer-key-file=${key}`, `--peer-trusted-ca-file=${cert}`];
-  return [`--trusted-ca-file=${cert}`, "--client-cert-auth", ...peer, "--peer-client-cert-auth"];
+export function mutualTlsFlags({ cert, key, ca = cert }: TlsFiles): string[] {
+  const peer = [`--peer-cert-file=${cert}`, `--peer-key-file=${key}`, `--peer-trusted-ca-file=${ca}`];
+  return [`--trusted-ca-file=${ca}`, "--client-cert-auth", ...peer, "--peer-client-cert-auth"];
 }
 
 /** quorate raises its own priority when it may, unless it was started with `nice`. This gives both servers the same. */
@@ -157,10 +159,10 @@ export function atEqualPriority(contender: Contender): Contender {
 }
 
 /** Creates a self-signed ECDSA P-256 certificate for 127.0.0.1. */
-export function makeCertificate(folder: string): TlsFiles {
+export function makeCertificate(folder: string, name = "bench"): TlsFiles {
   const files = { cert: join(folder, "cert.pem"), key: join(folder, "key.pem") };
   const kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
-  const subject = ["-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1", "-days", "30"];
+  const subject = ["-subj", `/CN=${name}`, "-addext", "subjectAltName=IP:127.0.0.1", "-days", "30"];
   execFileSync("openssl", ["req", "-x509", ...kind, ...subject, "-keyout", files.key, "-out", files.cert], {
     stdio: "ignore",
   });

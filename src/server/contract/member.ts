@@ -52,6 +52,13 @@ export type ReadCallback = (error: EtcdError | undefined) => void;
  */
 export interface RequestOwner {
   readonly cancelled: boolean;
+  readonly window?: ProposalWindow | undefined;
+}
+
+/** Counts the pending proposals of one client. Each `proposed` is followed by one `settled`, whatever the outcome. */
+export interface ProposalWindow {
+  proposed(entryBytes: number): void;
+  settled(entryBytes: number): void;
 }
 
 /** This member's current Raft state. */

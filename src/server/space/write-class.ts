@@ -1,6 +1,6 @@
 /** Classifies a write by its claim to the space reserve. Pure. */
-import { asBuffer } from "../../base/bytes.ts";
 import type { PutRequest } from "../../wire/hot/types.ts";
+import { isCoordinationKey } from "../contract/coordination-key.ts";
 import type { WriteClass } from "../contract/space.ts";
 import { objectStateOf } from "./kubernetes-value.ts";
 
@@ -10,17 +10,13 @@ const GROWTH_BYTES_MAX = 256;
 const TERMINATING_GROWTH_BYTES_MAX = 4_096;
 /** Key and value of a lock or an election candidate. */
 const LOCK_BYTES_MAX = 1_024;
-/** Key and value of a Kubernetes Lease. */
-const LEASE_BYTES_MAX = 4_096;
-/** The API server's compaction key, Lease objects and API server endpoints, under any `--etcd-prefix`. */
-const COORDINATION_KEY = /^compact_rev_key$|\/leases\/[^/]+\/[^/]+$|\/masterleases\/[^/]+$/;
 
 /** @param presentBytes - the size of the key's current value; undefined if the key does not exist. */
 export function classifyPut(put: PutRequest, presentBytes: number | undefined): WriteClass {
   const { key, value, lease } = put;
   const bytes = key.length + value.length;
   const state = objectStateOf(value);
-  const isCoordination = bytes <= LEASE_BYTES_MAX && COORDINATION_KEY.test(asBuffer(key).toString("latin1"));
+  const isCoordination = isCoordinationKey(key, value.length);
   // Kubernetes Events are small and have a lease too, but they are ordinary data.
   const mayBeLock = state === undefined && bytes <= LOCK_BYTES_MAX;
   if (presentBytes === undefined) return isCoordination || (mayBeLock && lease !== 0n) ? "acquisition" : "ordinary";
