@@ -43,8 +43,9 @@ import { StreamedRange } from "./streamed-range.ts";
 import { applyDeleteRange, applyPut, applyPutInSteps, applyTxn, currentRow, readTxn } from "./txn.ts";
 import { allRangesChecked, type TxnRules } from "./txn-plan.ts";
 import { largestPrefixes, totalUsage } from "./usage/largest-prefixes.ts";
+import { firstKey, type KeyBound, totalsOfPrefix } from "./usage/prefix-usage.ts";
 import { topKeys, type TopKeys } from "./usage/top-keys.ts";
-import type { Usage, UsageReport } from "./usage/usage.ts";
+import type { PrefixTotals, Usage, UsageObserver, UsageReport } from "./usage/usage.ts";
 import { WriteTxn } from "./write-txn.ts";
 
 export interface StoreOptions {
@@ -129,6 +130,9 @@ export class Store {
     core.onCommit = previous.onCommit;
     core.onWork = previous.onWork;
     core.onCompacted = previous.onCompacted;
+    core.index.observer = previous.index.observer;
+    previous.index.observer = undefined;
+    core.index.observer?.replaced();
     const abandoned = this.#compaction;
     this.#core = core;
     this.#write = new WriteTxn(core);
@@ -174,6 +178,20 @@ export class Store {
   /** Space used by all keys in the database. */
   get usage(): Usage {
     return totalUsage(this.#core.index);
+  }
+
+  /** Space used by the keys that begin with `prefix`. Like {@link usage}, it takes one addition for each chunk of the index. */
+  totalsOfPrefix(prefix: Uint8Array): PrefixTotals {
+    return totalsOfPrefix(this.#core.index, prefix);
+  }
+
+  /** The next key that has rows, even if it is deleted. */
+  firstKey(bound: KeyBound): Uint8Array | undefined {
+    return firstKey(this.#core.index, bound);
+  }
+
+  set usageObserver(observer: UsageObserver | undefined) {
+    this.#core.index.observer = observer;
   }
 
   /** The largest keys, and the keys with the most revisions. @param count - maximum length of each list. */

@@ -34,6 +34,12 @@ export function sizeOfRow(row: Uint8Array): number {
   return row.length + rowOverheadBytes;
 }
 
+/** {@link sizeOfRow} for a put that creates its key at `revision`. The row of an update differs by a few bytes. */
+export function sizeOfPutRow(keyBytes: number, valueBytes: number, revision: number, lease: bigint): number {
+  const valueField = valueBytes === 0 ? 0 : sizeOfLength(valueBytes);
+  return sizeOfKeyPair(keyBytes, revision, revision, 1, lease) + valueField + rowOverheadBytes;
+}
+
 /** The inverse of {@link sizeOfRow}. */
 export function lengthOfRow(size: number): number {
   return size - rowOverheadBytes;

@@ -20,7 +20,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
-import type { Usage } from "../usage/usage.ts";
+import type { Usage, UsageObserver } from "../usage/usage.ts";
 import { Columns, leasedBit, subMask } from "./columns.ts";
 import { HashTable } from "../../base/hash-table.ts";
 import { hashKey, type HashSeed } from "../../base/key-hash.ts";
@@ -47,6 +47,8 @@ export class KeyIndex {
   readonly #seedHigh: number;
   #liveCount = 0;
   #isLoading = false;
+
+  observer: UsageObserver | undefined = undefined;
 
   /** The results of {@link findAt}, kept in fields to avoid an allocation. */
   foundMain = 0;
@@ -189,6 +191,8 @@ export class KeyIndex {
       chunk.liveBytes -= previousBytes;
     }
     chunk.maxMain = main;
+    if (version === 0) this.observer?.changed(key, 1, bytes, 0);
+    else this.observer?.changed(key, 0, bytes - previousBytes, previousBytes);
     return slot;
   }
 
@@ -204,6 +208,7 @@ export class KeyIndex {
     chunk.live--;
     chunk.maxMain = main;
     this.#liveCount--;
+    this.observer?.changed(this.key(slot), -1, -previousBytes, previousBytes + bytes);
   }
 
   /** Whether the key exists at `main`; then its revision is in {@link foundMain} and {@link foundSub}. */
@@ -286,7 +291,9 @@ export class KeyIndex {
     if (dropCount === 0) return;
     const chunk = this.order.chunkOf(slot);
     chunk.rows -= dropCount;
-    chunk.bytes -= this.#pool.bytesOfOldest(this.#columns.page(slot).history[this.#columns.at(slot)], dropCount);
+    const bytes = this.#pool.bytesOfOldest(this.#columns.page(slot).history[this.#columns.at(slot)], dropCount);
+    chunk.bytes -= bytes;
+    this.observer?.changed(this.key(slot), 0, 0, -bytes);
   }
 
   /** Reclaims the memory of removed keys, a slab at a time; call it {@link slabCount} times for a whole round. */
@@ -397,6 +404,7 @@ export class KeyIndex {
     chunk.liveBytes += bytes;
     chunk.maxMain = main;
     this.#liveCount++;
+    this.observer?.changed(key, 1, bytes, 0);
     return slot;
   }
 
@@ -449,6 +457,7 @@ export class KeyIndex {
     const chunk = this.order.chunkOf(slot);
     chunk.rows--;
     chunk.bytes -= page.words[2 * at + 1];
+    this.observer?.changed(key, 0, 0, -page.words[2 * at + 1]);
     this.order.remove(key);
     this.#table.remove(this.#hash(key), slot);
     this.#pool.free(page.history[at]);

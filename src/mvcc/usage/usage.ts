@@ -28,6 +28,16 @@ export interface UsageReport {
   readonly main?: PrefixUsage | undefined;
 }
 
+export type PrefixTotals = Omit<Usage, "historyRows">;
+
+/** Follows every change of usage, in the step that makes it. It must not use the store. */
+export interface UsageObserver {
+  /** The arguments are differences. `key` is borrowed. */
+  changed(key: Uint8Array, keys: number, liveBytes: number, historyBytes: number): void;
+  /** A snapshot has replaced all keys. */
+  replaced(): void;
+}
+
 export function bytesOf({ liveBytes, historyBytes }: Usage): number {
   return liveBytes + historyBytes;
 }
