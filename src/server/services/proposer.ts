@@ -7,29 +7,40 @@
  *
  * - a transaction with a forbidden top-level range, which only the proposer checks up to 3.6;
  * - any rejected request while an alarm is raised in a cluster with 3.5, whose members then skip the permission checks.
+ *
+ * A write beyond a prefix quota is also rejected only after a ReadIndex and the permission checks.
  */
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { type Caller, anonymous } from "../../auth/caller.ts";
 import { type LeasedKeys, requireTopRanges } from "../../auth/request-permissions.ts";
 import { assert } from "../../base/assert.ts";
-import { copyBytes } from "../../base/bytes.ts";
+import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import { promised } from "../../base/promised.ts";
-import type { Steps } from "../../base/steps.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { type Slicer, slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { LeaseGrantRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { decodePutRequest } from "../../wire/hot/kv-requests.ts";
 import { hasRevisionRange, nestRanges, unnestRanges } from "../../wire/hot/nested-ranges.ts";
 import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
-import type { RequestOp, TxnRequest } from "../../wire/hot/types.ts";
+import { decodeTxnRequest } from "../../wire/hot/txn-request.ts";
+import type { PutRequest, RequestOp, TxnRequest } from "../../wire/hot/types.ts";
 import { applyRulesOf } from "../apply/apply-rules.ts";
-import { decodeLongEntryRequest } from "../apply/entry-request.ts";
+import { decodeLongEntryRequest, type EntryRequest } from "../apply/entry-request.ts";
 import { checkAlarms, checkPermissions } from "../apply/request-checks.ts";
 import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
+import type { Release } from "../contract/prefix-quotas.ts";
 import type { Callers, IdentifiedCall } from "./callers.ts";
 import { hasRange } from "./txn-check.ts";
 
 /** Limit on the requests that wait for a ReadIndex. */
 const waitingBytesMax = 64 << 20;
+
+/** A request that passed its checks. */
+interface Checked {
+  readonly caller: Caller;
+  readonly release: Release | undefined;
+}
 
 export class Proposer {
   readonly #member: Member;
@@ -54,8 +65,15 @@ export class Proposer {
     owner?: RequestOwner,
   ): void {
     const caller = this.#callers.ofProposal(call);
-    if (this.#peersMaySkipChecks) this.#checkAndPropose(call, kind, request, callback, owner);
-    else this.#member.propose(kind, request, callback, caller, owner);
+    if (this.#peersMaySkipChecks) return this.#checkAndPropose(call, kind, request, callback, owner);
+    if (!this.#member.prefixQuotas.isActive || (kind !== "put" && kind !== "txn")) {
+      return this.#member.propose(kind, request, callback, caller, owner);
+    }
+    // Wide transactions use proposeTxn, so this work is small.
+    const write = kind === "put" ? decodePutRequest(request) : decodeTxnRequest(request);
+    const release = runToCompletion(this.#tryReserve(caller, write));
+    if (release === undefined) this.#checkAndPropose(call, kind, request, callback, owner);
+    else this.#member.propose(kind, request, releasing(release, callback), caller, owner);
   }
 
   /** For a request whose permission is not checked when it is applied. @throws {EtcdError} */
@@ -86,11 +104,13 @@ export class Proposer {
     };
     const caller = yield* this.#callerOfTxn(call, txn);
     const isGuarded = !hasRange(txn) || checksCallerAtApply(txn);
-    if (!this.#peersMaySkipChecks && isGuarded && (yield* this.#permitsTopRanges(caller, txn))) {
-      this.#member.propose("txn", request, respond, caller, owner);
-    } else {
-      this.#checkAndPropose(call, "txn", request, respond, owner);
+    if (this.#peersMaySkipChecks || !isGuarded || !(yield* this.#permitsTopRanges(caller, txn))) {
+      return this.#checkAndPropose(call, "txn", request, respond, owner);
     }
+    if (!this.#member.prefixQuotas.isActive) return this.#member.propose("txn", request, respond, caller, owner);
+    const release = yield* this.#tryReserve(caller, txn);
+    if (release === undefined) this.#checkAndPropose(call, "txn", request, respond, owner);
+    else this.#member.propose("txn", request, releasing(release, respond), caller, owner);
   }
 
   /** Chooses the lease's ID if the client did not, and another one if that is in use. */
@@ -144,6 +164,19 @@ export class Proposer {
     }
   }
 
+  #tryReserve(caller: Caller, write: PutRequest | TxnRequest): Steps<Release | undefined> {
+    const { auth, prefixQuotas } = this.#member;
+    return prefixQuotas.tryReserve(write, (key) => {
+      try {
+        if (auth.isEnabled) auth.authorizer.requireWrite(caller, key, emptyBytes);
+        return true;
+      } catch (error) {
+        if (!(error instanceof EtcdError)) throw error;
+        return false;
+      }
+    });
+  }
+
   #checkAndPropose(
     call: IdentifiedCall,
     kind: RequestKind,
@@ -160,9 +193,9 @@ export class Proposer {
       this.#waitingBytes -= request.length;
       fail(callback, error);
     };
-    const accepted = (caller: Caller): void => {
+    const accepted = ({ caller, release }: Checked): void => {
       this.#waitingBytes -= request.length;
-      member.propose(kind, request, callback, caller, owner);
+      member.propose(kind, request, release === undefined ? callback : releasing(release, callback), caller, owner);
     };
     member.readIndex((error) => {
       if (error !== undefined) rejected(error);
@@ -170,14 +203,23 @@ export class Proposer {
     }, owner);
   }
 
-  /** Runs the apply-time checks, including top-level ranges. @returns the caller. @throws {EtcdError} */
-  *#check(call: IdentifiedCall, kind: RequestKind, bytes: Uint8Array): Steps<Caller> {
-    const { alarms, auth, membership } = this.#member;
+  /** Runs the apply-time checks, and then reserves prefix quota. @throws {EtcdError} */
+  *#check(call: IdentifiedCall, kind: RequestKind, bytes: Uint8Array): Steps<Checked> {
+    const { alarms, prefixQuotas } = this.#member;
     const caller = this.#callers.ofProposal(call);
     const header = { id: 1n, username: caller.username, authRevision: BigInt(caller.revision) };
     const request = yield* decodeLongEntryRequest(encodeRaftRequest(kind, bytes, header), this.#slicer.meter);
     assert(request.kind !== "v2Request", "a client request is not a v2 request");
     checkAlarms(alarms, request);
+    const permitted = yield* this.#permit(call, caller, request);
+    const write = request.kind === "put" ? request.put : request.kind === "txn" ? request.txn : undefined;
+    const release = write !== undefined && prefixQuotas.isActive ? yield* prefixQuotas.reserve(write) : undefined;
+    return { caller: permitted, release };
+  }
+
+  /** Checks the permissions, including top-level ranges. @returns the caller for the entry. @throws {EtcdError} */
+  *#permit(call: IdentifiedCall, caller: Caller, request: Exclude<EntryRequest, { kind: "v2Request" }>): Steps<Caller> {
+    const { auth, membership } = this.#member;
     const rules = { ...applyRulesOf(membership.clusterVersion), checksTopRanges: true };
     if (!auth.isEnabled) return request.kind === "txn" ? yield* this.#callerOfTxn(call, request.txn) : caller;
     yield* checkPermissions(auth, this.#leases, request, rules);
@@ -196,6 +238,14 @@ function checksCallerAtApply({ compare, success, failure }: TxnRequest): boolean
 
 function isWrite({ kind }: RequestOp): boolean {
   return kind === "put" || kind === "deleteRange";
+}
+
+/** A proposal's callback is called exactly once, whether it is applied, rejected, cancelled or timed out. */
+function releasing(release: Release, callback: ProposalCallback): ProposalCallback {
+  return (error, result) => {
+    release();
+    callback(error, result);
+  };
 }
 
 function fail(callback: ProposalCallback, error: unknown): void {

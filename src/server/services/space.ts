@@ -4,6 +4,7 @@ import { DiskError, type VolumeSpace } from "../../platform/disk.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { type Rows, UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
 import type { Member } from "../contract/member.ts";
+import { limitsMessage } from "./limits-message.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 
@@ -21,9 +22,10 @@ export function registerSpaceService(server: MethodRegistry, context: ServiceCon
 }
 
 async function usageOf(context: ServiceContext, count: number): Promise<UsageResponse> {
-  const { spaceUsage, store, platform } = context.member;
+  const { spaceUsage, store, platform, prefixQuotas } = context.member;
   const { total, prefixes, main } = await spaceUsage.measure();
   const { largest, mostRevised } = await slicerOf(platform.clock).run("usage report", store.topKeys(count));
+  const quotas = await slicerOf(platform.clock).run("usage report", prefixQuotas.measure(count));
   const volume = await volumeOf(context.member);
   const { growth } = spaceUsage;
   const { ordinaryWriteLimit } = context.member.spaceGate;
@@ -44,6 +46,7 @@ async function usageOf(context: ServiceContext, count: number): Promise<UsageRes
     volumeBytes: BigInt(volume?.totalBytes ?? 0),
     volumeFreeBytes: BigInt(volume?.freeBytes ?? 0),
     shortage: context.member.spaceGate.shortage(),
+    limits: limitsMessage(prefixQuotas, quotas),
     ordinaryWriteLimit: ordinaryWriteLimit === Infinity ? undefined : BigInt(Math.floor(ordinaryWriteLimit)),
   };
 }

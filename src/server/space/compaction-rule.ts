@@ -25,9 +25,17 @@ export interface CompactionNeed {
 
 /** @returns the revision to compact to; undefined if no compaction is needed or it would free nothing. */
 export function revisionToCompact(need: CompactionNeed): number | undefined {
-  const { usedShare, isOverdue, minutesLeft = Infinity, autoCompaction } = need;
+  const { usedShare, isOverdue, minutesLeft = Infinity } = need;
   const isFull = usedShare >= FULL_SHARE || (usedShare >= shares.disarm && minutesLeft < MINUTES_LEFT_MIN);
   if (!need.isAlarmRaised && !isFull && !(usedShare >= shares.compact && isOverdue)) return undefined;
+  return compactableRevision(need);
+}
+
+/** The newest revision that the retention allows compacting to; undefined if that would free nothing. */
+export function compactableRevision(
+  need: Pick<CompactionNeed, "oldRevision" | "currentRevision" | "compactRevision" | "autoCompaction">,
+): number | undefined {
+  const { autoCompaction } = need;
   const retainedRevisions = autoCompaction.mode === "revision" ? autoCompaction.retentionRevisions : 0;
   const revision = Math.min(need.oldRevision, need.currentRevision - retainedRevisions);
   return revision > Math.max(need.compactRevision, 1) ? revision : undefined;

@@ -8,22 +8,12 @@ import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { CompareResult, type PutRequest, type TxnRequest } from "../../wire/hot/types.ts";
 import { LEASE_GRANT_COST_BYTES, putCost, txnCost } from "../apply/quota.ts";
-import type {
-  RejectedWrite,
-  SpaceDemand,
-  SpaceGate,
-  SpaceRejection,
-  SpaceShortage,
-  WriteClass,
-} from "../contract/space.ts";
+import type { RejectedWrite, SpaceDemand, SpaceGate, SpaceRejection, SpaceShortage } from "../contract/space.ts";
 import { DeferredWrites } from "./deferred-writes.ts";
 import type { ReserveCompactor } from "./reserve-compactor.ts";
 import { reserveShares, type Headroom } from "./headroom.ts";
 import type { ShortageMonitor } from "./shortage-monitor.ts";
-import { classifyPut } from "./write-class.ts";
-
-/** Classifying a put reads the key's value, so a transaction with more puts than this counts as ordinary. */
-const CLASSIFIED_PUTS_MAX = 16;
+import { lowestClassOf, putsOf } from "./write-class.ts";
 
 export interface QuotaAdmissionParts {
   readonly headroom: Headroom;
@@ -53,13 +43,13 @@ export class QuotaAdmission implements SpaceGate {
   checkPut(request: PutRequest): SpaceRejection | undefined {
     const costBytes = putCost(request);
     if (this.#parts.headroom.fits(costBytes)) return undefined;
-    return this.#check({ costBytes, writeClass: this.#classOfPut(request) });
+    return this.#check({ costBytes, writeClass: lowestClassOf([request], this.#parts.store) });
   }
 
   checkTxn(request: TxnRequest): SpaceRejection | undefined {
     const costBytes = txnCost(request);
     if (costBytes === 0 || this.#parts.headroom.fits(costBytes)) return undefined;
-    const writeClass = this.#classOfTxn(request);
+    const writeClass = lowestClassOf(putsOf(request), this.#parts.store);
     const rejection = this.#check({ costBytes, writeClass });
     const revision = comparedRevision(request);
     if (rejection?.kind !== "full" || revision <= this.#parts.store.currentRevision) return rejection;
@@ -99,32 +89,9 @@ export class QuotaAdmission implements SpaceGate {
     if (obstacle === "data" && compacts) return { kind: "deferred", demand };
     return { kind: headroom.isExhausted(costBytes) && !compactor.canFreeSpace ? "exhausted" : "full", demand };
   }
-
-  /** The lowest class among the transaction's puts. */
-  #classOfTxn(request: TxnRequest): WriteClass {
-    let lowest: WriteClass = "election";
-    let count = 0;
-    for (const put of putsOf(request)) {
-      if (++count > CLASSIFIED_PUTS_MAX) return "ordinary";
-      const writeClass = this.#classOfPut(put);
-      if (reserveShares[writeClass] < reserveShares[lowest]) lowest = writeClass;
-    }
-    return lowest;
-  }
-
-  #classOfPut(put: PutRequest): WriteClass {
-    return classifyPut(put, this.#parts.store.valueBytesOf(put.key));
-  }
 }
 
 /** The revision at which the client of a compare-and-swap read the key; 0 for any other transaction. */
 function comparedRevision({ compare }: TxnRequest): number {
   return compare.length === 1 && compare[0].result === CompareResult.Equal ? compare[0].modRevision : 0;
-}
-
-function* putsOf({ success, failure }: TxnRequest): Generator<PutRequest> {
-  for (const operation of [...success, ...failure]) {
-    if (operation.kind === "put") yield operation.put;
-    else if (operation.kind === "txn") yield* putsOf(operation.txn);
-  }
 }

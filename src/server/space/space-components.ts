@@ -14,6 +14,7 @@ import type { SpaceUsage } from "../contract/member.ts";
 import type { SpaceCounters, SpaceGate } from "../contract/space.ts";
 import { historyToKeepMs } from "./compaction-rule.ts";
 import { PeerUsage } from "./peer-usage.ts";
+import { MemberPrefixQuotas } from "./prefix/prefix-quotas.ts";
 import { Reclaimer } from "./reclaimer.ts";
 import { ReserveCompactor } from "./reserve-compactor.ts";
 import { RevisionHistory } from "./revision-history.ts";
@@ -37,6 +38,7 @@ export interface SpaceComponentsParts {
 }
 
 export class SpaceComponents {
+  readonly prefixQuotas: MemberPrefixQuotas;
   readonly #parts: SpaceComponentsParts;
   readonly #volume: VolumeMonitor;
   /** Only reported: it does not affect the admission of writes. */
@@ -98,6 +100,14 @@ export class SpaceComponents {
       monitor,
       raiseAlarm: (callback) => parts.spaceAlarm.raise(callback),
     });
+    this.prefixQuotas = new MemberPrefixQuotas({
+      config,
+      store,
+      clock,
+      log: memberLog.withCaller("server/space/prefix/prefix-quotas.ts"),
+      history: this.#history,
+      compact: (revision) => this.#controller.compact(revision),
+    });
     this.#reclaimer = new Reclaimer({
       backend,
       clock,
@@ -144,7 +154,7 @@ export class SpaceComponents {
   get counters(): SpaceCounters {
     const { reclaimedBytes } = this.#reclaimer;
     const { disarmed } = this.#controller;
-    const compactions = this.#controller.compactions + this.#compactor.compactions;
+    const compactions = this.#controller.compactions + this.#compactor.compactions + this.prefixQuotas.compactions;
     const rejected = this.#monitor.rejected;
     const volumes = { volumeFreeBytes: this.#volume.freeBytes, walVolumeFreeBytes: this.#walVolume.freeBytes };
     return { rejected, reclaimedBytes, compactions, disarmed, ...volumes };
@@ -175,6 +185,7 @@ export class SpaceComponents {
 
   stop(): void {
     this.#gate.stop();
+    this.prefixQuotas.stop();
     this.#reclaimer.stop();
     this.#dialer.close();
   }
@@ -185,6 +196,7 @@ export class SpaceComponents {
     this.#history.observe(base.platform.clock.monotonic(), currentRevision, compactRevision, usage.historyBytes);
     if (this.#headroom.isReserveLow(0)) this.#compactor.observe();
     this.#monitor.tick();
+    this.prefixQuotas.tick();
     void this.#controller.tick();
   }
 

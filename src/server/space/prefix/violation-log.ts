@@ -1,0 +1,55 @@
+/** Counts and logs the writes beyond each quota. The client gets only etcd's error, so the details are here. */
+import { humanSize } from "../../../base/human-size.ts";
+import { printableKey } from "../../../base/printable-key.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import type { Logger } from "../../../platform/logger.ts";
+import type { QuotaRule } from "../../contract/prefix-quotas.ts";
+import type { Violation } from "./admission.ts";
+import { prefixBytes } from "./rule-table.ts";
+
+const LOG_INTERVAL_MS = 60_000;
+/** As in the limits file. */
+const limitNames = { liveBytes: "bytes", keys: "keys", historyBytes: "history" } as const;
+
+export class ViolationLog {
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  readonly #byName = new Map<string, { writes: number; loggedMs: number }>();
+
+  constructor(clock: Clock, log: Logger) {
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  writesOf({ name }: QuotaRule): number {
+    return this.#byName.get(name)?.writes ?? 0;
+  }
+
+  /** Forgets the counts of all other rules. */
+  retain(rules: readonly QuotaRule[]): void {
+    const names = new Set(rules.map(({ name }) => name));
+    for (const name of this.#byName.keys()) if (!names.has(name)) this.#byName.delete(name);
+  }
+
+  record({ rule, prefix, resource, used, charge }: Violation): void {
+    const entry = this.#byName.get(rule.name) ?? { writes: 0, loggedMs: -Infinity };
+    this.#byName.set(rule.name, entry);
+    entry.writes++;
+    const nowMs = this.#clock.monotonic();
+    if (nowMs - entry.loggedMs < LOG_INTERVAL_MS) return;
+    entry.loggedMs = nowMs;
+    const format = resource === "keys" ? String : humanSize;
+    const message = rule.isEnforced
+      ? "rejected writes that exceed a prefix quota"
+      : "accepted writes that exceed a prefix quota in report mode";
+    this.#log.warn(message, {
+      quota: rule.name,
+      prefix: printableKey(prefixBytes(prefix)),
+      resource: limitNames[resource],
+      limit: format(rule.limits[resource]),
+      used: format(used[resource]),
+      requested: format(charge[resource]),
+      "writes-total": entry.writes,
+    });
+  }
+}
