@@ -1,4 +1,5 @@
 /** The JSON API between the console's page and its server. It is private to them, and changes with both. */
+import type { LimitsReport } from "../diagnosis/quota-types.ts";
 import type {
   Diagnosis,
   LoadOrder,
@@ -16,7 +17,7 @@ export interface Api {
   heat: [object, PrefixHeatMap];
   backups: [object, BackupStatus];
   load: [{ windowSeconds: number; order: LoadOrder }, LoadReport];
-  space: [object, { members: readonly Space[] }];
+  space: [object, { members: readonly Space[]; limitsDifferences: readonly string[] }];
   list: [ListRequest, Listing];
   change: [{ prefix: ByteString; revision: number }, object];
   key: [{ key: ByteString }, KeyState];
@@ -221,6 +222,8 @@ export interface Space {
   /** Such as "3 hours". Undefined unless the database grows. */
   readonly timeUntilFull: string | undefined;
   readonly shortage: { readonly reason: string; readonly until: string; readonly command: string } | undefined;
+  /** Undefined without a limits file. */
+  readonly limits: LimitsReport | undefined;
   /** Largest first. */
   readonly parts: readonly SpacePart[];
   readonly largestKeys: readonly (SpaceUsage & { readonly name: Name })[];

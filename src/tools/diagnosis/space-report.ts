@@ -5,6 +5,8 @@ import { formatId } from "../../membership/member.ts";
 import type { Rows, Shortage, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
 import { alarmsIn, type RaisedAlarm } from "./alarms.ts";
 import type { KeyCounts } from "./count-keys.ts";
+import { limitsReport } from "./prefix-quotas.ts";
+import type { LimitsReport } from "./quota-types.ts";
 import { type MemberSpace, numberOf } from "./space.ts";
 
 export interface RowsReport {
@@ -41,6 +43,8 @@ export interface SpaceReport extends Partial<RowsReport> {
   /** Absent if there is none. */
   readonly alarms?: readonly RaisedAlarm[];
   readonly shortage?: Shortage | undefined;
+  /** Absent without a limits file. */
+  readonly limits?: LimitsReport | undefined;
   readonly bytesPerMinute?: number | undefined;
   readonly prefixes?: readonly PrefixReport[];
   readonly largestKeys?: readonly KeyReport[];
@@ -72,6 +76,7 @@ function usageReport(usage: UsageResponse): Partial<SpaceReport> {
     volume: isVolumeKnown ? Number(usage.volumeBytes) : undefined,
     volumeFree: isVolumeKnown ? Number(usage.volumeFreeBytes) : undefined,
     shortage: usage.shortage,
+    limits: usage.limits && limitsReport(usage.limits),
     ...rowsReport(usage.total),
     bytesPerMinute: numberOf(usage.bytesPerMinute),
     prefixes: usage.prefixes.map(({ prefix, isKey, rows, bytesPerMinute }) => ({

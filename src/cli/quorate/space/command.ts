@@ -15,8 +15,8 @@ export const spaceCommand: Command = {
   name: "space",
   summary: "Shows database usage: live data, history, the largest prefixes and keys, growth and a forecast",
   description:
-    "Separates live data from history and free pages, and explains why writes are rejected, if they are. For upstream " +
-    "members it shows only the file size and key counts.",
+    "Separates live data from history and free pages, and explains why writes are rejected, if they are. Shows the usage " +
+    "of each prefix quota. For upstream members it shows only the file size and key counts.",
   example: "quorate space\nquorate space --cluster --limit 20 -w json",
   exitCodes: {
     1: "A member did not respond, or rejected the credentials.",

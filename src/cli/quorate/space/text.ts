@@ -7,6 +7,7 @@ import { alarmsIn } from "../../../tools/diagnosis/alarms.ts";
 import { bytesOfRows, type MemberSpace, numberOf } from "../../../tools/diagnosis/space.ts";
 import type { KeyCounts } from "../../../tools/diagnosis/count-keys.ts";
 import { columns } from "../columns.ts";
+import { quotasText } from "./quotas-text.ts";
 
 const keyWidth = 60;
 const compactionWarning =
@@ -19,7 +20,7 @@ export function spaceText(members: readonly MemberSpace[]): string {
   const reporter = members.find(({ usage }) => usage !== undefined) ?? members[0];
   const sentence = reporter.summary === undefined ? "" : describeUsage(reporter.summary);
   const parts = [sentence === "" ? "" : `${sentence}\n`, ...new Set(members.flatMap(({ status }) => alarms(status)))];
-  parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]));
+  parts.push(...shortages(members), columns([memberHeader, ...members.map(memberRow)]), ...quotasText(members));
   const source = members.length > 1 ? `Reported by ${reporter.endpoint}; all members hold the same data.\n` : "";
   if (reporter.usage !== undefined) parts.push(source + usageText(reporter.usage));
   else if (reporter.counts !== undefined) parts.push(source + countsText(reporter.counts, reporter.isProxy === true));

@@ -1,5 +1,6 @@
 /** The methods of the console's API: each validates its parameters and calls the code that does the work. */
 import type { Inspector } from "../../diagnosis/inspector.ts";
+import { limitsDifferences, limitsOfMembers } from "../../diagnosis/prefix-quotas.ts";
 import type { Api, VersionRequest, ViewOptions, WriteRequest } from "../api.ts";
 import { ApiError } from "./api-error.ts";
 import { backupStatus } from "./backups.ts";
@@ -52,7 +53,10 @@ export function createHandlers({ connection, inspector, allowsWrites }: Backend)
         order: p.choice("order", ["time", "requests", "bytes", "errors"]),
         limit: loadRows,
       }),
-    space: async () => ({ members: (await inspector.space({ limit: spacePrefixes })).map(spaceOf) }),
+    space: async () => {
+      const members = await inspector.space({ limit: spacePrefixes });
+      return { members: members.map(spaceOf), limitsDifferences: limitsDifferences(limitsOfMembers(members)) };
+    },
     list: reading((reader, p) => {
       const limit = clamp(p.count("limit", entriesMax), entriesMax);
       const request = {

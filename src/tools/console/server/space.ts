@@ -1,4 +1,5 @@
 /** A member's space for the treemap. The member reports nested prefixes; a treemap needs disjoint parts. */
+import { limitsReport } from "../../diagnosis/prefix-quotas.ts";
 import type { MemberSpace } from "../../diagnosis/space.ts";
 import { describeMinutes } from "../../../mvcc/usage/summary.ts";
 import type { KeyUsage, Rows } from "../../../wire/gen/quoratepb/space.ts";
@@ -28,6 +29,7 @@ export function spaceOf({ endpoint, status, quotaBytes, usage, counts, summary }
     bytesPerMinute: numberOf(usage?.bytesPerMinute),
     timeUntilFull: summary?.minutesLeft === undefined ? undefined : describeMinutes(summary.minutesLeft),
     shortage: usage?.shortage,
+    limits: usage?.limits && limitsReport(usage.limits),
     parts: disjointParts(total, prefixes),
     largestKeys: usage?.largestKeys.slice(0, keysShown).map(keyOf) ?? [],
     mostRevisedKeys: usage?.mostRevisedKeys.slice(0, keysShown).map(keyOf) ?? [],

@@ -11,6 +11,7 @@ import { type Column, Table } from "../components/table.tsx";
 import { clockTime, count, counted, growth, percent, size } from "../format.ts";
 import { useQuery } from "../query.ts";
 import { keyLink } from "../route.ts";
+import { LimitsDifferences, Quotas } from "./quotas.tsx";
 import { bytesOf, partLink, partName, Treemap } from "./treemap.tsx";
 
 const legend = [
@@ -29,7 +30,7 @@ export function SpaceScreen() {
     members.find((each) => each.endpoint === endpoint) ?? members.find(({ hasSizes }) => hasSizes) ?? members[0];
   return (
     <Loaded query={query}>
-      {({ at }) => (
+      {({ at, limitsDifferences }) => (
         <>
           <div class="controls">
             <label class="muted" for="member">
@@ -45,6 +46,7 @@ export function SpaceScreen() {
               <button onClick={() => setLoads(loads + 1)}>Refresh</button>
             </div>
           </div>
+          <LimitsDifferences lines={limitsDifferences} />
           <MemberSpace {...member} />
         </>
       )}
@@ -71,6 +73,7 @@ function MemberSpace(space: Space) {
         </Notice>
       )}
       <Figures items={figuresOf(space)} />
+      <Quotas limits={space.limits} />
       <Card title={hasSizes ? "Space by prefix" : "Keys by prefix"} actions={hasSizes && <Legend items={legend} />}>
         {parts.length === 0 ? (
           <State icon="folder" title="The database has no keys" />
