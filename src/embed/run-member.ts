@@ -23,6 +23,7 @@ import type { BackupHost } from "../backup/continuous/context.ts";
 import { prepareBackups, type RunningBackups } from "../backup/prepare-backups.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { Host } from "./host/host.ts";
+import { LimitsFile } from "./limits/limits-file.ts";
 import { processSources } from "./process-sources.ts";
 import { startOrRepair, monitorCorruptAlarm } from "./start-or-repair.ts";
 import { discoveryOf } from "./settings/discovery-settings.ts";
@@ -93,6 +94,8 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
   const { platform, onFatal, onRemoved } = options;
   const log = platform.log.withCaller("embed/run-member.ts");
   checkDataDirectory(options.settings, platform, log);
+  const limitsPath = options.settings.values["quorate-limits-file"];
+  const limitsFile = limitsPath === "" ? undefined : await LimitsFile.open(limitsPath, log);
   const settings = await joinSettings(options.settings, platform, log);
   const { values } = settings;
   warnAboutReadableTokenKey(values, platform.disk, log);
@@ -141,6 +144,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
       if (autoJoin === undefined || isServing) onRemoved();
       else stoppedToRejoin = member.stop();
     };
+    limitsFile?.follow(member.prefixQuotas, member.lifecycle);
     tracer?.setMember(member);
     host.peerUrls = () => member.membership.member(member.memberId)?.peerUrls;
     const health = new HealthService();

@@ -301,6 +301,10 @@ export class EtcdMember implements Member {
     return this.#space.gate;
   }
 
+  get prefixQuotas(): Member["prefixQuotas"] {
+    return this.#space.prefixQuotas;
+  }
+
   get spaceCounters(): SpaceCounters {
     return this.#space.counters;
   }

@@ -1,4 +1,6 @@
 /** All screens in Chromium, against clusters that are healthy, failing, restricted or upstream. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import type { Client } from "../../src/client/tools/client.ts";
@@ -55,6 +57,21 @@ async function readAs(userAgent: string, { ports }: ClusterMember): Promise<void
   }
   grpc.close();
 }
+
+test("Space shows the usage of prefix quotas, and members whose limits differ", async () => {
+  const [cluster, client] = await startCluster([undefined, undefined]);
+  const [member] = cluster.members;
+  const path = join(cluster.folder, "limits.yaml");
+  writeFileSync(path, "quotas: [{ prefix: /team/, each-child: true, keys: 40 }]");
+  await member.stop();
+  await cluster.start(member, undefined, [`--quorate-limits-file=${path}`]);
+  const [page] = await openConsole(client);
+  await navigate(page, "space");
+  await shows(page, "The members enforce different prefix quotas");
+  await page.getByLabel("Member", { exact: true }).selectOption(member.endpoint);
+  await shows(region(page, "Prefix quotas"), "30 of 40");
+  await expectAccessible(page);
+});
 
 test("Load and Space show who reads and what is stored, and lead to the keys", async () => {
   const [cluster, client] = await startCluster([undefined]);

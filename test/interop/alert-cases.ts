@@ -90,6 +90,8 @@ const linkEnds = {
 const walVolume = "quorate_space_wal_volume_free_bytes";
 const verified = "quorate_backup_verification_last_success_timestamp_seconds";
 
+const limits = { 'quorate_limits_file_info{fingerprint="1"}': steady(1) };
+
 export const alertCases: readonly AlertCase[] = [
   // The quiet cluster has an election.
   alertCase("NoQuorum", "etcd_server_has_leader", [0, "1+0x39 0"], {}, member),
@@ -196,6 +198,32 @@ export const alertCases: readonly AlertCase[] = [
   // A new database grows quickly too.
   alertCase("DatabaseFillingUp", inUse, [perMinute(10, 400), perMinute(10)], a, quota),
   alertCase("WritesRejected", "quorate_space_refused_requests_total", ["0+0x38 1 1", "0+0x10 1+0x29"]),
+  alertCase(
+    "PrefixQuotaNearlyFull",
+    'quorate_prefix_quota_used{mode="enforce", quota="1", resource="keys", prefix="/a/"}',
+    [81, 79],
+    { quota: "1", resource: "keys", prefix: "/a/" },
+    {
+      'quorate_prefix_quota_used{mode="enforce", quota="1", resource="keys", prefix="/b/"}': steady(1),
+      'quorate_prefix_quota_limit{mode="enforce", quota="1", resource="keys"}': steady(100),
+    },
+  ),
+  alertCase(
+    "PrefixQuotaExceeded",
+    'quorate_prefix_quota_exceeded_total{mode="enforce", quota="1"}',
+    ["0+0x38 1 1", "0+0x10 1+0x29"],
+    { quota: "1" },
+    { 'quorate_prefix_quota_exceeded_total{mode="report", quota="2"}': perMinute(1) },
+  ),
+  alertCase("LimitsFileInvalid", "quorate_limits_file_valid", [0, 1]),
+  alertCase("LimitsDiffer", 'quorate_limits_file_info{instance="b", fingerprint="2"}', [1, "1+0x20 stale"], {}, limits),
+  alertCase(
+    "LimitsDiffer",
+    'etcd_server_id{instance="b"}',
+    [1, "1+0x20 stale"],
+    {},
+    { ...limits, etcd_server_id: steady(1) },
+  ),
   alertCase("VolumeNearlyFull", "quorate_space_volume_free_bytes", [1.2e9, 1.3e9], a, {
     etcd_mvcc_db_total_size_in_bytes: steady(1e9),
   }),

@@ -23,8 +23,16 @@ const speedAlerts = [
   "QuorateSlowPeerLink",
   "QuorateEventLoopStalls",
 ];
-/** They have samples only with a diverged peer or a connected TLS client, so only their registration is checked. */
-const conditionalMetrics = ["quorate_network_isolated_peers", "quorate_certificate_presented_expiry_timestamp_seconds"];
+/** They have samples only with a diverged peer, a connected TLS client or a limits file, so only their registration is checked. */
+const conditionalMetrics = [
+  "quorate_network_isolated_peers",
+  "quorate_certificate_presented_expiry_timestamp_seconds",
+  "quorate_limits_file_info",
+  "quorate_limits_file_valid",
+  "quorate_prefix_quota_exceeded_total",
+  "quorate_prefix_quota_limit",
+  "quorate_prefix_quota_used",
+];
 /** The panels that need the configuration of the second cluster. */
 const secondClusterMetrics = /quorate_(backup|certificate|memory_limit)_/;
 const isMissing = isPrometheusMissing || certificatesMissing || upstreamEtcd("3.6") === undefined;

@@ -679,6 +679,12 @@ export const flags = {
     0,
     "Free space to preserve on the data volume by rejecting writes; 0 means 128 MiB or 5%, and a negative value disables the reserve.",
   ),
+  "quorate-limits-file": flag(
+    "Space (quorate only)",
+    text,
+    "",
+    "Path to a YAML file with quotas for key prefixes. It is reloaded when it changes.",
+  ),
 
   "quorate-backup-url": flag(
     "Backups (quorate only)",

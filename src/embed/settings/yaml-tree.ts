@@ -51,6 +51,8 @@ export interface YamlFile {
   readonly anchorLines: ReadonlySet<number>;
   /** Line of a second document, which has no effect. */
   readonly secondDocumentLine: number | undefined;
+  /** The first key that its section has twice. */
+  readonly duplicateKey: { readonly name: string; readonly line: number } | undefined;
 }
 
 /** Reads only the first document, as etcd does. @throws {YamlSyntaxError} */
@@ -71,7 +73,8 @@ export function parseYamlDocuments(file: string): YamlFile[] {
 
 function treeOf(document: Document.Parsed, lines: LineCounter): YamlFile {
   const builder = new TreeBuilder(document, lines);
-  return { root: builder.build(document.contents), anchorLines: builder.anchorLines, secondDocumentLine: undefined };
+  const root = builder.build(document.contents);
+  return { root, anchorLines: builder.anchorLines, secondDocumentLine: undefined, duplicateKey: builder.duplicateKey };
 }
 
 interface Composed {
@@ -152,6 +155,7 @@ class TreeBuilder {
   readonly #document: Document.Parsed;
   readonly #lines: LineCounter;
   readonly anchorLines = new Set<number>();
+  duplicateKey: YamlFile["duplicateKey"];
   /** Undefined while a node is being built. Each node is built once, so aliases cannot expand exponentially. */
   readonly #built = new Map<unknown, YamlNode | undefined>();
 
@@ -183,6 +187,7 @@ class TreeBuilder {
     if (isSeq(node)) return { kind: "list", items: node.items.map((item) => this.build(item, line)), line };
     if (!isMap(node)) return { kind: "scalar", value: null, written: "", line };
     const entries = new Map<string, YamlNode>();
+    const written = new Set<string>();
     for (const { key, value } of node.items) {
       const keyLine = this.#lineOf(key) ?? line;
       const built = this.build(value, keyLine);
@@ -193,7 +198,10 @@ class TreeBuilder {
       }
       const name = this.build(key, keyLine);
       if (name.kind !== "scalar") throw new YamlSyntaxError(keyLine, "a list or a section cannot be a key");
-      entries.set(typeof name.value === "string" ? name.value : name.written, atLine(built, keyLine));
+      const text = typeof name.value === "string" ? name.value : name.written;
+      if (written.has(text)) this.duplicateKey ??= { name: text, line: keyLine };
+      written.add(text);
+      entries.set(text, atLine(built, keyLine));
     }
     return { kind: "section", entries, line };
   }

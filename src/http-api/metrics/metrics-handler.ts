@@ -13,6 +13,7 @@ import { registerLegacyMetrics } from "./legacy-metrics.ts";
 import { contentType, MetricsRegistry } from "./registry.ts";
 import { registerRuntimeMetrics } from "./runtime-metrics.ts";
 import { registerSpaceMetrics } from "./space-metrics.ts";
+import { registerPrefixQuotaMetrics } from "./prefix-quota-metrics.ts";
 import { registerUsageMetrics } from "./usage-metrics.ts";
 
 /** Metrics text compresses to about a tenth at any level. */
@@ -70,6 +71,7 @@ export class MetricsHandler {
       registerGrpcMetrics(registry, sources.grpc, (service) => !exportedOnFirstUse.has(service));
       registerSpaceMetrics(registry, sources.member);
       registerUsageMetrics(registry, sources.member);
+      registerPrefixQuotaMetrics(registry, sources.member);
       registerCertificateMetrics(registry, sources.host);
       if (sources.backups !== undefined) registerBackupMetrics(registry, sources.backups);
       registerRuntimeMetrics(registry, sources.member.platform.disk, sources.startedAt);

@@ -27,6 +27,7 @@ import type { CommittedLog } from "./committed-log.ts";
 import type { MemberConfig } from "./config.ts";
 import type { CompactionMetrics } from "./compaction-metrics.ts";
 import type { EventLog } from "./event-log.ts";
+import type { PrefixQuotas } from "./prefix-quotas.ts";
 import type { SpaceCounters, SpaceGate } from "./space.ts";
 import type { MemberLifecycle } from "./lifecycle.ts";
 import type { RequestDurations } from "./request-durations.ts";
@@ -175,6 +176,7 @@ export interface Member {
   readonly spaceUsage: SpaceUsage;
   /** Consulted before {@link propose} for every request that stores data. */
   readonly spaceGate: SpaceGate;
+  readonly prefixQuotas: PrefixQuotas;
   readonly spaceCounters: SpaceCounters;
   readonly counters: MemberCounters;
   readonly walMetrics: WalMetrics;

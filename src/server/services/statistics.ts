@@ -20,6 +20,7 @@ import type { Row } from "../statistics/load-table.ts";
 import { minuteOf } from "../statistics/load-window.ts";
 import { pointsCovering } from "../statistics/metric-history.ts";
 import type { SlowCall } from "../statistics/request-statistics.ts";
+import { limitsMessage } from "./limits-message.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 
@@ -102,6 +103,7 @@ async function health(context: ServiceContext, request: HealthRequest): Promise<
     spaceSummary: space === undefined ? "" : describeUsage(space),
     minutesUntilFull: space?.minutesLeft,
     shortage: member.spaceGate.shortage(),
+    limits: limitsMessage(member.prefixQuotas, member.prefixQuotas.latest),
     metrics: statistics.process?.metricsText(request.metrics.length === 0 ? undefined : request.metrics) ?? "",
   };
 }

@@ -14,6 +14,7 @@ import { checkCompaction } from "./checks/history.ts";
 import { checkLearners } from "./checks/learners.ts";
 import { checkLinks } from "./checks/links.ts";
 import { checkLag, checkVersions } from "./checks/members.ts";
+import { checkLimitsFiles, checkPrefixQuotas } from "./checks/prefix-quotas.ts";
 import { checkQuorum, checkReachability, hasQuorum } from "./checks/quorum.ts";
 import { type Draft, finish } from "./checks/remedies.ts";
 import { checkAlarms, checkSpace } from "./checks/space.ts";
@@ -46,6 +47,8 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkElections,
   checkClocks,
   checkSpace,
+  checkLimitsFiles,
+  checkPrefixQuotas,
   checkWalVolumes,
   checkCompaction,
   checkBackups,

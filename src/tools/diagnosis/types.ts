@@ -20,6 +20,8 @@ export type CheckName =
   | "frequent-elections"
   | "clock-drift"
   | "space"
+  | "prefix-quota"
+  | "limits-file"
   | "missing-compaction"
   | "alarm"
   | "expiring-certificate"

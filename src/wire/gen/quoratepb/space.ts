@@ -45,7 +45,47 @@ export interface UsageResponse {
     | PrefixUsage
     | undefined;
   /** The size in use at which ordinary writes are rejected, to keep the quota's or the volume's reserve. Absent without a limit. */
-  ordinaryWriteLimit?: bigint | undefined;
+  ordinaryWriteLimit?:
+    | bigint
+    | undefined;
+  /** Absent without --quorate-limits-file. */
+  limits: Limits | undefined;
+}
+
+/** The limits that a member has in effect. */
+export interface Limits {
+  /** Equal on members with the same limits. */
+  fingerprint: string;
+  /** Why the file's present content is not in effect; empty if it is. */
+  fileError: string;
+  quotaCount: number;
+  /** Empty until the first measurement. */
+  quotas: PrefixQuota[];
+}
+
+export interface PrefixQuota {
+  name: string;
+  prefix: Uint8Array;
+  isPerChild: boolean;
+  isEnforced: boolean;
+  bytesLimit?: number | undefined;
+  keysLimit?: number | undefined;
+  historyLimit?:
+    | number
+    | undefined;
+  /** Writes beyond the quota on this member since it started. */
+  exceededWrites: number;
+  /** The number of children, if the quota is per child. */
+  children: number;
+  /** The quota's prefix, or its fullest children in descending order. */
+  prefixes: QuotaUsage[];
+}
+
+export interface QuotaUsage {
+  prefix: Uint8Array;
+  keys: number;
+  liveBytes: number;
+  historyBytes: number;
 }
 
 /** Why the member rejects writes for lack of space. */
@@ -164,6 +204,7 @@ function createBaseUsageResponse(): UsageResponse {
     shortage: undefined,
     mainPrefix: undefined,
     ordinaryWriteLimit: undefined,
+    limits: undefined,
   };
 }
 
@@ -213,6 +254,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
         throw new globalThis.Error("value provided for field message.ordinaryWriteLimit of type uint64 too large");
       }
       writer.uint32(88).uint64(message.ordinaryWriteLimit);
+    }
+    if (message.limits !== undefined) {
+      Limits.encode(message.limits, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -318,6 +362,14 @@ export const UsageResponse: MessageFns<UsageResponse> = {
             message.ordinaryWriteLimit = reader.uint64() as bigint;
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.limits = Limits.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -349,6 +401,7 @@ export const UsageResponse: MessageFns<UsageResponse> = {
       shortage: isSet(object.shortage) ? Shortage.fromJSON(object.shortage) : undefined,
       mainPrefix: isSet(object.main_prefix) ? PrefixUsage.fromJSON(object.main_prefix) : undefined,
       ordinaryWriteLimit: isSet(object.ordinary_write_limit) ? BigInt(object.ordinary_write_limit) : undefined,
+      limits: isSet(object.limits) ? Limits.fromJSON(object.limits) : undefined,
     };
   },
 
@@ -387,6 +440,9 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     if (message.ordinaryWriteLimit !== undefined) {
       obj.ordinary_write_limit = message.ordinaryWriteLimit.toString();
     }
+    if (message.limits !== undefined) {
+      obj.limits = Limits.toJSON(message.limits);
+    }
     return obj;
   },
 
@@ -420,6 +476,469 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     message.ordinaryWriteLimit = (object.ordinaryWriteLimit !== undefined && object.ordinaryWriteLimit !== null)
       ? BigInt(object.ordinaryWriteLimit)
       : undefined;
+    message.limits = (object.limits !== undefined && object.limits !== null)
+      ? Limits.fromPartial(object.limits)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseLimits(): Limits {
+  return { fingerprint: "", fileError: "", quotaCount: 0, quotas: [] };
+}
+
+export const Limits: MessageFns<Limits> = {
+  encode(message: Limits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.fingerprint !== "") {
+      writer.uint32(10).string(message.fingerprint);
+    }
+    if (message.fileError !== "") {
+      writer.uint32(18).string(message.fileError);
+    }
+    if (message.quotaCount !== 0) {
+      writer.uint32(24).uint32(message.quotaCount);
+    }
+    for (const v of message.quotas) {
+      PrefixQuota.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Limits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLimits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.fingerprint = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.fileError = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.quotaCount = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.quotas.push(PrefixQuota.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Limits {
+    return {
+      fingerprint: isSet(object.fingerprint) ? globalThis.String(object.fingerprint) : "",
+      fileError: isSet(object.file_error) ? globalThis.String(object.file_error) : "",
+      quotaCount: isSet(object.quota_count) ? globalThis.Number(object.quota_count) : 0,
+      quotas: globalThis.Array.isArray(object?.quotas) ? object.quotas.map((e: any) => PrefixQuota.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: Limits): unknown {
+    const obj: any = {};
+    if (message.fingerprint !== "") {
+      obj.fingerprint = message.fingerprint;
+    }
+    if (message.fileError !== "") {
+      obj.file_error = message.fileError;
+    }
+    if (message.quotaCount !== 0) {
+      obj.quota_count = Math.round(message.quotaCount);
+    }
+    if (message.quotas?.length) {
+      obj.quotas = message.quotas.map((e) => PrefixQuota.toJSON(e));
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<Limits>, I>>(base?: I): Limits {
+    return Limits.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Limits>, I>>(object: I): Limits {
+    const message = createBaseLimits();
+    message.fingerprint = object.fingerprint ?? "";
+    message.fileError = object.fileError ?? "";
+    message.quotaCount = object.quotaCount ?? 0;
+    message.quotas = object.quotas?.map((e) => PrefixQuota.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBasePrefixQuota(): PrefixQuota {
+  return {
+    name: "",
+    prefix: new Uint8Array(0),
+    isPerChild: false,
+    isEnforced: false,
+    bytesLimit: undefined,
+    keysLimit: undefined,
+    historyLimit: undefined,
+    exceededWrites: 0,
+    children: 0,
+    prefixes: [],
+  };
+}
+
+export const PrefixQuota: MessageFns<PrefixQuota> = {
+  encode(message: PrefixQuota, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.prefix.length !== 0) {
+      writer.uint32(18).bytes(message.prefix);
+    }
+    if (message.isPerChild !== false) {
+      writer.uint32(24).bool(message.isPerChild);
+    }
+    if (message.isEnforced !== false) {
+      writer.uint32(32).bool(message.isEnforced);
+    }
+    if (message.bytesLimit !== undefined) {
+      writer.uint32(41).double(message.bytesLimit);
+    }
+    if (message.keysLimit !== undefined) {
+      writer.uint32(49).double(message.keysLimit);
+    }
+    if (message.historyLimit !== undefined) {
+      writer.uint32(57).double(message.historyLimit);
+    }
+    if (message.exceededWrites !== 0) {
+      writer.uint32(65).double(message.exceededWrites);
+    }
+    if (message.children !== 0) {
+      writer.uint32(73).double(message.children);
+    }
+    for (const v of message.prefixes) {
+      QuotaUsage.encode(v!, writer.uint32(82).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PrefixQuota {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePrefixQuota();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.prefix = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isPerChild = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isEnforced = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.bytesLimit = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.keysLimit = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.historyLimit = reader.double();
+            continue;
+          }
+          case 8: {
+            if (tag !== 65) {
+              break;
+            }
+
+            message.exceededWrites = reader.double();
+            continue;
+          }
+          case 9: {
+            if (tag !== 73) {
+              break;
+            }
+
+            message.children = reader.double();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.prefixes.push(QuotaUsage.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): PrefixQuota {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : new Uint8Array(0),
+      isPerChild: isSet(object.is_per_child) ? globalThis.Boolean(object.is_per_child) : false,
+      isEnforced: isSet(object.is_enforced) ? globalThis.Boolean(object.is_enforced) : false,
+      bytesLimit: isSet(object.bytes_limit) ? globalThis.Number(object.bytes_limit) : undefined,
+      keysLimit: isSet(object.keys_limit) ? globalThis.Number(object.keys_limit) : undefined,
+      historyLimit: isSet(object.history_limit) ? globalThis.Number(object.history_limit) : undefined,
+      exceededWrites: isSet(object.exceeded_writes) ? globalThis.Number(object.exceeded_writes) : 0,
+      children: isSet(object.children) ? globalThis.Number(object.children) : 0,
+      prefixes: globalThis.Array.isArray(object?.prefixes)
+        ? object.prefixes.map((e: any) => QuotaUsage.fromJSON(e))
+        : [],
+    };
+  },
+
+  toJSON(message: PrefixQuota): unknown {
+    const obj: any = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.prefix.length !== 0) {
+      obj.prefix = base64FromBytes(message.prefix);
+    }
+    if (message.isPerChild !== false) {
+      obj.is_per_child = message.isPerChild;
+    }
+    if (message.isEnforced !== false) {
+      obj.is_enforced = message.isEnforced;
+    }
+    if (message.bytesLimit !== undefined) {
+      obj.bytes_limit = floatToJson(message.bytesLimit);
+    }
+    if (message.keysLimit !== undefined) {
+      obj.keys_limit = floatToJson(message.keysLimit);
+    }
+    if (message.historyLimit !== undefined) {
+      obj.history_limit = floatToJson(message.historyLimit);
+    }
+    if (message.exceededWrites !== 0) {
+      obj.exceeded_writes = floatToJson(message.exceededWrites);
+    }
+    if (message.children !== 0) {
+      obj.children = floatToJson(message.children);
+    }
+    if (message.prefixes?.length) {
+      obj.prefixes = message.prefixes.map((e) => QuotaUsage.toJSON(e));
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<PrefixQuota>, I>>(base?: I): PrefixQuota {
+    return PrefixQuota.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<PrefixQuota>, I>>(object: I): PrefixQuota {
+    const message = createBasePrefixQuota();
+    message.name = object.name ?? "";
+    message.prefix = object.prefix ?? new Uint8Array(0);
+    message.isPerChild = object.isPerChild ?? false;
+    message.isEnforced = object.isEnforced ?? false;
+    message.bytesLimit = object.bytesLimit ?? undefined;
+    message.keysLimit = object.keysLimit ?? undefined;
+    message.historyLimit = object.historyLimit ?? undefined;
+    message.exceededWrites = object.exceededWrites ?? 0;
+    message.children = object.children ?? 0;
+    message.prefixes = object.prefixes?.map((e) => QuotaUsage.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseQuotaUsage(): QuotaUsage {
+  return { prefix: new Uint8Array(0), keys: 0, liveBytes: 0, historyBytes: 0 };
+}
+
+export const QuotaUsage: MessageFns<QuotaUsage> = {
+  encode(message: QuotaUsage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(17).double(message.keys);
+    }
+    if (message.liveBytes !== 0) {
+      writer.uint32(25).double(message.liveBytes);
+    }
+    if (message.historyBytes !== 0) {
+      writer.uint32(33).double(message.historyBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QuotaUsage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuotaUsage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.keys = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.liveBytes = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.historyBytes = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): QuotaUsage {
+    return {
+      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : new Uint8Array(0),
+      keys: isSet(object.keys) ? globalThis.Number(object.keys) : 0,
+      liveBytes: isSet(object.live_bytes) ? globalThis.Number(object.live_bytes) : 0,
+      historyBytes: isSet(object.history_bytes) ? globalThis.Number(object.history_bytes) : 0,
+    };
+  },
+
+  toJSON(message: QuotaUsage): unknown {
+    const obj: any = {};
+    if (message.prefix.length !== 0) {
+      obj.prefix = base64FromBytes(message.prefix);
+    }
+    if (message.keys !== 0) {
+      obj.keys = floatToJson(message.keys);
+    }
+    if (message.liveBytes !== 0) {
+      obj.live_bytes = floatToJson(message.liveBytes);
+    }
+    if (message.historyBytes !== 0) {
+      obj.history_bytes = floatToJson(message.historyBytes);
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<QuotaUsage>, I>>(base?: I): QuotaUsage {
+    return QuotaUsage.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<QuotaUsage>, I>>(object: I): QuotaUsage {
+    const message = createBaseQuotaUsage();
+    message.prefix = object.prefix ?? new Uint8Array(0);
+    message.keys = object.keys ?? 0;
+    message.liveBytes = object.liveBytes ?? 0;
+    message.historyBytes = object.historyBytes ?? 0;
     return message;
   },
 };
@@ -920,6 +1439,10 @@ function base64FromBytes(arr: Uint8Array): string {
     });
     return globalThis.btoa(bin.join(""));
   }
+}
+
+function floatToJson(value: number | null | undefined): number | string | null | undefined {
+  return typeof value === "number" && !globalThis.Number.isFinite(value) ? globalThis.String(value) : value;
 }
 
 type Builtin = Date | Function | Uint8Array | string | number | boolean | bigint | undefined;

@@ -7,7 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { ResponseHeader } from "../etcdserverpb/rpc.ts";
-import { Shortage } from "./space.ts";
+import { Limits, Shortage } from "./space.ts";
 
 export const protobufPackage = "quoratepb";
 
@@ -149,6 +149,8 @@ export interface HealthResponse {
    * The last history point of that response is replaced.
    */
   isIncremental: boolean;
+  /** As of the last periodic measurement. Absent without --quorate-limits-file. */
+  limits: Limits | undefined;
 }
 
 export interface MemberEvent {
@@ -1647,6 +1649,7 @@ function createBaseHealthResponse(): HealthResponse {
     events: [],
     cursor: undefined,
     isIncremental: false,
+    limits: undefined,
   };
 }
 
@@ -1702,6 +1705,9 @@ export const HealthResponse: MessageFns<HealthResponse> = {
     }
     if (message.isIncremental !== false) {
       writer.uint32(136).bool(message.isIncremental);
+    }
+    if (message.limits !== undefined) {
+      Limits.encode(message.limits, writer.uint32(146).fork()).join();
     }
     return writer;
   },
@@ -1855,6 +1861,14 @@ export const HealthResponse: MessageFns<HealthResponse> = {
             message.isIncremental = reader.bool();
             continue;
           }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.limits = Limits.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1892,6 +1906,7 @@ export const HealthResponse: MessageFns<HealthResponse> = {
       events: globalThis.Array.isArray(object?.events) ? object.events.map((e: any) => MemberEvent.fromJSON(e)) : [],
       cursor: isSet(object.cursor) ? HealthCursor.fromJSON(object.cursor) : undefined,
       isIncremental: isSet(object.is_incremental) ? globalThis.Boolean(object.is_incremental) : false,
+      limits: isSet(object.limits) ? Limits.fromJSON(object.limits) : undefined,
     };
   },
 
@@ -1948,6 +1963,9 @@ export const HealthResponse: MessageFns<HealthResponse> = {
     if (message.isIncremental !== false) {
       obj.is_incremental = message.isIncremental;
     }
+    if (message.limits !== undefined) {
+      obj.limits = Limits.toJSON(message.limits);
+    }
     return obj;
   },
 
@@ -1979,6 +1997,9 @@ export const HealthResponse: MessageFns<HealthResponse> = {
       ? HealthCursor.fromPartial(object.cursor)
       : undefined;
     message.isIncremental = object.isIncremental ?? false;
+    message.limits = (object.limits !== undefined && object.limits !== null)
+      ? Limits.fromPartial(object.limits)
+      : undefined;
     return message;
   },
 };
