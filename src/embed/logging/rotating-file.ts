@@ -8,7 +8,7 @@
  * Rotated files are compressed and removed in the background. `FileOutput` does the writing.
  */
 import { createReadStream, createWriteStream, mkdirSync, open, openSync } from "node:fs";
-import { chmod, lchown, readdir, rename, rm, stat, unlink } from "node:fs/promises";
+import { chmod, lchown, open as openHandle, readdir, rename, rm, stat, unlink } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
@@ -52,7 +52,7 @@ export class RotatingFile {
   open(): number {
     mkdirSync(dirname(this.#path), { recursive: true, mode: 0o755 });
     const descriptor = openSync(this.#path, "a", 0o600);
-    this.#cleanUp();
+    this.cleanUp();
     return descriptor;
   }
 
@@ -65,11 +65,16 @@ export class RotatingFile {
   async rotate(mode: number): Promise<number> {
     // It is missing if it was deleted, or if the previous attempt failed after the rename.
     const previous = await stat(this.#path).catch(() => undefined);
-    if (previous !== undefined) await rename(this.#path, await this.#rotatedName());
+    if (previous !== undefined) await this.moveAside();
     const descriptor = await promisify(open)(this.#path, "a", mode);
     if (previous !== undefined) await copyOwner(previous, this.#path);
-    this.#cleanUp();
+    this.cleanUp();
     return descriptor;
+  }
+
+  /** Renames the file, for an owner that opens the next one itself and then calls {@link cleanUp}. */
+  async moveAside(): Promise<void> {
+    await rename(this.#path, await this.#rotatedName());
   }
 
   async #rotatedName(): Promise<string> {
@@ -91,7 +96,8 @@ export class RotatingFile {
     return [`${basename(this.#path, extension)}-`, extension];
   }
 
-  #cleanUp(): void {
+  /** Starts to remove and compress rotated files. */
+  cleanUp(): void {
     if (this.#cleanup !== undefined) {
       this.#cleanupAgain = true;
       return;
@@ -104,7 +110,7 @@ export class RotatingFile {
         this.#cleanup = undefined;
         if (!this.#cleanupAgain) return;
         this.#cleanupAgain = false;
-        this.#cleanUp();
+        this.cleanUp();
       });
   }
 
@@ -144,13 +150,14 @@ export class RotatingFile {
   }
 }
 
-/** Renames the compressed file into place once it is complete, then removes the original. */
+/** Renames the compressed file into place once it is complete and durable, then removes the original. */
 async function gzip(path: string): Promise<void> {
   const part = `${path}${gzipSuffix}.part`;
   const status = await stat(path);
   const { mode } = status;
   try {
     await pipeline(createReadStream(path), createGzip(), createWriteStream(part, { mode }));
+    await fsync(part);
     await chmod(part, mode);
     await copyOwner(status, part);
     await rename(part, path + gzipSuffix);
@@ -158,7 +165,18 @@ async function gzip(path: string): Promise<void> {
     await rm(part, { force: true });
     throw error;
   }
+  // Windows cannot open a directory.
+  if (process.platform !== "win32") await fsync(dirname(path));
   await unlink(path);
+}
+
+async function fsync(path: string): Promise<void> {
+  const handle = await openHandle(path, process.platform === "win32" ? "r+" : "r");
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
 }
 
 /** Only root can change a file's owner. Logging continues if this fails. */
