@@ -10,6 +10,26 @@ import type { TlsIdentity } from "../platform/network.ts";
 import type { MessageType } from "../wire/message-type.ts";
 import type { SharedMessage } from "./shared-message.ts";
 
+/** How a request reached the member. */
+export interface CallOrigin {
+  readonly protocol: "grpc" | "http" | "websocket";
+  readonly tls: TlsIdentity | undefined;
+  readonly userAgent: string | undefined;
+}
+
+/** The state of a call that the audit log reads and keeps. */
+interface AuditedCall {
+  /** True once the client cancelled, the deadline passed or the connection was lost. */
+  readonly cancelled: boolean;
+  /** The revision that the request wrote or read, which the handler may set; otherwise 0. */
+  revision: number;
+  /** Opaque state owned by the audit log. */
+  auditClient: unknown;
+  auditSubject: unknown;
+  /** The argument of `respond`, kept only while `auditClient` is set. */
+  responseMessage: Uint8Array | undefined;
+}
+
 /** The properties of a call that the request statistics read. */
 export interface MeteredCall {
   readonly method: MethodStats;
@@ -22,18 +42,18 @@ export interface MeteredCall {
   /** Opaque state owned by the request statistics. */
   profile: unknown;
   /** Shared by the calls of one connection; undefined for an in-process call. */
-  readonly connectionNotes: { client: unknown } | undefined;
+  readonly connectionNotes: { client: unknown; audit?: unknown } | undefined;
+  /** Set for an in-process call, whose HTTP client's certificate grants no permissions and so is not in `tls`. */
+  readonly origin?: CallOrigin;
   metadata(name: string): string | undefined;
 }
 
 /** What unary and streaming calls have in common. */
-interface CallContext extends MeteredCall {
+interface CallContext extends MeteredCall, AuditedCall {
   /** Full method path, such as `/etcdserverpb.KV/Range`. */
   readonly path: string;
   /** Monotonic time in milliseconds; undefined if the client set no deadline. */
   readonly deadline: number | undefined;
-  /** True once the client cancelled, the deadline passed or the connection was lost. */
-  readonly cancelled: boolean;
   /**
    * The decoded request, which the handler may set for `GrpcServerOptions.onHandled`. Its bytes must be owned, unless
    * the call settles before the handler returns.
@@ -154,7 +174,7 @@ export type ServerStreamHandler = (call: StreamCall, request: Uint8Array) => voi
 export type BidiHandler = (call: StreamCall) => void;
 
 /** A call that has succeeded, failed or been cancelled. */
-export interface HandledCall extends MeteredCall {
+export interface HandledCall extends MeteredCall, AuditedCall {
   /** Part of the response is still queued. The {@link SentListener} is called when it has been sent or dropped. */
   readonly isSending: boolean;
   /** The listener's address; undefined for an in-process call. */

@@ -50,6 +50,10 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
   profile: unknown = undefined;
   request: unknown = undefined;
   response: unknown = undefined;
+  revision = 0;
+  auditClient: unknown = undefined;
+  auditSubject: unknown = undefined;
+  responseMessage: Uint8Array | undefined = undefined;
   /** When the request headers were read, on the monotonic clock. */
   readonly #startedMs: number;
   readonly #metadata: readonly HeaderField[];
@@ -102,7 +106,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
     this.session.hold(this, change);
   }
 
-  get connectionNotes(): { client: unknown } {
+  get connectionNotes(): { client: unknown; audit: unknown } {
     return this.connection.notes;
   }
 

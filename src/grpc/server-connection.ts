@@ -86,7 +86,7 @@ export class ServerConnection implements SessionOwner {
   readonly clock: Clock;
   readonly onHandled: HandledListener | undefined;
   readonly onSent: SentListener | undefined;
-  readonly notes: { client: unknown } = { client: undefined };
+  readonly notes: { client: unknown; audit: unknown } = { client: undefined, audit: undefined };
   /** See stream-limit.ts. */
   refusesStreams = false;
   readonly #shared: ServerShared;

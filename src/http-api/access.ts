@@ -15,6 +15,8 @@ export interface AccessRules {
   readonly hostWhitelist: readonly string[];
   /** Called when a request's Host is not on the whitelist. */
   readonly onRejectedHost?: (host: string) => void;
+  /** Called for every request that these rules reject. */
+  readonly onDenied?: (request: HandlerRequest, subject: AccessSubject, reason: string) => void;
   /**
    * The gateway's path prefix, while gRPC treats certificate common names as user names. The gateway does not, so a
    * caller with such a certificate gets an error instead of being served anonymously.
@@ -42,12 +44,14 @@ export function applyAccessRules(
     const allHosts = rules.hostWhitelist.length === 0 || rules.hostWhitelist.includes("*");
     if (!allHosts && !rules.hostWhitelist.includes(host)) {
       rules.onRejectedHost?.(host);
+      rules.onDenied?.(request, { tls, path }, "the Host header is not in --host-whitelist");
       sendError(response, 421, unrecognisedHost(host));
       return true;
     }
   } else if (tls.verified && (tls.commonName ?? "") !== "") {
     const gatewayPath = rules.commonNameRejectedPath?.();
     if (gatewayPath !== undefined && path?.startsWith(gatewayPath) === true) {
+      rules.onDenied?.(request, { tls, path }, commonNameIgnored);
       sendError(response, 400, commonNameIgnored);
       return true;
     }

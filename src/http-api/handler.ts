@@ -3,8 +3,9 @@
  * http2-handlers.ts implements them for HTTP/2 streams.
  */
 import type { IncomingHttpHeaders } from "node:http";
+import type { TlsIdentity } from "../platform/network.ts";
 
-export type Handler = (request: HandlerRequest, response: HandlerResponse, url: URL) => void;
+export type Handler = (request: HandlerRequest, response: HandlerResponse, url: URL, tls?: TlsIdentity) => void;
 
 export interface HandlerRequest {
   /**

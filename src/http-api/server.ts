@@ -23,7 +23,7 @@ const legacyPrefix = "/v3beta/";
 const currentPrefix = "/v3/";
 
 /** Takes over the socket of an upgrade request. `head` holds the bytes that followed the request. */
-export type Upgrade = (request: IncomingMessage, socket: Duplex, head: Uint8Array, url: URL) => void;
+export type Upgrade = (request: IncomingMessage, socket: Duplex, head: Uint8Array, url: URL, tls?: TlsIdentity) => void;
 
 /** The routes of a server. */
 export interface Routes {
@@ -135,7 +135,7 @@ export class HttpServer {
     const handler = handlers.get(path) ?? prefixes.find(([prefix]) => path.startsWith(prefix))?.[1];
     if (prefixes.some(([prefix]) => prefix === `${path}/`)) redirect(request, response, `${path}/${url.search}`);
     else if (path !== rawPath(request, url)) redirect(request, response, path + url.search);
-    else if (handler !== undefined) handler(request, response, url);
+    else if (handler !== undefined) handler(request, response, url, tls);
     else if (this.#isOpening) this.#waitForRoute(request, response, tls);
     else notFound(response);
   }
@@ -177,7 +177,7 @@ export class HttpServer {
     if (upgrade === undefined || url === undefined) return this.#serveWithoutUpgrade(request, socket, head);
     const access = this.#access;
     if (access !== undefined && this.#applyRulesToUpgrade(access, request, socket, url)) return;
-    upgrade(request, socket, head, url);
+    upgrade(request, socket, head, url, this.#identities.get(socket));
   }
 
   /** Node.js stops parsing a request that it upgrades, including its body, so parse it again without the upgrade headers. */

@@ -61,7 +61,12 @@ function start(path: string, headers: Record<string, string> = {}, maxReceiveByt
   const output = new RecordingOutput();
   const remote = { host: "::1", port: 1 };
   const body = { isPaused: false, pause: () => (body.isPaused = true), resume: () => (body.isPaused = false) };
-  const exchange = new GatewayExchange({ grpc, clock }, { method: "POST", path, headers, remote, body }, output);
+  const origin = { protocol: "http", tls: undefined, userAgent: undefined } as const;
+  const exchange = new GatewayExchange(
+    { grpc, clock },
+    { method: "POST", path, headers, remote, origin, body },
+    output,
+  );
   return { body, clock, grpc, seen, output, exchange, send: (text: string) => exchange.push(Buffer.from(text)) };
 }
 

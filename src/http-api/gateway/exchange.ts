@@ -6,6 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { ChunkReader } from "../../grpc/calls.ts";
+import type { CallOrigin } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
@@ -50,6 +51,7 @@ export interface GatewayRequest {
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly remote: Address;
+  readonly origin: CallOrigin;
   /** True for HTTP/1 and WebSocket. */
   readonly isHttp1?: boolean;
   /** Paused while earlier parts of the body are being decoded. */
@@ -144,7 +146,7 @@ export class GatewayExchange {
       return;
     }
     const timeoutMs = readTimeout(first(request.headers["grpc-timeout"]));
-    const { remote } = request;
+    const { remote, origin } = request;
     const metadata = readMetadata(request.headers, "host" in remote ? remote.host : remote.path);
     if (typeof timeoutMs !== "number" || "code" in metadata) {
       this.#fail(typeof timeoutMs === "number" ? (metadata as Status) : timeoutMs);
@@ -153,7 +155,16 @@ export class GatewayExchange {
     const [requestName, responseName] = methodTypes[path];
     this.#requestType = messageType(requestName);
     this.#responseType = messageType(responseName);
-    const context: LocalCallContext = { server: grpc, clock, stats: route.stats, metadata, remote, timeoutMs, holder };
+    const context: LocalCallContext = {
+      server: grpc,
+      clock,
+      stats: route.stats,
+      metadata,
+      remote,
+      origin,
+      timeoutMs,
+      holder,
+    };
     switch (route.type) {
       case "unary":
         this.#call = {

@@ -8,7 +8,7 @@ import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exch
 const bufferedBytesMax = 64 * 1024;
 
 export function gatewayHandler(context: GatewayContext): Handler {
-  return (request, response, url) => {
+  return (request, response, url, tls) => {
     response.isCharged = true;
     const output = new HttpOutput(response, request.socket);
     const exchange = new GatewayExchange(
@@ -18,6 +18,7 @@ export function gatewayHandler(context: GatewayContext): Handler {
         path: url.pathname,
         headers: request.headers,
         remote: remoteOf(request),
+        origin: { protocol: "http", tls, userAgent: request.headers["user-agent"] },
         isHttp1: request.httpVersion !== undefined,
         body: request,
       },

@@ -4,7 +4,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
-import type { ChunkReader, HandledCall, MethodStats, StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import type { CallOrigin, ChunkReader, HandledCall, MethodStats, StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { SharedMessage } from "../../grpc/shared-message.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
@@ -21,6 +21,7 @@ export interface LocalCallContext {
   readonly stats: MethodStats;
   readonly metadata: Metadata;
   readonly remote: Address;
+  readonly origin: CallOrigin;
   readonly holder: ExchangeHolder;
   /** 0 = no deadline. */
   readonly timeoutMs: number;
@@ -43,6 +44,10 @@ abstract class LocalCall implements HandledCall {
   profile: unknown = undefined;
   request: unknown = undefined;
   response: unknown = undefined;
+  revision = 0;
+  auditClient: unknown = undefined;
+  auditSubject: unknown = undefined;
+  responseMessage: Uint8Array | undefined = undefined;
   cancelled = false;
   protected readonly context: LocalCallContext;
   /** The call has completed, failed or been cancelled. */
@@ -60,6 +65,10 @@ abstract class LocalCall implements HandledCall {
     this.deadline = timeoutMs === 0 ? undefined : this.#startedMs + timeoutMs;
     if (timeoutMs > 0) this.#timer = clock.setTimer(() => this.#expire(), timeoutMs);
     stats.started++;
+  }
+
+  get origin(): CallOrigin {
+    return this.context.origin;
   }
 
   get holder(): ExchangeHolder {
@@ -164,6 +173,7 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
   respond(message: Uint8Array): void {
     if (this.isSettled) return;
     this.countSent(message.length);
+    if (this.auditClient !== undefined) this.responseMessage = message;
     this.settle({ code: Code.OK, message: "" });
     this.#outcome.responded(message);
   }

@@ -10,6 +10,7 @@ import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Steps } from "../../base/steps.ts";
 import { JobQueue } from "../../platform/job-queue.ts";
+import type { TlsIdentity } from "../../platform/network.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { Upgrade } from "../server.ts";
 import { GatewayExchange, type GatewayContext, type GatewayOutput } from "./exchange.ts";
@@ -30,7 +31,7 @@ const newline = Uint8Array.of(0x0a);
 const forwarded = ["origin", "referer"] as const;
 
 export function gatewayUpgrade(context: GatewayContext): Upgrade {
-  return (request, socket, head, url) => {
+  return (request, socket, head, url, tls) => {
     const key = request.headers["sec-websocket-key"];
     if (request.method !== "GET" || request.headers["sec-websocket-version"] !== "13" || key === undefined) {
       socket.end("HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 12\r\n\r\nBad Request\n");
@@ -47,7 +48,7 @@ export function gatewayUpgrade(context: GatewayContext): Upgrade {
       ...(protocol?.startsWith("Bearer") === true ? ["Sec-WebSocket-Protocol: Bearer"] : []),
     ];
     socket.write(`${lines.join("\r\n")}\r\n\r\n`);
-    serve(context, { request, socket, head, path: url.pathname });
+    serve(context, { request, socket, head, path: url.pathname, tls });
   };
 }
 
@@ -56,9 +57,10 @@ interface UpgradedRequest {
   readonly socket: Duplex;
   readonly head: Uint8Array;
   readonly path: string;
+  readonly tls: TlsIdentity | undefined;
 }
 
-function serve(context: GatewayContext, { request, socket, head, path }: UpgradedRequest): void {
+function serve(context: GatewayContext, { request, socket, head, path, tls }: UpgradedRequest): void {
   const headers: Record<string, string> = {};
   for (const name of forwarded) {
     const value = request.headers[name];
@@ -66,10 +68,11 @@ function serve(context: GatewayContext, { request, socket, head, path }: Upgrade
   }
   const authorization = authorizationOf(request);
   if (authorization !== undefined) headers["authorization"] = authorization;
+  const origin = { protocol: "websocket", tls, userAgent: request.headers["user-agent"] } as const;
   const { read, pendingBytes } = frameReceiver(context, socket, () => exchange);
   const exchange: GatewayExchange = new GatewayExchange(
     context,
-    { method: "POST", path, headers, remote: remoteOf(request), isHttp1: true, body: socket, pendingBytes },
+    { method: "POST", path, headers, remote: remoteOf(request), origin, isHttp1: true, body: socket, pendingBytes },
     new FrameOutput(socket),
   );
   socket.on("data", read);
