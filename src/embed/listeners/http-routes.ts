@@ -6,10 +6,11 @@
  * On the client port, a request for a route that is not available yet waits for it. The metrics port always has the
  * same routes.
  */
+import type { AuditLog } from "../../audit/audit-log.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { AccessRules } from "../../http-api/access.ts";
 import { debugVarsHandler } from "../../http-api/debug-vars.ts";
-import { gatewayHandler } from "../../http-api/gateway/gateway-handler.ts";
+import { gatewayHandler, remoteOf } from "../../http-api/gateway/gateway-handler.ts";
 import { gatewayUpgrade } from "../../http-api/gateway/websocket-bridge.ts";
 import { HealthCounters, healthHandlers, type HealthSource } from "../../http-api/health.ts";
 import { healthBeforeStart, memberHealth } from "../../http-api/member-health.ts";
@@ -45,6 +46,8 @@ export class HttpRoutes {
   readonly #prefixes: readonly (readonly [string, Handler])[];
   #member: Member | undefined;
   #isComplete = false;
+  /** Set before the first request if the member has an audit log. */
+  audit: AuditLog | undefined;
 
   /** @param pprof - the handler for `/debug/pprof/`, if enabled. */
   constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined, host: HostSource) {
@@ -123,6 +126,7 @@ export class HttpRoutes {
   #attachMetrics(served: ServedMember): void {
     this.#metricsHandler.setSources({
       ...served,
+      audit: this.audit?.counters,
       host: this.#host,
       health: this.#health,
       features: this.#features,
@@ -137,6 +141,10 @@ export class HttpRoutes {
       cors: values.cors,
       hostWhitelist: values["host-whitelist"],
       onRejectedHost: (host) => this.#log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host }),
+      onDenied: (request, { tls, path = "" }, reason) => {
+        const origin = { protocol: "http", tls, userAgent: request.headers["user-agent"] } as const;
+        this.audit?.httpDenied(remoteOf(request), origin, path, reason);
+      },
       commonNameRejectedPath: () => (gatewayUsesCertAuth && this.#member?.auth.isEnabled === true ? "/v3/" : undefined),
     };
   }

@@ -2,8 +2,10 @@
 import { gzip } from "node:zlib";
 import type { Disk } from "../../platform/disk.ts";
 import type { Handler } from "../handler.ts";
+import type { AuditCounters } from "../../server/contract/audit.ts";
 import type { BackupCounters } from "../../server/contract/backup-counters.ts";
 import type { HostSource } from "../../server/contract/host.ts";
+import { registerAuditMetrics } from "./audit-metrics.ts";
 import { registerBackupMetrics } from "./backup-metrics.ts";
 import { registerCertificateMetrics } from "./certificate-metrics.ts";
 import { registerGrpcMetrics, type GrpcCounters } from "./grpc-metrics.ts";
@@ -34,6 +36,8 @@ export interface MetricsSources extends MemberMetricsSources {
   readonly host: HostSource;
   /** Undefined on a member without a backup schedule. */
   readonly backups: BackupCounters | undefined;
+  /** Undefined on a member without an audit log. */
+  readonly audit?: AuditCounters | undefined;
   /** Process start time, in Unix milliseconds. */
   readonly startedAt: number;
 }
@@ -74,6 +78,7 @@ export class MetricsHandler {
       registerPrefixQuotaMetrics(registry, sources.member);
       registerCertificateMetrics(registry, sources.host);
       if (sources.backups !== undefined) registerBackupMetrics(registry, sources.backups);
+      if (sources.audit !== undefined) registerAuditMetrics(registry, sources.audit);
       registerRuntimeMetrics(registry, sources.member.platform.disk, sources.startedAt);
     };
   }

@@ -62,14 +62,17 @@ export interface TxnOutcome {
   readonly responses: readonly ResponseOp[];
 }
 
+/** The audit log reads from `response` how many keys the request deleted. */
+type OuterCall = IdentifiedCall & RequestOwner & Pick<UnaryCall, "response">;
+
 export class LocalClient {
   readonly #context: ServiceContext;
   readonly #member: Member;
   readonly #hub: WatchHub;
-  readonly #call: IdentifiedCall & RequestOwner;
+  readonly #call: OuterCall;
 
   /** @param call - its token is checked with every request. Cancelling it drops queued requests, except releases. */
-  constructor(context: ServiceContext, hub: WatchHub, call: IdentifiedCall & RequestOwner) {
+  constructor(context: ServiceContext, hub: WatchHub, call: OuterCall) {
     this.#context = context;
     this.#member = context.member;
     this.#hub = hub;
@@ -80,9 +83,12 @@ export class LocalClient {
     return this.#txn({ compare, success, failure }, this.#call);
   }
 
-  /** A transaction that is proposed even if the call has been cancelled. */
-  release(request: TxnRequest): Promise<TxnOutcome> {
-    return this.#txn(request);
+  /** A transaction that deletes a key, and is proposed even if the call has been cancelled. */
+  async release(request: TxnRequest): Promise<TxnOutcome> {
+    const outcome = await this.#txn(request);
+    const [first] = outcome.responses;
+    this.#call.response = first?.kind === "deleteRange" ? first.deleteRange.deleted : 0;
+    return outcome;
   }
 
   async #txn(request: TxnRequest, owner?: RequestOwner): Promise<TxnOutcome> {
@@ -99,9 +105,10 @@ export class LocalClient {
 
   async delete(key: Uint8Array): Promise<{ revision: number }> {
     const request = encodeDeleteRangeRequest({ key, rangeEnd: emptyBytes, prevKv: false });
-    const { revision } = await resultOf<DeleteRangeResult>((callback) =>
+    const { revision, response } = await resultOf<DeleteRangeResult>((callback) =>
       this.#context.proposer.propose(this.#call, "deleteRange", request, callback),
     );
+    this.#call.response = response.deleted;
     return { revision };
   }
 

@@ -1,6 +1,7 @@
 /** All gRPC services of a member, on one server. */
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
+import type { RequestAudit } from "../contract/audit.ts";
 import type { HostSource } from "../contract/host.ts";
 import type { Member } from "../contract/member.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
@@ -48,6 +49,8 @@ export interface ServiceOptions {
   readonly process?: ProcessSources;
   readonly takeBase?: BaseTaker;
   readonly host?: HostSource;
+  /** The audit log that the gRPC server reports its calls to. */
+  readonly audit?: RequestAudit | undefined;
 }
 
 /** Registers every method of the etcd API, and quorate's extensions, and connects the watch hub to the store. */
@@ -57,9 +60,9 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   const context = new ServiceContext(member, statistics, server.budget, options.streamTracer);
   member.lifecycle.onCongested = (isCongested) => server.holdWindows(isCongested);
   const guard = new LeaderGuard(member);
-  const methods = tokenGate(server, member, context.callers);
+  const methods = tokenGate(options.audit?.observe(server) ?? server, member, context.callers);
   new KvService(context, guard).register(methods);
-  new WatchService(context, hub, guard).register(methods);
+  new WatchService(context, hub, guard, options.audit).register(methods);
   new LeaseService(context, guard).register(methods);
   new ClusterService(context).register(methods);
   new MaintenanceService(context, options.onDefragment).register(methods);

@@ -28,11 +28,12 @@ import {
   WatchRequest,
   type WatchCreateRequest,
 } from "../../wire/gen/etcdserverpb/rpc.ts";
-import { EtcdError, statusText } from "../../wire/errors.ts";
+import { cancelReasons, EtcdError, statusText } from "../../wire/errors.ts";
 import type { WatchResponse } from "../../wire/hot/types.ts";
 import { encodeWatchResponseHead } from "../../wire/hot/watch.ts";
 import { saturate } from "../../wire/hot/words.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
+import type { RequestAudit } from "../contract/audit.ts";
 import type { EndSpan } from "../contract/stream-tracer.ts";
 import type { Label } from "../statistics/label.ts";
 import { checkDelivery } from "./delivery-check.ts";
@@ -56,8 +57,10 @@ export class WatchService {
   readonly #guard: LeaderGuard;
   readonly #responses: WatchResponses;
   readonly #jobs: WatchContext;
+  readonly #audit: RequestAudit | undefined;
 
-  constructor(context: ServiceContext, hub: WatchHub, guard: LeaderGuard) {
+  constructor(context: ServiceContext, hub: WatchHub, guard: LeaderGuard, audit?: RequestAudit) {
+    this.#audit = audit;
     this.#context = context;
     this.#hub = hub;
     this.#guard = guard;
@@ -68,7 +71,7 @@ export class WatchService {
   register(server: MethodRegistry): void {
     server.bidi("/etcdserverpb.Watch/Watch", (call) => {
       if (!this.#context.admit(call, "stream")) return;
-      const session = new WatchSession(this.#context, this.#hub, this.#responses, this.#jobs, call);
+      const session = new WatchSession(this.#context, this.#hub, this.#responses, this.#jobs, call, this.#audit);
       this.#guard.track(call);
       this.#context.statistics.requests.trackStream(call);
       const gate = new MessageGate(this.#context.member, this.#context.callers, call);
@@ -99,6 +102,7 @@ class WatchSession implements WatchSink {
   readonly #settings = new ShardedMap<bigint, WatchSettings>();
   readonly #responses: WatchResponses;
   readonly #jobs: WatchContext;
+  readonly #audit: RequestAudit | undefined;
   /** Created for the first large revision. */
   #outbox: WatchOutbox | undefined;
   #notifying: WatchJob | undefined;
@@ -114,7 +118,15 @@ class WatchSession implements WatchSink {
   #rejectedBytes = 0;
   #drainedMs = -Infinity;
 
-  constructor(context: ServiceContext, hub: WatchHub, responses: WatchResponses, jobs: WatchContext, call: StreamCall) {
+  constructor(
+    context: ServiceContext,
+    hub: WatchHub,
+    responses: WatchResponses,
+    jobs: WatchContext,
+    call: StreamCall,
+    audit: RequestAudit | undefined,
+  ) {
+    this.#audit = audit;
     this.#context = context;
     this.#responses = responses;
     this.#call = call;
@@ -224,6 +236,7 @@ class WatchSession implements WatchSink {
   #create(request: WatchCreateRequest): void {
     const { filters, startRevision } = request;
     const key = request.key.length === 0 ? new Uint8Array(1) : request.key;
+    if (this.#audit?.admitsWatch(this.#call, { key, rangeEnd: request.rangeEnd }) === false) return;
     let watcher: Watcher;
     try {
       if (startRevision >= 0n) this.#requirePermission(key, request.rangeEnd);
@@ -237,10 +250,12 @@ class WatchSession implements WatchSink {
       });
     } catch (error) {
       if (!(error instanceof WatchRejectedError)) throw error;
+      this.#record(key, request, error.cause instanceof EtcdError ? error.cause : error);
       const { currentRevision } = this.#context.member.store;
       this.#send({ watchId: -1n, created: true, canceled: true, cancelReason: error.message }, currentRevision);
       return;
     }
+    this.#record(key, request, undefined);
     this.#lastWatcher = undefined;
     const prefix = this.#context.statistics.requests.prefixes.of(key);
     if (this.#prefix === undefined) this.#countUnder(prefix);
@@ -255,6 +270,15 @@ class WatchSession implements WatchSink {
     this.#send({ watchId: watcher.id, created: true }, this.#context.member.store.currentRevision);
   }
 
+  /** A watch on a compacted revision is created, and then cancelled before it delivers an event. */
+  #record(key: Uint8Array, request: WatchCreateRequest, rejection: Error | undefined): void {
+    if (this.#audit === undefined) return;
+    const startRevision = saturate(request.startRevision);
+    const isCompacted = startRevision > 0 && startRevision < this.#context.member.store.compactRevision;
+    const error = rejection?.message ?? (isCompacted ? cancelReasons.compacted : undefined);
+    this.#audit.watched(this.#call, { key, rangeEnd: request.rangeEnd, startRevision, error });
+  }
+
   /** As in etcd, permission is checked only at creation; revoking it does not cancel existing watches. */
   #requirePermission(key: Uint8Array, rangeEnd: Uint8Array): void {
     const { callers, member } = this.#context;
@@ -263,7 +287,7 @@ class WatchSession implements WatchSink {
       member.auth.authorizer.requireRead(callers.of(this.#call), key, rangeEnd);
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
-      throw new WatchRejectedError(statusText(error.code, error.message));
+      throw new WatchRejectedError(statusText(error.code, error.message), { cause: error });
     }
   }
 

@@ -1,0 +1,337 @@
+import { afterEach, expect, test, vi } from "vitest";
+import { type AuditRecord, MemorySink } from "../../test/support/audit-records.ts";
+import { connectionPair } from "../../test/support/memory-connection.ts";
+import { OverwritingServer } from "../../test/support/overwriting-server.ts";
+import { call, put, TypedStream } from "../../test/support/service-member.ts";
+import { type Method, methods } from "../client/methods.ts";
+import { GrpcClient } from "../grpc/client.ts";
+import { registerServices } from "../server/services/register.ts";
+import { startMember } from "../server/start-member.ts";
+import { memberConfig, type MemberConfig } from "../server/contract/config.ts";
+import { createStderrLogger } from "../platform/node/stderr-logger.ts";
+import { createVirtualPlatform, Scheduler, VirtualDrive, VirtualInternet } from "../platform/virtual/index.ts";
+import { EtcdError } from "../wire/errors.ts";
+import * as election from "../wire/gen/v3electionpb/v3election.ts";
+import { LockRequest, LockResponse } from "../wire/gen/v3lockpb/v3lock.ts";
+import { AuditLog } from "./audit-log.ts";
+import { type AuditRule, keyPrefix } from "./rules.ts";
+
+const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
+const everything = [{ record: true }];
+const lock = { path: "/v3lockpb.Lock/Lock", request: LockRequest, response: LockResponse, repeatable: false };
+const campaign = {
+  path: "/v3electionpb.Election/Campaign",
+  request: election.CampaignRequest,
+  response: election.CampaignResponse,
+  repeatable: false,
+};
+const resign = {
+  path: "/v3electionpb.Election/Resign",
+  request: election.ResignRequest,
+  response: election.ResignResponse,
+  repeatable: false,
+};
+const putOp = (key: string, value = "v") => ({ requestPut: { key: bytes(key), value: bytes(value) } });
+
+afterEach(() => void vi.restoreAllMocks());
+
+async function start(rules: readonly AuditRule[] = [], changes: Partial<MemberConfig> = {}, isStrict = false) {
+  const scheduler = new Scheduler();
+  const log = createStderrLogger("fatal");
+  const machine = { drive: new VirtualDrive({ seed: 1 }), internet: new VirtualInternet(), host: "10.0.0.1" };
+  const platform = createVirtualPlatform({ scheduler, ...machine, seed: 1, log });
+  const { clock } = platform;
+  const member = await scheduler.run(
+    startMember(memberConfig({ dataDir: "/data", bcryptCost: 4, ...changes }), platform),
+  );
+  const sink = new MemorySink();
+  const audit = new AuditLog({ sink, clock, log, memberName: "m", isStrict, rules });
+  const server = new OverwritingServer({
+    clock,
+    onHandled: (each, code, _, message) => audit.onHandled(each, code, message),
+  });
+  registerServices(server, member, { audit: audit.attach(member) });
+  await scheduler.run(member.whenReady());
+  const [near, far] = connectionPair(clock);
+  server.handleConnection(far);
+  const client = new GrpcClient(near, { clock, authority: "test" });
+  let seen = 0;
+  /** The records of requests since the last call. */
+  const records = async (): Promise<AuditRecord[]> => {
+    await scheduler.runFor(200);
+    const all = sink.records.filter((record) => "method" in record);
+    return all.slice(seen, (seen = all.length));
+  };
+  const send = <Request extends object, Response>(method: Method<Request, Response>, fields: object, options = {}) =>
+    scheduler.run(call(client, method, fields, options));
+  /** Sends a request, which may fail, and returns its only record. */
+  const recordOf = async <Request extends object, Response>(
+    method: Method<Request, Response>,
+    fields: object,
+    options = {},
+  ) => {
+    await records();
+    await send(method, fields, options).catch(() => undefined);
+    const [record, ...others] = await records();
+    expect(others).toEqual([]);
+    return record;
+  };
+  const watch = async (createRequest: object, options = {}): Promise<AuditRecord[]> => {
+    await records();
+    const stream = new TypedStream(client, methods.watch, options);
+    stream.send({ createRequest });
+    await scheduler.run(stream.next()).catch(() => undefined);
+    return records();
+  };
+  /** Adds users without hashing, which runs on a thread and so outside virtual time. */
+  const enableAuth = async (): Promise<(name: string) => { metadata: { token: string } }> => {
+    for (const name of ["root", "al"]) await send(methods.userAdd, { name, options: { noPassword: true } });
+    await send(methods.userGrantRole, { user: "root", role: "root" });
+    await send(methods.authEnable, {});
+    return (username) => {
+      const token = member.auth.tokens.assign({ username, prefix: username, index: 1, revision: 1, isProposer: true });
+      return { metadata: { token } };
+    };
+  };
+  return { scheduler, member, sink, audit, client, records, send, recordOf, watch, enableAuth };
+}
+
+test("by default, writes and administration are recorded without values, and reads are not", async () => {
+  const { sink, recordOf, watch } = await start();
+  expect(await recordOf(methods.put, { key: bytes('k\n"\xff'), value: bytes("VALUE") })).toMatchObject({
+    method: "Put",
+    class: "write",
+    outcome: "success",
+    keys: [{ op: "put", key: 'k\\x0a"\\xff' }],
+    revision: 2,
+  });
+  expect(await recordOf(methods.range, { key: bytes("k") })).toBeUndefined();
+  expect(await recordOf(methods.txn, { success: [{ requestRange: { key: bytes("k") } }] })).toBeUndefined();
+  expect(await recordOf(methods.alarm, {})).toBeUndefined();
+  expect(await watch({ key: bytes("k") })).toEqual([]);
+  expect(await recordOf(methods.deleteRange, { key: bytes("k"), rangeEnd: bytes("l") })).toMatchObject({
+    keys: [{ op: "delete", key: "k", end: "l" }],
+    deleted: 1,
+    revision: 3,
+  });
+  expect(await recordOf(methods.compact, { revision: 3n })).toMatchObject({ class: "admin", request: { revision: 3 } });
+  expect(await recordOf(methods.memberUpdate, { ID: 255n, peerURLs: ["http://u:VALUE@h:1"] })).toMatchObject({
+    outcome: "failure",
+    request: { ID: "ff", peerURLs: ["h:1"] },
+  });
+  await recordOf(methods.userAdd, {
+    name: "u",
+    password: "VALUE",
+    hashedPassword: "VALUE",
+    options: { noPassword: true },
+  });
+  expect(sink.text).not.toContain("VALUE");
+});
+
+test.each([1, 10_000])("a transaction with a value of %i bytes lists the branch that it took", async (size) => {
+  const { recordOf } = await start();
+  const txn = {
+    compare: [{ key: bytes("a"), version: 0n }],
+    success: [putOp("a", "v".repeat(size))],
+    failure: [{ requestTxn: { success: [putOp("b")] } }],
+  };
+  const compare = { op: "compare", key: "a" };
+  expect(await recordOf(methods.txn, txn)).toMatchObject({
+    branch: "success",
+    keys: [compare, { key: "a" }],
+    revision: 2,
+  });
+  expect(await recordOf(methods.txn, txn)).toMatchObject({
+    branch: "failure",
+    keys: [compare, { key: "b", nested: true }],
+  });
+});
+
+test("a wide or deep transaction leaves one bounded record, and cannot hide a key from the rules", async () => {
+  const rules = [{ record: true, prefixes: [keyPrefix("/secret")] }, { record: false }];
+  const { recordOf } = await start(rules, { maxTxnOps: 1000 });
+  const sizeOf = (record: AuditRecord): number => JSON.stringify(record).length;
+  const wide = await recordOf(methods.txn, { success: Array.from({ length: 20_000 }, () => putOp("\xff".repeat(50))) });
+  expect(wide).toMatchObject({ outcome: "failure", truncated: true });
+  expect(sizeOf(wide)).toBeLessThan(2048);
+  const long = Array.from({ length: 200 }, (_, index) => putOp(`${index}${"\xff".repeat(1000)}`));
+  const accepted = await recordOf(methods.txn, { success: [...long, putOp("/secret")] });
+  expect(accepted).toMatchObject({ outcome: "success", truncated: true });
+  expect(sizeOf(accepted)).toBeLessThan(40_000);
+  let deep: object = { success: [putOp("/secret")] };
+  for (let depth = 0; depth < 40; depth++) deep = { success: [{ requestTxn: deep }] };
+  expect(await recordOf(methods.txn, deep)).toMatchObject({ truncated: true });
+  expect(await recordOf(methods.txn, { success: [putOp("/other")] })).toBeUndefined();
+});
+
+test("the space error is a failure before the proposal, and unknown for an entry that was applied", async () => {
+  const { member, recordOf, send } = await start([], { quotaBackendBytes: 200_000 });
+  const request = { key: bytes("k"), value: new Uint8Array(300_000) };
+  const error = new EtcdError("noSpace").message;
+  const gate = vi.spyOn(member.spaceGate, "checkPut").mockReturnValueOnce(undefined);
+  expect(await recordOf(methods.put, request)).toMatchObject({ outcome: "unknown", error, keys: [{ key: "k" }] });
+  expect((await send(methods.range, { key: bytes("k") })).count).toBe(1n);
+  gate.mockRestore();
+  expect(await recordOf(methods.put, { ...request, key: bytes("l") })).toMatchObject({
+    outcome: "failure",
+    error,
+    keys: [{ key: "l" }],
+  });
+  expect((await send(methods.range, { key: bytes("l") })).count).toBe(0n);
+});
+
+test("a write fails if applying rejects it, and is unknown after a timeout, a leader change or a disconnect", async () => {
+  const { scheduler, member, client, records, recordOf } = await start();
+  expect(await recordOf(methods.put, { key: bytes("k"), lease: 7n })).toMatchObject({
+    outcome: "failure",
+    code: "NotFound",
+  });
+  const propose = vi.spyOn(member, "propose");
+  for (const reason of ["timeout", "leaderChanged", "stopped"] as const) {
+    propose.mockImplementation(
+      (_kind, _request, done) => void scheduler.after(5, () => done(new EtcdError(reason), undefined)),
+    );
+    expect(await recordOf(methods.put, { key: bytes("k") })).toMatchObject({ outcome: "unknown" });
+  }
+  propose.mockImplementation(() => undefined);
+  expect(
+    await recordOf(methods.txn, { success: [putOp("a")], failure: [putOp("b")] }, { timeoutMs: 50 }),
+  ).toMatchObject({
+    outcome: "unknown",
+    keys: [{ branch: "success" }, { branch: "failure" }],
+  });
+  put(client, "k", "v").catch(() => undefined);
+  await scheduler.runFor(10);
+  client.close();
+  expect(await records()).toMatchObject([{ outcome: "unknown", code: "Canceled", keys: [{ key: "k" }] }]);
+});
+
+test("locks and elections have their true outcomes", async () => {
+  const { recordOf, send, enableAuth } = await start();
+  for (const ID of [10n, 11n]) await send(methods.leaseGrant, { ID, TTL: 600n });
+  const name = bytes("l");
+  expect(await recordOf(lock, { name, lease: 10n })).toMatchObject({
+    outcome: "success",
+    response: { key: "l/a" },
+    revision: 2,
+  });
+  expect(await recordOf(lock, { name, lease: 11n }, { timeoutMs: 50 })).toMatchObject({
+    outcome: "unknown",
+    keys: [{ key: "l/" }],
+  });
+  expect(await recordOf(lock, { name, lease: 12n })).toMatchObject({ outcome: "failure" });
+  const { leader } = await send(campaign, { name: bytes("e"), lease: 10n });
+  expect(await recordOf(resign, { leader: { ...leader, rev: 1n } })).toMatchObject({ outcome: "success", deleted: 0 });
+  expect(await recordOf(resign, { leader })).toMatchObject({ keys: [{ key: "e/a" }], deleted: 1 });
+  const as = await enableAuth();
+  expect(await recordOf(campaign, { name, lease: 11n }, as("al"))).toMatchObject({ outcome: "denied", user: "al" });
+});
+
+test("watches and snapshots have their outcomes and revisions", async () => {
+  const { scheduler, client, records, send, watch, enableAuth } = await start(everything);
+  const key = bytes("k");
+  for (let count = 0; count < 3; count++) await send(methods.put, { key });
+  await send(methods.compact, { revision: 3n });
+  expect(await watch({ key, startRevision: 3n })).toMatchObject([
+    { outcome: "success", request: { start_revision: 3 }, revision: 4 },
+  ]);
+  expect(await watch({ key, startRevision: 2n })).toMatchObject([
+    { outcome: "failure", error: new EtcdError("compacted").message },
+  ]);
+  const snapshot = client.stream(methods.snapshot.path);
+  const download = async (): Promise<void> => {
+    await snapshot.send(new Uint8Array());
+    snapshot.halfClose();
+    for await (const _ of snapshot);
+  };
+  await scheduler.run(download());
+  expect(await records()).toMatchObject([
+    { outcome: "started" },
+    { class: "snapshot", outcome: "success", revision: 4 },
+  ]);
+  const as = await enableAuth();
+  expect(await watch({ key }, as("al"))).toMatchObject([
+    { class: "denied", user: "al", keys: [{ op: "watch", key: "k" }] },
+  ]);
+});
+
+test("denied reads are recorded, a user who revokes the own token is named, and a mistyped password is not", async () => {
+  const { member, sink, recordOf, enableAuth } = await start();
+  const as = await enableAuth();
+  vi.spyOn(member.passwords, "matches").mockResolvedValue(false);
+  expect(await recordOf(methods.range, { key: bytes("k") }, as("al"))).toMatchObject({
+    outcome: "denied",
+    user: "al",
+    keys: [{ key: "k" }],
+  });
+  expect(await recordOf(methods.put, { key: bytes("k") }, { metadata: { token: "SECRET" } })).not.toHaveProperty(
+    "user",
+  );
+  for (const name of ["root:SECRET", "SECRET"]) {
+    expect(await recordOf(methods.authenticate, { name })).toMatchObject({
+      outcome: "denied",
+      request: { name: null },
+    });
+  }
+  expect(await recordOf(methods.authenticate, { name: "al", password: "SECRET" })).toMatchObject({
+    request: { name: "al" },
+  });
+  expect(await recordOf(methods.userGet, { name: "root:SECRET" }, as("root"))).toMatchObject({
+    request: { name: null },
+  });
+  expect(await recordOf(methods.authDisable, {}, as("root"))).toMatchObject({ outcome: "success", user: "root" });
+  expect(sink.text).not.toContain("SECRET");
+});
+
+test("identifying a client does not renew its token", async () => {
+  const { scheduler, member, recordOf, enableAuth } = await start(everything, { authTokenTtlSeconds: 2 });
+  const options = (await enableAuth())("al");
+  await scheduler.runFor(1000);
+  // Authenticate itself ignores the token.
+  vi.spyOn(member.passwords, "matches").mockResolvedValue(false);
+  expect(await recordOf(methods.authenticate, { name: "al" }, options)).toMatchObject({ user: "al" });
+  await scheduler.runFor(800);
+  expect(member.auth.tokens.identify(options.metadata.token, 1)).toBeUndefined();
+});
+
+test("the member is named for the expiry of a lease and for its events", async () => {
+  const { scheduler, member, sink, recordOf, records } = await start();
+  const { response } = await recordOf(methods.leaseGrant, { TTL: 2n });
+  member.events.record({ kind: "repair", level: "notable", summary: "Installed a snapshot" });
+  await scheduler.runFor(4000);
+  expect(await records()).toMatchObject([
+    { member: "m", protocol: "internal", method: "LeaseRevoke", request: { ID: (response as { ID: string }).ID } },
+  ]);
+  expect(sink.records.filter(({ event }) => event === "repair")).toHaveLength(1);
+});
+
+test.each([true, false])(
+  "while the file fails, only strict mode (%s) refuses, and only recorded requests",
+  async (isStrict) => {
+    const { scheduler, sink, audit, records, send, watch } = await start(
+      [{ record: true, classes: ["watch", "status"] }],
+      {},
+      isStrict,
+    );
+    sink.state = "failing";
+    await send(methods.put, { key: bytes("admitted") });
+    await scheduler.runFor(200);
+    const outcome = await send(methods.put, { key: bytes("k") }).then(() => "served", String);
+    expect(outcome).toMatch(isStrict ? "the audit log cannot be written" : "served");
+    expect((await send(methods.range, { key: bytes("k") })).count).toBe(isStrict ? 0n : 1n);
+    await send(methods.status, {});
+    await watch({ key: bytes("k") });
+    expect(audit.counters).toMatchObject({ refused: isStrict ? 2 : 0, isFailing: true });
+    sink.state = "working";
+    await scheduler.runFor(1500);
+    await send(methods.put, { key: bytes("k") });
+    const refusable = isStrict ? "failure" : "success";
+    expect((await records()).map((record) => record["outcome"])).toEqual([
+      "success",
+      refusable,
+      "success",
+      refusable,
+      "success",
+    ]);
+  },
+);

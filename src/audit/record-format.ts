@@ -1,0 +1,82 @@
+/** The members of a request's record, after those that identify its client. docs/operations/audit-log.md lists them. */
+import { codeName } from "../wire/errors.ts";
+import type { AuditedMethod } from "./methods.ts";
+import type { Outcome } from "./outcome.ts";
+import { Pool } from "./queue.ts";
+import { ascii, quoted, type RecordBuffer, textBytesMax } from "./record-buffer.ts";
+import type { AuditClass, KeyRange } from "./rules.ts";
+import type { Subject } from "./subject.ts";
+import type { KeyAccess } from "./txn-keys.ts";
+
+/** No further key is added once the list has this size. */
+const keyListBytesMax = 32 * 1024;
+/** The same for a request that had no effect, which costs its client little. */
+const rejectedKeyListBytesMax = 1024;
+
+const revisionName = ascii(',"revision":');
+
+export function poolOf(auditClass: AuditClass, outcome: Outcome): Pool {
+  if (outcome === "denied") return Pool.denials;
+  if (auditClass !== "admin" && auditClass !== "snapshot" && auditClass !== "auth") return Pool.routine;
+  // Anyone can send an invalid request.
+  return outcome === "failure" ? Pool.denials : Pool.administration;
+}
+
+export function actionJson(method: string, auditClass: AuditClass, outcome: Outcome): string {
+  return `,"method":"${method}","class":"${outcome === "denied" ? "denied" : auditClass}","outcome":"${outcome}"`;
+}
+
+export function errorJson(code: number, message: string): string {
+  return `,"code":"${codeName(code)}","error":${quoted(message)}`;
+}
+
+/** What precedes the key in the record of a successful request for one key or range; see {@link writeOnlyKey}. */
+export function successFragment({ name, auditClass, operation }: AuditedMethod): Uint8Array {
+  return ascii(`${actionJson(name, auditClass, "success")},"keys":[{"op":"${operation}","key":"`);
+}
+
+export function writeOnlyKey(buffer: RecordBuffer, fragment: Uint8Array, range: KeyRange): void {
+  buffer.append(fragment);
+  writeRange(buffer, range);
+  buffer.text("}]");
+}
+
+/** @param taken - the branch that a transaction took; if undefined, the keys of both are listed with their branch. */
+export function writeKeys(buffer: RecordBuffer, subject: Subject, outcome: Outcome, taken: KeyAccess["branch"]): void {
+  const isRejected = outcome === "failure" || outcome === "denied";
+  const end = buffer.length + (isRejected ? rejectedKeyListBytesMax : keyListBytesMax);
+  let { isTruncated } = subject;
+  let count = 0;
+  for (const access of subject.keys) {
+    const { operation, branch, isNested } = access;
+    if (taken !== undefined && branch !== undefined && branch !== taken) continue;
+    if (buffer.length >= end) {
+      isTruncated = true;
+      break;
+    }
+    buffer.text(count++ === 0 ? ',"keys":[{"op":"' : ',{"op":"');
+    buffer.text(operation);
+    buffer.text('","key":"');
+    writeRange(buffer, access);
+    if (taken === undefined && branch !== undefined) buffer.text(`,"branch":"${branch}"`);
+    buffer.text(isNested === true ? ',"nested":true}' : "}");
+  }
+  if (count > 0) buffer.text("]");
+  if (isTruncated) buffer.text(',"truncated":true');
+  if (taken !== undefined) buffer.text(taken === "success" ? ',"branch":"success"' : ',"branch":"failure"');
+}
+
+export function writeRevision(buffer: RecordBuffer, revision: number): void {
+  if (revision <= 0) return;
+  buffer.append(revisionName);
+  buffer.integer(revision);
+}
+
+function writeRange(buffer: RecordBuffer, { key, rangeEnd }: KeyRange): void {
+  buffer.escaped(key, textBytesMax);
+  if (rangeEnd !== undefined && rangeEnd.length > 0) {
+    buffer.text('","end":"');
+    buffer.escaped(rangeEnd, textBytesMax);
+  }
+  buffer.text('"');
+}

@@ -1,0 +1,259 @@
+/**
+ * Records the requests of clients. A call is identified when its request arrives, and recorded when it settles.
+ *
+ * The handlers of Put, Range, DeleteRange and small transactions already keep their request in `call.request`, so these
+ * need no copy, and a successful Put allocates nothing here. Any other request is reduced to a {@link Subject}.
+ */
+import type { BidiHandler, HandledCall, StreamCall, UnaryCall } from "../grpc/calls.ts";
+import type { AuditedRegistry, RequestAudit, WatchAttempt } from "../server/contract/audit.ts";
+import type { Member } from "../server/contract/member.ts";
+import { Code } from "../wire/errors.ts";
+import { decodeName } from "../wire/exact-names.ts";
+import { ResponseHeader } from "../wire/gen/etcdserverpb/rpc.ts";
+import { methodTypes } from "../wire/gen/schema.ts";
+import { WireReader } from "../wire/hot/wire-reader.ts";
+import { messageType } from "../wire/message-type.ts";
+import { type AuditClient, AuditClients } from "./clients.ts";
+import { fieldsJson, type MessageFields, readFields } from "./message-fields.ts";
+import { type AuditedMethod, auditedMethod } from "./methods.ts";
+import { isDenial, type Outcome, outcomeOfChange } from "./outcome.ts";
+import { type AuditQueue, Pool } from "./queue.ts";
+import { quoted, type RecordBuffer } from "./record-buffer.ts";
+import * as format from "./record-format.ts";
+import type { AuditRule, KeyRange } from "./rules.ts";
+import { isSelected, type Subject, subjectOf, txnSubject } from "./subject.ts";
+
+export const refusalMessage = "etcdserver: the audit log cannot be written";
+
+/** A stream that only a denial makes worth recording. */
+const noSubject: Subject = { auditClass: "status", keys: [], isTruncated: false, fields: undefined };
+const headerTag = 0x0a;
+
+interface Route extends AuditedMethod {
+  /** What the handler keeps in `call.request`, if that is enough for a record. */
+  readonly kept: "range" | "txn" | undefined;
+  readonly successFragment: Uint8Array;
+}
+
+type AnyCall = UnaryCall | StreamCall;
+
+export class RequestAuditor implements RequestAudit {
+  readonly #member: Member;
+  readonly #queue: AuditQueue;
+  readonly #clients: AuditClients;
+  readonly #isStrict: boolean;
+  readonly #routes = new Map<string, Route>();
+  /** The call whose handler is running, and its borrowed request. */
+  #arriving: object | undefined;
+  #arrivingBytes: Uint8Array | undefined;
+
+  constructor(member: Member, queue: AuditQueue, rules: readonly AuditRule[], isStrict: boolean) {
+    this.#member = member;
+    this.#queue = queue;
+    this.#clients = new AuditClients(member.auth, rules, member.config.clientCertAuth);
+    this.#isStrict = isStrict;
+  }
+
+  observe(server: AuditedRegistry): AuditedRegistry {
+    return {
+      unary: (path, handle) => server.unary(path, this.#observeRequest(this.#addRoute(path), handle)),
+      serverStream: (path, handle) => server.serverStream(path, this.#observeRequest(this.#addRoute(path), handle)),
+      bidi: (path, handle) => {
+        this.#addRoute(path);
+        server.bidi(path, this.#observeStream(handle));
+      },
+    };
+  }
+
+  /** For `GrpcServerOptions.onHandled`. */
+  onHandled(call: HandledCall, code: number, message: string): void {
+    if (call.auditClient === undefined) return;
+    const client = this.#clients.atEnd(call, call.auditClient as AuditClient);
+    const route = this.#routes.get(call.method.path) as Route;
+    if (code === Code.OK && route.kept === "range") this.#recordKeySuccess(call, route, client);
+    else this.#recordEnd(call, route, client, code, message);
+    call.auditClient = call.auditSubject = call.responseMessage = undefined;
+  }
+
+  admitsWatch(call: StreamCall, range: KeyRange): boolean {
+    if (!this.#isStrict) return true;
+    const client = this.#clients.of(call);
+    if (this.#queue.accepts(client.share) || !client.selector.selects("watch", "Watch", range)) return true;
+    this.watched(call, { ...range, startRevision: 0, error: refusalMessage });
+    this.#refuse(call);
+    return false;
+  }
+
+  watched(call: StreamCall, { key, rangeEnd, startRevision, error }: WatchAttempt): void {
+    const client = this.#clients.of(call);
+    const outcome = error === undefined ? "success" : isDenial(error) ? "denied" : "failure";
+    const keys = [{ operation: "watch", key, ...(rangeEnd === undefined ? {} : { rangeEnd }) } as const];
+    const subject: Subject = { auditClass: "watch", keys, isTruncated: false, fields: undefined };
+    if (!isSelected(client.selector, "Watch", subject, outcome === "denied")) return;
+    const buffer = this.#begin(client, "Watch", subject, outcome);
+    if (startRevision !== 0) buffer.text(`,"request":{"start_revision":${startRevision}}`);
+    if (error === undefined) format.writeRevision(buffer, this.#member.store.currentRevision);
+    else buffer.text(`,"error":${quoted(error)}`);
+    this.#end(client, "Watch", subject, outcome, error);
+  }
+
+  #addRoute(path: string): Route {
+    const method = auditedMethod(path);
+    const isRange = ["Put", "Range", "DeleteRange"].includes(method.name);
+    const kept = isRange ? "range" : method.name === "Txn" ? "txn" : undefined;
+    const route: Route = { ...method, kept, successFragment: format.successFragment(method) };
+    this.#routes.set(path, route);
+    return route;
+  }
+
+  #observeRequest<Call extends AnyCall>(
+    route: Route,
+    handle: (call: Call, bytes: Uint8Array) => void,
+  ): (call: Call, bytes: Uint8Array) => void {
+    // These can last for hours, so their start is recorded too.
+    const isLong = route.name === "Snapshot" || route.name === "Observe";
+    return (call, bytes) => {
+      const client = this.#clients.of(call);
+      const outer = this.#arriving;
+      const outerBytes = this.#arrivingBytes;
+      call.auditClient = client;
+      this.#arriving = call;
+      this.#arrivingBytes = bytes;
+      if (this.#mustRefuse(client, route, bytes)) this.#refuse(call);
+      else handle(call, bytes);
+      this.#arriving = outer;
+      this.#arrivingBytes = outerBytes;
+      const hasSettled = call.auditClient === undefined;
+      if (hasSettled || (route.kept !== undefined && call.request !== undefined)) return;
+      const subject = (call.auditSubject = subjectOf(route, bytes));
+      if (!isLong || !isSelected(client.selector, route.name, subject, false)) return;
+      this.#begin(client, route.name, subject, "started");
+      this.#end(client, route.name, subject, "started", undefined);
+    };
+  }
+
+  #observeStream(handle: BidiHandler): BidiHandler {
+    return (call) => {
+      call.auditClient = this.#clients.of(call);
+      call.auditSubject = noSubject;
+      handle(call);
+    };
+  }
+
+  #mustRefuse(client: AuditClient, route: Route, bytes: Uint8Array): boolean {
+    if (!this.#isStrict || this.#queue.accepts(client.share)) return false;
+    return isPromised(client, route.name, subjectOf(route, bytes));
+  }
+
+  #refuse(call: AnyCall): void {
+    this.#queue.refused++;
+    call.fail(Code.Unavailable, refusalMessage);
+  }
+
+  /** The hot path. */
+  #recordKeySuccess(call: HandledCall, route: Route, client: AuditClient): void {
+    const range = call.request as KeyRange;
+    if (!client.selector.selects(route.auditClass, route.name, range)) return;
+    const buffer = this.#queue.begin();
+    buffer.append(client.fragment);
+    format.writeOnlyKey(buffer, route.successFragment, range);
+    format.writeRevision(buffer, call.revision);
+    writeCount(buffer, route, call);
+    this.#queue.end(Pool.routine, client.share, this.#isStrict);
+  }
+
+  #recordEnd(call: HandledCall, route: Route, client: AuditClient, code: number, message: string): void {
+    const { selector } = client;
+    const isDenied = code !== Code.OK && isDenial(message);
+    if (!isDenied && call.auditSubject === noSubject) return;
+    const isExcludedTxn =
+      route.kept === "txn" && !selector.maySelect("write", "Txn") && !selector.maySelect("read", "Txn");
+    if (isExcludedTxn && !isDenied) return;
+    const subject = this.#subjectAtEnd(call, route);
+    if (!isSelected(selector, route.name, subject, isDenied)) return;
+    const outcome = isDenied
+      ? "denied"
+      : code === Code.OK
+        ? "success"
+        : this.#outcomeOfError(call, route, subject, message);
+    const hasBranch = route.kept === "txn" && typeof call.response === "boolean";
+    const taken = hasBranch ? (call.response ? "success" : "failure") : undefined;
+    const buffer = this.#begin(client, route.name, subject, outcome, taken);
+    if (subject.fields !== undefined) {
+      if (outcome !== "success") this.#hideUnknownUser(route, subject.fields);
+      buffer.text(fieldsJson("request", subject.fields));
+    }
+    const response = code === Code.OK ? call.responseMessage : undefined;
+    if (route.creates && response !== undefined) {
+      buffer.text(fieldsJson("response", readFields(messageType(methodTypes[route.path][1]), response)));
+    }
+    format.writeRevision(buffer, response === undefined ? call.revision : revisionOf(response));
+    if (outcome === "success") writeCount(buffer, route, call);
+    if (call.method.type === "server_stream") buffer.text(`,"sentBytes":${call.totalSentBytes}`);
+    if (code !== Code.OK) buffer.text(format.errorJson(code, message));
+    this.#end(client, route.name, subject, outcome, message);
+  }
+
+  #subjectAtEnd(call: HandledCall, route: Route): Subject {
+    if (call.auditSubject !== undefined) return call.auditSubject as Subject;
+    if (call === this.#arriving) return subjectOf(route, this.#arrivingBytes as Uint8Array);
+    if (route.kept === "txn") return txnSubject(call.request as Uint8Array, false);
+    const keys = [{ ...(call.request as KeyRange), operation: route.operation ?? "range" }];
+    return { auditClass: route.auditClass, keys, isTruncated: false, fields: undefined };
+  }
+
+  #outcomeOfError(call: HandledCall, route: Route, { auditClass }: Subject, message: string): Outcome {
+    // The client may have received any part of what was sent.
+    if (call.method.type !== "unary") return call.totalSentBytes > 0 ? "unknown" : "failure";
+    if (auditClass === "read" || auditClass === "status") return "failure";
+    // The entry was applied, and only its response failed.
+    if (call.revision > 0) return "success";
+    if (call.cancelled) return "unknown";
+    // A handler that fails its call before it returns has proposed nothing.
+    if (call === this.#arriving) return "failure";
+    return outcomeOfChange(message, route.proposesOnce, this.#member.writeTimeline.isApplying);
+  }
+
+  /** A name that belongs to no user may be a password, or `user:password`. */
+  #hideUnknownUser({ name: method, userField = "" }: Route, fields: MessageFields): void {
+    const name = fields.get(userField);
+    if (!(name instanceof Uint8Array) || this.#member.auth.hasUser(decodeName(name))) return;
+    if (method === "Authenticate" || name.includes(":".charCodeAt(0))) fields.set(userField, "null");
+  }
+
+  #begin(
+    client: AuditClient,
+    method: string,
+    subject: Subject,
+    outcome: Outcome,
+    taken?: "success" | "failure",
+  ): RecordBuffer {
+    const buffer = this.#queue.begin();
+    buffer.append(client.fragment);
+    buffer.text(format.actionJson(method, subject.auditClass, outcome));
+    format.writeKeys(buffer, subject, outcome, taken);
+    return buffer;
+  }
+
+  #end(client: AuditClient, method: string, subject: Subject, outcome: Outcome, error: string | undefined): void {
+    const isAdmitted = this.#isStrict && error !== refusalMessage && isPromised(client, method, subject);
+    this.#queue.end(format.poolOf(subject.auditClass, outcome), client.share, isAdmitted);
+  }
+}
+
+/** Whether strict mode either records or refuses the request. Status requests must work during an incident. */
+function isPromised({ selector }: AuditClient, method: string, subject: Subject): boolean {
+  return subject.auditClass !== "status" && isSelected(selector, method, subject, false);
+}
+
+function writeCount(buffer: RecordBuffer, { counted }: Route, { response }: HandledCall): void {
+  if (counted === undefined || typeof response !== "number") return;
+  buffer.text(counted === "count" ? ',"count":' : ',"deleted":');
+  buffer.integer(response);
+}
+
+/** The revision in the header, which is the first field of a response; 0 without one. */
+function revisionOf(response: Uint8Array): number {
+  const reader = new WireReader(response);
+  return reader.hasMore && reader.tag() === headerTag ? Number(ResponseHeader.decode(reader.view()).revision) : 0;
+}
