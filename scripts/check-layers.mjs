@@ -119,7 +119,17 @@ const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer"
 const serverModules = "contract auth consensus apply background cluster space bootstrap statistics services"
   .split(" ")
   .map((name) => `server/${name}`);
-const belowEmbed = [...member, "server", ...serverModules, "http-api", "client", "discovery", "backup", "repair"];
+const belowEmbed = [
+  ...member,
+  "server",
+  ...serverModules,
+  "http-api",
+  "client",
+  "discovery",
+  "backup",
+  "repair",
+  "audit",
+];
 
 /** Layer (longest folder prefix below src/) → the layers it may import besides itself. */
 const allowed = {
@@ -154,6 +164,7 @@ const allowed = {
   "server/services": [...member, "server/contract", "server/apply", "server/statistics"],
   server: [...member, ...serverModules],
   "http-api": [...protocols, "http1", "alarm", "membership", "server", ...serverModules],
+  audit: [...protocols, "auth", "server/contract"],
   client: protocols,
   discovery: ["base", "platform", "wire", "http1", "membership", "peer", "client"],
   proxy: [...protocols, "http1", "client", "discovery", "http-api"],

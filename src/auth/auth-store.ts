@@ -307,6 +307,10 @@ export class AuthStore implements AuthState {
   // Queries. The caller owns the results.
 
   /** In byte order. */
+  hasUser(name: string): boolean {
+    return readUser(this.#backend, name) !== undefined;
+  }
+
   userNames(): Steps<string[]> {
     return readNames(this.#backend, buckets.authUsers, this.meter);
   }

@@ -78,6 +78,11 @@ export class SimpleTokens implements Tokens {
     return { username: entry.username, revision };
   }
 
+  userOf(token: string): string | undefined {
+    const entry = this.#entries.get(token);
+    return entry !== undefined && entry.expiresMs > this.#options.now() ? entry.username : undefined;
+  }
+
   invalidateUser(username: string): void {
     for (const [token, entry] of this.#entries) if (entry.username === username) this.#entries.delete(token);
   }

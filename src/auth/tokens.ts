@@ -30,6 +30,8 @@ export interface Tokens {
   awaitedIndex(token: string): number;
   /** Returns the token's caller, or undefined if the token is invalid. @param revision - the current auth revision. */
   identify(token: string, revision: number): Caller | undefined;
+  /** The user of a valid token. Unlike {@link identify}, it neither renews the token nor logs a rejection. */
+  userOf(token: string): string | undefined;
   /** Invalidates the user's tokens. */
   invalidateUser(username: string): void;
   /** Invalidates all tokens, for example when authentication is disabled. */
@@ -44,6 +46,7 @@ export const noTokens: Tokens = {
   },
   awaitedIndex: () => 0,
   identify: () => undefined,
+  userOf: () => undefined,
   invalidateUser: () => undefined,
   invalidateAll: () => undefined,
 };

@@ -24,6 +24,8 @@ export interface LinkOptions {
   readonly log: Logger;
   /** For long-running programs: logs why a connection attempt failed, whenever the reason changes. Default false. */
   readonly logsFailures?: boolean;
+  /** Default `quorate`. */
+  readonly userAgent?: string | undefined;
   /** Initial timeout for the dial and for the server's HTTP/2 preface; 0 = the operating system's. */
   readonly dialTimeoutMs: number;
   readonly keepaliveTimeMs: number;
@@ -179,7 +181,7 @@ export class Link {
       return;
     }
     const { clock, keepaliveTimeMs, keepaliveTimeoutMs, maxSendBytes, maxReceiveBytes } = this.#options;
-    const { pingsWithoutCalls = false } = this.#options;
+    const { pingsWithoutCalls = false, userAgent } = this.#options;
     const client = new GrpcClient(connection, {
       clock,
       authority: this.#endpoint.authority,
@@ -187,6 +189,7 @@ export class Link {
       keepaliveTimeMs,
       keepaliveTimeoutMs,
       pingsWithoutCalls,
+      ...(userAgent === undefined ? {} : { userAgent }),
       ...(maxSendBytes > 0 ? { maxSendBytes } : {}),
       ...(maxReceiveBytes > 0 ? { maxReceiveBytes } : {}),
     });

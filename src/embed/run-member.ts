@@ -3,6 +3,7 @@
  * gracefully (shutdown.ts). The command line runs one per process.
  */
 import type { AutoJoin } from "../auto-join/auto-join.ts";
+import type { AuditLog } from "../audit/audit-log.ts";
 import { asError } from "../base/errors.ts";
 import type { HandledListener } from "../grpc/calls.ts";
 import { evictionLog } from "../grpc/eviction-log.ts";
@@ -30,6 +31,7 @@ import { discoveryOf } from "./settings/discovery-settings.ts";
 import { Servers } from "./listeners/servers.ts";
 import { peerLocalAddressOf } from "./listeners/local-address.ts";
 import { effectiveConfiguration } from "./logging/effective-configuration.ts";
+import { openAuditLog } from "./logging/open-audit-log.ts";
 import { warnAboutReadableTokenKey } from "./settings/key-permissions.ts";
 import { HttpRoutes } from "./listeners/http-routes.ts";
 import { joinSettings } from "./settings/join-settings.ts";
@@ -91,7 +93,12 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
 
 /** @returns undefined if the member has auto-join, and learns of its removal before it serves clients. */
 async function runOnce(options: RunOptions): Promise<RunningMember | undefined> {
-  const { platform, onFatal, onRemoved } = options;
+  const { platform, onRemoved } = options;
+  let audit: AuditLog | undefined;
+  const onFatal = (error: Error): void => {
+    audit?.abandon();
+    options.onFatal(error);
+  };
   const log = platform.log.withCaller("embed/run-member.ts");
   checkDataDirectory(options.settings, platform, log);
   const limitsPath = options.settings.values["quorate-limits-file"];
@@ -104,6 +111,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
   const requestLog = requestLogOf(settings, platform);
   let statistics: MemberStatistics | undefined;
   const onHandled: HandledListener = (call, code, tookMs, message) => {
+    audit?.onHandled(call, code, message);
     statistics?.requests.onHandled(call, code, tookMs);
     requestLog.onHandled(call, code, tookMs);
     tracer?.onHandled(call, code, tookMs, message);
@@ -123,6 +131,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     void host.readFiles();
     const pprof = values["enable-pprof"] ? await startPprof(platform, log) : undefined;
     const routes = new HttpRoutes(settings, platform, pprof, host);
+    routes.audit = audit = await openAuditLog(values, platform);
     servers.openHttp(routes, grpc, log);
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
     const startBackups = await prepareBackups(settings, platform, options.backupHost);
@@ -157,6 +166,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
       takeBase: () => backups?.continuous?.takeBase(),
       process: processSources(values, (prefixes) => routes.metricsText(prefixes)),
       host,
+      audit: audit?.attach(member),
     });
     ({ statistics } = services);
     statistics.start();
@@ -189,9 +199,14 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     return {
       member,
       backups,
-      stop: once(() =>
-        shutDown({ ...options, servers, grpc, health, member, backups, tracer, log }).finally(() => statistics?.stop()),
-      ),
+      stop: once(async () => {
+        try {
+          await shutDown({ ...options, servers, grpc, health, member, backups, tracer, log });
+        } finally {
+          statistics?.stop();
+          await audit?.stop();
+        }
+      }),
       abandon() {
         statistics?.stop();
         void backups?.scheduled?.stop();
@@ -200,6 +215,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
         grpc.close();
         servers.destroy();
         void member.passwords.close();
+        audit?.abandon();
       },
     };
   } catch (error) {
@@ -208,6 +224,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     await servers.close();
     grpc.close();
     servers.destroy();
+    await audit?.stop();
     if (stoppedToRejoin === undefined) throw error;
     await Promise.all([stoppedToRejoin, tracer?.stop()]);
     return undefined;

@@ -115,6 +115,8 @@ export interface TlsIdentity {
   readonly verified: boolean;
   /** The certificate's common name; the last if it has several, as in Go. */
   readonly commonName: string | undefined;
+  /** The serial number of a client's certificate, in hexadecimal. */
+  readonly serialNumber?: string | undefined;
   /** The negotiated application protocol; undefined if the client offered none. */
   readonly alpn: string | undefined;
 }

@@ -75,6 +75,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
     "test/process/gateway.long.test.ts",
     "test/process/grpc-proxy.long.test.ts",
     "test/security/tls-holes.test.ts",
+    "test/tls/audit-log.test.ts",
     "test/tls/certificate-user.long.test.ts",
     "test/tls/cluster.test.ts",
     "test/tls/etcdctl.long.test.ts",

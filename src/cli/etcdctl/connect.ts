@@ -71,6 +71,8 @@ export interface ContextOptions {
   readonly retriesForever?: boolean;
   /** Disables the client's log, for a command that reports unreachable members itself. */
   readonly isQuiet?: boolean;
+  /** Identifies the command in a member's statistics and audit log. */
+  readonly userAgent?: string;
 }
 
 /** @throws {CommandFailure} for options that contradict each other or are not supported. */
@@ -101,7 +103,8 @@ export async function openContext(invocation: Invocation, options: ContextOption
       logger || undefined,
     );
     const auth = other === undefined ? { credentials, token } : { token: other.token };
-    return openClient(invocation, { endpoints: targets, security, ...auth, failoverTimeoutMs, log });
+    const { userAgent } = options;
+    return openClient(invocation, { endpoints: targets, security, ...auth, failoverTimeoutMs, log, userAgent });
   };
   return {
     printer,
@@ -155,7 +158,10 @@ export async function connectDestination(invocation: Invocation, endpoint: strin
 
 async function openClient(
   { flags, connectionSupport }: Invocation,
-  options: Pick<ClientOptions, "endpoints" | "security" | "credentials" | "token" | "failoverTimeoutMs" | "log">,
+  options: Pick<
+    ClientOptions,
+    "endpoints" | "security" | "credentials" | "token" | "failoverTimeoutMs" | "log" | "userAgent"
+  >,
 ): Promise<Client> {
   try {
     const client = new Client({

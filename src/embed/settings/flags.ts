@@ -46,6 +46,7 @@ export const sections = [
   "Version (quorate only)",
   "Space (quorate only)",
   "Backups (quorate only)",
+  "Audit log (quorate only)",
   "Unsafe",
   "Miscellaneous",
   "Deprecated names (etcd 3.5)",
@@ -574,6 +575,31 @@ export const flags = {
     text,
     '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
     "Log rotation settings: maxsize (megabytes), maxage (days), maxbackups (files), localtime and compress.",
+  ),
+
+  "quorate-audit-log": flag(
+    "Audit log (quorate only)",
+    text,
+    "",
+    "File that records who made which request, as JSON lines. Its directory must exist. Empty disables the audit log.",
+  ),
+  "quorate-audit-rules": flag(
+    "Audit log (quorate only)",
+    text,
+    "",
+    "YAML file that selects the recorded requests. By default: administration, authentication, denials, snapshots and writes.",
+  ),
+  "quorate-audit-strict": flag(
+    "Audit log (quorate only)",
+    bool,
+    false,
+    "Refuse the requests that the audit log should record while it cannot be written, instead of losing their records.",
+  ),
+  "quorate-audit-rotation": flag(
+    "Audit log (quorate only)",
+    text,
+    "",
+    "Rotation of the audit log, in the format of --log-rotation-config-json. By default maxsize is 100 and maxbackups is 10.",
   ),
 
   "enable-distributed-tracing": flag("Distributed tracing", bool, false, "Export OpenTelemetry traces."),

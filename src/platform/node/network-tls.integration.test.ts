@@ -126,7 +126,7 @@ describe.skipIf(certificatesMissing !== undefined)(
     test("with mutual TLS, the server sees the client's common name and h2 is negotiated", async () => {
       const { listener, identities } = await listen();
       expect(await ping(listener, client)).toBe("ping");
-      expect(identities).toEqual([{ verified: true, commonName: "client", alpn: "h2" }]);
+      expect(identities).toMatchObject([{ verified: true, commonName: "client", alpn: "h2" }]);
     });
 
     test("emptied is called when a write completes, even if `write` never returned false", async () => {

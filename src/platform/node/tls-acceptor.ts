@@ -146,7 +146,8 @@ export class TlsAcceptor {
     const alpn =
       typeof socket.alpnProtocol === "string" && socket.alpnProtocol !== "" ? socket.alpnProtocol : undefined;
     const commonName = certificates[0]?.subject.commonName || undefined;
-    handshake.accepted(socket, { verified: certificates.length > 0, commonName, alpn });
+    const serialNumber = certificates[0]?.serialNumber;
+    handshake.accepted(socket, { verified: certificates.length > 0, commonName, serialNumber, alpn });
   }
 
   /**

@@ -38,6 +38,8 @@ describe.each(names)("%s", (name) => {
   test("a token verifies, but not with altered claims, an altered signature or another key", () => {
     const tokens = tokensFor(name);
     const token = tokens.assign(user);
+    expect(tokens.userOf(token)).toBe("u");
+    expect(tokens.userOf(`x${token}`)).toBeUndefined();
     expect(tokens.identify(token)).toMatchObject({ username: "u", revision: 7 });
     const [header, claims, signature] = token.split(".");
     const forged = Buffer.from('{"exp":9999999999,"revision":7,"username":"root"}').toString("base64url");

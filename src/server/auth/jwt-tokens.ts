@@ -86,6 +86,11 @@ export class JwtTokens implements Tokens {
     return undefined;
   }
 
+  userOf(token: string): string | undefined {
+    const result = this.#verified.get(token) ?? this.#verify(token);
+    return typeof result !== "string" && result.expiresMs > this.#options.now() ? result.username : undefined;
+  }
+
   /** A no-op: changing a user changes the auth revision, which invalidates the token. */
   invalidateUser(): void {
     return undefined;

@@ -148,7 +148,12 @@ export class Consensus {
   ): void {
     const rejection = this.#rejectionOf(kind) ?? (this.#isEstablishedLeader ? undefined : "notLeader");
     if (rejection !== undefined) return callback(new EtcdError(rejection), undefined);
-    this.#queue(callback, (nowMs) => this.proposals.proposeAsLeader(kind, request, callback, nowMs, caller, veto));
+    const settled: ProposalCallback = (error, result) => {
+      const revision = result !== undefined && "revision" in result ? result.revision : 0;
+      this.#parts.lifecycle.onDecided?.(kind, request, error, revision);
+      callback(error, result);
+    };
+    this.#queue(callback, (nowMs) => this.proposals.proposeAsLeader(kind, request, settled, nowMs, caller, veto));
   }
 
   /** @param asLeader - see {@link proposeAsLeader}. */

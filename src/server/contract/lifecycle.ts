@@ -11,6 +11,7 @@ import { DiskError } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { LogMismatchError } from "../../raft/errors.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import { StartError } from "./start-error.ts";
 
 /** Delay between applying its own removal and stopping, so that the member can send the pending responses. */
@@ -33,6 +34,10 @@ export class MemberLifecycle {
    * `revision` is the store's previous revision.
    */
   onReloaded: ((revision: number) => void) | undefined = undefined;
+  /** Set by the audit log; called when a proposal that this member made as the leader, without a client, has settled. */
+  onDecided:
+    | ((kind: RequestKind, request: Uint8Array, error: EtcdError | undefined, revision: number) => void)
+    | undefined = undefined;
   /** Set by the member: stops all its parts immediately. */
   onEnd: () => void = () => undefined;
 

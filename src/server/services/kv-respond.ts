@@ -29,6 +29,7 @@ const responseBytesMax = 2 ** 31 - 1;
 export function respondRange(context: ServiceContext, call: UnaryCall, result: StoreResult<RangeResponse>): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
+  call.revision = result.revision;
   call.response = response.count;
   if (pin === undefined) {
     const size = sizeOfRangeResponse(response, header);
@@ -43,6 +44,7 @@ export function respondRange(context: ServiceContext, call: UnaryCall, result: S
 export function respondPut(context: ServiceContext, call: UnaryCall, result: StoreResult<PutResponse>): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
+  call.revision = result.revision;
   if (pin === undefined) {
     const size = sizeOfPutResponse(response, header);
     return call.respondWith(size, (target, offset) => writePutResponse(response, header, target, offset));
@@ -60,6 +62,7 @@ export function respondDeleteRange(
 ): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
+  call.revision = result.revision;
   call.response = response.deleted;
   if (pin === undefined) {
     const size = sizeOfDeleteRangeResponse(response, header);
@@ -74,6 +77,7 @@ export function respondDeleteRange(
 export function respondTxn(context: ServiceContext, call: UnaryCall, result: StoreResult<TxnResponse>): void {
   const { response, pin } = result;
   const header = context.header(result.revision);
+  call.revision = result.revision;
   call.response = response.succeeded;
   if (pin === undefined) {
     const size = sizeOfTxnResponse(response, header);

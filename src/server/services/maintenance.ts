@@ -192,6 +192,7 @@ export class MaintenanceService {
     const { member } = this.#context;
     const log = this.#log;
     const image = await member.backend.snapshot();
+    const { compactRevision } = member.store;
     if (call.cancelled) return image.close();
     const started = member.platform.clock.monotonic();
     const size = { "total-bytes": image.size, size: humanSize(image.size) };
@@ -207,6 +208,10 @@ export class MaintenanceService {
     call.hold(snapshotBufferBytes);
     const untrack = this.#context.pinnedViews.add(call, alwaysPinned);
     try {
+      if (call.auditClient !== undefined) {
+        const last = await slicerOf(member.platform.clock).run("backup", image.lastRow());
+        call.revision = Math.max(last?.main ?? 0, compactRevision, 1);
+      }
       await sendSnapshot(
         image,
         member.storageVersion ?? "",

@@ -60,6 +60,7 @@ function* begin(context: ServiceContext, call: StreamCall, request: RangeRequest
   yield* context.requireRange(caller, request);
   if (!request.countOnly) return new Sender(context, call, caller, yield* store.streamRange(request)).send();
   const { response, revision } = yield* store.rangeInSteps(request);
+  call.revision = revision;
   call.send(new RangeMessage().finish(context.header(revision), false, response.count));
   call.end();
 }
@@ -81,6 +82,7 @@ class Sender {
     this.#call = call;
     this.#caller = caller;
     this.#range = range;
+    call.revision = range.revision;
     call.onClose(context.pinnedViews.add(call, range));
     call.onClose(() => {
       this.#reading?.return(undefined);

@@ -20,7 +20,7 @@ const waitingMessagesMax = 100;
 export type MethodRegistry = Pick<GrpcServer, "unary" | "serverStream" | "bidi">;
 
 /** Makes unary and server-streaming calls wait for their token. Bidirectional streams use a {@link MessageGate} instead. */
-export function tokenGate(server: GrpcServer, member: Member, callers: Callers): MethodRegistry {
+export function tokenGate(server: MethodRegistry, member: Member, callers: Callers): MethodRegistry {
   return {
     unary: (path, handle) => {
       const current = isCheckedBeforeProposal(path) ? withCurrentUsers(member, callers, path, handle) : handle;

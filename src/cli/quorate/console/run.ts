@@ -21,7 +21,7 @@ export async function runConsole(invocation: Invocation): Promise<void> {
   const { args, flags, terminal } = invocation;
   if (args.length > 0) throw badArguments("console takes no arguments");
   const address = listenOptions(flags);
-  const context = await openContext(invocation, { isQuiet: true });
+  const context = await openContext(invocation, { isQuiet: true, userAgent: "quorate-console" });
   if (context.timeoutMs <= 0) throw badArguments("the console needs a positive --command-timeout");
   const connection = connectionOf(context, flags);
   // Wrong credentials are fatal. An unreachable cluster is not, because the console helps to diagnose it.
