@@ -378,6 +378,15 @@ groups:
           summary: The members of {{ $labels.job }} enforce different prefix quotas.
           runbook_url: docs/operations/troubleshooting.md#quoratelimitsdiffer
 
+      - alert: QuorateAuditLogFailing
+        expr: |
+          quorate_audit_failing == 1 or increase(quorate_audit_lost_records_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} cannot write its audit log, or has lost records.
+          runbook_url: docs/operations/troubleshooting.md#quorateauditlogfailing
+
       - alert: QuorateVolumeNearlyFull
         expr: |
           quorate_space_volume_free_bytes < etcd_mvcc_db_total_size_in_bytes + 256e6

@@ -215,6 +215,8 @@ export const alertCases: readonly AlertCase[] = [
     { quota: "1" },
     { 'quorate_prefix_quota_exceeded_total{mode="report", quota="2"}': perMinute(1) },
   ),
+  alertCase("AuditLogFailing", "quorate_audit_failing", [1, 0]),
+  alertCase("AuditLogFailing", "quorate_audit_lost_records_total", ["0+0x38 1 1", "0+0x10 1+0x29"]),
   alertCase("LimitsFileInvalid", "quorate_limits_file_valid", [0, 1]),
   alertCase("LimitsDiffer", 'quorate_limits_file_info{instance="b", fingerprint="2"}', [1, "1+0x20 stale"], {}, limits),
   alertCase(
