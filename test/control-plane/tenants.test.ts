@@ -1,5 +1,5 @@
 /** Two API servers share three members as Kamaji arranges it: a certificate user, a role and a prefix each, and no compaction. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import type { SpaceReport } from "../../src/tools/diagnosis/space-report.ts";
@@ -8,7 +8,8 @@ import { ApiServer } from "../kubernetes/api-server.ts";
 import { controllerManagerLease, startControllerManager } from "../kubernetes/controller-manager.ts";
 import { Members } from "../kubernetes/members.ts";
 import { retryUntil } from "../kubernetes/retry-until.ts";
-import { removeFolder, type ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runAsync, type ServerProcess, temporaryFolder } from "../support/process.ts";
+import { clientFlags } from "../support/tls-member.ts";
 
 const configMaps = "/api/v1/namespaces/default/configmaps";
 const quotaBytes = 8 << 20;
@@ -67,12 +68,44 @@ async function expectLeadership({ api, manager }: Tenant): Promise<void> {
   expect(manager.lines.filter((line) => /leaderelection.*space exceeded/.test(line))).toEqual([]);
 }
 
+/** The manual's rules, for these API servers. */
+function kubernetesPreset(certificates: readonly string[]): string {
+  const page = readFileSync(new URL("../../docs/operations/audit-log.md", import.meta.url), "utf8");
+  const [, preset] = /### Kubernetes preset[^]*?```yaml\n([^]*?)```/.exec(page) ?? [];
+  return preset.replaceAll("kube-apiserver-etcd-client", certificates.join(", "));
+}
+
+async function expectAuditedSecretRead(folder: string, members: Members, { api }: Tenant): Promise<void> {
+  const key = "/quiet/secrets/default/database";
+  const secret = { metadata: { name: "database" }, stringData: { password: "hunter2" } };
+  await api.do("POST", "/api/v1/namespaces/default/secrets", secret);
+  const flags = [
+    `--endpoints=${members.endpoints[0]}`,
+    ...clientFlags(members.authority, members.authority.sign("root")),
+  ];
+  expect((await runAsync(program("etcdctl"), ["get", key, ...flags])).stdout).toContain("hunter2");
+  const audit = (): string =>
+    ["m0", "m1", "m2"].map((name) => readFileSync(join(folder, `${name}.audit`), "utf8")).join("");
+  await retryUntil("the read is recorded", () => audit().includes(key));
+  const records = audit()
+    .split("\n")
+    .filter((line) => line.includes(key));
+  expect(records.map((line): unknown => JSON.parse(line))).toMatchObject([
+    { certificate: "root", method: "Range", outcome: "success" },
+  ]);
+  expect(audit()).not.toContain("hunter2");
+}
+
 test("a tenant that fills its quota and floods the cluster does not stop the other, and recovers by deleting", async () => {
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));
   const limits = join(folder, "limits.yaml");
   writeFileSync(limits, `quotas:\n  - { prefix: /, each-child: true, bytes: ${quotaBytes}B }\n`);
+  const rules = join(folder, "rules.yaml");
+  writeFileSync(rules, kubernetesPreset(["noisy", "quiet"]));
   const members = await Members.start(folder, [
+    `--quorate-audit-log=${join(folder, "{name}.audit")}`,
+    `--quorate-audit-rules=${rules}`,
     `--quorate-limits-file=${limits}`,
     `--quota-backend-bytes=${databaseBytes}`,
   ]);
@@ -123,4 +156,5 @@ test("a tenant that fills its quota and floods the cluster does not stop the oth
   await noisy.api.do("POST", configMaps, configMap("recovered", 4 * objectBytes));
   expect(await members.run("etcdctl", "alarm", "list")).toBe("");
   expect(members.logged("rejected writes: the database has no space left")).toEqual([]);
+  await expectAuditedSecretRead(folder, members, quiet);
 });

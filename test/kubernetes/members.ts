@@ -41,6 +41,7 @@ export class Members {
     this.client = this.authority.sign("kube-apiserver-etcd-client");
   }
 
+  /** @param flags - `{name}` in them stands for the name of each member. */
   static async start(
     folder: string,
     flags: readonly string[] = [],
@@ -161,7 +162,7 @@ export class Members {
       ports: portsOf(index),
       peerScheme: "https",
       initialCluster: all.join(","),
-      flags: this.#flags,
+      flags: this.#flags.map((flag) => flag.replace("{name}", `m${index}`)),
       env: this.#env,
     });
   }
