@@ -32,8 +32,12 @@ export interface QuotaUsage {
   readonly prefixes: readonly (PrefixTotals & { readonly prefix: Uint8Array })[];
 }
 
-/** Gives back the quota that a write has reserved. Call it exactly once, when the write's proposal has settled. */
-export type Release = () => void;
+/**
+ * Gives back the quota that a write has reserved. Call it exactly once, when the write's proposal has settled.
+ *
+ * @param mayHaveStored - false if it is certain that no put was executed, which also refunds a full prefix's allowance.
+ */
+export type Release = (mayHaveStored: boolean) => void;
 
 export interface PrefixQuotas {
   /** Undefined without a limits file. */

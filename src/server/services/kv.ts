@@ -5,7 +5,7 @@
 import type { RowPin } from "../../mvcc/read-view.ts";
 import { copyShortLived, copyBytes } from "../../base/bytes.ts";
 import type { StreamCall, UnaryCall, UnaryHandler } from "../../grpc/calls.ts";
-import type { Steps } from "../../base/steps.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { Wait } from "../../base/waits.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -23,6 +23,7 @@ import { isWideTxn } from "../../wire/wide-request.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
+import type { SpaceRejection } from "../contract/space.ts";
 import type { RequestStatistics } from "../statistics/request-statistics.ts";
 import { respondDeleteRange, respondPut, respondRange, respondTxn } from "./kv-respond.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
@@ -208,7 +209,8 @@ export class KvService {
     this.#context.pinnedViews.beforeWrite();
     const rejection = member.spaceGate.checkPut(request);
     if (rejection !== undefined) {
-      return this.#context.rejectForSpace(call, rejection, bytes, (copy) => this.#put(call, copy));
+      const final = runToCompletion(this.#withoutAlarmForPrefix(rejection, request));
+      return this.#context.rejectForSpace(call, final, bytes, (copy) => this.#put(call, copy));
     }
     checkPut(request);
     call.request = summaryOf(request);
@@ -247,7 +249,8 @@ export class KvService {
     this.#context.pinnedViews.beforeWrite();
     const rejection = member.spaceGate.checkTxn(request);
     if (rejection !== undefined) {
-      return this.#context.rejectForSpace(call, rejection, bytes, (copy) => this.#txn(call, copy));
+      const final = runToCompletion(this.#withoutAlarmForPrefix(rejection, request));
+      return this.#context.rejectForSpace(call, final, bytes, (copy) => this.#txn(call, copy));
     }
     checkTxn(request, member.config.maxTxnOps);
     call.request = ownedBytes;
@@ -267,7 +270,7 @@ export class KvService {
       this.#txnResponder(call),
       owner,
     );
-    // Without the share: it has had its turn, and later writes must not overtake it.
+    // Without the share, because it has had its turn.
     this.#context.attemptInSlices(call, "txn", steps);
   }
 
@@ -275,7 +278,8 @@ export class KvService {
     this.#statistics.noteTxn(call, request);
     const rejection = this.#context.member.spaceGate.checkTxn(request);
     if (rejection !== undefined) {
-      return this.#context.rejectForSpace(call, rejection, canonical, (copy) => this.#txn(call, copy));
+      const final = yield* this.#withoutAlarmForPrefix(rejection, request);
+      return this.#context.rejectForSpace(call, final, canonical, (copy) => this.#txn(call, copy));
     }
     if (isReadOnly(request)) return this.#readTxn(call, request);
     yield* this.#context.proposer.proposeTxn(
@@ -285,6 +289,15 @@ export class KvService {
       this.#txnResponder(call),
       this.#context.tenants.ownerOf(call),
     );
+  }
+
+  /** A write beyond its prefix quota would not have been stored, so it must not raise the alarm for all tenants. */
+  *#withoutAlarmForPrefix(rejection: SpaceRejection, write: PutRequest | TxnRequest): Steps<SpaceRejection> {
+    const { prefixQuotas } = this.#context.member;
+    if (rejection.kind !== "exhausted" || !prefixQuotas.isActive) return rejection;
+    const release = yield* prefixQuotas.tryReserve(write, () => true);
+    release?.(false);
+    return release === undefined ? { ...rejection, kind: "full" } : rejection;
   }
 
   #txnResponder(call: UnaryCall): ProposalCallback {

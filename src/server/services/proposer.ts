@@ -18,13 +18,13 @@ import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import { promised } from "../../base/promised.ts";
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { type Slicer, slicerOf } from "../../platform/slicer.ts";
-import { EtcdError } from "../../wire/errors.ts";
+import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import { LeaseGrantRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { decodePutRequest } from "../../wire/hot/kv-requests.ts";
 import { hasRevisionRange, nestRanges, unnestRanges } from "../../wire/hot/nested-ranges.ts";
 import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
 import { decodeTxnRequest } from "../../wire/hot/txn-request.ts";
-import type { PutRequest, RequestOp, TxnRequest } from "../../wire/hot/types.ts";
+import type { PutRequest, RequestOp, TxnRequest, TxnResponse } from "../../wire/hot/types.ts";
 import { applyRulesOf } from "../apply/apply-rules.ts";
 import { decodeLongEntryRequest, type EntryRequest } from "../apply/entry-request.ts";
 import { checkAlarms, checkPermissions } from "../apply/request-checks.ts";
@@ -35,6 +35,18 @@ import { hasRange } from "./txn-check.ts";
 
 /** Limit on the requests that wait for a ReadIndex. */
 const waitingBytesMax = 64 << 20;
+
+/** Errors with which a write has certainly stored nothing, and which a client may provoke repeatedly. */
+const rejectionsBeforeWriting = new Set<ReasonName>([
+  "leaseNotFound",
+  "keyNotFound",
+  "compacted",
+  "futureRevision",
+  "permissionDenied",
+  "authOldRevision",
+  "requestTooLarge",
+  "tooManyRequests",
+]);
 
 /** A request that passed its checks. */
 interface Checked {
@@ -243,9 +255,14 @@ function isWrite({ kind }: RequestOp): boolean {
 /** A proposal's callback is called exactly once, whether it is applied, rejected, cancelled or timed out. */
 function releasing(release: Release, callback: ProposalCallback): ProposalCallback {
   return (error, result) => {
-    release();
+    if (error !== undefined) release(!rejectionsBeforeWriting.has(error.reason));
+    else release(result?.kind !== "txn" || hasPut(result.response));
     callback(error, result);
   };
+}
+
+function hasPut({ responses }: TxnResponse): boolean {
+  return responses.some((op) => op.kind === "put" || (op.kind === "txn" && hasPut(op.txn)));
 }
 
 function fail(callback: ProposalCallback, error: unknown): void {

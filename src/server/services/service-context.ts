@@ -57,8 +57,7 @@ const learnerMethods = new Set([
   "/quoratepb.Statistics/Heat",
 ]);
 
-/** The unary methods whose requests wait for the turn of their tenant. */
-const queuedMethods = new Set(["Range", "Put", "DeleteRange", "Txn"].map((name) => `/etcdserverpb.KV/${name}`));
+const leaseRevokePath = "/etcdserverpb.Lease/LeaseRevoke";
 
 /** Upstream rejects HashKV too, but `quorate doctor` must compare a learner's data before it advises a promotion. */
 function isServedByLearner(call: AnyCall): boolean {
@@ -122,8 +121,8 @@ export class ServiceContext {
 
   /** Returns whether the call may proceed. If not, the call has been failed. */
   admit(call: UnaryCall | StreamCall, kind: "unary" | "stream"): boolean {
-    // A revocation, for example, never waits, and must be proposed after the earlier writes of its connection.
-    if (this.tenants.hasWaiting && kind === "unary" && !queuedMethods.has(call.path)) this.tenants.releaseWrites(call);
+    // A revocation never waits, and would fail the waiting puts that use its lease.
+    if (this.tenants.hasWaiting && call.path === leaseRevokePath) this.tenants.releaseWrites(call);
     if (this.member.raft.isLearner && !isServedByLearner(call)) {
       this.fail(call, new EtcdError("notSupportedForLearner"));
       return false;

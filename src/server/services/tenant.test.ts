@@ -50,12 +50,12 @@ test("a window without progress stops holding writes, until the next proposal se
   expect(started).toEqual([1]);
 });
 
-test("an urgent write starts immediately, after the earlier writes of its connection", () => {
+test("an urgent write starts immediately, and releases no waiting write", () => {
   const { started, submit } = setUp();
   submit("write", first, 1);
   submit("write", second, 2);
   submit("urgent write", first, 3);
-  expect(started).toEqual([1, 3]);
+  expect(started).toEqual([3]);
 });
 
 test("when contention ends, a write does not overtake those that still wait", () => {

@@ -91,7 +91,7 @@ export class Tenant implements ProposalWindow {
         const start = (): void => method.attempt(call, () => method.handle(call, owned));
         return this.#add(queue, { call, bytes: owned.length, start });
       }
-      if (queue === this.#writes) this.releaseWrites(call);
+      if (kind === "write") this.releaseWrites(call);
     }
     this.#slicer.chargeShare(this.share, turnsOf(bytes.length));
     method.handle(call, bytes);

@@ -132,6 +132,28 @@ test("a revocation is proposed after the waiting writes of its connection", asyn
   expect((await running.run(get(light, "attached"))).count).toBe(0n);
 });
 
+test("other calls on its connection do not release a tenant's waiting writes", async () => {
+  const { running, greedy, flood } = await startFlooded();
+  const propose = vi.spyOn(running.member, "propose");
+  const others = [call(greedy, methods.status, {}), call(greedy, methods.txn, guarded("/a/leases/kube-system/s"))];
+  await running.scheduler.runUntil(() => running.member.store.currentRevision > 1);
+  expect(propose.mock.calls.length).toBeLessThan(260);
+  await running.run(Promise.all([flood, ...others]));
+});
+
+test("a wide transaction does not wait for the backlog of another tenant", async () => {
+  const { running, connect } = await start();
+  const [light, greedy] = [connect("light"), connect("greedy")];
+  const compare = times(8, () => ({ key: Buffer.from("a") }));
+  const wide = { success: [{ requestPut: { key: listed.key } }, ...times(100, () => ({ requestTxn: { compare } }))] };
+  const propose = vi.spyOn(running.member, "propose");
+  const backlog = times(200, () => call(greedy, methods.txn, wide));
+  await running.scheduler.runUntil(() => propose.mock.calls.length >= 40);
+  const { header } = await running.run(call(light, methods.txn, wide));
+  expect(header?.revision).toBeLessThan(60n);
+  await running.run(Promise.all(backlog));
+});
+
 const guarded = (key: string): object => ({
   compare: [{ key: Buffer.from(key) }],
   success: [{ requestPut: { key: Buffer.from(key) } }],

@@ -55,8 +55,10 @@ export class PrefixAdmission {
   *decide(charges: Iterable<Charge>, { counters, overdrafts }: Accounts): Steps<Decision> {
     const { meter, compactor } = this.#parts;
     const held: (PrefixTotals & { readonly prefix: string })[] = [];
-    const release = (): void => {
+    const refunds: (() => void)[] = [];
+    const release: Release = (mayHaveStored) => {
       for (const each of held) this.#hold(each, -1);
+      if (!mayHaveStored) for (const refund of refunds) refund();
     };
     const violations = new Map<QuotaRule, Violation>();
     let isAdmitted = false;
@@ -66,9 +68,14 @@ export class PrefixAdmission {
         const used = counters.of(prefix);
         for (const rule of rules) {
           compactor.note(rule, prefix, used.historyBytes, historyBytes);
-          const violation = this.#check(rule, charge, used, overdrafts);
-          if (violation === undefined) continue;
-          violations.set(rule, violation);
+          const excess = this.#excessOf(rule, charge, used);
+          if (excess === undefined) continue;
+          const resource = overdrafts.uncovered(excess);
+          if (resource === undefined) {
+            refunds.push(overdrafts.spend(excess));
+            continue;
+          }
+          violations.set(rule, { ...excess, resource });
           if (rule.isEnforced) return { release: undefined, violations: [...violations.values()] };
         }
         // Without the puts, which are borrowed.
@@ -79,11 +86,11 @@ export class PrefixAdmission {
       isAdmitted = true;
       return { release, violations: [...violations.values()] };
     } finally {
-      if (!isAdmitted) release();
+      if (!isAdmitted) release(false);
     }
   }
 
-  #check(rule: QuotaRule, charge: Charge, used: PrefixTotals, overdrafts: Overdrafts): Violation | undefined {
+  #excessOf(rule: QuotaRule, charge: Charge, used: PrefixTotals): Excess | undefined {
     const { prefix, puts } = charge;
     const pending = this.pendingOf(prefix);
     const resources: Resource[] = [];
@@ -96,11 +103,7 @@ export class PrefixAdmission {
     if (history > 0 && history + charge.historyBytes > rule.limits.historyBytes) resources.push("historyBytes");
     if (resources.length === 0) return undefined;
     const writeClass = lowestClassOf(puts, this.#parts.store);
-    const excess = { rule, prefix, writeClass, resources, used, pending, charge };
-    const resource = overdrafts.uncovered(excess);
-    if (resource !== undefined) return { ...excess, resource };
-    overdrafts.spend(excess);
-    return undefined;
+    return { rule, prefix, writeClass, resources, used, pending, charge };
   }
 
   /** Only the tombstones of the current revision are left as history. */

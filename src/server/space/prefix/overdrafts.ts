@@ -64,15 +64,16 @@ export class Overdrafts {
     });
   }
 
-  /** Call for a write that is covered. */
-  spend(excess: Excess): void {
+  /** Call for a write that is covered. @returns a refund, for a write that stores nothing. */
+  spend(excess: Excess): () => void {
     const { writeClass, resources, charge } = excess;
     const { spent, spentHistory } = this.#overdraftOf(excess);
-    for (const resource of resources) {
-      if (resource === "historyBytes")
-        spentHistory[writeClass] = (spentHistory[writeClass] ?? 0) + writtenBytes(charge);
-      else spent[resource] += charge[resource];
-    }
+    for (const resource of resources) if (resource !== "historyBytes") spent[resource] += charge[resource];
+    const history = resources.includes("historyBytes") ? writtenBytes(charge) : 0;
+    const add = (bytes: number): void => void (spentHistory[writeClass] = (spentHistory[writeClass] ?? 0) + bytes);
+    add(history);
+    // `spent` follows the actual usage, and needs no refund.
+    return () => add(-history);
   }
 
   #overdraftOf({ rule, prefix, used, pending }: Excess): Overdraft {

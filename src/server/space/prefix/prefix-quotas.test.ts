@@ -201,6 +201,31 @@ test.each([
   expect(await fill(rewrite)).toBe(writes);
 });
 
+test("writes that store nothing leave the history allowance to the others", async () => {
+  const { leader } = await start([quota("/", { historyBytes: 1_000 }), quota("/full/", { liveBytes: 1 })]);
+  await fill(() => put(leader, "/a/k", object(500_000)));
+  const marked = object(500_000, true);
+  const compare = [{ key: bytes("/a/k"), target: 2, modRevision: 1n }];
+  const leases = Array.from({ length: 16 }, (_, at) => putOp(`/full/leases/n/${at}`, object(4_000)));
+  for (let count = 0; count < 12; count++) {
+    expect(await txn(leader, { compare, success: [putOp("/a/k", marked)] })).toBe("ok");
+    expect(await put(leader, "/a/k", marked, { lease: 7n })).toContain("lease not found");
+  }
+  for (let count = 0; count < 40; count++) expect(await txn(leader, { success: leases })).toBe(full);
+  expect(await put(leader, "/a/k", marked)).toBe("ok");
+  expect(await put(leader, "/a/leases/n/0", object(4_000))).toBe("ok");
+});
+
+test("a write beyond its prefix quota raises no alarm, even if the database cannot hold it", async () => {
+  const space = { ...spaceConfigDefaults, compacts: false };
+  const { leader } = await start([quota("/a/", { liveBytes: 1_000 })], { quotaBackendBytes: 500_000, space });
+  expect(await put(leader, "/a/k", 1_000_000)).toBe(full);
+  expect(await txn(leader, { success: [putOp("/a/k", 1_000_000)] })).toBe(full);
+  expect(leader.member.alarms.isRaised(AlarmType.NoSpace)).toBe(false);
+  expect(await put(leader, "/b/k", 1_000_000)).toBe(full);
+  expect(leader.member.alarms.isRaised(AlarmType.NoSpace)).toBe(true);
+});
+
 test("creating and deleting Leases does not add history without bound", async () => {
   const { leader } = await start([quota("/a/", { historyBytes: 1_000 })]);
   const success = Array.from({ length: 16 }, (_, at) => putOp(`/a/leases/n/${at}`, object(4_000)));

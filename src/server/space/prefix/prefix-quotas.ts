@@ -127,7 +127,7 @@ export class MemberPrefixQuotas implements PrefixQuotas {
       const decision = yield* this.#admission.decide(charges, state);
       if (state === this.#state) return decision;
       // The limits changed between two steps, and the old counters no longer follow the store.
-      decision.release?.();
+      decision.release?.(false);
     }
   }
 
