@@ -336,6 +336,57 @@ groups:
           summary: Member {{ $labels.instance }} of {{ $labels.job }} rejects writes for lack of space.
           runbook_url: docs/operations/troubleshooting.md#quoratewritesrejected
 
+      - alert: QuoratePrefixQuotaNearlyFull
+        expr: |
+          max by (cluster, namespace, job, quota, prefix, resource) (
+            quorate_prefix_quota_used{mode="enforce"} / ignoring (prefix) group_left () quorate_prefix_quota_limit
+          ) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A prefix of quota {{ $labels.quota }} in {{ $labels.job }} exceeds 80 % of its {{ $labels.resource }} limit.
+          runbook_url: docs/operations/troubleshooting.md#quorateprefixquotanearlyfull
+
+      - alert: QuoratePrefixQuotaExceeded
+        expr: |
+          sum by (cluster, namespace, job, quota) (increase(quorate_prefix_quota_exceeded_total{mode="enforce"}[5m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Quota {{ $labels.quota }} in {{ $labels.job }} rejects writes.
+          runbook_url: docs/operations/troubleshooting.md#quorateprefixquotaexceeded
+
+      - alert: QuorateLimitsFileInvalid
+        expr: |
+          quorate_limits_file_valid == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} cannot use its limits file, and would fail to restart.
+          runbook_url: docs/operations/troubleshooting.md#quoratelimitsfileinvalid
+
+      - alert: QuorateLimitsDiffer
+        expr: |
+          count by (cluster, namespace, job) (count by (cluster, namespace, job, fingerprint) (quorate_limits_file_info)) > 1
+          or count by (cluster, namespace, job) (quorate_limits_file_info) < count by (cluster, namespace, job) (etcd_server_id)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The members of {{ $labels.job }} enforce different prefix quotas.
+          runbook_url: docs/operations/troubleshooting.md#quoratelimitsdiffer
+
+      - alert: QuorateAuditLogFailing
+        expr: |
+          quorate_audit_failing == 1 or increase(quorate_audit_lost_records_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} cannot write its audit log, or has lost records.
+          runbook_url: docs/operations/troubleshooting.md#quorateauditlogfailing
+
       - alert: QuorateVolumeNearlyFull
         expr: |
           quorate_space_volume_free_bytes < etcd_mvcc_db_total_size_in_bytes + 256e6
