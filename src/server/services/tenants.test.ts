@@ -143,14 +143,16 @@ test("other calls on its connection do not release a tenant's waiting writes", a
 
 test("a wide transaction does not wait for the backlog of another tenant", async () => {
   const { running, connect } = await start();
-  const [light, greedy] = [connect("light"), connect("greedy")];
-  const compare = times(8, () => ({ key: Buffer.from("a") }));
+  const [light, greedy] = [connect("light"), times(100, () => connect("greedy"))];
+  await running.run(Promise.all([light, ...greedy].map((client) => get(client, "a"))));
+  await running.scheduler.runFor(2_500);
+  const compare = times(20, () => ({ key: Buffer.from("a") }));
   const wide = { success: [{ requestPut: { key: listed.key } }, ...times(100, () => ({ requestTxn: { compare } }))] };
   const propose = vi.spyOn(running.member, "propose");
-  const backlog = times(200, () => call(greedy, methods.txn, wide));
-  await running.scheduler.runUntil(() => propose.mock.calls.length >= 40);
+  const backlog = greedy.map((client) => call(client, methods.txn, wide));
+  await running.scheduler.runUntil(() => propose.mock.calls.length > 0);
   const { header } = await running.run(call(light, methods.txn, wide));
-  expect(header?.revision).toBeLessThan(60n);
+  expect(header?.revision).toBeLessThan(50n);
   await running.run(Promise.all(backlog));
 });
 
