@@ -11,9 +11,11 @@ import { memberConfig, type MemberConfig } from "../server/contract/config.ts";
 import { createStderrLogger } from "../platform/node/stderr-logger.ts";
 import { createVirtualPlatform, Scheduler, VirtualDrive, VirtualInternet } from "../platform/virtual/index.ts";
 import { EtcdError } from "../wire/errors.ts";
+import { methodTypes } from "../wire/gen/schema.ts";
 import * as election from "../wire/gen/v3electionpb/v3election.ts";
 import { LockRequest, LockResponse } from "../wire/gen/v3lockpb/v3lock.ts";
 import { AuditLog } from "./audit-log.ts";
+import { refusalMessage } from "./request-auditor.ts";
 import { type AuditRule, keyPrefix } from "./rules.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
@@ -64,7 +66,7 @@ async function start(rules: readonly AuditRule[] = [], changes: Partial<MemberCo
   };
   const send = <Request extends object, Response>(method: Method<Request, Response>, fields: object, options = {}) =>
     scheduler.run(call(client, method, fields, options));
-  /** Sends a request, which may fail, and returns its only record. */
+  /** Sends a request, which may fail, and returns its only record with a final outcome. */
   const recordOf = async <Request extends object, Response>(
     method: Method<Request, Response>,
     fields: object,
@@ -72,7 +74,7 @@ async function start(rules: readonly AuditRule[] = [], changes: Partial<MemberCo
   ) => {
     await records();
     await send(method, fields, options).catch(() => undefined);
-    const [record, ...others] = await records();
+    const [record, ...others] = (await records()).filter(({ outcome }) => outcome !== "started");
     expect(others).toEqual([]);
     return record;
   };
@@ -225,6 +227,68 @@ test("locks and elections have their true outcomes", async () => {
   expect(await recordOf(resign, { leader })).toMatchObject({ keys: [{ key: "e/a" }], deleted: 1 });
   const as = await enableAuth();
   expect(await recordOf(campaign, { name, lease: 11n }, as("al"))).toMatchObject({ outcome: "denied", user: "al" });
+});
+
+test("every unary method can be recorded", async () => {
+  const { scheduler, client, records } = await start(everything);
+  const paths = Object.keys(methodTypes).filter((path) => !/(Watch|KeepAlive|Snapshot|Observe|Stream)$/.test(path));
+  expect(paths.length).toBeGreaterThan(40);
+  for (const path of paths) {
+    await scheduler.run(client.unary(path, new Uint8Array(), { timeoutMs: 1_000 }).catch(() => undefined));
+    expect((await records()).map(({ method }) => method)).toContain(path.split("/").at(-1));
+  }
+});
+
+test("a waiting lock is recorded before it ends", async () => {
+  const { client, records, send } = await start();
+  for (const ID of [10n, 11n]) await send(methods.leaseGrant, { ID, TTL: 600n });
+  await send(lock, { name: bytes("l"), lease: 10n });
+  await records();
+  call(client, lock, { name: bytes("l"), lease: 11n }).catch(() => undefined);
+  expect(await records()).toMatchObject([{ method: "Lock", outcome: "started", request: { lease: "b" } }]);
+});
+
+test("compares cannot displace a written key, and a put names its lease", async () => {
+  const { recordOf, send } = await start();
+  await send(methods.leaseGrant, { ID: 10n, TTL: 600n });
+  const compare = Array.from({ length: 100 }, () => ({ key: bytes("\xff".repeat(512)) }));
+  const leased = { key: bytes("k"), lease: 10n };
+  const { keys, truncated } = await recordOf(methods.txn, { compare, success: [{ requestPut: leased }] });
+  expect([(keys as unknown[]).at(-1), truncated]).toEqual([{ op: "put", key: "k", lease: "a" }, true]);
+  expect(await recordOf(methods.put, leased)).toMatchObject({ keys: [{ key: "k", lease: "a" }] });
+});
+
+test("a write that returns the previous value counts as a read", async () => {
+  const { recordOf } = await start([{ record: true, classes: ["read"] }, { record: false }]);
+  const request = { key: bytes("k"), prevKv: true };
+  expect(await recordOf(methods.put, { key: bytes("k") })).toBeUndefined();
+  const expected = { keys: [{ key: "k", prev_kv: true }] };
+  expect(await recordOf(methods.put, request)).toMatchObject(expected);
+  expect(await recordOf(methods.txn, { success: [{ requestPut: request }] })).toMatchObject(expected);
+  expect(await recordOf(methods.deleteRange, request)).toMatchObject(expected);
+});
+
+test("the membership event omits the credentials of a peer URL", async () => {
+  const { scheduler, sink, send } = await start();
+  await send(methods.memberAdd, { peerURLs: ["http://u:SECRET@h:1"], isLearner: true });
+  await scheduler.runFor(2000);
+  expect(sink.text).toContain("as a learner at http://h:1");
+  expect(sink.text).not.toContain("SECRET");
+});
+
+test("in strict mode, a refused watch leaves the others of its stream", async () => {
+  const rules = [{ record: true, prefixes: [keyPrefix("/secret")] }, { record: false }];
+  const { scheduler, client, sink, send } = await start(rules, {}, true);
+  const stream = new TypedStream(client, methods.watch);
+  stream.send({ createRequest: { key: bytes("k") } });
+  await scheduler.run(stream.next());
+  sink.state = "failing";
+  await send(methods.put, { key: bytes("/secret") });
+  await scheduler.runFor(200);
+  stream.send({ createRequest: { key: bytes("/secret") } });
+  expect(await scheduler.run(stream.next())).toMatchObject({ canceled: true, cancelReason: refusalMessage });
+  await send(methods.put, { key: bytes("k") });
+  expect((await scheduler.run(stream.next()))?.events).toHaveLength(1);
 });
 
 test("watches and snapshots have their outcomes and revisions", async () => {

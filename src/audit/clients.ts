@@ -13,6 +13,7 @@ const agentBytesMax = 128;
 export interface AuditClient {
   /** The JSON members that identify the client, each after a comma. */
   readonly fragment: Uint8Array;
+  readonly user: string | undefined;
   readonly selector: Selector;
   /** See {@link shareOf}. */
   readonly share: number;
@@ -48,6 +49,7 @@ export function auditClient(
   );
   return {
     fragment: ascii(members.join("")),
+    user,
     selector: new Selector(rules, user, commonName),
     share: shareOf(user ?? commonName ?? ("host" in remote ? remote.host : remote.path)),
   };
@@ -76,7 +78,7 @@ export class AuditClients {
     const hasUnknownToken = token !== undefined && user === undefined;
     const origin = call.origin ?? { protocol: "grpc", tls: call.tls, userAgent };
     const { fragment, selector, share } = auditClient(this.#rules, call.remote, origin, user);
-    const client: CallClient = { fragment, selector, share, token, userAgent, isAuthEnabled, hasUnknownToken };
+    const client: CallClient = { fragment, user, selector, share, token, userAgent, isAuthEnabled, hasUnknownToken };
     if (call.connectionNotes !== undefined) call.connectionNotes.audit = client;
     return client;
   }

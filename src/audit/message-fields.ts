@@ -12,7 +12,7 @@ import { quoted, textBytesMax } from "./record-buffer.ts";
 const idFields = new Set(["ID", "lease", "memberID", "targetID"]);
 const recordedFields = new Set([
   ...idFields,
-  ..."name user role key range_end permType no_password TTL peerURLs isLearner action alarm revision version".split(
+  ..."name user role key range_end prev_kv permType no_password TTL peerURLs isLearner action alarm revision version".split(
     " ",
   ),
   // Messages, whose fields are recorded in their place.

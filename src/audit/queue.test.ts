@@ -80,14 +80,15 @@ test.each(["failing", "hung"] as const)("a stop with a %s file ends, and reports
 });
 
 test("strict mode keeps the records of admitted requests, and admits none while a write hangs", async () => {
-  const { sink, clock, queue, add } = setUp(true);
+  const { sink, clock, lines, queue, add } = setUp(true);
   sink.state = "hung";
   add("a");
   await clock.advanceAsync(1);
   for (let count = 0; count < 300; count++) add("a", Pool.routine, 30_000, true);
   expect([queue.lost, queue.accepts(shareOf("a")), queue.accepts(shareOf("b"))]).toEqual([0, false, true]);
   await clock.advanceAsync(5001);
-  expect(queue.accepts(shareOf("b"))).toBe(false);
+  expect([queue.accepts(shareOf("b")), queue.isFailing]).toEqual([false, true]);
+  expect(lines.join()).toContain("a write has hung");
 });
 
 test("every byte is escaped reversibly as printable ASCII, and long text is cut visibly", () => {

@@ -19,13 +19,13 @@ const poolBytesMax = [16 * mebibyte, 2 * mebibyte, 2 * mebibyte];
 /** Strict mode exceeds the pools for requests that it has admitted, up to this size of a batch. */
 const admittedBytesMax = 64 * mebibyte;
 /** An upper bound for one record. */
-const recordBytesMax = 48 * 1024;
+const recordBytesMax = 56 * 1024;
 const shareCount = 4096;
 const flushDelayMs = 100;
 /** A batch of this size is written without further delay. */
 const flushBytes = mebibyte;
 const retryDelayMs = 1000;
-/** In strict mode, a write that takes longer counts as failing. */
+/** A write that takes longer counts as failing. */
 const hungAfterMs = 5000;
 const stopTimeoutMs = 3000;
 const recordEnd = ascii("}\n");
@@ -81,7 +81,7 @@ export class AuditQueue implements AuditCounters {
   #headMs = -Infinity;
   #timer: Timer | undefined;
   #flushing: Promise<void> | undefined;
-  #writingSinceMs = Infinity;
+  #hangTimer: Timer | undefined;
   #isStopped = false;
 
   constructor(options: QueueOptions) {
@@ -94,7 +94,7 @@ export class AuditQueue implements AuditCounters {
 
   /** Whether the file can be written, and every pool has space for a record of this identity. */
   accepts(share: number): boolean {
-    if (this.isFailing || this.#options.clock.monotonic() - this.#writingSinceMs > hungAfterMs) return false;
+    if (this.isFailing) return false;
     for (let pool = 0; pool < poolBytesMax.length; pool++) if (!this.#fits(pool, share, recordBytesMax)) return false;
     return true;
   }
@@ -155,6 +155,7 @@ export class AuditQueue implements AuditCounters {
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#timer?.cancel();
+    this.#hangTimer?.cancel();
     const unwritten = this.#fillingRecords + this.#batchRecords;
     if (unwritten > 0 || this.#gap !== undefined) {
       this.#options.log.error("stopped the audit log with unwritten records", {
@@ -220,14 +221,14 @@ export class AuditQueue implements AuditCounters {
     if (this.#isStopped || !this.#hasWork) return;
     if (this.#batch.length === 0) this.#swap();
     const lines = this.#batch.content;
-    this.#writingSinceMs = clock.monotonic();
+    this.#hangTimer = clock.setTimer(() => this.#fail(`a write has hung for ${hungAfterMs / 1000} s`), hungAfterMs);
     try {
       while (this.#batchOffset < lines.length) this.#batchOffset += await sink.write(lines.subarray(this.#batchOffset));
       if (isStrict) await sink.sync();
     } catch (error) {
       return this.#fail(error);
     } finally {
-      this.#writingSinceMs = Infinity;
+      this.#hangTimer.cancel();
     }
     if (this.isFailing) log.info("the audit log can be written again");
     this.isFailing = false;

@@ -4,13 +4,15 @@ import type { AuditedMethod } from "./methods.ts";
 import type { Outcome } from "./outcome.ts";
 import { Pool } from "./queue.ts";
 import { ascii, quoted, type RecordBuffer, textBytesMax } from "./record-buffer.ts";
-import type { AuditClass, KeyRange } from "./rules.ts";
+import type { AuditClass } from "./rules.ts";
 import type { Subject } from "./subject.ts";
-import type { KeyAccess } from "./txn-keys.ts";
+import { isWrite, type KeyAccess, type KeyDetails } from "./txn-keys.ts";
 
 /** No further key is added once the list has this size. */
 const keyListBytesMax = 32 * 1024;
-/** The same for a request that had no effect, which costs its client little. */
+/** The reads of a write have their own limit, so that they cannot displace the written keys. */
+const readListBytesMax = 8 * 1024;
+/** For a request that had no effect, which costs its client little. */
 const rejectedKeyListBytesMax = 1024;
 
 const revisionName = ascii(',"revision":');
@@ -35,7 +37,7 @@ export function successFragment({ name, auditClass, operation }: AuditedMethod):
   return ascii(`${actionJson(name, auditClass, "success")},"keys":[{"op":"${operation}","key":"`);
 }
 
-export function writeOnlyKey(buffer: RecordBuffer, fragment: Uint8Array, range: KeyRange): void {
+export function writeOnlyKey(buffer: RecordBuffer, fragment: Uint8Array, range: KeyDetails): void {
   buffer.append(fragment);
   writeRange(buffer, range);
   buffer.text("}]");
@@ -44,15 +46,17 @@ export function writeOnlyKey(buffer: RecordBuffer, fragment: Uint8Array, range: 
 /** @param taken - the branch that a transaction took; if undefined, the keys of both are listed with their branch. */
 export function writeKeys(buffer: RecordBuffer, subject: Subject, outcome: Outcome, taken: KeyAccess["branch"]): void {
   const isRejected = outcome === "failure" || outcome === "denied";
-  const end = buffer.length + (isRejected ? rejectedKeyListBytesMax : keyListBytesMax);
+  const readBytesMax = subject.keys.some(isWrite) ? readListBytesMax : keyListBytesMax;
+  const left = isRejected ? [rejectedKeyListBytesMax / 2, rejectedKeyListBytesMax] : [readBytesMax, keyListBytesMax];
   let { isTruncated } = subject;
   let count = 0;
   for (const access of subject.keys) {
     const { operation, branch, isNested } = access;
     if (taken !== undefined && branch !== undefined && branch !== taken) continue;
-    if (buffer.length >= end) {
+    const [kind, start] = [Number(isWrite(access)), buffer.length];
+    if (left[kind] <= 0) {
       isTruncated = true;
-      break;
+      continue;
     }
     buffer.text(count++ === 0 ? ',"keys":[{"op":"' : ',{"op":"');
     buffer.text(operation);
@@ -60,6 +64,7 @@ export function writeKeys(buffer: RecordBuffer, subject: Subject, outcome: Outco
     writeRange(buffer, access);
     if (taken === undefined && branch !== undefined) buffer.text(`,"branch":"${branch}"`);
     buffer.text(isNested === true ? ',"nested":true}' : "}");
+    left[kind] -= buffer.length - start;
   }
   if (count > 0) buffer.text("]");
   if (isTruncated) buffer.text(',"truncated":true');
@@ -72,11 +77,13 @@ export function writeRevision(buffer: RecordBuffer, revision: number): void {
   buffer.integer(revision);
 }
 
-function writeRange(buffer: RecordBuffer, { key, rangeEnd }: KeyRange): void {
+function writeRange(buffer: RecordBuffer, { key, rangeEnd, lease = 0n, prevKv }: KeyDetails): void {
   buffer.escaped(key, textBytesMax);
   if (rangeEnd !== undefined && rangeEnd.length > 0) {
     buffer.text('","end":"');
     buffer.escaped(rangeEnd, textBytesMax);
   }
   buffer.text('"');
+  if (lease !== 0n) buffer.text(`,"lease":"${BigInt.asUintN(64, lease).toString(16)}"`);
+  if (prevKv === true) buffer.text(',"prev_kv":true');
 }

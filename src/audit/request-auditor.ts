@@ -7,7 +7,7 @@
 import type { BidiHandler, HandledCall, StreamCall, UnaryCall } from "../grpc/calls.ts";
 import type { AuditedRegistry, RequestAudit, WatchAttempt } from "../server/contract/audit.ts";
 import type { Member } from "../server/contract/member.ts";
-import { Code } from "../wire/errors.ts";
+import { Code, reasons } from "../wire/errors.ts";
 import { decodeName } from "../wire/exact-names.ts";
 import { ResponseHeader } from "../wire/gen/etcdserverpb/rpc.ts";
 import { methodTypes } from "../wire/gen/schema.ts";
@@ -22,6 +22,7 @@ import { quoted, type RecordBuffer } from "./record-buffer.ts";
 import * as format from "./record-format.ts";
 import type { AuditRule, KeyRange } from "./rules.ts";
 import { isSelected, type Subject, subjectOf, txnSubject } from "./subject.ts";
+import type { KeyDetails } from "./txn-keys.ts";
 
 export const refusalMessage = "etcdserver: the audit log cannot be written";
 
@@ -33,6 +34,8 @@ interface Route extends AuditedMethod {
   /** What the handler keeps in `call.request`, if that is enough for a record. */
   readonly kept: "range" | "txn" | undefined;
   readonly successFragment: Uint8Array;
+  /** The first field of the response is a ResponseHeader. */
+  readonly hasHeader: boolean;
 }
 
 type AnyCall = UnaryCall | StreamCall;
@@ -75,13 +78,12 @@ export class RequestAuditor implements RequestAudit {
     call.auditClient = call.auditSubject = call.responseMessage = undefined;
   }
 
-  admitsWatch(call: StreamCall, range: KeyRange): boolean {
-    if (!this.#isStrict) return true;
+  refusalOfWatch(call: StreamCall, range: KeyRange): string | undefined {
+    if (!this.#isStrict) return undefined;
     const client = this.#clients.of(call);
-    if (this.#queue.accepts(client.share) || !client.selector.selects("watch", "Watch", range)) return true;
-    this.watched(call, { ...range, startRevision: 0, error: refusalMessage });
-    this.#refuse(call);
-    return false;
+    if (this.#queue.accepts(client.share) || !client.selector.selects("watch", "Watch", range)) return undefined;
+    this.#queue.refused++;
+    return refusalMessage;
   }
 
   watched(call: StreamCall, { key, rangeEnd, startRevision, error }: WatchAttempt): void {
@@ -101,7 +103,9 @@ export class RequestAuditor implements RequestAudit {
     const method = auditedMethod(path);
     const isRange = ["Put", "Range", "DeleteRange"].includes(method.name);
     const kept = isRange ? "range" : method.name === "Txn" ? "txn" : undefined;
-    const route: Route = { ...method, kept, successFragment: format.successFragment(method) };
+    const first = path in methodTypes ? messageType(methodTypes[path][1]).byNumber.get(1) : undefined;
+    const hasHeader = first?.kind === "message" && first.name === "header";
+    const route: Route = { ...method, kept, hasHeader, successFragment: format.successFragment(method) };
     this.#routes.set(path, route);
     return route;
   }
@@ -110,8 +114,8 @@ export class RequestAuditor implements RequestAudit {
     route: Route,
     handle: (call: Call, bytes: Uint8Array) => void,
   ): (call: Call, bytes: Uint8Array) => void {
-    // These can last for hours, so their start is recorded too.
-    const isLong = route.name === "Snapshot" || route.name === "Observe";
+    // These can last for hours, so their start is recorded too. A waiting Lock or Campaign has already written its key.
+    const isLong = ["Snapshot", "Observe", "Lock", "Campaign"].includes(route.name);
     return (call, bytes) => {
       const client = this.#clients.of(call);
       const outer = this.#arriving;
@@ -127,7 +131,8 @@ export class RequestAuditor implements RequestAudit {
       if (hasSettled || (route.kept !== undefined && call.request !== undefined)) return;
       const subject = (call.auditSubject = subjectOf(route, bytes));
       if (!isLong || !isSelected(client.selector, route.name, subject, false)) return;
-      this.#begin(client, route.name, subject, "started");
+      const buffer = this.#begin(client, route.name, subject, "started");
+      if (subject.fields !== undefined) buffer.text(fieldsJson("request", subject.fields));
       this.#end(client, route.name, subject, "started", undefined);
     };
   }
@@ -152,8 +157,10 @@ export class RequestAuditor implements RequestAudit {
 
   /** The hot path. */
   #recordKeySuccess(call: HandledCall, route: Route, client: AuditClient): void {
-    const range = call.request as KeyRange;
-    if (!client.selector.selects(route.auditClass, route.name, range)) return;
+    const range = call.request as KeyDetails;
+    const { selector } = client;
+    const isRead = range.prevKv === true && selector.selects("read", route.name, range);
+    if (!isRead && !selector.selects(route.auditClass, route.name, range)) return;
     const buffer = this.#queue.begin();
     buffer.append(client.fragment);
     format.writeOnlyKey(buffer, route.successFragment, range);
@@ -164,7 +171,7 @@ export class RequestAuditor implements RequestAudit {
 
   #recordEnd(call: HandledCall, route: Route, client: AuditClient, code: number, message: string): void {
     const { selector } = client;
-    const isDenied = code !== Code.OK && isDenial(message);
+    const isDenied = code !== Code.OK && (isDenial(message) || this.#isUnknownCaller(client, message));
     if (!isDenied && call.auditSubject === noSubject) return;
     const isExcludedTxn =
       route.kept === "txn" && !selector.maySelect("write", "Txn") && !selector.maySelect("read", "Txn");
@@ -187,18 +194,23 @@ export class RequestAuditor implements RequestAudit {
     if (route.creates && response !== undefined) {
       buffer.text(fieldsJson("response", readFields(messageType(methodTypes[route.path][1]), response)));
     }
-    format.writeRevision(buffer, response === undefined ? call.revision : revisionOf(response));
+    format.writeRevision(buffer, response === undefined || !route.hasHeader ? call.revision : revisionOf(response));
     if (outcome === "success") writeCount(buffer, route, call);
     if (call.method.type === "server_stream") buffer.text(`,"sentBytes":${call.totalSentBytes}`);
     if (code !== Code.OK) buffer.text(format.errorJson(code, message));
     this.#end(client, route.name, subject, outcome, message);
   }
 
+  /** A certificate whose name is no user gets the same error as a request about a missing user. */
+  #isUnknownCaller({ user }: AuditClient, message: string): boolean {
+    return message === reasons.userNotFound.message && user !== undefined && !this.#member.auth.hasUser(user);
+  }
+
   #subjectAtEnd(call: HandledCall, route: Route): Subject {
     if (call.auditSubject !== undefined) return call.auditSubject as Subject;
     if (call === this.#arriving) return subjectOf(route, this.#arrivingBytes as Uint8Array);
     if (route.kept === "txn") return txnSubject(call.request as Uint8Array, false);
-    const keys = [{ ...(call.request as KeyRange), operation: route.operation ?? "range" }];
+    const keys = [{ ...(call.request as KeyDetails), operation: route.operation ?? "range" }];
     return { auditClass: route.auditClass, keys, isTruncated: false, fields: undefined };
   }
 

@@ -5,7 +5,7 @@ import { messageType } from "../wire/message-type.ts";
 import { type MessageFields, readFields } from "./message-fields.ts";
 import type { AuditedMethod, Operation } from "./methods.ts";
 import type { AuditClass, KeyRange, Selector } from "./rules.ts";
-import { type KeyAccess, TxnKeys } from "./txn-keys.ts";
+import { isWrite, type KeyAccess, TxnKeys } from "./txn-keys.ts";
 
 export interface Subject {
   readonly auditClass: AuditClass;
@@ -31,26 +31,26 @@ export function txnSubject(bytes: Uint8Array, isBorrowed: boolean): Subject {
   return { auditClass: isTruncated || keys.some(isWrite) ? "write" : "read", keys, isTruncated, fields: undefined };
 }
 
-/** Whether the rules select any key of the request. The compares and ranges of a transaction count as reads. */
+/** Whether the rules select any key of the request. Compares, ranges and `prev_kv` count as reads. */
 export function isSelected(selector: Selector, method: string, subject: Subject, isDenied: boolean): boolean {
   const { keys, isTruncated } = subject;
   const auditClass = isDenied ? "denied" : subject.auditClass;
   const readClass = method === "Txn" && !isDenied ? "read" : auditClass;
   if (isTruncated) return selector.selects(auditClass, method, allKeys) || selector.selects(readClass, method, allKeys);
   if (keys.length === 0) return selector.selects(auditClass, method, undefined);
-  return keys.some((access) => selector.selects(isWrite(access) ? auditClass : readClass, method, access));
-}
-
-function isWrite({ operation }: KeyAccess): boolean {
-  return operation === "put" || operation === "delete";
+  return keys.some(
+    (access) =>
+      selector.selects(isWrite(access) ? auditClass : readClass, method, access) ||
+      (access.prevKv === true && selector.selects("read", method, access)),
+  );
 }
 
 /** Moves the request's key out of `fields`. A lock or an election that is given by name uses the keys below `name/`. */
 function takeKey(operation: Operation, fields: MessageFields): KeyAccess[] {
   const [key, rangeEnd, name] = ["key", "range_end", "name"].map((each) => fields.get(each) as Uint8Array | undefined);
-  fields.delete("key");
-  fields.delete("range_end");
-  if (key !== undefined) return [rangeEnd === undefined ? { operation, key } : { operation, key, rangeEnd }];
+  const prevKv = fields.get("prev_kv") === "true";
+  for (const field of ["key", "range_end", "prev_kv"]) fields.delete(field);
+  if (key !== undefined) return [{ operation, key, prevKv, ...(rangeEnd === undefined ? {} : { rangeEnd }) }];
   if (name === undefined) return [];
   const prefix = Buffer.concat([name, Buffer.from("/")]);
   return [{ operation, key: prefix, rangeEnd: prefixEnd(prefix) }];

@@ -8,7 +8,7 @@ import { boundedCopy } from "./message-fields.ts";
 import type { Operation } from "./methods.ts";
 import type { KeyRange } from "./rules.ts";
 
-/** For the compares and for each branch: the default of `--max-txn-ops`. */
+/** For the compares, and for the reads and the writes of each branch: the default of `--max-txn-ops`. */
 const partKeysMax = 128;
 const visitedFieldsMax = 2048;
 const depthMax = 16;
@@ -17,11 +17,22 @@ const depthMax = 16;
 const parts = ["compare", "success", "failure"] as const;
 const opTags = { range: 0x0a, put: 0x12, deleteRange: 0x1a, txn: 0x22 };
 
-export interface KeyAccess extends KeyRange {
+export interface KeyDetails extends KeyRange {
+  /** The lease of a put, which shows whose revocation deletes the key. */
+  readonly lease?: bigint | undefined;
+  /** The write also returns the previous value. */
+  readonly prevKv?: boolean | undefined;
+}
+
+export interface KeyAccess extends KeyDetails {
   readonly operation: Operation;
   readonly branch?: "success" | "failure" | undefined;
   /** In a nested transaction, whose branches are both listed. */
   readonly isNested?: boolean;
+}
+
+export function isWrite({ operation }: Pick<KeyAccess, "operation">): boolean {
+  return operation === "put" || operation === "delete";
 }
 
 export class TxnKeys {
@@ -29,7 +40,7 @@ export class TxnKeys {
   isTruncated = false;
   readonly #reader: WireReader;
   readonly #copies: boolean;
-  readonly #counts = [0, 0, 0];
+  readonly #counts = [0, 0, 0, 0, 0, 0];
   #visitedFields = 0;
 
   /** @param isBorrowed - the keys must be copied; otherwise they are views of `bytes`. */
@@ -87,8 +98,13 @@ export class TxnKeys {
     return false;
   }
 
-  #add(operation: Operation, { key, rangeEnd = emptyBytes }: KeyRange, depth: number, part: number): void {
-    if (++this.#counts[part] > partKeysMax) {
+  #add(
+    operation: Operation,
+    { key, rangeEnd = emptyBytes, lease, prevKv }: KeyDetails,
+    depth: number,
+    part: number,
+  ): void {
+    if (++this.#counts[2 * part + Number(isWrite({ operation }))] > partKeysMax) {
       this.isTruncated = true;
       return;
     }
@@ -99,6 +115,8 @@ export class TxnKeys {
       rangeEnd: this.#copies ? boundedCopy(rangeEnd) : rangeEnd,
       branch: name === "compare" ? undefined : name,
       isNested: depth > 0,
+      lease: operation === "put" ? lease : undefined,
+      prevKv,
     });
   }
 }

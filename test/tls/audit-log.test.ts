@@ -1,9 +1,9 @@
 /** The audit log of real processes with mutual TLS, under the Kubernetes preset of the manual. */
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "node:tls";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type AuditRecord, parseRecords } from "../support/audit-records.ts";
 import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
 import { ConsoleProcess } from "../support/console-process.ts";
@@ -114,6 +114,26 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("the audit log"), { t
     }
   });
 
+  test("records doctor, which reports a log that cannot be written", async () => {
+    const doctor = (endpoint: string, ...flags: string[]): string =>
+      runSync(program("quorate"), ["doctor", `--endpoints=${endpoint}`, ...flags]).stdout;
+    expect(doctor(member.endpoint, ...clientFlags(authority, alice))).not.toContain("audit");
+    await recorded({ certificate: "alice", method: "Describe", outcome: "success" });
+
+    const directory = join(folder, "blocked");
+    mkdirSync(directory);
+    const args = [`--quorate-audit-log=${join(directory, "audit.log")}`];
+    const server = await ServerProcess.start({ dataDir: join(folder, "failing"), args });
+    onTestFinished(() => server.kill());
+    removeFolder(directory);
+    writeFileSync(directory, "");
+    await eventually("the log fails", async () => {
+      await fetch(`${server.endpoint}/v3/kv/put`, { method: "POST", body: request });
+      expect(server.lines.join()).toContain("cannot write the audit log");
+    });
+    expect(doctor(server.endpoint)).toContain("cannot write its audit log");
+  });
+
   test("with authentication, names users and records denials on gRPC and the gateway", async () => {
     etcdctl(alice, "user", "add", "root:PASSWORD");
     etcdctl(alice, "auth", "enable");
@@ -129,6 +149,8 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("the audit log"), { t
       secret,
     ]);
     await recorded({ user: "alice", method: "Range", outcome: "denied" });
+    runSync(program("etcdctl"), ["defrag", `--endpoints=${member.endpoint}`, ...clientFlags(authority, alice)]);
+    await recorded({ user: "alice", method: "Defragment", outcome: "denied" });
     await recorded({ method: "Authenticate", outcome: "success", request: { name: "root" } });
     expect(logText()).not.toContain("PASSWORD");
   });

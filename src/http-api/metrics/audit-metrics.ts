@@ -23,7 +23,7 @@ export function registerAuditMetrics(registry: MetricsRegistry, audit: AuditCoun
     "Size of the audit records that are not written yet.",
     () => audit.queuedBytes,
   );
-  registry.gauge("quorate_audit_failing", "1 if the last write to the audit log failed, otherwise 0.", () =>
+  registry.gauge("quorate_audit_failing", "1 if the last write to the audit log failed or hangs, otherwise 0.", () =>
     audit.isFailing ? 1 : 0,
   );
 }

@@ -16,8 +16,8 @@ export interface WatchAttempt {
 export interface RequestAudit {
   /** The methods that are registered through the result are recorded. */
   observe(server: AuditedRegistry): AuditedRegistry;
-  /** Whether a watch may be created. If not, strict mode has failed the call. */
-  admitsWatch(call: StreamCall, range: Pick<WatchAttempt, "key" | "rangeEnd">): boolean;
+  /** The reason if strict mode refuses a watch. The other watches of its stream are not affected. */
+  refusalOfWatch(call: StreamCall, range: Pick<WatchAttempt, "key" | "rangeEnd">): string | undefined;
   watched(call: StreamCall, attempt: WatchAttempt): void;
 }
 
@@ -27,6 +27,6 @@ export interface AuditCounters {
   /** Requests that strict mode refused. */
   readonly refused: number;
   readonly queuedBytes: number;
-  /** The last write failed. */
+  /** The last write failed, or hangs. */
   readonly isFailing: boolean;
 }

@@ -236,9 +236,10 @@ class WatchSession implements WatchSink {
   #create(request: WatchCreateRequest): void {
     const { filters, startRevision } = request;
     const key = request.key.length === 0 ? new Uint8Array(1) : request.key;
-    if (this.#audit?.admitsWatch(this.#call, { key, rangeEnd: request.rangeEnd }) === false) return;
+    const refusal = this.#audit?.refusalOfWatch(this.#call, { key, rangeEnd: request.rangeEnd });
     let watcher: Watcher;
     try {
+      if (refusal !== undefined) throw new WatchRejectedError(refusal);
       if (startRevision >= 0n) this.#requirePermission(key, request.rangeEnd);
       watcher = this.#stream.watch(request.watchId, {
         key,

@@ -56,10 +56,10 @@ function membershipChanges(before: ClusterState, after: ClusterState): EventDraf
   }
   for (const { id, isLearner, peerUrls } of after.members) {
     const old = before.members.find((member) => member.id === id);
-    const urls = peerUrls.join(", ");
+    const urls = peerUrls.map((url) => url.replace(/\/\/.*@/s, "//")).join(", ");
     if (old === undefined) add(id, `was added as a ${isLearner ? "learner" : "voter"} at ${urls}`, "addition");
     else if (old.isLearner && !isLearner) add(id, "was promoted to a voter", "promotion");
-    else if (old.peerUrls.join(", ") !== urls) add(id, `moved to ${urls}`, `update ${after.index}`);
+    else if (old.peerUrls.join() !== peerUrls.join()) add(id, `moved to ${urls}`, `update ${after.index}`);
   }
   return events;
 }

@@ -7,6 +7,7 @@ import { checkClocks } from "./checks/clocks.ts";
 import { checkCommits } from "./checks/commits.ts";
 import { checkConsistency, checkHistories, type ConsistencyOptions } from "./checks/consistency.ts";
 import { checkCpu } from "./checks/cpu.ts";
+import { checkAuditLog } from "./checks/audit-log.ts";
 import { checkDisks } from "./checks/disks.ts";
 import { checkElections } from "./checks/elections.ts";
 import { checkClusterIds, checkEndpoints } from "./checks/endpoints.ts";
@@ -48,6 +49,7 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkClocks,
   checkSpace,
   checkLimitsFiles,
+  checkAuditLog,
   checkPrefixQuotas,
   checkWalVolumes,
   checkCompaction,

@@ -19,6 +19,7 @@ export const polledMetrics: readonly string[] = [
   "etcd_server_quota_backend_bytes",
   "process_resident_memory_bytes",
   "process_start_time_seconds",
+  "quorate_audit_",
   "quorate_backup_",
   "quorate_build_info",
   "quorate_certificate_",

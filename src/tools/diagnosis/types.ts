@@ -22,6 +22,7 @@ export type CheckName =
   | "space"
   | "prefix-quota"
   | "limits-file"
+  | "audit-log"
   | "missing-compaction"
   | "alarm"
   | "expiring-certificate"
