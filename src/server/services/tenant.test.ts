@@ -38,7 +38,7 @@ test("a full window holds writes but not reads, and connections then take turns"
   expect([started, memory.bytes, clock.pendingTimers]).toEqual([[5, 1, 4, 2, 3], 0, 0]);
 });
 
-test("a window without progress stops holding writes, until the next proposal settles", () => {
+test("proposals that stall, as after a leader failure, stop counting against the window", () => {
   const { clock, tenant, started, submit } = setUp();
   tenant.proposed(10);
   submit("write", first, 1);
@@ -47,7 +47,11 @@ test("a window without progress stops holding writes, until the next proposal se
   tenant.settled(10);
   submit("write", first, 2);
   clock.advance(0);
-  expect(started).toEqual([1]);
+  expect(started).toEqual([1, 2]);
+  tenant.proposed(2 << 20);
+  submit("write", first, 3);
+  clock.advance(0);
+  expect(started).toEqual([1, 2]);
 });
 
 test("an urgent write starts immediately, and releases no waiting write", () => {

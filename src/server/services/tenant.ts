@@ -66,6 +66,8 @@ export class Tenant implements ProposalWindow {
   /** The queues that have a job in the slicer. */
   readonly #served = new Set<Queue>();
   #proposedBytes = 0;
+  /** The part that was pending at a stall. Proposals sent to a failed leader settle only at their timeout. */
+  #lostBytes = 0;
   #stallTimer: Timer | undefined;
   #isStalled = false;
 
@@ -108,6 +110,7 @@ export class Tenant implements ProposalWindow {
 
   settled(entryBytes: number): void {
     this.#proposedBytes -= entryBytes + entryOverheadBytes;
+    this.#lostBytes = Math.min(this.#lostBytes, this.#proposedBytes);
     this.#isStalled = false;
     this.#stallTimer?.cancel();
     this.#stallTimer = undefined;
@@ -115,7 +118,7 @@ export class Tenant implements ProposalWindow {
   }
 
   get #isWindowFull(): boolean {
-    return this.#proposedBytes >= windowBytes && this.share.isContended && !this.#isStalled;
+    return this.#proposedBytes - this.#lostBytes >= windowBytes && this.share.isContended && !this.#isStalled;
   }
 
   #isOpen(queue: Queue): boolean {
@@ -165,6 +168,7 @@ export class Tenant implements ProposalWindow {
   #ignoreWindow(): void {
     this.#stallTimer = undefined;
     this.#isStalled = true;
+    this.#lostBytes = this.#proposedBytes;
     this.#serve(this.#writes);
   }
 
