@@ -239,6 +239,26 @@ test("every unary method can be recorded", async () => {
   }
 });
 
+test("a request that the audit log cannot parse is rejected, so that its record cannot name another key", async () => {
+  const { scheduler, client, records, send } = await start();
+  await send(methods.put, { key: bytes("b") });
+  await records();
+  for (const hidden of ["\x7b\x7c", "\xf8\xff\xff\xff\xff\x01\x00"]) {
+    const unlock = client.unary("/v3lockpb.Lock/Unlock", bytes(`\x0a\x01a${hidden}\x0a\x01b`));
+    await expect(scheduler.run(unlock)).rejects.toThrow();
+    expect(await records()).toMatchObject([{ method: "Unlock", outcome: "failure", truncated: true }]);
+  }
+  expect((await send(methods.range, { key: bytes("b") })).count).toBe(1n);
+});
+
+test("an election without a name reads every key below the slash", async () => {
+  const { scheduler, client, records, send } = await start([{ record: true, prefixes: [keyPrefix("/secret")] }]);
+  await send(methods.put, { key: bytes("/secret") });
+  await records();
+  await scheduler.run(client.unary("/v3electionpb.Election/Leader", new Uint8Array()));
+  expect(await records()).toMatchObject([{ method: "Leader", keys: [{ key: "/", end: "0" }] }]);
+});
+
 test("a waiting lock is recorded before it ends", async () => {
   const { client, records, send } = await start();
   for (const ID of [10n, 11n]) await send(methods.leaseGrant, { ID, TTL: 600n });

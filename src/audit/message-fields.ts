@@ -28,19 +28,20 @@ export function boundedCopy(bytes: Uint8Array): Uint8Array {
   return bytes.length === 0 ? bytes : copyBytes(bytes.subarray(0, textBytesMax + 1));
 }
 
-/** @param bytes - borrowed; not wide (wire/wide-request.ts). If they are malformed, the result has the fields before the error. */
-export function readFields(type: MessageType, bytes: Uint8Array): MessageFields {
+/** @param bytes - borrowed; not wide (wire/wide-request.ts). @returns undefined if they are malformed. */
+export function readFields(type: MessageType, bytes: Uint8Array): MessageFields | undefined {
   const fields: MessageFields = new Map();
   try {
     readMessage(type, new WireReader(bytes), fields);
   } catch (error) {
     if (!(error instanceof WireError)) throw error;
+    return undefined;
   }
   return fields;
 }
 
 /** The JSON member `,"name":{...}`; empty without fields. */
-export function fieldsJson(name: string, fields: MessageFields): string {
+export function fieldsJson(name: string, fields: MessageFields = new Map()): string {
   const members = [...fields].map(([field, value]) => {
     if (value instanceof Uint8Array) return `"${field}":${quoted(value)}`;
     return `"${field}":${typeof value === "string" ? value : `[${value.join(",")}]`}`;

@@ -26,6 +26,8 @@ import type { KeyDetails } from "./txn-keys.ts";
 
 export const refusalMessage = "etcdserver: the audit log cannot be written";
 
+const malformedMessage = "etcdserver: the request is malformed, and cannot be recorded in the audit log";
+
 /** A stream that only a denial makes worth recording. */
 const noSubject: Subject = { auditClass: "status", keys: [], isTruncated: false, fields: undefined };
 const headerTag = 0x0a;
@@ -88,7 +90,8 @@ export class RequestAuditor implements RequestAudit {
 
   watched(call: StreamCall, { key, rangeEnd, startRevision, error }: WatchAttempt): void {
     const client = this.#clients.of(call);
-    const outcome = error === undefined ? "success" : isDenial(error) ? "denied" : "failure";
+    const isDenied = error !== undefined && (isDenial(error) || this.#isUnknownCaller(client, error));
+    const outcome = error === undefined ? "success" : isDenied ? "denied" : "failure";
     const keys = [{ operation: "watch", key, ...(rangeEnd === undefined ? {} : { rangeEnd }) } as const];
     const subject: Subject = { auditClass: "watch", keys, isTruncated: false, fields: undefined };
     if (!isSelected(client.selector, "Watch", subject, outcome === "denied")) return;
@@ -123,13 +126,16 @@ export class RequestAuditor implements RequestAudit {
       call.auditClient = client;
       this.#arriving = call;
       this.#arrivingBytes = bytes;
-      if (this.#mustRefuse(client, route, bytes)) this.#refuse(call);
+      const early = route.kept === undefined ? subjectOf(route, bytes) : undefined;
+      // The generated decoders skip some malformed fields, so the record could differ from what is executed.
+      if (early?.isTruncated === true) call.fail(Code.InvalidArgument, malformedMessage);
+      else if (this.#mustRefuse(client, route, bytes)) this.#refuse(call);
       else handle(call, bytes);
       this.#arriving = outer;
       this.#arrivingBytes = outerBytes;
       const hasSettled = call.auditClient === undefined;
       if (hasSettled || (route.kept !== undefined && call.request !== undefined)) return;
-      const subject = (call.auditSubject = subjectOf(route, bytes));
+      const subject = (call.auditSubject = early ?? subjectOf(route, bytes));
       if (!isLong || !isSelected(client.selector, route.name, subject, false)) return;
       const buffer = this.#begin(client, route.name, subject, "started");
       if (subject.fields !== undefined) buffer.text(fieldsJson("request", subject.fields));
@@ -201,9 +207,10 @@ export class RequestAuditor implements RequestAudit {
     this.#end(client, route.name, subject, outcome, message);
   }
 
-  /** A certificate whose name is no user gets the same error as a request about a missing user. */
+  /** A certificate whose name is no user gets the same error as a request about a missing user, and a deleted user that of an old token. */
   #isUnknownCaller({ user }: AuditClient, message: string): boolean {
-    return message === reasons.userNotFound.message && user !== undefined && !this.#member.auth.hasUser(user);
+    const isUnknown = message === reasons.userNotFound.message || message === reasons.authOldRevision.message;
+    return isUnknown && user !== undefined && !this.#member.auth.hasUser(user);
   }
 
   #subjectAtEnd(call: HandledCall, route: Route): Subject {

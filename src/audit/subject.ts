@@ -21,9 +21,10 @@ const allKeys: KeyRange = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 export function subjectOf({ path, name, auditClass, operation }: AuditedMethod, bytes: Uint8Array): Subject {
   if (name === "Txn") return txnSubject(bytes, true);
   const fields = path in methodTypes ? readFields(messageType(methodTypes[path][0]), bytes) : undefined;
+  const isTruncated = path in methodTypes && fields === undefined;
   const listsAlarms = name === "Alarm" && fields?.get("action") === '"GET"';
   const keys = operation === undefined || fields === undefined ? [] : takeKey(operation, fields);
-  return { auditClass: listsAlarms ? "status" : auditClass, keys, isTruncated: false, fields };
+  return { auditClass: listsAlarms ? "status" : auditClass, keys, isTruncated, fields };
 }
 
 export function txnSubject(bytes: Uint8Array, isBorrowed: boolean): Subject {
@@ -51,7 +52,8 @@ function takeKey(operation: Operation, fields: MessageFields): KeyAccess[] {
   const prevKv = fields.get("prev_kv") === "true";
   for (const field of ["key", "range_end", "prev_kv"]) fields.delete(field);
   if (key !== undefined) return [{ operation, key, prevKv, ...(rangeEnd === undefined ? {} : { rangeEnd }) }];
-  if (name === undefined) return [];
-  const prefix = Buffer.concat([name, Buffer.from("/")]);
+  if (operation !== "lock" && operation !== "election") return [];
+  // An empty name is valid, and covers every key below "/".
+  const prefix = Buffer.concat([name ?? new Uint8Array(), Buffer.from("/")]);
   return [{ operation, key: prefix, rangeEnd: prefixEnd(prefix) }];
 }
