@@ -201,6 +201,17 @@ describe("replacement", { timeout: 60_000 }, () => {
     expect(await fleet.finish()).toEqual([]);
   });
 
+  test("keeps the old member while another learner takes the only place", async () => {
+    const fleet = await formed();
+    const [m1, , m3] = fleet.machines;
+    const id = idOf(m3);
+    await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.add(["http://10.0.0.9:2380"], true)));
+    fleet.wipe(m3);
+    await expectWaiting(fleet, m3, /too many learner.*etcdctl member remove/);
+    expect(m1.member?.membership.member(id)).toBeDefined();
+    expect(await fleet.finish()).toEqual([]);
+  });
+
   test("names the remedy if the quorum needs this member, which was added as a voter", async () => {
     const fleet = await formed({ size: 1 });
     const added = fleet.addMachine();

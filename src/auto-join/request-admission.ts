@@ -9,6 +9,7 @@ import { type ClusterMember, formatId, isPublished } from "../membership/member.
 import type { ClusterMembers } from "../peer/client.ts";
 import type { ClusterAccess } from "../repair/cluster-health.ts";
 import type { Admission, MemberConfig } from "../server/contract/config.ts";
+import { EtcdError } from "../wire/errors.ts";
 import type { IncomingDials } from "./incoming-dials.ts";
 import { type JoinClient, probeTimeoutMs } from "./protocol.ts";
 import { membersAt, type RunningPeer } from "./survey.ts";
@@ -42,6 +43,9 @@ export async function requestAdmission(parts: AdmissionParts, cluster: LiveClust
       `correct --name or --initial-advertise-peer-urls; if that member is permanently lost, run \`etcdctl member remove ${formatId(namesake.id)}\``,
     );
   }
+  const learners = cluster.members.filter((member) => member.isLearner && !predecessors.includes(member));
+  // Checked first, because the predecessor's volume could still return until it is removed.
+  if (learners.length >= parts.config.maxLearners) throw rejection("the cluster", new EtcdError("tooManyLearners"));
   for (const predecessor of predecessors) await checkNotServing(parts, predecessor);
   const voters = cluster.members.filter((member) => !member.isLearner && !predecessors.includes(member));
   const capable = cluster.peers.flatMap(({ url, status }) =>
