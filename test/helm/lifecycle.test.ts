@@ -78,6 +78,8 @@ test("installs three members with TLS under the restricted pod security standard
   await db.kubectl("create", "secret", "generic", "s3", ...credentials);
   await db.apply(
     image,
+    // The pods' addresses do not change here, and nothing caches them.
+    "minReadySeconds=0",
     `backup.url=${repository}`,
     `backup.endpoint=http://${nodeAddress}:${(s3Relay.address() as AddressInfo).port}`,
     `backup.ageRecipients={${await identityToRecipient(identity)}}`,

@@ -69,6 +69,10 @@ monitoring:
   rules: false
   labels: {}
 
+# The pause between two pods of a rolling update. It must exceed the DNS cache time, 30 s in CoreDNS, or restarted
+# members may not reach each other when the next one stops.
+minReadySeconds: 35
+
 # required: one member for each node. preferred: members may share a node.
 antiAffinity: required
 nodeSelector: {}

@@ -13,6 +13,7 @@ spec:
   serviceName: {{ .Release.Name }}-peers
   # No member is ready until a quorum runs.
   podManagementPolicy: Parallel
+  minReadySeconds: {{ int .Values.minReadySeconds }}
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
