@@ -5,6 +5,7 @@
  * time from that start until it votes, and the failures of a client that writes and reads through all three endpoints.
  */
 import { randomBytes } from "node:crypto";
+import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { methods } from "../src/client/methods.ts";
@@ -14,6 +15,8 @@ import { get, put } from "../test/support/client.ts";
 const { values: options } = parseArgs({
   options: { megabytes: { type: "string", default: "100" }, rounds: { type: "string", default: "3" } },
 });
+// The benchmark runs from a bundle, which cannot find the checkout by its own path.
+process.env["QUORATE_BIN"] ??= resolve("bin");
 const valueBytes = 4096;
 const fillStreams = 32;
 const all = [0, 1, 2];
