@@ -49,7 +49,7 @@ function checkList(values: FlagValues): void {
   }
 }
 
-/** Whoever reaches the peer port can join, so peer TLS must authenticate the caller on every listener. */
+/** Any caller of the peer port can join, so peer TLS must authenticate callers on every listener. */
 function checkPeerTls(values: FlagValues): void {
   const isSecure = values["listen-peer-urls"].map((url) => /^(?:https|unixs):/.test(url));
   if (!isSecure.includes(true)) return;
