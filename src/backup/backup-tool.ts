@@ -75,7 +75,11 @@ function run<Output>(
   env: NodeJS.ProcessEnv = {},
 ): Promise<Output> {
   return new Promise((resolve, reject) => {
-    const options = { env: { ...env, ...runtimeEnv() }, maxBuffer: outputBytesMax, signal };
+    const options = {
+      env: { ...env, ...runtimeEnv(), QUORATE_EXIT_WITH_PARENT: "1" },
+      maxBuffer: outputBytesMax,
+      signal,
+    };
     const command = [...program.args, "backup", ...args, "--write-out=json"];
     const child = execFile(program.file, command, options, (error, stdout, stderr) => {
       if (error === null) resolve(JSON.parse(stdout) as Output);

@@ -103,8 +103,15 @@ export function temporaryFolder(): string {
   return mkdtempSync(join(tmpdir(), "quorate-test-"));
 }
 
+/** A killed member's backup tool may create files until it notices the member's exit. */
 export function removeFolder(folder: string): void {
-  rmSync(folder, { recursive: true, force: true });
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return rmSync(folder, { recursive: true, force: true });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ENOTEMPTY" || attempt === 20) throw error;
+    }
+  }
 }
 
 export interface ServerOptions {
