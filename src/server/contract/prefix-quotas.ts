@@ -56,6 +56,8 @@ export interface PrefixQuotas {
    * @returns undefined if the write must be decided by {@link reserve}, after a ReadIndex and the permission checks.
    */
   tryReserve(write: PutRequest | TxnRequest, mayWrite: (key: Uint8Array) => boolean): Steps<Release | undefined>;
+  /** Calls back when the writes in flight have settled. Their reservations overestimate what they store. */
+  afterReservations(callback: () => void): void;
   /** @throws {EtcdError} `noSpace`. */
   reserve(write: PutRequest | TxnRequest): Steps<Release>;
   /** @param childrenMax - how many children to list for each quota. */

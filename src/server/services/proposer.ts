@@ -8,7 +8,7 @@
  * - a transaction with a forbidden top-level range, which only the proposer checks up to 3.6;
  * - any rejected request while an alarm is raised in a cluster with 3.5, whose members then skip the permission checks.
  *
- * A write beyond a prefix quota is also rejected only after a ReadIndex and the permission checks.
+ * A write beyond a prefix quota is also rejected only after the writes in flight, a ReadIndex and the permission checks.
  */
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { type Caller, anonymous } from "../../auth/caller.ts";
@@ -209,10 +209,11 @@ export class Proposer {
       this.#waitingBytes -= request.length;
       member.propose(kind, request, release === undefined ? callback : releasing(release, callback), caller, owner);
     };
-    member.readIndex((error) => {
+    const check = (error: EtcdError | undefined): void => {
       if (error !== undefined) rejected(error);
       else this.#slicer.start("request check", this.#check(call, kind, request), accepted, rejected);
-    }, owner);
+    };
+    member.prefixQuotas.afterReservations(() => member.readIndex(check, owner));
   }
 
   /** Runs the apply-time checks, and then reserves prefix quota. @throws {EtcdError} */

@@ -33,7 +33,6 @@ export interface AdmissionParts {
   readonly compactor: Pick<HistoryCompactor, "note">;
 }
 
-/** The state that belongs to one version of the limits. */
 export interface Accounts {
   readonly counters: PrefixCounters;
   readonly overdrafts: Overdrafts;
@@ -100,7 +99,8 @@ export class PrefixAdmission {
     }
     // A write is never rejected for history that no compaction can remove, or the prefix would stay full.
     const history = (this.#isFullyCompacted ? 0 : used.historyBytes) + pending.historyBytes;
-    if (history > 0 && history + charge.historyBytes > rule.limits.historyBytes) resources.push("historyBytes");
+    const historyMax = rule.limits.historyBytes + spareBytes(rule, charge, used.liveBytes + pending.liveBytes);
+    if (history > 0 && history + charge.historyBytes > historyMax) resources.push("historyBytes");
     if (resources.length === 0) return undefined;
     const writeClass = lowestClassOf(puts, this.#parts.store);
     return { rule, prefix, writeClass, resources, used, pending, charge };
@@ -121,4 +121,10 @@ export class PrefixAdmission {
     if (pending.writes === 0) this.#pending.delete(charge.prefix);
     else this.#pending.set(charge.prefix, pending);
   }
+}
+
+/** Deletes turn live bytes into history. New keys may still fill the prefix up to the sum of both limits. */
+function spareBytes({ limits }: QuotaRule, charge: Charge, liveBytes: number): number {
+  if (charge.historyBytes > 0 || limits.liveBytes === Infinity) return 0;
+  return Math.max(0, limits.liveBytes - liveBytes - charge.liveBytes);
 }

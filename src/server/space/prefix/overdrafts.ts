@@ -78,7 +78,8 @@ export class Overdrafts {
 
   #overdraftOf({ rule, prefix, used, pending }: Excess): Overdraft {
     const { currentRevision, compactRevision } = this.#store;
-    const id = `${rule.name} ${prefix}`;
+    // A reload keeps the overdraft of an unchanged quota, whose default name may differ.
+    const id = `${rule.isPerChild} ${rule.isEnforced} ${Object.values(rule.limits).join()} ${prefix}`;
     let overdraft = this.#overdrafts.get(id);
     if (overdraft === undefined) {
       const base = { liveBytes: Infinity, keys: Infinity };

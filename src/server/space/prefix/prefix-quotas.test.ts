@@ -115,6 +115,35 @@ test("concurrent writes on one member do not exceed the quota, and failed ones r
   expect(new Set(outcomes)).toEqual(new Set(["ok", full]));
 });
 
+test("concurrent writes of one new key count as one key", async () => {
+  const { cluster, follower } = await start([quota("/a/", { keys: 2, liveBytes: 5_000 })]);
+  const create = { compare: [{ key: bytes("/a/leader"), target: 1 }], success: [putOp("/a/leader", 2_000)] };
+  for (const send of [() => follower.send(methods.txn, create), () => follower.send(methods.put, pair("/a/k"))]) {
+    const outcomes = await cluster.run(Promise.all(Array.from({ length: 50 }, () => outcomeOf(send()))));
+    expect(new Set(outcomes)).toEqual(new Set(["ok"]));
+  }
+  expect(await put(follower, "/a/third")).toBe(full);
+});
+
+test("after deletes, new keys may fill a prefix up to the sum of its limits", async () => {
+  const { leader } = await start([quota("/a/", { liveBytes: 45_000, historyBytes: 85_000 })]);
+  expect(await fill((count) => put(leader, `/a/${count}`, 10_000))).toBe(4);
+  for (let count = 0; count < 6; count++) await put(leader, "/a/0", 10_000);
+  await leader.call(methods.deleteRange, below("/a/"));
+  expect(await fill((count) => put(leader, `/a/${count}`, 10_000))).toBe(2);
+  expect(await put(leader, "/a/0", 10_000)).toBe(full);
+});
+
+test("a reload renews the reserve only of a quota that has changed", async () => {
+  const { leader, configure } = await start([quota("/a/", { keys: 1 })]);
+  const fillWithLeases = (name: string) => fill((count) => put(leader, `/a/leases/${name}/${count}`, object(10)));
+  expect(await fillWithLeases("a")).toBe(1 + 11);
+  configure(quota("/b/", { keys: 1 }), quota("/a/", { keys: 1 }, { name: "renamed" }));
+  expect(await fillWithLeases("b")).toBe(0);
+  configure(quota("/a/", { keys: 2 }));
+  expect(await fillWithLeases("c")).toBe(11);
+});
+
 test("a lagging member does not reject a write for which an acknowledged delete made room", async () => {
   const { cluster, leader, follower } = await start([quota("/a/", { keys: 1 })]);
   await put(follower, "/a/1");
@@ -192,7 +221,6 @@ test.each([
   const rewrite = () => outcomeOf(follower.call(methods.put, write));
   expect(await fill(rewrite)).toBe(writes);
   await follower.call(methods.deleteRange, { key: bytes("/a/k") });
-  expect(await put(follower, "/a/new")).toBe(full);
   expect(await put(follower, lease, object(300))).toBe("ok");
   await cluster.scheduler.runFor(15_000);
   expect(store.compactRevision).toBeLessThanOrEqual(firstRevision);

@@ -44,6 +44,9 @@ export class MemberPrefixQuotas implements PrefixQuotas {
   readonly #compactor: HistoryCompactor;
   readonly #admission: PrefixAdmission;
   readonly #violations: ViolationLog;
+  readonly #overdrafts: Overdrafts;
+  /** What waits for the newest reservation; undefined once that is released. */
+  #waiting: (() => void)[] | undefined;
   #state: Accounts & ChargeParts;
   #sampling: Job | undefined;
   #nextSampleMs = 0;
@@ -55,6 +58,7 @@ export class MemberPrefixQuotas implements PrefixQuotas {
     this.#compactor = new HistoryCompactor(parts);
     this.#admission = new PrefixAdmission({ store, meter: this.#slicer.meter, compactor: this.#compactor });
     this.#violations = new ViolationLog(clock, log);
+    this.#overdrafts = new Overdrafts(store);
     this.#state = this.#stateOf([]);
   }
 
@@ -75,15 +79,21 @@ export class MemberPrefixQuotas implements PrefixQuotas {
 
   *tryReserve(write: PutRequest | TxnRequest, mayWrite: (key: Uint8Array) => boolean): Steps<Release | undefined> {
     const { release, violations } = yield* this.#decide(write, mayWrite);
-    if (release !== undefined) for (const violation of violations) this.#violations.record(violation);
-    return release;
+    if (release === undefined) return undefined;
+    for (const violation of violations) this.#violations.record(violation);
+    return this.#asNewest(release);
+  }
+
+  afterReservations(callback: () => void): void {
+    if (this.#waiting === undefined) callback();
+    else this.#waiting.push(callback);
   }
 
   *reserve(write: PutRequest | TxnRequest): Steps<Release> {
     const { release, violations } = yield* this.#decide(write, () => true);
     for (const violation of violations) this.#violations.record(violation);
     if (release === undefined) throw new EtcdError("noSpace");
-    return release;
+    return this.#asNewest(release);
   }
 
   *measure(childrenMax: number): Steps<QuotaUsage[]> {
@@ -106,6 +116,17 @@ export class MemberPrefixQuotas implements PrefixQuotas {
     this.#sampling?.cancel();
   }
 
+  /** Proposals are normally applied in order, so the newest reservation is the last to be released. */
+  #asNewest(release: Release): Release {
+    const waiting: (() => void)[] = [];
+    this.#waiting = waiting;
+    return (mayHaveStored) => {
+      release(mayHaveStored);
+      if (this.#waiting === waiting) this.#waiting = undefined;
+      for (const callback of waiting) callback();
+    };
+  }
+
   #stateOf(rules: readonly QuotaRule[]): Accounts & ChargeParts {
     const { store, config } = this.#parts;
     const table = new RuleTable(rules);
@@ -114,7 +135,7 @@ export class MemberPrefixQuotas implements PrefixQuotas {
       store,
       meter: this.#slicer.meter,
       counters: new PrefixCounters(store, table),
-      overdrafts: new Overdrafts(store),
+      overdrafts: this.#overdrafts,
       pendingGrowth: (prefix) => Math.min(this.#admission.pendingOf(prefix).liveBytes, config.maxRequestBytes),
     };
   }
