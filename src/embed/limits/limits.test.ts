@@ -42,6 +42,9 @@ test.each([
   [one('prefix: /a/, "\\e[2J": 1'), 'unknown key "\\x1b[2J"'],
   [one("prefix: /a/"), "has no limit"],
   [one("keys: 1"), "has no prefix"],
+  [one("prefix: !!binary L2Ev, keys: 1"), "without a tag"],
+  ["quotas:\n  - prefix: |\n      /a/\n    keys: 1\n", "ends with a line break"],
+  [one("prefix: \u201c/a/\u201d, keys: 1"), "typographic quotes"],
   [one("prefix: , keys: 1"), "prefix must be"],
   ...["200", "200M", "0MB", "-1MB", "[1MB]", "99999999TiB"].map((size) => [
     one(`prefix: a, bytes: ${size}`),

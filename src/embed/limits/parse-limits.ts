@@ -3,10 +3,11 @@
  * a size needs its unit, and only `quotas: []` means no quotas.
  */
 import { createHash } from "node:crypto";
+import { oddCharacterProblem } from "../../base/odd-characters.ts";
 import { printableKey } from "../../base/printable-key.ts";
 import type { Limits, QuotaRule } from "../../server/contract/prefix-quotas.ts";
 import { YamlSyntaxError } from "../settings/yaml-syntax-error.ts";
-import { parseYaml, type YamlNode, type YamlSection } from "../settings/yaml-tree.ts";
+import { parseYaml, type YamlNode, type YamlScalar, type YamlSection } from "../settings/yaml-tree.ts";
 
 /** The file is parsed on the event loop. */
 const charactersMax = 128 << 10;
@@ -69,6 +70,7 @@ function ruleOf(node: YamlNode, position: number): QuotaRule {
   const isEnforced = field("mode", "enforce or report", (text) => choice(text, "enforce", "report")) ?? true;
   const name = field("name", "up to 63 letters, digits and . _ -", (text) => /^[\w.-]{1,63}$/.exec(text)?.[0]);
   if (prefix === undefined) fail(node, "the quota has no prefix");
+  checkSpelling(entries.get("prefix") as YamlScalar);
   const liveBytes = bytes ?? Infinity;
   const limits = { liveBytes, keys: keys ?? Infinity, historyBytes: history ?? historyPerByte * liveBytes };
   if (Math.min(...Object.values(limits)) === Infinity) fail(node, "the quota has no limit: set bytes, keys or history");
@@ -80,6 +82,15 @@ function withKeys({ entries }: YamlSection, known: readonly string[]): YamlSecti
     if (!known.includes(key)) fail(node, `unknown key ${shown(key)}; expected ${known.join(", ")}`);
   }
   return entries;
+}
+
+/** A quota with a mistyped prefix would silently limit nothing. */
+function checkSpelling(prefix: YamlScalar): void {
+  const { value, written } = prefix;
+  if (typeof value === "string" && value !== written) fail(prefix, "the prefix must be text, without a tag");
+  if (written.endsWith("\n")) fail(prefix, "the prefix ends with a line break: write it in quotes, on one line");
+  const problem = oddCharacterProblem(written);
+  if (problem !== undefined) fail(prefix, `the prefix is invalid: ${problem}`);
 }
 
 function parsePrefix(text: string): Uint8Array | undefined {
