@@ -50,9 +50,10 @@ export class Callers {
   }
 
   /** For fair scheduling: the user, else the name in a verified certificate, else the address. Never empty. */
-  identityOf(call: IdentifiedCall & Pick<UnaryCall, "remote">): string {
+  identityOf(call: IdentifiedCall & Pick<UnaryCall, "remote" | "origin">): string {
     const { auth } = this.#member;
-    const { tls, remote } = call;
+    const { remote } = call;
+    const { tls } = call.origin ?? call;
     const token = auth.isEnabled ? tokenOf(call) : undefined;
     const user = token === undefined ? undefined : auth.tokens.identify(token, auth.revision)?.username;
     const name = user ?? (tls?.verified === true ? tls.commonName : undefined) ?? "";

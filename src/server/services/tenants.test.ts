@@ -6,6 +6,7 @@ import type { UnaryCall } from "../../grpc/calls.ts";
 import type { GrpcClient } from "../../grpc/client.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { Code } from "../../wire/errors.ts";
+import { Callers } from "./callers.ts";
 
 const listed = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
 const times = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
@@ -90,6 +91,13 @@ test("the user of a token comes before the certificate", async () => {
   const send = (client: GrpcClient) => call(client, methods.put, { key: listed.key }, { metadata: { token } });
   await running.run(Promise.all(clients.flatMap((client) => times(200, () => send(client)))));
   expect(admissions.steps).toBe(0);
+});
+
+test("a gateway request is identified by the certificate of its HTTP client", async () => {
+  const { running } = await start();
+  const origin = { protocol: "http", tls: { verified: true, commonName: "a" } };
+  const call = { metadata: () => undefined, remote: { host: "10.0.0.2", port: 1 }, origin } as unknown as UnaryCall;
+  expect(new Callers(running.member).identityOf(call)).toBe("name a");
 });
 
 test("contention ends when the other identity has been idle", async () => {
