@@ -1,7 +1,7 @@
 /**
- * `npm run bench:tenants -- [--seconds N] [--rounds N] [--greedy both|lists|writes] [ETCD...]`: the latency of a light tenant,
- * alone and next to a greedy one, on three members with mutual TLS. Measures this tree, and each given etcd binary or else
- * upstream's.
+ * `npm run bench:tenants -- [--seconds N] [--rounds N] [--members N] [--greedy both|lists|writes] [ETCD...]`: the latency of a
+ * light tenant, alone and next to a greedy one, on three members with mutual TLS. Measures this tree, and each given etcd
+ * binary or else upstream's.
  *
  * Each tenant has its own certificate and process, and uses all members. The light tenant sends on a schedule, whether or
  * not earlier requests have been answered. On a machine with few cores its process would wait for the CPU, so the members
@@ -27,6 +27,7 @@ const { values: options, positionals } = parseArgs({
   options: {
     seconds: { type: "string", default: "15" },
     rounds: { type: "string", default: "3" },
+    members: { type: "string", default: "3" },
     greedy: { type: "string", default: "both" },
     job: { type: "string" },
   },
@@ -80,7 +81,11 @@ async function run(
   tls: Record<"member" | "light" | "greedy", TlsFiles>,
 ): Promise<Run> {
   const contender = { name: "etcd", command: "nice", args: ["-n", String(memberNiceness), command] } as const;
-  const cluster = await RunningCluster.start(contender, folder, 3, { tls: tls.member, isMutual: true, isSplit: true });
+  const cluster = await RunningCluster.start(contender, folder, Number(options.members), {
+    tls: tls.member,
+    isMutual: true,
+    isSplit: true,
+  });
   const loads: Load[] = [];
   const start = (role: TenantJob["role"]): Load => {
     const load = new Load({ role, ports: cluster.ports, tls: tls[role], greedy: options.greedy });
@@ -143,6 +148,7 @@ async function compare(): Promise<void> {
   if (!["both", "lists", "writes"].includes(options.greedy)) throw new Error("--greedy is both, lists or writes");
   if (!(Number(options.seconds) > 0 && Number(options.rounds) >= 1))
     throw new Error("--seconds and --rounds are positive");
+  if (!["1", "3", "5"].includes(options.members)) throw new Error("--members is 1, 3 or 5");
   const upstream = join(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers", "etcd36");
   const commands = ["bin/etcd", ...(positionals.length > 0 ? positionals : [upstream])].map((path) => resolve(path));
   const missing = commands.find((command) => !existsSync(command));

@@ -7,7 +7,7 @@
 import type { Steps } from "../base/steps.ts";
 import type { Clock } from "../platform/clock.ts";
 import { emptyBytes } from "../base/bytes.ts";
-import { type Job, type Share, type Slicer, slicerOf } from "../platform/slicer.ts";
+import { type Job, sendingOperation, type Share, type Slicer, slicerOf } from "../platform/slicer.ts";
 import type { ClientBudget } from "./client-budget.ts";
 import { ConnectionBacklog } from "./connection-backlog.ts";
 import { sliceBytes } from "./limits.ts";
@@ -176,7 +176,7 @@ export class SendScheduler {
 
   #requestSlice(): void {
     this.#isWaitingForSlice = true;
-    this.#slice = this.#slicer.start("response sending", this.#runAsSlice(), () => undefined, undefined, this.#share);
+    this.#slice = this.#slicer.start(sendingOperation, this.#runAsSlice(), () => undefined, undefined, this.#share);
   }
 
   /** Backlogged connections share the slicer's budget, however many there are. */

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { countIterationWork } from "../../test/support/iteration-work.ts";
 import { ManualClock } from "../../test/support/manual-clock.ts";
 import type { Steps } from "../base/steps.ts";
-import { Share, slicerOf } from "./slicer.ts";
+import { sendingOperation, Share, slicerOf } from "./slicer.ts";
 
 function setUp() {
   const clock = new ManualClock();
@@ -121,4 +121,23 @@ test.each([1, 8])("an apply and a hundred shares alternate, with %i steps per it
   clock.advance(0);
   expect(order.slice(0, 20)).toEqual(Array.from({ length: 10 }, () => ["range", "apply"]).flat());
   expect(clock.pendingTimers).toBe(0);
+});
+
+test("a share sends its responses before it builds more, and neither starves", () => {
+  const { clock, slicer, work } = setUp();
+  const share = contendedShare();
+  const queued = { now: 0, max: 0 };
+  const send = (): void => {
+    queued.max = Math.max(queued.max, ++queued.now);
+    slicer.defer(sendingOperation, work(4 * 512), () => queued.now--, undefined, share);
+  };
+  for (let job = 0; job < 100; job++) slicer.defer("range", work(511), send, undefined, share);
+  clock.advance(0);
+  expect(queued.now).toBe(0);
+  expect(queued.max).toBeLessThan(4);
+  const order: string[] = [];
+  slicer.defer(sendingOperation, work(100 * 512), () => order.push("sent"), undefined, share);
+  slicer.defer("range", work(511), () => order.push("built"), undefined, share);
+  clock.advance(0);
+  expect(order).toEqual(["built", "sent"]);
 });

@@ -38,13 +38,25 @@ interface Task {
   readonly advance: (task: Task) => boolean;
 }
 
-/** The account of one client identity. Only the slicer uses `usedTurns` and `waiting`. */
+/** The operation that frees the memory of finished responses. */
+export const sendingOperation = "response sending";
+/** A share with responses to send gives one step in this many to its other jobs. */
+const sendingWeight = 16;
+
+/** The account of one client identity. Only the slicer uses `usedTurns`, `waiting` and `take`. */
 export class Share {
   /** Whether other identities are active. If not, the slicer ignores the share. */
   isContended = false;
   /** Work that its turns have not covered yet. It may run while this is below 1. */
   usedTurns = 0;
   readonly waiting = new RoundRobin<string, Task>();
+  #taken = 0;
+
+  /** Prefers sending, because responses that wait for many turns are freed only by full garbage collections. */
+  take(): Task | undefined {
+    this.#taken = (this.#taken + 1) % sendingWeight;
+    return (this.#taken === 0 ? undefined : this.waiting.takeFrom(sendingOperation)) ?? this.waiting.take();
+  }
 }
 
 const budgetMs = 2;
@@ -287,12 +299,12 @@ export class Slicer {
   #runTurn(): void {
     const [share] = this.#shares;
     share.usedTurns = Math.max(0, share.usedTurns - 1);
-    while (!share.waiting.isEmpty && this.hasTurn(share) && this.#hasBudget()) this.#runNext(share.waiting);
+    while (!share.waiting.isEmpty && this.hasTurn(share) && this.#hasBudget()) this.#runNext(share);
     this.#shares.delete(share);
     if (share.usedTurns > 0 || !share.waiting.isEmpty) this.#shares.add(share);
   }
 
-  #runNext(queue: RoundRobin<string, Task>): void {
+  #runNext(queue: Pick<Share, "take">): void {
     const task = queue.take();
     if (task?.advance(task) === true) this.#enqueue(task);
   }
