@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
@@ -51,6 +51,18 @@ test("rotates between lines, and fsyncs a compressed file and its directory whil
   expect(gunzipSync(readFileSync(join(folder, rotated))).toString()).toBe("one\ntwo\n");
   expect(readFileSync(path, "utf8")).toBe("three\n");
   expect([path, join(folder, rotated)].map((each) => statSync(each).mode & 0o777)).toEqual([0o600, 0o600]);
+});
+
+test("rotates the target of a symbolic link", async () => {
+  const link = join(folder, "link.log");
+  mkdirSync(join(folder, "volume"));
+  symlinkSync(join("volume", "a.log"), link);
+  const file = await openFile(link);
+  await append(file, "one\ntwo\nthree\n");
+  await file.close();
+  expect(readdirSync(folder).sort()).toEqual(["link.log", "volume"]);
+  expect(readdirSync(join(folder, "volume"))).toHaveLength(2);
+  expect(readFileSync(link, "utf8")).toBe("three\n");
 });
 
 test("keeps writing if the file cannot be renamed", async () => {

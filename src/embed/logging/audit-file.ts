@@ -1,6 +1,6 @@
 /** The file of the audit log. All I/O runs in the thread pool, one operation at a time. */
-import { type FileHandle, mkdir, open, stat } from "node:fs/promises";
-import { dirname } from "node:path";
+import { type FileHandle, mkdir, open, readlink, realpath, stat } from "node:fs/promises";
+import { dirname, resolve } from "node:path";
 import type { AuditSink } from "../../audit/queue.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -9,6 +9,7 @@ import type { LogRotation } from "./log-rotation.ts";
 import { RotatingFile } from "./rotating-file.ts";
 
 const newline = 0x0a;
+const linksMax = 40;
 const rotationRetryMs = 60_000;
 /** These are states of the volume that can end. Any other error at startup is a mistake in the configuration. */
 const fullVolumeCodes = new Set(["ENOSPC", "EDQUOT"]);
@@ -44,7 +45,7 @@ export class AuditFile implements AuditSink {
 
   /** @throws {Error} if the path cannot be used, unless its volume is full. */
   static async open(options: AuditFileOptions): Promise<AuditFile> {
-    const file = new AuditFile(options);
+    const file = new AuditFile({ ...options, path: await targetOf(options.path) });
     try {
       await file.#open();
     } catch (cause) {
@@ -135,6 +136,16 @@ export class AuditFile implements AuditSink {
     this.#file = undefined;
     await file?.handle.close();
   }
+}
+
+/** Rotation must rename the target of a symbolic link, which may not exist yet. */
+async function targetOf(path: string): Promise<string> {
+  for (let links = 0; links < linksMax; links++) {
+    const target = await readlink(path).catch(() => undefined);
+    if (target === undefined) break;
+    path = resolve(await realpath(dirname(path)), target);
+  }
+  return path;
 }
 
 function wholeLines(bytes: Uint8Array): Uint8Array {
