@@ -1,5 +1,5 @@
 /**
- * npm run bench:audit [-- --rounds=5 --puts=100000]: the CPU time of a write with the audit log off and on. Two clusters
+ * npm run bench:audit [-- --rounds=30 --puts=15000]: the CPU time of a write with the audit log off and on. Two clusters
  * of three members with mutual TLS take turns, so that a change in the machine's load affects both.
  */
 import { mkdtempSync, rmSync } from "node:fs";
@@ -15,7 +15,7 @@ const connections = 8;
 const callsPerConnection = 32;
 
 const { values } = parseArgs({
-  options: { rounds: { type: "string", default: "5" }, puts: { type: "string", default: "100000" } },
+  options: { rounds: { type: "string", default: "30" }, puts: { type: "string", default: "15000" } },
 });
 const [rounds, puts] = [Number(values.rounds), Number(values.puts)];
 if (![rounds, puts].every((each) => Number.isInteger(each) && each > 0)) {
@@ -79,7 +79,8 @@ try {
     clusters.push(await RunningCluster.start(contender(isAudited), folder, 3, { tls, isMutual: true, isSplit: false }));
   }
   for (const method of ["Put", "Txn"] as const) {
-    for (const cluster of clusters) await measure(cluster, method); // warms up the compiler
+    // Warms up the compiler.
+    for (let round = 0; round < 3; round++) for (const cluster of clusters) await measure(cluster, method);
     const overheads: number[] = [];
     for (let round = 1; round <= rounds; round++) {
       const costs = [0, 0];

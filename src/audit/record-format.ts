@@ -16,6 +16,8 @@ const readListBytesMax = 8 * 1024;
 const rejectedKeyListBytesMax = 1024;
 
 const revisionName = ascii(',"revision":');
+/** Every write of Kubernetes. */
+const txnSuccess = ascii(actionJson("Txn", "write", "success"));
 
 export function poolOf(auditClass: AuditClass, outcome: Outcome): Pool {
   if (outcome === "denied") return Pool.denials;
@@ -26,6 +28,11 @@ export function poolOf(auditClass: AuditClass, outcome: Outcome): Pool {
 
 export function actionJson(method: string, auditClass: AuditClass, outcome: Outcome): string {
   return `,"method":"${method}","class":"${outcome === "denied" ? "denied" : auditClass}","outcome":"${outcome}"`;
+}
+
+export function writeAction(buffer: RecordBuffer, method: string, auditClass: AuditClass, outcome: Outcome): void {
+  if (method === "Txn" && auditClass === "write" && outcome === "success") buffer.append(txnSuccess);
+  else buffer.text(actionJson(method, auditClass, outcome));
 }
 
 export function errorJson(code: number, message: string): string {

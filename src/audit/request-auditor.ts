@@ -249,7 +249,7 @@ export class RequestAuditor implements RequestAudit {
   ): RecordBuffer {
     const buffer = this.#queue.begin();
     buffer.append(client.fragment);
-    buffer.text(format.actionJson(method, subject.auditClass, outcome));
+    format.writeAction(buffer, method, subject.auditClass, outcome);
     format.writeKeys(buffer, subject, outcome, taken);
     return buffer;
   }
