@@ -53,6 +53,21 @@ test("rotates between lines, and fsyncs a compressed file and its directory whil
   expect([path, join(folder, rotated)].map((each) => statSync(each).mode & 0o777)).toEqual([0o600, 0o600]);
 });
 
+test("the first fsync of a file includes its directory", async () => {
+  const probe = await open(folder, "r");
+  const sync = vi.spyOn(Object.getPrototypeOf(probe) as FileHandle, "sync");
+  await probe.close();
+  const file = await openFile(join(folder, "a.log"));
+  const counts: number[] = [];
+  for (const line of ["one\n", "two\n", "three\n"]) {
+    await append(file, line);
+    await file.sync();
+    counts.push(sync.mock.calls.length);
+  }
+  await file.close();
+  expect(counts).toEqual([1, 1, 2]);
+});
+
 test("rotates the target of a symbolic link", async () => {
   const link = join(folder, "link.log");
   mkdirSync(join(folder, "volume"));

@@ -6,7 +6,7 @@ import { messageOf } from "../../base/errors.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { LogRotation } from "./log-rotation.ts";
-import { RotatingFile } from "./rotating-file.ts";
+import { fsyncParent, RotatingFile } from "./rotating-file.ts";
 
 const newline = 0x0a;
 const linksMax = 40;
@@ -27,6 +27,7 @@ interface OpenFile {
   readonly device: bigint;
   readonly inode: bigint;
   size: number;
+  isNameDurable: boolean;
 }
 
 export class AuditFile implements AuditSink {
@@ -75,7 +76,11 @@ export class AuditFile implements AuditSink {
   }
 
   async sync(): Promise<void> {
-    await this.#file?.handle.datasync();
+    const file = this.#file;
+    if (file === undefined) return;
+    await file.handle.datasync();
+    if (!file.isNameDurable) await fsyncParent(this.#options.path);
+    file.isNameDurable = true;
   }
 
   async close(): Promise<void> {
@@ -109,7 +114,7 @@ export class AuditFile implements AuditSink {
       const last = Buffer.of(newline);
       if (size > 0) await handle.read(last, 0, 1, size - 1);
       if (last[0] !== newline) size += (await handle.write(Buffer.of(newline))).bytesWritten;
-      return (this.#file = { handle, device: status.dev, inode: status.ino, size });
+      return (this.#file = { handle, device: status.dev, inode: status.ino, size, isNameDurable: false });
     } catch (error) {
       await handle.close();
       throw error;

@@ -68,6 +68,14 @@ test("a line that does not fit starts a new file, and the rotated file gets a ti
   expect(text("etcd.log")).toHaveLength(31);
 });
 
+test("the last rotated file is retained after the clock has moved back", async () => {
+  writeFileSync(join(folder, "etcd-2026-11-25T04-00-00.000.log"), "earlier");
+  const file = open({ maxBackups: 1 });
+  for (const digit of "12") await file.write(`${digit.repeat(15)}\n`);
+  await file.settled();
+  expect(names()).toEqual(["etcd-2026-11-25T04-00-00.001.log", "etcd.log"]);
+});
+
 test("only the newest rotated files are retained", async () => {
   writeFileSync(join(folder, "etcd-notes.log"), "unrelated");
   const file = open({ maxBackups: 2 });

@@ -82,8 +82,10 @@ export class RotatingFile {
     const { localTime } = this.#rotation;
     const now = this.#clock.now();
     const stampMs = localTime ? now - new Date(now).getTimezoneOffset() * 60_000 : now;
-    // Two rotations within one millisecond must get different names.
-    for (let time = stampMs; ; time++) {
+    // Retention goes by name, so the name must be the latest even if the clock has moved back.
+    const taken = (await this.#rotatedFiles().catch(() => [])).map(({ time }) => Date.parse(`${isoOf(time)}Z`));
+    const latestMs = taken.find((time) => !Number.isNaN(time)) ?? -Infinity;
+    for (let time = Math.max(stampMs, latestMs + 1); ; time++) {
       const text = new Date(time).toISOString().slice(0, -1).replaceAll(":", "-");
       const path = join(dirname(this.#path), `${stem}${text}${extension}`);
       if (!(await exists(path)) && !(await exists(path + gzipSuffix))) return path;
@@ -131,7 +133,7 @@ export class RotatingFile {
   }
 
   #epochOf(time: string): number {
-    const iso = `${time.slice(0, 10)}T${time.slice(11).replaceAll("-", ":")}`;
+    const iso = isoOf(time);
     return Date.parse(this.#rotation.localTime ? iso : `${iso}Z`);
   }
 
@@ -150,6 +152,10 @@ export class RotatingFile {
   }
 }
 
+function isoOf(time: string): string {
+  return `${time.slice(0, 10)}T${time.slice(11).replaceAll("-", ":")}`;
+}
+
 /** Renames the compressed file into place once it is complete and durable, then removes the original. */
 async function gzip(path: string): Promise<void> {
   const part = `${path}${gzipSuffix}.part`;
@@ -165,9 +171,13 @@ async function gzip(path: string): Promise<void> {
     await rm(part, { force: true });
     throw error;
   }
+  await fsyncParent(path);
+  await unlink(path);
+}
+
+export async function fsyncParent(path: string): Promise<void> {
   // Windows cannot open a directory.
   if (process.platform !== "win32") await fsync(dirname(path));
-  await unlink(path);
 }
 
 async function fsync(path: string): Promise<void> {
