@@ -10,12 +10,12 @@ import { startMember } from "../server/start-member.ts";
 import { memberConfig, type MemberConfig } from "../server/contract/config.ts";
 import { createStderrLogger } from "../platform/node/stderr-logger.ts";
 import { createVirtualPlatform, Scheduler, VirtualDrive, VirtualInternet } from "../platform/virtual/index.ts";
+import { auditRefusalMessage } from "../wire/audit-refusal.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { methodTypes } from "../wire/gen/schema.ts";
 import * as election from "../wire/gen/v3electionpb/v3election.ts";
 import { LockRequest, LockResponse } from "../wire/gen/v3lockpb/v3lock.ts";
 import { AuditLog } from "./audit-log.ts";
-import { refusalMessage } from "./request-auditor.ts";
 import { type AuditRule, keyPrefix } from "./rules.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
@@ -119,7 +119,7 @@ test("by default, writes and administration are recorded without values, and rea
   expect(await recordOf(methods.compact, { revision: 3n })).toMatchObject({ class: "admin", request: { revision: 3 } });
   expect(await recordOf(methods.memberUpdate, { ID: 255n, peerURLs: ["http://u:VALUE@h:1"] })).toMatchObject({
     outcome: "failure",
-    request: { ID: "ff", peerURLs: ["h:1"] },
+    request: { ID: "ff", peerURLs: ["http://h:1"] },
   });
   await recordOf(methods.userAdd, {
     name: "u",
@@ -162,7 +162,14 @@ test("a wide or deep transaction leaves one bounded record, and cannot hide a ke
   expect(sizeOf(accepted)).toBeLessThan(40_000);
   let deep: object = { success: [putOp("/secret")] };
   for (let depth = 0; depth < 40; depth++) deep = { success: [{ requestTxn: deep }] };
-  expect(await recordOf(methods.txn, deep)).toMatchObject({ truncated: true });
+  expect(await recordOf(methods.txn, deep)).toMatchObject({ keys: [{ key: "/secret", nested: true }] });
+  const reads = { requestTxn: { success: Array.from({ length: 60 }, () => ({ requestRange: { key: bytes("r") } })) } };
+  const padded = {
+    compare: [{ key: bytes("none"), version: 1n }],
+    success: Array.from({ length: 30 }, () => reads),
+    failure: [putOp("/secret")],
+  };
+  expect(await recordOf(methods.txn, padded)).toMatchObject({ keys: [{ key: "none" }, { key: "/secret" }] });
   expect(await recordOf(methods.txn, { success: [putOp("/other")] })).toBeUndefined();
 });
 
@@ -288,6 +295,14 @@ test("a write that returns the previous value counts as a read", async () => {
   expect(await recordOf(methods.deleteRange, request)).toMatchObject(expected);
 });
 
+test("a read shows whether it returned old values, or none", async () => {
+  const { recordOf } = await start(everything);
+  const keysOf = async (request: object) => (await recordOf(methods.range, { key: bytes("k"), ...request }))["keys"];
+  expect(await keysOf({})).toEqual([{ op: "range", key: "k" }]);
+  expect(await keysOf({ revision: 1n, keysOnly: true })).toEqual([{ op: "range", key: "k", at: 1, keys_only: true }]);
+  expect(await keysOf({ countOnly: true })).toEqual([{ op: "range", key: "k", count_only: true }]);
+});
+
 test("the membership event omits the credentials of a peer URL", async () => {
   const { scheduler, sink, send } = await start();
   await send(methods.memberAdd, { peerURLs: ["http://u:SECRET@h:1"], isLearner: true });
@@ -306,7 +321,7 @@ test("in strict mode, a refused watch leaves the others of its stream", async ()
   await send(methods.put, { key: bytes("/secret") });
   await scheduler.runFor(200);
   stream.send({ createRequest: { key: bytes("/secret") } });
-  expect(await scheduler.run(stream.next())).toMatchObject({ canceled: true, cancelReason: refusalMessage });
+  expect(await scheduler.run(stream.next())).toMatchObject({ canceled: true, cancelReason: auditRefusalMessage });
   await send(methods.put, { key: bytes("k") });
   expect((await scheduler.run(stream.next()))?.events).toHaveLength(1);
 });

@@ -41,11 +41,11 @@ export function auditClient(
     serial: serialNumber,
     address: addressText(remote),
     // A header value has one character per byte.
-    agent: userAgent === undefined ? undefined : Buffer.from(userAgent.slice(0, agentBytesMax), "latin1"),
+    agent: userAgent === undefined ? undefined : Buffer.from(userAgent.slice(0, agentBytesMax + 1), "latin1"),
     protocol,
   };
   const members = Object.entries(fields).map(([name, value]) =>
-    value === undefined ? "" : `,"${name}":${quoted(value)}`,
+    value === undefined ? "" : `,"${name}":${quoted(value, name === "agent" ? agentBytesMax : undefined)}`,
   );
   return {
     fragment: ascii(members.join("")),

@@ -2,7 +2,8 @@
  * Extracts the fields that identify the object of a request. Only the listed fields are read, so values, passwords and
  * tokens cannot reach a record, whatever is added to the protocol.
  */
-import { copyBytes } from "../base/bytes.ts";
+import { asBuffer, copyBytes } from "../base/bytes.ts";
+import { withoutCredentials } from "../base/url-credentials.ts";
 import { WireReader, WireType } from "../wire/hot/wire-reader.ts";
 import type { Field, MessageType } from "../wire/message-type.ts";
 import { WireError } from "../wire/wire-error.ts";
@@ -71,7 +72,7 @@ function readField(field: Field, reader: WireReader, fields: MessageFields): voi
   } else if (field.isRepeated) {
     const urls = (fields.get(name) ?? []) as string[];
     const url = reader.view();
-    if (urls.length < listItemsMax) fields.set(name, [...urls, quoted(withoutCredentials(url))]);
+    if (urls.length < listItemsMax) fields.set(name, [...urls, urlJson(url)]);
   } else if (wireTypeOf(field) === WireType.Bytes) fields.set(name, boundedCopy(reader.view()));
   else if (field.kind === "enum") fields.set(name, enumJson(field.names, reader.int32()));
   else if (field.kind === "bool") fields.set(name, String(reader.bool()));
@@ -79,8 +80,8 @@ function readField(field: Field, reader: WireReader, fields: MessageFields): voi
   else fields.set(name, String(reader.int64()));
 }
 
-function withoutCredentials(url: Uint8Array): Uint8Array {
-  return url.subarray(url.lastIndexOf("@".charCodeAt(0)) + 1);
+function urlJson(url: Uint8Array): string {
+  return quoted(Buffer.from(withoutCredentials(asBuffer(url).toString("latin1")), "latin1"));
 }
 
 function enumJson(names: ReadonlyMap<number, string>, value: number): string {

@@ -76,6 +76,7 @@ test.each(["failing", "hung"] as const)("a stop with a %s file ends, and reports
   await clock.advanceAsync(3000);
   await stopped;
   expect(lines.join()).toMatch(/stopped the audit log with unwritten records.*"unwritten":[12]/);
+  expect(lines.join()).toMatch(/unwritten audit record.*who\\":\\"a/);
   expect(clock.pendingTimers).toBe(0);
 });
 
@@ -84,7 +85,7 @@ test("strict mode keeps the records of admitted requests, and admits none while 
   sink.state = "hung";
   add("a");
   await clock.advanceAsync(1);
-  for (let count = 0; count < 300; count++) add("a", Pool.routine, 30_000, true);
+  for (let count = 0; count < 900; count++) add("a", Pool.routine, 30_000, true);
   expect([queue.lost, queue.accepts(shareOf("a")), queue.accepts(shareOf("b"))]).toEqual([0, false, true]);
   await clock.advanceAsync(5001);
   expect([queue.accepts(shareOf("b")), queue.isFailing]).toEqual([false, true]);

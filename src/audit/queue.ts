@@ -22,8 +22,10 @@ const admittedBytesMax = 64 * mebibyte;
 const recordBytesMax = 56 * 1024;
 const shareCount = 4096;
 const flushDelayMs = 100;
-/** A batch of this size is written without further delay. */
-const flushBytes = mebibyte;
+/** A batch of this size is written without further delay. It is well below what one identity may queue. */
+const flushBytes = mebibyte / 4;
+/** At a stop, the server log gets the oldest unwritten records up to this size. */
+const loggedBytesMax = mebibyte / 4;
 const retryDelayMs = 1000;
 /** A write that takes longer counts as failing. */
 const hungAfterMs = 5000;
@@ -113,8 +115,10 @@ export class AuditQueue implements AuditCounters {
     const buffer = this.#filling;
     buffer.append(recordEnd);
     const size = buffer.length - this.#recordStart;
-    if (!this.#isStopped && (this.#fits(pool, share, size) || (isAdmitted && buffer.length <= admittedBytesMax))) {
-      this.#poolBytes[pool] += size;
+    const fits = this.#fits(pool, share, size);
+    if (!this.#isStopped && (fits || (isAdmitted && buffer.length <= admittedBytesMax))) {
+      // An excess must not cause the refusal of other identities.
+      if (fits) this.#poolBytes[pool] += size;
       this.#shareBytes[pool * shareCount + share] += size;
       this.#fillingRecords++;
     } else {
@@ -163,10 +167,20 @@ export class AuditQueue implements AuditCounters {
         "lost-since-start": this.lost,
       });
     }
+    this.#logUnwritten();
     this.#gap = undefined;
     void Promise.resolve(this.#flushing)
       .then(() => this.#options.sink.close())
       .catch((error: unknown) => this.#fail(error));
+  }
+
+  /** In strict mode the oldest are those of requests that were served before the failure was known. */
+  #logUnwritten(): void {
+    const parts = [this.#batch.content.subarray(this.#batchOffset), this.#filling.content];
+    const bytes = Buffer.concat(parts, Math.min(this.queuedBytes, loggedBytesMax));
+    for (const record of bytes.toString("latin1").split("\n").slice(0, -1)) {
+      this.#options.log.warn("unwritten audit record", { record });
+    }
   }
 
   async #finish(): Promise<void> {

@@ -97,8 +97,8 @@ export const textBytesMax = 512;
 const scratch = new RecordBuffer(0);
 
 /** A JSON string, escaped as by {@link RecordBuffer.escaped}. For use off the hot path. */
-export function quoted(value: Uint8Array | string): string {
+export function quoted(value: Uint8Array | string, bytesMax: number = textBytesMax): string {
   scratch.length = 0;
-  scratch.escaped(typeof value === "string" ? Buffer.from(value.slice(0, textBytesMax + 1)) : value, textBytesMax);
+  scratch.escaped(typeof value === "string" ? Buffer.from(value.slice(0, bytesMax + 1)) : value, bytesMax);
   return `"${Buffer.from(scratch.content).toString("latin1")}"`;
 }

@@ -84,7 +84,8 @@ export function writeRevision(buffer: RecordBuffer, revision: number): void {
   buffer.integer(revision);
 }
 
-function writeRange(buffer: RecordBuffer, { key, rangeEnd, lease = 0n, prevKv }: KeyDetails): void {
+function writeRange(buffer: RecordBuffer, range: KeyDetails): void {
+  const { key, rangeEnd, lease = 0n, prevKv, revision = 0, keysOnly, countOnly } = range;
   buffer.escaped(key, textBytesMax);
   if (rangeEnd !== undefined && rangeEnd.length > 0) {
     buffer.text('","end":"');
@@ -93,4 +94,7 @@ function writeRange(buffer: RecordBuffer, { key, rangeEnd, lease = 0n, prevKv }:
   buffer.text('"');
   if (lease !== 0n) buffer.text(`,"lease":"${BigInt.asUintN(64, lease).toString(16)}"`);
   if (prevKv === true) buffer.text(',"prev_kv":true');
+  if (revision > 0) buffer.text(`,"at":${revision}`);
+  if (keysOnly === true) buffer.text(',"keys_only":true');
+  if (countOnly === true) buffer.text(',"count_only":true');
 }

@@ -7,6 +7,7 @@
 import type { BidiHandler, HandledCall, StreamCall, UnaryCall } from "../grpc/calls.ts";
 import type { AuditedRegistry, RequestAudit, WatchAttempt } from "../server/contract/audit.ts";
 import type { Member } from "../server/contract/member.ts";
+import { auditRefusalMessage } from "../wire/audit-refusal.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import { decodeName } from "../wire/exact-names.ts";
 import { ResponseHeader } from "../wire/gen/etcdserverpb/rpc.ts";
@@ -23,8 +24,6 @@ import * as format from "./record-format.ts";
 import type { AuditRule, KeyRange } from "./rules.ts";
 import { isSelected, type Subject, subjectOf, txnSubject } from "./subject.ts";
 import type { KeyDetails } from "./txn-keys.ts";
-
-export const refusalMessage = "etcdserver: the audit log cannot be written";
 
 const malformedMessage = "etcdserver: the request is malformed, and cannot be recorded in the audit log";
 
@@ -85,7 +84,7 @@ export class RequestAuditor implements RequestAudit {
     const client = this.#clients.of(call);
     if (this.#queue.accepts(client.share) || !client.selector.selects("watch", "Watch", range)) return undefined;
     this.#queue.refused++;
-    return refusalMessage;
+    return auditRefusalMessage;
   }
 
   watched(call: StreamCall, { key, rangeEnd, startRevision, error }: WatchAttempt): void {
@@ -158,7 +157,7 @@ export class RequestAuditor implements RequestAudit {
 
   #refuse(call: AnyCall): void {
     this.#queue.refused++;
-    call.fail(Code.Unavailable, refusalMessage);
+    call.fail(Code.Unavailable, auditRefusalMessage);
   }
 
   /** The hot path. */
@@ -255,7 +254,7 @@ export class RequestAuditor implements RequestAudit {
   }
 
   #end(client: AuditClient, method: string, subject: Subject, outcome: Outcome, error: string | undefined): void {
-    const isAdmitted = this.#isStrict && error !== refusalMessage && isPromised(client, method, subject);
+    const isAdmitted = this.#isStrict && error !== auditRefusalMessage && isPromised(client, method, subject);
     this.#queue.end(format.poolOf(subject.auditClass, outcome), client.share, isAdmitted);
   }
 }

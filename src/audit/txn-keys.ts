@@ -1,6 +1,6 @@
 /** Lists the keys of a transaction. The work and the result are bounded, however wide or deep the transaction is. */
 import { readDeleteRangeRequest, readPutRequest, readRangeRequest } from "../wire/hot/kv-requests.ts";
-import { readCompare } from "../wire/hot/txn-request.ts";
+import { readCompare, txnDepthMax } from "../wire/hot/txn-request.ts";
 import { WireReader, WireType } from "../wire/hot/wire-reader.ts";
 import { WireError } from "../wire/wire-error.ts";
 import { emptyBytes } from "../base/bytes.ts";
@@ -10,8 +10,8 @@ import type { KeyRange } from "./rules.ts";
 
 /** For the compares, and for the reads and the writes of each branch: the default of `--max-txn-ops`. */
 const partKeysMax = 128;
+/** In the compares, in each branch, and at the top level. */
 const visitedFieldsMax = 2048;
-const depthMax = 16;
 
 /** The fields of `TxnRequest`, in order. */
 const parts = ["compare", "success", "failure"] as const;
@@ -22,6 +22,10 @@ export interface KeyDetails extends KeyRange {
   readonly lease?: bigint | undefined;
   /** The write also returns the previous value. */
   readonly prevKv?: boolean | undefined;
+  /** The revision that a range reads; 0 or less means the current one. */
+  readonly revision?: number | undefined;
+  readonly keysOnly?: boolean | undefined;
+  readonly countOnly?: boolean | undefined;
 }
 
 export interface KeyAccess extends KeyDetails {
@@ -41,14 +45,15 @@ export class TxnKeys {
   readonly #reader: WireReader;
   readonly #copies: boolean;
   readonly #counts = [0, 0, 0, 0, 0, 0];
-  #visitedFields = 0;
+  /** By part; the last counts the top level. */
+  readonly #visitedFields = [0, 0, 0, 0];
 
   /** @param isBorrowed - the keys must be copied; otherwise they are views of `bytes`. */
   constructor(bytes: Uint8Array, isBorrowed: boolean) {
     this.#reader = new WireReader(bytes);
     this.#copies = isBorrowed;
     try {
-      this.#readTxn(0, 0);
+      this.#readTxn(0, parts.length);
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
       this.isTruncated = true;
@@ -58,7 +63,7 @@ export class TxnKeys {
   /** @param outerPart - the top-level branch that contains a nested transaction. */
   #readTxn(depth: number, outerPart: number): void {
     const reader = this.#reader;
-    while (this.#hasMore()) {
+    while (this.#hasMore(outerPart)) {
       const tag = reader.tag();
       const ownPart = (tag >>> 3) - 1;
       if (ownPart >= parts.length || (tag & 7) !== WireType.Bytes) {
@@ -75,7 +80,7 @@ export class TxnKeys {
 
   #readOp(depth: number, part: number): void {
     const reader = this.#reader;
-    while (this.#hasMore()) {
+    while (this.#hasMore(part)) {
       const tag = reader.tag();
       if (tag > opTags.txn || (tag & 7) !== WireType.Bytes) {
         reader.skip(tag);
@@ -85,22 +90,22 @@ export class TxnKeys {
       if (tag === opTags.range) this.#add("range", readRangeRequest(reader), depth, part);
       else if (tag === opTags.put) this.#add("put", readPutRequest(reader), depth, part);
       else if (tag === opTags.deleteRange) this.#add("delete", readDeleteRangeRequest(reader), depth, part);
-      else if (depth < depthMax) this.#readTxn(depth + 1, part);
+      else if (depth < txnDepthMax) this.#readTxn(depth + 1, part);
       else this.isTruncated = true;
       reader.leave(outer);
     }
   }
 
-  #hasMore(): boolean {
+  #hasMore(part: number): boolean {
     if (!this.#reader.hasMore) return false;
-    if (++this.#visitedFields <= visitedFieldsMax) return true;
+    if (++this.#visitedFields[part] <= visitedFieldsMax) return true;
     this.isTruncated = true;
     return false;
   }
 
   #add(
     operation: Operation,
-    { key, rangeEnd = emptyBytes, lease, prevKv }: KeyDetails,
+    { key, rangeEnd = emptyBytes, lease, prevKv, revision, keysOnly, countOnly }: KeyDetails,
     depth: number,
     part: number,
   ): void {
@@ -117,6 +122,9 @@ export class TxnKeys {
       isNested: depth > 0,
       lease: operation === "put" ? lease : undefined,
       prevKv,
+      revision,
+      keysOnly,
+      countOnly,
     });
   }
 }

@@ -2,6 +2,7 @@
  * Describes the difference between two states of a cluster as events. A member compares its own states as it applies entries.
  * For upstream members, the diagnosis library compares what it has polled.
  */
+import { withoutCredentials } from "../../base/url-credentials.ts";
 import type { EventDraft } from "../contract/event-log.ts";
 
 /** IDs are hexadecimal. */
@@ -56,7 +57,7 @@ function membershipChanges(before: ClusterState, after: ClusterState): EventDraf
   }
   for (const { id, isLearner, peerUrls } of after.members) {
     const old = before.members.find((member) => member.id === id);
-    const urls = peerUrls.map((url) => url.replace(/\/\/.*@/s, "//")).join(", ");
+    const urls = peerUrls.map(withoutCredentials).join(", ");
     if (old === undefined) add(id, `was added as a ${isLearner ? "learner" : "voter"} at ${urls}`, "addition");
     else if (old.isLearner && !isLearner) add(id, "was promoted to a voter", "promotion");
     else if (old.peerUrls.join() !== peerUrls.join()) add(id, `moved to ${urls}`, `update ${after.index}`);
