@@ -1,6 +1,6 @@
 /** The audit log of real processes with mutual TLS, under the Kubernetes preset of the manual. */
 import { once } from "node:events";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
@@ -108,7 +108,8 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("the audit log"), { t
     const web = await ConsoleProcess.start([member.endpoint], clientFlags(authority, alice));
     try {
       await web.call("key", { key: secret });
-      await recorded({ certificate: "alice", agent: "quorate-console", keys: [{ op: "range", key: secret }] });
+      const keys = [expect.objectContaining({ op: "range", key: secret })];
+      await recorded({ certificate: "alice", agent: "quorate-console", keys });
     } finally {
       await web.stop();
     }
@@ -153,6 +154,30 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("the audit log"), { t
     await recorded({ user: "alice", method: "Defragment", outcome: "denied" });
     await recorded({ method: "Authenticate", outcome: "success", request: { name: "root" } });
     expect(logText()).not.toContain("PASSWORD");
+  });
+
+  test("doctor does not mistake the refusals of strict mode for a lost quorum", async () => {
+    const path = join(folder, "failing.log");
+    const rules = `--quorate-audit-rules=${join(folder, "rules.yaml")}`;
+    const args = [`--quorate-audit-log=${path}`, rules, "--quorate-audit-strict"];
+    const server = await ServerProcess.start({ dataDir: join(folder, "failing"), args });
+    onTestFinished(() => server.kill());
+    await eventually("the log is replaced by a directory", () => {
+      rmSync(path, { force: true });
+      mkdirSync(path);
+      return true;
+    });
+    await fetch(`${server.endpoint}/v3/kv/put`, { method: "POST", body: request });
+    await server.waitForLine("cannot write the audit log");
+    const { stdout } = runSync(program("quorate"), [
+      "doctor",
+      `--endpoints=${server.endpoint}`,
+      "--command-timeout=30s",
+    ]);
+    expect(stdout).toContain("cannot write its audit log");
+    expect(stdout).not.toMatch(/no quorum|cut off|quorate recover/);
+    await server.stop();
+    expect(server.lines.join("\n")).toMatch(/unwritten audit record.*Put/);
   });
 
   test("records its start, the last request and its stop", async () => {

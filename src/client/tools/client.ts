@@ -7,6 +7,7 @@ import type { Metadata } from "../../grpc/client.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { diagnosticHeader } from "../../wire/diagnostic-header.ts";
+import { auditRefusalMessage } from "../../wire/audit-refusal.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import { Channel, type ChannelOptions } from "../channel.ts";
 import { ClientError, clientError, type ConnectionCause, statusText } from "../client-error.ts";
@@ -350,6 +351,8 @@ function mayRetry(isRepeatable: boolean, error: unknown, endpoints: number): boo
   if (!(error instanceof GrpcError)) return false;
   if (error.message === reasons.notSupportedForLearner.message && endpoints > 1) return true;
   if (error.code !== Code.Unavailable) return false;
+  // Only another member could serve it, and each attempt adds to this one's queue.
+  if (error.message === auditRefusalMessage && endpoints === 1) return false;
   return (
     isRepeatable ||
     error.message === "there is no address available" ||

@@ -7,6 +7,7 @@ import { type Connections, isDenied } from "./connections.ts";
 import { compareLearner, type LearnerComparison } from "./learner-comparison.ts";
 import { hashAll, type MemberHash, pause, type Replica } from "./member-hashes.ts";
 import type { MemberList } from "./member-lists.ts";
+import { probeQuorum } from "./quorum-probe.ts";
 import type { SurveyedMember } from "./survey.ts";
 import { listNames, printableError } from "./text.ts";
 
@@ -96,11 +97,9 @@ function omissionOf(members: readonly SurveyedMember[]): string | undefined {
   return omitted.length < members.length ? `The hashes of ${names} were not compared: no response.` : undefined;
 }
 
-/** Undefined without a quorum. A member checks permissions after the read index, so a denied read counts too. */
+/** Undefined without a quorum. */
 async function afterLinearizableRead(connections: Connections, voter: Replica): Promise<Replica | undefined> {
-  if (!voter.hasLeader) return undefined;
-  const read = connections.call(voter.endpoint, methods.range, { key: Buffer.from("health"), countOnly: true });
-  if (!(await read.then(() => true, isDenied))) return undefined;
+  if (!voter.hasLeader || !(await probeQuorum(connections, voter.endpoint, "health"))) return undefined;
   const status = await connections.call(voter.endpoint, methods.status, {}).catch(() => undefined);
   return status?.header && { ...voter, revision: Number(status.header.revision) };
 }

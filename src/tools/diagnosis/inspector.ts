@@ -2,11 +2,10 @@
  * The library behind `quorate doctor`, `quorate top` and the console. It reads `quoratepb.Statistics` where a member has it and
  * permits it, and `/metrics` elsewhere. Nothing here needs a quorum or writes to the cluster.
  */
-import { methods } from "../../client/methods.ts";
 import { probeKey } from "../../wire/diagnostic-header.ts";
 import { defaultQuotaBytes, historyQuotaShareMax } from "./checks/history.ts";
 import { slowProbeMs } from "./checks/symptoms.ts";
-import { type ClusterAccess, isDenied } from "./connections.ts";
+import type { ClusterAccess } from "./connections.ts";
 import { compareMembers, type Consistency } from "./consistency.ts";
 import { type CheckOptions, diagnose } from "./diagnose.ts";
 import { DiagnosticConnections } from "./diagnostic-connections.ts";
@@ -23,6 +22,7 @@ import {
   positionOf,
   summarize,
 } from "./observation.ts";
+import { probeQuorum } from "./quorum-probe.ts";
 import { Scraper } from "./scraper.ts";
 import { ServedCertificates } from "./served-certificates.ts";
 import { plainShell } from "./shell.ts";
@@ -219,12 +219,11 @@ export class Inspector {
     };
   }
 
-  /** A member checks permissions after the read index, so a denied read proves a quorum too. A learner serves no such read. */
+  /** A learner serves no linearizable read. */
   async #probeQuorum({ endpoint, status }: SurveyedMember): Promise<boolean> {
     if (endpoint === undefined || status === undefined || status.leader === 0n) return false;
     if (status.isLearner) return true;
-    const request = { key: Buffer.from(probeKey), countOnly: true };
-    return this.#connections.call(endpoint, methods.range, request).then(() => true, isDenied);
+    return probeQuorum(this.#connections, endpoint, probeKey);
   }
 
   async #isKubernetes(members: readonly ObservedMember[]): Promise<boolean> {

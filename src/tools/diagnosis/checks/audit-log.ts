@@ -17,7 +17,8 @@ export function checkAuditLog({ members }: Observation): Draft[] {
         members: [member.name],
         evidence: [`since its start: ${counted(lost, "record")} lost, ${counted(refused, "request")} refused`],
         advice:
-          "Its server log has the error. Check the volume of --quorate-audit-log, or exclude busy clients with rules.",
+          "Its server log has the error. Check the volume of --quorate-audit-log, or exclude busy clients with rules." +
+          (isFailing ? " Do not restart the member: its queued records are only in memory." : ""),
         steps: [],
       },
     ];
