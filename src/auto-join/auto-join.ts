@@ -37,6 +37,7 @@ export interface AutoJoinOptions {
   readonly platform: Platform;
   readonly backups: BackupSourceOptions;
   readonly mayRestore: boolean;
+  readonly dnsName?: string | undefined;
   /** Connects to client URLs with this member's certificate. */
   readonly connect: ClusterAccess["connect"];
   /** Called when the member begins to wait, with the server for its peer port. */
