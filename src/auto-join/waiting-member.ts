@@ -21,6 +21,7 @@ import type { ClusterAccess } from "../repair/cluster-health.ts";
 import type { Admission, MemberConfig } from "../server/contract/config.ts";
 import type { BackupSource } from "./backup-source.ts";
 import type { BootstrapPlan, PinnedRestore } from "./bootstrap-plan.ts";
+import { requireOnlyListedAddresses } from "./dns-check.ts";
 import { IncomingDials } from "./incoming-dials.ts";
 import { firstMember, isListedCluster, requireAllEmpty } from "./listed-members.ts";
 import type { MemberDirectory } from "./member-directory.ts";
@@ -42,6 +43,8 @@ export interface WaitingMemberParts {
   readonly backups: BackupSource;
   /** `--quorate-auto-join-restore`. */
   readonly mayRestore: boolean;
+  /** `--quorate-auto-join-dns-name`. */
+  readonly dnsName?: string | undefined;
   readonly connect: ClusterAccess["connect"];
 }
 
@@ -250,8 +253,11 @@ export class WaitingMember {
     return this.#follow({ token, initialCluster: formatUrlsMap(config.initialCluster), restore });
   }
 
+  /** The first member bootstraps only after every member has reported its source. */
   async #selectSource(): Promise<{ readonly pinned?: PinnedRestore; readonly description: string }> {
-    const { backups, mayRestore } = this.#parts;
+    const { config, platform, dnsName, backups, mayRestore } = this.#parts;
+    if (dnsName !== undefined)
+      await requireOnlyListedAddresses({ config, platform, dnsName, processId: this.#processId });
     const urls = await backups.findData().catch((error: unknown) => {
       const advice = "make the repository readable; it may hold the only copy of the data";
       throw new Wait(`all members are empty, and the backup repository cannot be read: ${messageOf(error)}`, advice);

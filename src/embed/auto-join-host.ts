@@ -24,6 +24,7 @@ export function createAutoJoin({ settings, backupHost, ...options }: AutoJoinHos
   return new AutoJoin({
     ...options,
     mayRestore: values["quorate-auto-join-restore"],
+    dnsName: values["quorate-auto-join-dns-name"] || undefined,
     connect: connector(values, platform, platform.log.withCaller("embed/auto-join-host.ts")),
     backups: {
       repositories: locationsOf(settings).map((location) => () => open(platform, location, backupHost)),

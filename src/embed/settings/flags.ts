@@ -247,6 +247,12 @@ export const flags = {
     false,
     "With an empty or removed data directory, join the cluster in --initial-cluster as a learner, in place of any member with this peer URL. Bootstrap a cluster only if all listed members are empty.",
   ),
+  "quorate-auto-join-dns-name": flag(
+    "Clustering",
+    text,
+    "",
+    "DNS name that resolves to the addresses of all members, such as a headless Service. --quorate-auto-join bootstraps a cluster only if each address belongs to a member of --initial-cluster.",
+  ),
   "quorate-auto-join-restore": flag(
     "Clustering",
     bool,

@@ -16,6 +16,10 @@ test.each([
   [[...member, list, "--quorate-auto-join-timeline=1"], "has no effect without --quorate-auto-join-restore"],
   [[...member, list, "--quorate-auto-join-identity-file=/k"], "has no effect without --quorate-auto-join-restore"],
   [[...member, list, "--quorate-auto-join-restore"], "needs a repository"],
+  [["--quorate-auto-join-dns-name=peers"], "has no effect without --quorate-auto-join"],
+  [[...member, list, "--quorate-auto-join-dns-name=peers:2380"], "must be one DNS name"],
+  [[...member, list, "--quorate-auto-join-dns-name=10.0.0.1"], "must be one DNS name"],
+  [[...member, `${list},c=unix://c:2380`, "--quorate-auto-join-dns-name=peers"], "Unix sockets"],
   [member, "needs --initial-cluster"],
   [[...member, "--discovery-srv=example.org"], "excludes discovery"],
   [[...member, "--initial-cluster=a"], "--initial-cluster: URL scheme"],
@@ -37,6 +41,7 @@ test.each([
   [["--name=c", "--initial-advertise-peer-urls=http://c:2380"]],
   [["--wal-dir=/data/member/wal/"]],
   [["--wal-dir=/data/wal"]],
+  [["--quorate-auto-join-dns-name=db-peers.default.svc.cluster.local."]],
   [[secure, "--peer-cert-file=/c", "--peer-key-file=/k", "--peer-trusted-ca-file=/ca"]],
 ])("%j is accepted", (args) => {
   expect(() => resolve([...member, list, ...args])).not.toThrow();

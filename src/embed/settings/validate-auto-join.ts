@@ -1,6 +1,7 @@
 /** The checks of `--quorate-auto-join` and the flags that depend on it. */
 import { join, relative, resolve } from "node:path";
 import { messageOf } from "../../base/errors.ts";
+import { ipVersion } from "../../base/ip.ts";
 import { type NamedUrls, parseUrlsMap } from "../../membership/peer-urls.ts";
 import { rejectDuplicateUrls } from "../../server/bootstrap/initial-cluster.ts";
 import type { FlagName, FlagValues } from "./flags.ts";
@@ -14,6 +15,7 @@ export function checkAutoJoin(values: FlagValues, given: ReadonlyMap<FlagName, u
     if (values[name] !== "" && !restores) throw new Error(`--${name} has no effect without ${flag}-restore`);
   }
   if (restores && !values["quorate-auto-join"]) throw new Error(`${flag}-restore has no effect without ${flag}`);
+  checkDnsName(values);
   if (!values["quorate-auto-join"]) return;
   if (restores && values["quorate-backup-url"] === "" && values["quorate-backup-dir"] === "") {
     throw new Error(`${flag}-restore needs a repository: set --quorate-backup-url`);
@@ -27,6 +29,18 @@ export function checkAutoJoin(values: FlagValues, given: ReadonlyMap<FlagName, u
   checkList(values);
   checkPeerTls(values);
   checkWalDir(values);
+}
+
+function checkDnsName(values: FlagValues): void {
+  const name = values["quorate-auto-join-dns-name"];
+  if (name === "") return;
+  if (!values["quorate-auto-join"]) throw new Error(`${flag}-dns-name has no effect without ${flag}`);
+  if (ipVersion(name) !== 0 || !/^[\w-]+(?:\.[\w-]+)*\.?$/.test(name)) {
+    throw new Error(`${flag}-dns-name must be one DNS name without a scheme or port, but is ${JSON.stringify(name)}`);
+  }
+  if (/=unixs?:/.test(values["initial-cluster"])) {
+    throw new Error(`${flag}-dns-name cannot be used with Unix sockets in --initial-cluster`);
+  }
 }
 
 function checkList(values: FlagValues): void {

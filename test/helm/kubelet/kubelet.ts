@@ -106,7 +106,7 @@ export class Kubelet {
     }
   }
 
-  /** As in the cluster's DNS, only a ready endpoint has a name. */
+  /** As in the cluster's DNS, only a ready endpoint has a name, and is among the addresses of its headless Service. */
   async #syncHosts(): Promise<void> {
     const { items } = await this.#api.do<{ items: EndpointSlice[] }>("GET", "/apis/discovery.k8s.io/v1/endpointslices");
     this.#slices = items;
@@ -114,7 +114,7 @@ export class Kubelet {
     for (const slice of items) {
       const domain = `${serviceOf(slice)}.${slice.metadata.namespace}.svc.cluster.local`;
       for (const { addresses, hostname, conditions } of slice.endpoints ?? []) {
-        if (hostname !== undefined && conditions.ready) text += `${addresses[0]} ${hostname}.${domain}\n`;
+        if (hostname !== undefined && conditions.ready) text += `${addresses[0]} ${hostname}.${domain} ${domain}\n`;
       }
     }
     writeFileSync(this.#hostsFile, text.padEnd(hostsBytes, "\n"), { flag: "r+" });

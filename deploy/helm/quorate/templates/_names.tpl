@@ -13,7 +13,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ eq .Values.tls.mode "disabled" | ternary "http" "https" }}
 {{- end }}
 
-{{/* Each pod has a name in this domain. */}}
+{{/* Resolves to the addresses of all pods. Each pod also has a name in this domain. */}}
 {{- define "quorate.podDomain" -}}
 {{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}

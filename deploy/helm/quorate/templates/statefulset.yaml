@@ -56,6 +56,8 @@ spec:
             - --advertise-client-urls={{ $ownUrl }}:2379
             - --initial-advertise-peer-urls={{ $ownUrl }}:2380
             - --quorate-auto-join
+            # After `kubectl scale`, the member list omits pods that have data.
+            - --quorate-auto-join-dns-name={{ include "quorate.podDomain" . }}
             - --quorate-repair
             # A learner whose pod is gone must not block other members from joining.
             - --max-learners=8
