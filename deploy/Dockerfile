@@ -28,4 +28,6 @@ RUN rm -rf /usr/local/lib/node_modules /opt/yarn* /usr/local/bin/npm /usr/local/
 # Without --data-dir a member stores its data in <name>.etcd in the working directory, so mount the data volume here.
 WORKDIR /var/lib/etcd
 EXPOSE 2379 2380
+# The base image has an entry point that runs unknown commands with node.
+ENTRYPOINT []
 CMD ["/usr/local/bin/etcd"]

@@ -158,7 +158,7 @@ test("the image is built from what the build needs, and has the programs where t
   expect(new Set([linked, embedded].flat())).toEqual(new Set(Object.keys(bin)));
   // Where a member without --data-dir puts its data.
   expect(dockerfile.match(/^WORKDIR .*$/gm)?.at(-1)).toBe("WORKDIR /var/lib/etcd");
-  expect(dockerfile).toContain('CMD ["/usr/local/bin/etcd"]');
+  expect(dockerfile).toContain('ENTRYPOINT []\nCMD ["/usr/local/bin/etcd"]');
 });
 
 test("the package holds what it needs to run, and the files to deploy it", () => {
