@@ -78,7 +78,10 @@ const suites = [
   },
   {
     ...common,
+    ...sampled,
     name: "helm",
+    // The files share one network namespace.
+    fileParallelism: false,
     include: ["test/helm/*.test.ts"],
     env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
   },

@@ -29,7 +29,7 @@ jobs:
           - long-oldest interop-oldest
           - kubernetes
           - installation-full node-24 node-newest
-          - s3 control-plane helm console
+          - s3 control-plane helm-full console
           - fuzz-full torture-full
           - soak
           - audit

@@ -6,18 +6,17 @@ import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
-import { ControlPlane } from "../control-plane/control-plane.ts";
+import type { ControlPlane } from "../control-plane/control-plane.ts";
 import { awsEnvironment, bucket, type S3Server, startS3Server } from "../s3/servers.ts";
 import { eventually } from "../support/eventually.ts";
 import { program, runAsync } from "../support/process.ts";
 import { chart } from "./helm.ts";
-import { Kubelet } from "./kubelet/kubelet.ts";
-import { createPodNetwork, nodeAddress } from "./kubelet/pod-network.ts";
-import { namespace, Release, uidsOf } from "./release.ts";
+import type { Kubelet } from "./kubelet/kubelet.ts";
+import { nodeAddress } from "./kubelet/pod-network.ts";
+import { image, namespace, Release, uidsOf } from "./release.ts";
 import { prefix, ServiceWriter } from "./service-writer.ts";
+import { startTestCluster } from "./test-cluster.ts";
 
-const controllers = ["statefulset", "endpointslice", "pvc-protection", "disruption", "garbagecollector"];
-const image = "image=registry.example.com/quorate:test";
 const repository = `s3://${bucket}/db`;
 
 let plane: ControlPlane;
@@ -31,20 +30,17 @@ let hasFailed = false;
 const cleanups: (() => unknown)[] = [];
 
 beforeAll(async () => {
-  await createPodNetwork();
-  [plane, s3] = await Promise.all([ControlPlane.start({ controllers }), startS3Server("SeaweedFS")]);
+  const cluster = await startTestCluster();
+  ({ plane, kubelet } = cluster);
+  cleanups.push(cluster.stop);
+  s3 = await startS3Server("SeaweedFS");
   s3Relay = createServer((socket) => pipeline(socket, connect(s3.port, "127.0.0.1"), socket, () => undefined));
   await once(s3Relay.listen(0, nodeAddress), "listening");
-  kubelet = new Kubelet(plane.api, join(plane.folder, "kubelet"));
   cleanups.push(
-    () => plane.stop(),
     () => s3.stop(),
     () => s3Relay.close(),
-    () => kubelet.stop(),
   );
   db = new Release("db", plane, kubelet);
-  const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
-  await plane.api.create("/api/v1/namespaces", { metadata: { name: namespace, labels } });
 });
 
 afterAll(async () => {
@@ -78,8 +74,8 @@ test("installs three members with TLS under the restricted pod security standard
   await db.kubectl("create", "secret", "generic", "s3", ...credentials);
   await db.apply(
     image,
-    // The pods' addresses do not change here, and nothing caches them.
-    "minReadySeconds=0",
+    // Nothing caches the pods' addresses here.
+    "shutdownDelaySeconds=1",
     `backup.url=${repository}`,
     `backup.endpoint=http://${nodeAddress}:${(s3Relay.address() as AddressInfo).port}`,
     `backup.ageRecipients={${await identityToRecipient(identity)}}`,
@@ -116,6 +112,16 @@ test("refuses upgrades that would separate the members", async () => {
   await expect(db.apply("tls.peerCommonName=other")).rejects.toThrow("tls.peerCommonName cannot change");
 });
 
+test("changes the claim template only after the StatefulSet is deleted, and restarts no pod", async () => {
+  const pods = await db.pods();
+  await expect(db.apply("persistence.storageClass=fast")).rejects.toThrow("persistence.storageClass cannot change");
+  await expect(db.apply("persistence.size=16Gi")).rejects.toThrow(/from "8Gi" to "16Gi".*--cascade=orphan/);
+  await db.kubectl("delete", "statefulset", "db", "--cascade=orphan");
+  await db.apply("persistence.size=16Gi");
+  await db.kubectl("rollout", "status", "statefulset/db");
+  expect(uidsOf(await db.pods())).toEqual(uidsOf(pods));
+});
+
 test("replaces the member whose volume is deleted, despite an orphaned learner", async () => {
   const [before, pods] = [await db.waitForMembers(3), await db.pods()];
   await addLearner("db-7");
@@ -124,6 +130,7 @@ test("replaces the member whose volume is deleted, despite an orphaned learner",
   expect(await db.exec("quorate member scale-in 3")).toMatch(/Removed .*db-7/);
   const after = await db.waitForMembers(3);
   expect(after.map((id) => before.includes(id))).toEqual([true, false, true]);
+  expect(await db.kubectl("get", "pvc/data-db-1", "--output=jsonpath={.spec.resources.requests.storage}")).toBe("16Gi");
   await writer.expectNoLostWrites(3);
 });
 
@@ -189,7 +196,8 @@ test("refuses a scale-in that it cannot check, unless the override names this re
   await db.waitForPods([true, true, true]);
   const refusal = await db.apply("replicas=3").catch(String);
   expect(refusal).toContain("db-3 may still be a member");
-  expect(await db.exec("quorate member scale-in 3")).toContain("remove db-3, which is missing");
+  // Each poll of the missing member takes the whole timeout, so a short timeout with retries is faster.
+  await eventually("db-3 is removed", () => db.exec("env ETCDCTL_COMMAND_TIMEOUT=4s quorate member scale-in 3"));
   const revision = Number(/forceScaleIn=4-to-3-at-revision-(\d+)/.exec(refusal)?.[1]);
   await expect(db.apply("replicas=3", `forceScaleIn=4-to-3-at-revision-${revision - 1}`)).rejects.toThrow("may still");
   await db.apply("replicas=3", `forceScaleIn=4-to-3-at-revision-${revision}`);
@@ -259,4 +267,13 @@ test("runs a single member without TLS, and with existing Secrets", async () => 
     await release.waitForMembers(1);
     expect(await release.exec("etcdctl put key value")).toBe("OK\n");
   }
+});
+
+test("a terminating pod leaves the client Service, but keeps its DNS name and its member", async () => {
+  const plain = new Release("etcd", plane, kubelet);
+  await plain.kubectl("delete", "--wait=false", "pod/etcd-0");
+  await eventually("the client Service has no ready endpoint", () => kubelet.addressesOf("etcd").length === 0);
+  expect(kubelet.addressesOf("etcd-peers")).toHaveLength(1);
+  expect(await plain.exec("etcdctl put key other")).toBe("OK\n");
+  expect(await plain.pods()).toMatchObject([{ metadata: { deletionTimestamp: expect.any(String) as unknown } }]);
 });

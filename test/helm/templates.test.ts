@@ -77,9 +77,23 @@ test("passes scheduling values and extras to the pod", async () => {
   });
 });
 
+test("gives the member 30 s to stop after the shutdown delay, and names the headless Service", async () => {
+  const podOf = async (...values: string[]) => ofKind(await render(values), "StatefulSet")[0].spec?.["template"];
+  const args = expect.arrayContaining(["--quorate-auto-join-dns-name=db-peers.default.svc.cluster.local"]) as unknown;
+  expect(await podOf()).toMatchObject({
+    spec: {
+      terminationGracePeriodSeconds: 65,
+      containers: [{ args, lifecycle: { preStop: { sleep: { seconds: 35 } } } }],
+    },
+  });
+  // Older API servers reject a sleep of 0 s.
+  expect(await podOf("shutdownDelaySeconds=0")).not.toHaveProperty("spec.containers.0.lifecycle");
+});
+
 test.each([
   ["image=", "set image"],
   ["replicas=0", "replicas"],
+  ["shutdownDelaySeconds=121", "shutdownDelaySeconds"],
   ["replica=5", "replica"],
   ["fullnameOverride=other", "fullnameOverride"],
   ["forceScaleIn=true", "forceScaleIn"],

@@ -34,4 +34,6 @@ export const nightlyFiles: readonly string[] = [
   "test/interop/space.test.ts",
   // test/security/slow-and-endless.long.test.ts
   "test/security/floods.long.test.ts",
+  // test/helm/lifecycle.test.ts, sim/auto-join/dns-check.test.ts
+  "test/helm/lost-volumes.test.ts",
 ];

@@ -4,5 +4,6 @@ description: An etcd-compatible cluster whose members join and replace themselve
 type: application
 version: 0.3.0
 appVersion: 0.3.0
-kubeVersion: ">=1.28.0-0"
+# The sleep action of a preStop hook is enabled by default since 1.30.
+kubeVersion: ">=1.30.0-0"
 keywords: [etcd]

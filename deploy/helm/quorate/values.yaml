@@ -10,6 +10,9 @@ replicas: 3
 # Skips the check of one scale-in. The error of that check prints the value, which is valid for one release revision.
 forceScaleIn: ""
 
+# Runs the pods without their members, for `quorate recover` after quorum loss. Delete the pods after a change.
+maintenance: false
+
 # Cannot change after the installation.
 clusterDomain: cluster.local
 
@@ -31,6 +34,7 @@ tls:
     peer: ""
     admin: ""
 
+# An upgrade alone cannot change these values; its error lists the steps.
 persistence:
   size: 8Gi
   # Empty selects the default class.
@@ -69,9 +73,9 @@ monitoring:
   rules: false
   labels: {}
 
-# The pause between two pods of a rolling update. It must exceed the DNS cache time, 30 s in CoreDNS, or restarted
-# members may not reach each other when the next one stops.
-minReadySeconds: 35
+# How long a member keeps running after its pod is deleted or evicted. It must exceed the DNS cache time, 30 s in CoreDNS,
+# so that the remaining members can reach a pod that has just restarted with a new address. At most 120.
+shutdownDelaySeconds: 35
 
 # required: one member for each node. preferred: members may share a node.
 antiAffinity: required

@@ -31,6 +31,7 @@ export class Container {
   readonly #child: ChildProcess;
   /** Followed by a command, runs it inside the root directory. */
   readonly #enter: readonly string[];
+  readonly #preStopSeconds: number;
 
   constructor(options: ContainerOptions) {
     const { folder, pod, sandboxPid, env, command } = options;
@@ -47,17 +48,21 @@ export class Container {
     }
     this.exited = new Promise((resolve) => child.once("close", (code) => resolve(code ?? 137)));
     this.#child = child;
+    this.#preStopSeconds = pod.spec.containers[0].lifecycle?.preStop.sleep.seconds ?? 0;
   }
 
   exec(command: readonly string[]): Promise<RunResult> {
     return runAsync("nsenter", [`--target=${this.#child.pid}`, "--net", "--mount", ...this.#enter, ...command]);
   }
 
+  /** The sleep of the preStop hook counts towards the grace period. */
   async stop(graceSeconds: number): Promise<void> {
-    this.#child.kill(graceSeconds === 0 ? "SIGKILL" : "SIGTERM");
-    const timer = setTimeout(() => this.#child.kill("SIGKILL"), graceSeconds * 1000);
+    const timers = [
+      setTimeout(() => this.#child.kill("SIGKILL"), graceSeconds * 1000),
+      setTimeout(() => this.#child.kill("SIGTERM"), this.#preStopSeconds * 1000),
+    ];
     await this.exited;
-    clearTimeout(timer);
+    for (const timer of timers) clearTimeout(timer);
   }
 }
 

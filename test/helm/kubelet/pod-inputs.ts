@@ -23,7 +23,7 @@ export async function environmentOf(api: ApiClient, pod: Pod): Promise<Variables
 }
 
 export function commandOf(pod: Pod, env: Variables): string[] {
-  const [{ command, args }] = pod.spec.containers;
+  const [{ command, args = [] }] = pod.spec.containers;
   return [...command, ...args].map((text) => expand(text, env));
 }
 

@@ -18,12 +18,20 @@ export interface Sandbox {
 
 /** @throws outside a private network namespace, so that the machine's network is never changed. */
 export async function createPodNetwork(): Promise<void> {
-  if ((await ip("-oneline link show up")).stdout !== "") throw new Error("run this suite with `npm run test:helm`");
+  // The interface of a deleted pod disappears asynchronously.
+  if (/^\d+: (?!pod\d)/m.test((await ip("-oneline link show up")).stdout))
+    throw new Error("run this suite with `npm run test:helm`");
   await ip("link set lo up");
   // Without a fixed MAC address, a bridge takes that of a port, and changes it when that pod is deleted.
   await ip("link add name pods address 02:00:00:00:00:01 type bridge");
   await ip(`address add ${nodeAddress}/24 dev pods`);
   await ip("link set pods up");
+}
+
+/** Restores the namespace for the next test file. */
+export async function removePodNetwork(): Promise<void> {
+  await ip("link delete pods");
+  await ip("link set lo down");
 }
 
 let sandboxes = 1;

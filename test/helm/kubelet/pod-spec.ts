@@ -12,7 +12,7 @@ export interface ContainerSpec {
   readonly name: string;
   readonly image: string;
   readonly command: readonly string[];
-  readonly args: readonly string[];
+  readonly args?: readonly string[];
   readonly envFrom: readonly { readonly configMapRef?: Reference; readonly secretRef?: Reference }[];
   readonly env: readonly {
     readonly name: string;
@@ -21,8 +21,9 @@ export interface ContainerSpec {
   }[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string; readonly readOnly?: boolean }[];
-  readonly startupProbe: Probe;
-  readonly livenessProbe: Probe;
+  readonly lifecycle?: { readonly preStop: { readonly sleep: { readonly seconds: number } } };
+  readonly startupProbe?: Probe;
+  readonly livenessProbe?: Probe;
   readonly readinessProbe: Probe;
   readonly terminationMessagePolicy: string;
   readonly securityContext: { readonly readOnlyRootFilesystem?: boolean };

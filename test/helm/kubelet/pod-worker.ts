@@ -97,7 +97,8 @@ export class PodWorker {
   async #probe(container: Container, signal: AbortSignal): Promise<void> {
     const { containers, terminationGracePeriodSeconds } = this.pod.spec;
     const [{ startupProbe, livenessProbe, readinessProbe }] = containers;
-    const restartIfFailed = async (probe: Probe): Promise<void> => {
+    const restartIfFailed = async (probe: Probe | undefined): Promise<void> => {
+      if (probe === undefined) return;
       for await (const isPassing of this.#verdicts(probe, signal)) {
         if (!isPassing) await container.stop(terminationGracePeriodSeconds);
         else if (probe === startupProbe) return;

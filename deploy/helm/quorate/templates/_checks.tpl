@@ -29,6 +29,12 @@ tls.mode: {{ .Values.tls.mode | quote }}
 tls.peerCommonName: {{ .Values.tls.peerCommonName | quote }}
 {{- end }}
 
+{{/* The values of the claim template, as YAML. The API server rejects a change, but only after Helm has updated other objects. */}}
+{{- define "quorate.claimValues" -}}
+persistence.size: {{ .Values.persistence.size | quote }}
+persistence.storageClass: {{ .Values.persistence.storageClass | default "" | quote }}
+{{- end }}
+
 {{/* Compares the values with the live objects. Without an API server `lookup` finds nothing, and nothing is checked. */}}
 {{- define "quorate.checkUpgrade" -}}
 {{- $config := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-members" .Release.Name) }}
@@ -38,8 +44,14 @@ tls.peerCommonName: {{ .Values.tls.peerCommonName | quote }}
     {{- fail (printf "%s cannot change from %q to %q: restarted members could not reach the others. Install a new release and restore a backup into it" $key $installed $value) }}
   {{- end }}
 {{- end }}
-{{- /* After `kubectl scale`, either the StatefulSet or the member list may be the larger. */}}
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- range $key, $value := include "quorate.claimValues" . | fromYaml }}
+  {{- $installed := dig "metadata" "annotations" (printf "quorate/%s" $key) $value $statefulSet }}
+  {{- if ne $installed $value }}
+    {{- fail (printf "%s cannot change from %q to %q: a StatefulSet's claim template is immutable. Run `kubectl delete statefulset -n %s %s --cascade=orphan`, which keeps the pods, and upgrade again. The value then applies to new claims: expand the existing claims, or replace the members one at a time" $key $installed $value $.Release.Namespace $.Release.Name) }}
+  {{- end }}
+{{- end }}
+{{- /* After `kubectl scale`, either the StatefulSet or the member list may be the larger. */}}
 {{- $listed := dig "data" "ETCD_INITIAL_CLUSTER" "" $config | splitList "," | compact | len }}
 {{- $from := max $listed (dig "spec" "replicas" 0 $statefulSet) | int }}
 {{- $to := int .Values.replicas }}
@@ -54,7 +66,7 @@ tls.peerCommonName: {{ .Values.tls.peerCommonName | quote }}
     {{- else if eq $state "ready" }}
       {{- $problem = "is still a member" }}
     {{- else if ne $state "removed" }}
-      {{- $problem = "may still be a member: its pod reports no removal in the last 9 minutes" }}
+      {{- $problem = "may still be a member: its pod reports no removal in the last 7 minutes" }}
     {{- end }}
     {{- if $problem }}
       {{- fail (printf "cannot lower replicas from %d to %d: %s %s. First run `kubectl exec -n %s %s-0 -- quorate member scale-in %d`, then upgrade again. If `etcdctl member list` shows only the members that remain, skip this check with --set forceScaleIn=%s" $from $to $name $problem $.Release.Namespace $.Release.Name $to $override) }}
@@ -65,7 +77,8 @@ tls.peerCommonName: {{ .Values.tls.peerCommonName | quote }}
 
 {{/*
 "ready", "removed" or "unknown". A pod that is merely not ready may still be a member. A removed member exits with a log
-line that becomes the container's termination message, and rejoins 10 minutes later.
+line that becomes the container's termination message, and rejoins 10 minutes later. Its pod must be gone by then,
+after a shutdown delay of up to 2 minutes.
 */}}
 {{- define "quorate.podState" -}}
 {{- $state := "unknown" }}
@@ -74,7 +87,7 @@ line that becomes the container's termination message, and rejoins 10 minutes la
     {{- $exit := dig "state" "terminated" (dig "lastState" "terminated" dict .) . }}
     {{- if contains "the member has been permanently removed from the cluster" (dig "message" "" $exit) }}
       {{- $age := sub (now | unixEpoch) (toDate "2006-01-02T15:04:05Z07:00" $exit.finishedAt | unixEpoch) }}
-      {{- if lt $age 540 }}{{ $state = "removed" }}{{ end }}
+      {{- if lt $age 420 }}{{ $state = "removed" }}{{ end }}
     {{- end }}
   {{- end }}
 {{- end }}

@@ -8,12 +8,15 @@ metadata:
   name: {{ .Release.Name | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  annotations:
+    {{- range $key, $value := include "quorate.claimValues" . | fromYaml }}
+    quorate/{{ $key }}: {{ $value | quote }}
+    {{- end }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ .Release.Name }}-peers
   # No member is ready until a quorum runs.
   podManagementPolicy: Parallel
-  minReadySeconds: {{ int .Values.minReadySeconds }}
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
@@ -27,6 +30,13 @@ spec:
       automountServiceAccountToken: false
       # A Service named etcd would otherwise add variables that begin with ETCD_.
       enableServiceLinks: false
+      {{- if .Values.maintenance }}
+      # As process 1, sleep ignores SIGTERM.
+      terminationGracePeriodSeconds: 1
+      {{- else }}
+      # The preStop hook counts towards this period.
+      terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 30 }}
+      {{- end }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
       {{- with get $.Values $key }}
@@ -45,6 +55,10 @@ spec:
         - name: etcd
           image: {{ required "set image to an image built from deploy/Dockerfile" .Values.image | quote }}
           imagePullPolicy: {{ .Values.imagePullPolicy }}
+          {{- if .Values.maintenance }}
+          # The readiness probe fails, so a rolling update stops at the first pod.
+          command: [sleep, infinity]
+          {{- else }}
           command: [/usr/local/bin/etcd]
           args:
             - --name=$(POD_NAME)
@@ -88,6 +102,23 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
+          {{- with int .Values.shutdownDelaySeconds }}
+          # A terminating pod leaves the client Service, but keeps its DNS name.
+          lifecycle:
+            preStop:
+              sleep: {seconds: {{ . }}}
+          {{- end }}
+          startupProbe:
+            httpGet: {path: /livez, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 15
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+            periodSeconds: 10
+            timeoutSeconds: 15
+            failureThreshold: 8
+          {{- end }}
           envFrom:
             - configMapRef:
                 name: {{ .Release.Name }}-members
@@ -115,16 +146,6 @@ spec:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
             - {name: metrics, containerPort: 2381}
-          startupProbe:
-            httpGet: {path: /livez, port: metrics}
-            periodSeconds: 2
-            timeoutSeconds: 15
-            failureThreshold: 300
-          livenessProbe:
-            httpGet: {path: /livez, port: metrics}
-            periodSeconds: 10
-            timeoutSeconds: 15
-            failureThreshold: 8
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2

@@ -1,0 +1,80 @@
+/** Volume losses that the member list or the quorum does not cover, on one release, in order. */
+import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { eventually } from "../support/eventually.ts";
+import { chart } from "./helm.ts";
+import { image, namespace, Release } from "./release.ts";
+import { ServiceWriter } from "./service-writer.ts";
+import { startTestCluster, type TestCluster } from "./test-cluster.ts";
+
+const recover = "quorate recover --from /var/lib/etcd/data";
+
+let cluster: TestCluster;
+let db: Release;
+let writer: ServiceWriter;
+
+beforeAll(async () => {
+  cluster = await startTestCluster();
+  const { plane, kubelet } = cluster;
+  db = new Release("db", plane, kubelet);
+  const avoidsElections = "extraArgs={--election-timeout=3000,--heartbeat-interval=300}";
+  await db.apply(image, "replicas=1", "shutdownDelaySeconds=1", avoidsElections);
+  await db.waitForMembers(1);
+  const { "ca.crt": ca, "tls.crt": cert, "tls.key": key } = await db.secret("client");
+  writer = new ServiceWriter(() => kubelet.addressesOf("db"), { ca, cert, key, serverName: `db.${namespace}.svc` });
+  writer.resume();
+});
+
+afterAll(async () => {
+  await writer.pause();
+  await cluster.stop();
+});
+
+beforeEach(({ onTestFailed }) => onTestFailed(() => console.error(cluster.kubelet.describe())));
+
+async function setMaintenance(isOn: boolean): Promise<void> {
+  await db.apply(`maintenance=${isOn}`);
+  await db.kubectl("delete", "pod", "--selector=app.kubernetes.io/instance=db,app.kubernetes.io/name=quorate");
+}
+
+test("after kubectl scale, the only listed member rejoins the unlisted ones", async () => {
+  await db.kubectl("scale", "statefulset/db", "--replicas=3");
+  await db.waitForMembers(3);
+  await writer.expectNoLostWrites(3);
+  const pods = await db.pods();
+  await db.kubectl("delete", "--wait=false", "pvc/data-db-0", "pod/db-0");
+  await db.waitForMembers(3, [pods[0]]);
+  await writer.expectNoLostWrites(3);
+});
+
+test("recovers from the loss of three volumes of five, from the newer of the other two", async () => {
+  await db.helm("upgrade", "db", chart, "--reuse-values", "--set=replicas=5", "--force-conflicts");
+  await db.waitForMembers(5);
+  await writer.expectNoLostWrites(5);
+
+  // The rolling update stops only the last member, whose data then becomes outdated.
+  const pods = await db.pods();
+  await db.apply("maintenance=true");
+  await db.waitForPods([true, true, true, true, false], [pods[4]]);
+  await writer.expectNoLostWrites(4);
+  await writer.pause();
+  await db.exec("etcdctl get none", 3);
+
+  const before = await db.pods();
+  await db.kubectl("delete", "--wait=false", "pvc/data-db-0", "pvc/data-db-1", "pvc/data-db-2");
+  await setMaintenance(true);
+  await db.waitForPods([false, false, false, false, false], before);
+  const describe = (ordinal: number): Promise<string> =>
+    eventually(`db-${ordinal} runs`, async () => (await db.exec(`${recover} --describe`, ordinal)).trim());
+  const [newer, older] = [await describe(3), await describe(4)];
+  await expect(db.exec(`${recover} --from ${newer} --initial-cluster db-4`, 4)).rejects.toThrow("on another machine");
+  const command = `${recover} --from ${older} --initial-cluster db-3`;
+  const { clusterId } = JSON.parse(await db.exec(`${command} --write-out=json`, 3)) as { clusterId: string };
+  expect(await db.exec(`${command} --yes ${clusterId}`, 3)).toContain("The new cluster is ready");
+
+  await setMaintenance(false);
+  writer.resume();
+  await db.waitForPods([true, true, true, true, false]);
+  await db.kubectl("delete", "--wait=false", "pvc/data-db-4", "pod/db-4");
+  await db.waitForMembers(5);
+  await writer.expectNoLostWrites(5);
+});
