@@ -11,22 +11,16 @@ const recover = "quorate recover --from /var/lib/etcd/data";
 let cluster: TestCluster;
 let db: Release;
 let writer: ServiceWriter;
+const cleanups: (() => unknown)[] = [];
 
 beforeAll(async () => {
   cluster = await startTestCluster();
-  const { plane, kubelet } = cluster;
-  db = new Release("db", plane, kubelet);
-  const avoidsElections = "extraArgs={--election-timeout=3000,--heartbeat-interval=300}";
-  await db.apply(image, "replicas=1", "shutdownDelaySeconds=1", avoidsElections);
-  await db.waitForMembers(1);
-  const { "ca.crt": ca, "tls.crt": cert, "tls.key": key } = await db.secret("client");
-  writer = new ServiceWriter(() => kubelet.addressesOf("db"), { ca, cert, key, serverName: `db.${namespace}.svc` });
-  writer.resume();
+  cleanups.push(cluster.stop);
+  db = new Release("db", cluster.plane, cluster.kubelet);
 });
 
 afterAll(async () => {
-  await writer.pause();
-  await cluster.stop();
+  for (const cleanup of cleanups.reverse()) await cleanup();
 });
 
 beforeEach(({ onTestFailed }) => onTestFailed(() => console.error(cluster.kubelet.describe())));
@@ -37,6 +31,15 @@ async function setMaintenance(isOn: boolean): Promise<void> {
 }
 
 test("after kubectl scale, the only listed member rejoins the unlisted ones", async () => {
+  const { kubelet } = cluster;
+  const avoidsElections = "extraArgs={--election-timeout=3000,--heartbeat-interval=300}";
+  await db.apply(image, "replicas=1", "shutdownDelaySeconds=1", avoidsElections);
+  await db.waitForMembers(1);
+  const { "ca.crt": ca, "tls.crt": cert, "tls.key": key } = await db.secret("client");
+  writer = new ServiceWriter(() => kubelet.addressesOf("db"), { ca, cert, key, serverName: `db.${namespace}.svc` });
+  cleanups.push(() => writer.pause());
+  writer.resume();
+
   await db.kubectl("scale", "statefulset/db", "--replicas=3");
   await db.waitForMembers(3);
   await writer.expectNoLostWrites(3);
