@@ -77,7 +77,9 @@ for (const release of releasesOr("3.6")) {
     test("the learner's own quota raises no alarm", async () => {
       for (let bytes = 0; bytes < quotaBytes / 2; bytes += value.length) await put(client, "filler", value);
       await learner.waitForLine("exceeded the backend quota");
-      await doctorPrints(equalHash);
+      const report = await doctorPrints(equalHash);
+      expect(report).toMatch(/^WARNING +The database of the learner trial uses/m);
+      expect(report).not.toMatch(/^CRITICAL.*\[space\]|quorate defrag|restart one member at a time.*\n.*disk space/m);
       expect(await alarms()).toEqual([]);
     });
 

@@ -24,7 +24,9 @@ export const defaultQuotaBytes: number = 2 ** 31;
 const compactionAgeMaxMs = 3_600_000;
 
 export function checkCompaction(observation: Observation): Draft[] {
-  const { members, isKubernetes } = observation;
+  const { isKubernetes } = observation;
+  // A learner's quota and compaction settings do not apply to the cluster.
+  const members = observation.members.filter(({ isLearner }) => !isLearner);
   const member = members.find(({ health }) => health !== undefined) ?? members.find(({ metrics }) => metrics);
   if (member?.metrics === undefined) return [];
   const { metrics } = member;

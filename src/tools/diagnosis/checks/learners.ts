@@ -1,12 +1,12 @@
 /** Learners: one that was never promoted, and a quorate learner that is on trial among upstream voters. */
 import type { LearnerComparison } from "../learner-comparison.ts";
-import { commitIndexOf, type Observation, type ObservedMember } from "../observation.ts";
+import { commitIndexOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
 import { asTable, connected } from "../shell.ts";
-import { printableError } from "../text.ts";
+import { duration, printableError } from "../text.ts";
 import type { Step } from "../types.ts";
 import type { ConsistencyOptions } from "./consistency.ts";
 import { isLagging } from "./members.ts";
-import { change, type Draft, startStep, statusStep, thisMachine } from "./remedies.ts";
+import { change, type Draft, logStep, startStep, statusStep, thisMachine } from "./remedies.ts";
 
 export function checkLearners(observation: Observation, { consistency }: ConsistencyOptions): Draft[] {
   return observation.members
@@ -23,6 +23,17 @@ function describe(
   comparison: LearnerComparison | undefined,
 ): Pick<Draft, "severity" | "summary" | "evidence" | "advice" | "steps"> {
   const { id, name, status, error } = member;
+  const backoffSeconds = member.metrics?.value("quorate_network_snapshot_backoff_seconds") ?? 0;
+  if (backoffSeconds > 0) {
+    return {
+      severity: "warning",
+      summary: `The learner ${name} rejects the leader's snapshot`,
+      evidence: [`it accepts the next transfer ${duration(backoffSeconds * 1000)} after the last`],
+      advice:
+        "Its server log has the cause, such as a full disk or a leader whose data differs from the other voters'.",
+      steps: [logStep(member, observation), removalStep(id, observation)],
+    };
+  }
   if (status === undefined) {
     return {
       severity: "warning",
@@ -52,10 +63,18 @@ function describe(
     const advice = "Promote it when it has caught up.";
     return { severity: "info", summary: `The learner ${name} is catching up`, evidence, advice, steps: [inspection] };
   }
-  return {
+  const unpromoted = {
     severity: "warning",
     summary: `The learner ${name} has caught up but was not promoted`,
     evidence,
+  } as const;
+  const { dbBytes = 0, quotaBytes = Infinity } = summarize(member, observation);
+  if (dbBytes > quotaBytes) {
+    const advice = "Raise its quota before it becomes a voter: it would raise the NOSPACE alarm.";
+    return { ...unpromoted, advice, steps: [inspection] };
+  }
+  return {
+    ...unpromoted,
     advice: "A learner does not vote. Promote it, or remove it if it is no longer needed.",
     steps: [
       change(

@@ -104,11 +104,33 @@ function corruptSteps(ids: readonly string[], observation: Observation, options:
 }
 
 export function checkSpace(observation: Observation): Draft[] {
-  return [...observation.members.flatMap(checkVolume), ...checkQuota(observation)];
+  return [...observation.members.flatMap(checkVolume), ...checkQuota(observation), ...checkLearnerQuotas(observation)];
+}
+
+/** A learner enforces no quota and raises no alarm, so its usage never justifies a change on the voters. */
+function checkLearnerQuotas(observation: Observation): Draft[] {
+  return observation.members.flatMap((member): Draft[] => {
+    const { name, isLearner } = member;
+    const { dbBytes = 0, quotaBytes = Infinity } = summarize(member, observation);
+    if (!isLearner || dbBytes / quotaBytes <= quotaShareMax) return [];
+    const action = "If its --quota-backend-bytes is smaller than the voters', raise it and restart only the learner.";
+    return [
+      {
+        check: "space",
+        severity: "warning",
+        summary: `The database of the learner ${name} uses ${percent(dbBytes / quotaBytes)} of its quota`,
+        members: [name],
+        evidence: [`${name}: file ${size(dbBytes)}, quota ${size(quotaBytes)}`],
+        advice: "A learner's quota does not affect the cluster until it becomes a voter.",
+        steps: [change("low", hostOf(member), action, "The voters and their clients are unaffected.")],
+      },
+    ];
+  });
 }
 
 function checkQuota(observation: Observation): Draft[] {
   const full = observation.members
+    .filter(({ isLearner }) => !isLearner)
     .map((member) => {
       const { dbBytes = 0, dbBytesInUse = 0, quotaBytes = Infinity } = summarize(member, observation);
       const shortage = hasFullVolume(member) ? undefined : member.health?.shortage;
@@ -153,8 +175,9 @@ function checkVolume(member: ObservedMember): Draft[] {
   const { name } = member;
   const freeBytes = volumeFreeBytesOf(member);
   const neededBytes = Math.max(volumeFreeBytesMin, defragBytesOf(member));
-  const isFull = hasFullVolume(member);
-  if (freeBytes >= neededBytes && !isFull) return [];
+  // A learner accepts no writes that it could reject.
+  const isFull = hasFullVolume(member) && !member.isLearner;
+  if (freeBytes >= neededBytes && !hasFullVolume(member)) return [];
   const state = `has only ${size(freeBytes)} free`;
   return [
     {

@@ -16,7 +16,7 @@ export function checkWalVolumes({ members }: Observation): Draft[] {
     return [
       {
         check: "space",
-        severity: freeBytes < segmentBytes ? "critical" : "warning",
+        severity: freeBytes < segmentBytes && !member.isLearner ? "critical" : "warning",
         summary: `The WAL volume of ${member.name} has only ${size(freeBytes)} free`,
         members: [member.name],
         evidence: [`a WAL segment takes ${size(segmentBytes)}, and the member exits when a WAL write fails`],
