@@ -47,6 +47,10 @@ export const snapshotWaitingBytesMax = 4 << 20;
 export const snapshotStallMs = 60_000;
 /** Replaces {@link snapshotStallMs} if the snapshot's view is about to make writes fail. */
 export const snapshotBlockingStallMs = 1000;
+/** The delay after a rejected snapshot. A voter's is shorter, because the cluster tolerates one failure less meanwhile. */
+export const snapshotBackoffMs = { first: 1000, voterMax: 30_000, learnerMax: 300_000 } as const;
+/** How long a snapshot request waits for its error response during that delay. The sender's view of its database stays open. */
+export const snapshotHoldMs = 5000;
 /** The time that a peer is allowed for one pass over its database: 20 MB/s, as on a slow disk. */
 export function databaseScanMs(databaseBytes: number): number {
   return Math.ceil(databaseBytes / 20_000);

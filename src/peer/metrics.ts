@@ -17,6 +17,8 @@ export class PeerCounters {
   snapshotsReceived = 0;
   snapshotsReceiving = 0;
   snapshotReceiveFailures = 0;
+  /** Gauge: the delay after the last rejected snapshot, until this member makes progress. */
+  snapshotBackoffSeconds = 0;
   readonly snapshotReceiveSeconds = new Histogram(exponentialBounds(0.1, 2, 10));
   readonly roundTripSeconds = new Histogram(exponentialBounds(0.0001, 2, 16));
   /** Round-trip times of the last few probes, oldest first. */

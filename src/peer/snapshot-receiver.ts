@@ -33,6 +33,8 @@ export interface SnapshotReceiverParts {
   readonly metrics: PeerMetrics;
   /** If the message is rejected, sends the response and returns false. */
   readonly process: (exchange: Exchange, message: Message, dropped: (reason: string) => void) => boolean;
+  /** The database could not be stored, or is unusable. Called before the response is sent. */
+  readonly onRejected: (message: Message, error: Error) => void;
   /** Headers of every response. */
   readonly fields: HeaderFields;
 }
@@ -126,7 +128,7 @@ export class SnapshotReceiver {
     if (file === undefined || this.#isFinished) return;
     if (file.error !== undefined) {
       void file.abandon();
-      return this.#saveFailed(file.error);
+      return this.#rejectDatabase(file.error);
     }
     if (!file.isFull && this.#exchange.isPaused) this.#exchange.resume();
   }
@@ -142,7 +144,7 @@ export class SnapshotReceiver {
     try {
       await file.finish(this.#index, (path, index) => checkDatabase(path, index, message.from));
     } catch (error) {
-      return this.#saveFailed(error as Error);
+      return this.#rejectDatabase(error as Error);
     }
     if (this.#isFinished) return; // a disk write failed meanwhile
     this.#markFinished();
@@ -165,6 +167,11 @@ export class SnapshotReceiver {
     this.#counters.snapshotsReceived++;
     this.#counters.snapshotReceiveSeconds.observe(tookMs / 1000);
     this.#exchange.respond(204, fields);
+  }
+
+  #rejectDatabase(error: Error): void {
+    if (!this.#isFinished && this.#message !== undefined) this.#parts.onRejected(this.#message, error);
+    this.#saveFailed(error);
   }
 
   #saveFailed(error: Error): void {

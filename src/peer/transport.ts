@@ -26,6 +26,7 @@ import { PeerMetrics } from "./metrics.ts";
 import { Peer, typeName, type PeerLink, type StreamKind } from "./peer.ts";
 import { Remote } from "./remote.ts";
 import { onlyMethod, readWholeBody, respondError, type PeerServer } from "./server.ts";
+import { SnapshotBackoff } from "./snapshot-backoff.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { LocalMember, PeerHandlers, PeerTransportOptions, SnapshotImage } from "./types.ts";
 import { peerUrlOf } from "./url-picker.ts";
@@ -46,6 +47,7 @@ export class PeerTransport {
   readonly #dialer: HttpDialer;
   readonly #logLimiter: RateLimitedLogger;
   readonly #pacer: DialPacer;
+  readonly #backoff: SnapshotBackoff;
   readonly #peers = new Map<bigint, Peer>();
   readonly #remotes = new Map<bigint, Remote>();
   readonly #flushing: Peer[] = [];
@@ -64,6 +66,13 @@ export class PeerTransport {
     this.#dialer = new HttpDialer({ ...options, dial: options.dial && this.#pacer.pace(options.dial) });
     this.#logLimiter = new RateLimitedLogger(options.platform.clock);
     this.#responseFields = [["X-Etcd-Cluster-Id", formatId(options.local.clusterId)]];
+    this.#backoff = new SnapshotBackoff({
+      clock: options.platform.clock,
+      log: this.#log,
+      localId: options.local.memberId,
+      metrics: this.metrics,
+      fields: this.#responseFields,
+    });
   }
 
   /** Serves the raft endpoints on the peer port. */
@@ -182,7 +191,7 @@ export class PeerTransport {
    */
   send(messages: readonly Message[]): void {
     for (const message of messages) {
-      if (message.to === NONE) continue;
+      if (message.to === NONE || !this.#backoff.maySend(message)) continue;
       assert(message.type !== MessageType.Snap, "a snapshot is sent with its database");
       const peer = this.#peers.get(message.to);
       if (peer === undefined) {
@@ -227,6 +236,7 @@ export class PeerTransport {
     this.#peers.clear();
     this.#dialer.close();
     this.#pacer.stop();
+    this.#backoff.stop();
     return Promise.resolve();
   }
 
@@ -354,6 +364,7 @@ export class PeerTransport {
   #serveSnapshot(exchange: Exchange): void {
     if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#responseFields)) return;
     this.#addSenderAsRemote(exchange);
+    if (this.#backoff.intercept(exchange)) return;
     const receiver = new SnapshotReceiver(
       {
         platform: this.#platform,
@@ -363,6 +374,7 @@ export class PeerTransport {
         checkDatabase: this.#checkDatabase,
         metrics: this.metrics,
         process: this.#process,
+        onRejected: (message, error) => this.#backoff.noteRejected(message, error),
         fields: this.#responseFields,
       },
       exchange,

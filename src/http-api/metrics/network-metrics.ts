@@ -112,6 +112,11 @@ export function registerNetworkMetrics(
       (peer) => peer.snapshotsReceiving + peer.snapshotsReceived + peer.snapshotReceiveFailures,
     ),
   );
+  registry.gauge(
+    "quorate_network_snapshot_backoff_seconds",
+    "The delay after the last rejected snapshot, until the member makes progress. It doubles with each rejection.",
+    samplesPerPeer("From", (peer) => peer.snapshotBackoffSeconds),
+  );
   histogram(
     "peer_round_trip_time_seconds",
     "Round-Trip-Time histogram between peers",

@@ -33,8 +33,6 @@ import { compareWithPeers, type HashComparison, hashKv, isDeclined, type LocalHa
 import { compareSharedRevisions, REVISIONS_OF_ANOTHER_HISTORY, type SharedRevisions } from "./shared-revisions.ts";
 import { markerPath, readMarkers, type UnverifiedMarker, writeMarker } from "./unverified-marker.ts";
 
-/** The leader resends a rejected snapshot immediately; delaying the response limits that traffic. */
-const REJECTION_DELAY_MS = 5_000;
 const RETRY_MS_MIN = 1_000;
 const RETRY_MS_MAX = 300_000;
 const PAGE_CACHE_BYTES = 1 << 20;
@@ -93,7 +91,6 @@ export class SnapshotVerifier {
     if (lifecycle.isStopping) throw new EtcdError("stopped");
     if (verdict === "unknown") await this.#mark({ index, senderId });
     if (verdict !== "disputed") return;
-    await new Promise<void>((resolve) => void clock.setTimer(resolve, REJECTION_DELAY_MS));
     throw new Error(`the data of ${formatId(senderId)} differs from that of its peers; ${advice}`);
   }
 
