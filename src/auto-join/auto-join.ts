@@ -19,16 +19,19 @@ import type { BootstrapPlan } from "./bootstrap-plan.ts";
 import { MemberDirectory } from "./member-directory.ts";
 import { withClient } from "./request-admission.ts";
 import { currentMembers, peerClientOptions } from "./survey.ts";
-import { Wait } from "./wait.ts";
+import { RevertedAdmission, Wait } from "./wait.ts";
 import { type Decision, rejoinDelayMs, WaitingMember } from "./waiting-member.ts";
 
 /** The pause between attempts grows with the time for which the reason has been the same. */
 const retryMs = { first: 250, max: 2_000 };
 /** After a start that failed although the member was added. Each such attempt changes the membership twice. */
 const failedStartRetryMs = { first: 2_000, max: 300_000 };
+/** After the cluster could not reach the added member. The learner's place is free during this pause. */
+const revertedRetryMs = { first: 30_000, max: 300_000 };
 const reminderMs = 30_000;
 const orphanCheckMs = 5_000;
 const voterPollMs = 100;
+const rolePollMs = 1_000;
 /** The cluster has one voter less until the promotion, so it comes sooner than with `--quorate-auto-promote`. */
 const promotion = { caughtUpMs: 3_000, retryMs: 3_000 };
 
@@ -49,6 +52,8 @@ export class AutoJoin {
   readonly #log: Logger;
   readonly #directory: MemberDirectory;
   #waiting: WaitingMember | undefined;
+  #revertedRetryMs = revertedRetryMs.first;
+  #isManualLearner = false;
   #logged = { reason: "", sinceMs: 0, atMs: 0 };
 
   constructor(options: AutoJoinOptions) {
@@ -99,15 +104,22 @@ export class AutoJoin {
     this.close();
     registerJoinEndpoints(server, member, this.#directory.record.plan);
     member.lifecycle.after(orphanCheckMs, () => void this.#checkOrphan(member));
+    if (this.#directory.record.wasAdmitted !== true) this.#followRole(member);
   }
 
   close(): void {
     this.#waiting?.close();
   }
 
-  /** Call when the cluster has removed the member. */
+  /** Call before starting a member that the cluster has added as a learner, and that is meant to vote. */
+  noteAdmitted(): void {
+    this.#directory.record = { wasAdmitted: true };
+  }
+
+  /** Call as soon as the member knows of its removal: the process may be stopped right after it. */
   noteRemoved(wasServing: boolean): void {
     try {
+      if (this.#isManualLearner) this.#directory.record = { wasManualLearner: true };
       this.#directory.markRemoved(wasServing ? this.#options.platform.clock.now() + rejoinDelayMs : 0);
     } catch (error) {
       this.#log.warn("failed to record the removal of this member", { error });
@@ -140,7 +152,14 @@ export class AutoJoin {
       const fields = { "set-aside": this.#directory.quarantine() };
       this.#log.warn("the data of the removed member is quarantined and may be deleted", fields);
     }
-    this.#directory.record = { wasAdmitted: true };
+    this.noteAdmitted();
+  }
+
+  /** Remembers the member's last role, which the membership no longer has after the removal. */
+  #followRole(member: Member): void {
+    const own = member.membership.member(member.memberId);
+    if (own !== undefined) this.#isManualLearner = own.isLearner;
+    if (own?.isLearner !== false) member.lifecycle.after(rolePollMs, () => this.#followRole(member));
   }
 
   /** @returns undefined after a pause, if the member must go on waiting. */
@@ -155,7 +174,12 @@ export class AutoJoin {
       return await this.#waiting.decide(rejoinAtMs);
     } catch (error) {
       const unchangedMs = this.#report(error);
-      await pause(platform.clock, Math.min(retryMs.first + unchangedMs / 10, retryMs.max));
+      if (error instanceof RevertedAdmission) {
+        await pause(platform.clock, this.#revertedRetryMs);
+        this.#revertedRetryMs = Math.min(2 * this.#revertedRetryMs, revertedRetryMs.max);
+      } else {
+        await pause(platform.clock, Math.min(retryMs.first + unchangedMs / 10, retryMs.max));
+      }
       return undefined;
     }
   }

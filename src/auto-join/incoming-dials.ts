@@ -5,10 +5,12 @@
 import type { Exchange } from "../http1/server-connection.ts";
 import { peerIdentityOf, tryParseId } from "../peer/peer-headers.ts";
 import type { Clock } from "../platform/clock.ts";
+import { pause } from "../repair/cluster-health.ts";
 
 /** A disconnected member dials several times a second. */
 const validMs = 5_000;
 const dialsMax = 32;
+const pollMs = 50;
 
 export interface IncomingDial {
   readonly from: bigint;
@@ -32,6 +34,16 @@ export class IncomingDials {
     if (from === undefined || to === undefined) return;
     const others = this.recent().filter((dial) => dial.from !== from || dial.to !== to);
     this.#dials = [...others, { from, to, peerUrls, atMs: this.#clock.monotonic() }].slice(-dialsMax);
+  }
+
+  /** @returns whether any member dials for `memberId` within the timeout. */
+  async waitFor(memberId: bigint, timeoutMs: number): Promise<boolean> {
+    const endMs = this.#clock.monotonic() + timeoutMs;
+    while (!this.recent().some(({ to }) => to === memberId)) {
+      if (this.#clock.monotonic() >= endMs) return false;
+      await pause(this.#clock, pollMs);
+    }
+    return true;
   }
 
   recent(): IncomingDial[] {

@@ -19,8 +19,10 @@ export interface JoinRecord {
   readonly claim?: string | undefined;
   /** How this member was bootstrapped. It counts only together with a WAL. */
   readonly plan?: BootstrapPlan | undefined;
-  /** Auto-join has added this member, so it promotes itself. A learner that an operator added does not. */
+  /** Auto-join or a repair has added this member, so it promotes itself. A learner that an operator added does not. */
   readonly wasAdmitted?: boolean;
+  /** The member was removed as a learner that an operator had added. It does not rejoin, which would make it a voter. */
+  readonly wasManualLearner?: boolean;
 }
 
 export function hasJoinRecord(disk: Disk, memberDir: string): boolean {
@@ -33,11 +35,14 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
   const file = disk.open(join(memberDir, fileName), "read");
   try {
     const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
-    const { claim, plan, wasAdmitted } = asObject(JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))));
+    const { claim, plan, wasAdmitted, wasManualLearner } = asObject(
+      JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))),
+    );
     return {
       claim: asString(claim) || undefined,
       plan: plan === undefined ? undefined : parsePlan(plan),
       wasAdmitted: wasAdmitted === true,
+      wasManualLearner: wasManualLearner === true,
     };
   } catch (error) {
     if (error instanceof SyntaxError) return {};

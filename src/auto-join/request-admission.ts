@@ -12,10 +12,12 @@ import type { Admission, MemberConfig } from "../server/contract/config.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { IncomingDials } from "./incoming-dials.ts";
 import { type JoinClient, probeTimeoutMs } from "./protocol.ts";
-import { membersAt, type RunningPeer } from "./survey.ts";
-import { Wait } from "./wait.ts";
+import { membersAt, type PeerState, type RunningPeer, survey } from "./survey.ts";
+import { RevertedAdmission, Wait } from "./wait.ts";
 
 const changeTimeoutMs = 10_000;
+/** The voters dial a new member as soon as they have applied its addition. */
+const firstDialTimeoutMs = 10_000;
 /** etcd's messages for a caller that is not root. */
 const deniedPattern = /permission denied|user name is empty|user name not found|invalid auth token/;
 
@@ -52,7 +54,11 @@ export async function requestAdmission(parts: AdmissionParts, cluster: LiveClust
     status !== undefined && voters.some(({ id }) => id === status.memberId) ? { url, ...status } : [],
   );
   const voter = capable.find(({ memberId, leaderId }) => memberId === leaderId) ?? capable.at(0);
+  const isListed = parts.config.initialCluster.some((listed) => listed.name === name);
+  if (voter === undefined || !isListed) checkNoStartedLearner(predecessors);
   if (voter === undefined) {
+    // With a predecessor, the leader's dials prove that it reaches this process.
+    if (predecessors.length === 0) await checkOwnUrls(parts);
     const endpoints = voters.flatMap(({ clientUrls }) => clientUrls);
     return withClient(parts, endpoints, (client) => changeMembership(parts, client, cluster, predecessors));
   }
@@ -60,6 +66,37 @@ export async function requestAdmission(parts: AdmissionParts, cluster: LiveClust
   return parts.client.admit(voter.url, { processId: parts.processId, peerUrls }).catch((error: unknown) => {
     throw rejection(voter.url, error);
   });
+}
+
+/**
+ * The membership does not show whether a learner was meant to vote. That is assumed only for a listed member among voters
+ * with auto-join, so a learner on trial among upstream voters never is.
+ */
+function checkNoStartedLearner(predecessors: readonly ClusterMember[]): void {
+  const learner = predecessors.find((member) => member.isLearner && isPublished(member));
+  if (learner === undefined) return;
+  throw new Wait(
+    `member ${formatId(learner.id)} at this peer URL is a learner, and its replacement would become a voter`,
+    `to allow that, run \`etcdctl member remove ${formatId(learner.id)}\`; to keep a learner, stop this member, remove ` +
+      "and add it with etcdctl, and start it without --quorate-auto-join",
+  );
+}
+
+/** The client API adds a member without calling it back, and an unreachable learner would keep others from joining. */
+async function checkOwnUrls({ config, client, processId }: AdmissionParts): Promise<void> {
+  const { name, initialAdvertisePeerUrls: urls } = config;
+  const responses = await survey(client, urls);
+  const isOwn = (peer: PeerState): boolean => peer.kind === "waiting" && peer.status.processId === processId;
+  const foreign = responses.find((peer) => peer.kind !== "silent" && !isOwn(peer));
+  if (foreign === undefined && responses.some(isOwn)) return;
+  const errors = responses.flatMap((peer) => (peer.kind === "silent" ? `${peer.url}: ${peer.error}` : []));
+  throw new Wait(
+    foreign === undefined
+      ? `this member cannot reach its own peer URL (${errors.join("; ")})`
+      : `another process responds at this member's peer URL, ${foreign.url}`,
+    "correct --initial-advertise-peer-urls or --listen-peer-urls; if only other machines reach this member at that URL, " +
+      `run \`etcdctl member add ${name} --learner --peer-urls=${urls.join(",")}\``,
+  );
 }
 
 /** A member that is partitioned from its peers may still respond to clients. */
@@ -102,6 +139,13 @@ async function changeMembership(
     for (const { id } of predecessors) await client.call(methods.memberRemove, { ID: id }, options);
     const added = await client.call(methods.memberAdd, { peerURLs: [...peerUrls], isLearner: true }, options);
     if (added.member === undefined) throw new Error("the response to MemberAdd has no member");
+    if (predecessors.length === 0 && !(await parts.dials.waitFor(added.member.ID, firstDialTimeoutMs))) {
+      await client.call(methods.memberRemove, { ID: added.member.ID }, options);
+      throw new RevertedAdmission(
+        `no voter has connected to ${peerUrls.join(",")}, so this member has removed itself from the cluster again`,
+        "check that the voters can reach that URL and accept its certificate; restart this member to retry immediately",
+      );
+    }
     const current = added.members.map(({ ID, peerURLs, clientURLs, ...rest }) => ({
       ...rest,
       id: ID,

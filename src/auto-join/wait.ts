@@ -9,3 +9,6 @@ export class Wait extends Error {
     this.advice = advice;
   }
 }
+
+/** The attempt added this member and removed it again, so it must not be repeated soon. */
+export class RevertedAdmission extends Wait {}

@@ -148,8 +148,8 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     }
     const member = await startOrRepair(config, values, platform, autoJoin);
     member.lifecycle.onFatal = onFatal;
+    member.lifecycle.whenRemovalKnown(() => autoJoin?.noteRemoved(isServing));
     member.lifecycle.onRemoved = () => {
-      autoJoin?.noteRemoved(isServing);
       if (autoJoin === undefined || isServing) onRemoved();
       else stoppedToRejoin = member.stop();
     };

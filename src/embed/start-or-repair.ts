@@ -30,7 +30,8 @@ export async function startOrRepair(
   autoJoin?: AutoJoin,
 ): Promise<Member> {
   const lock = await lockDataDir(config, platform);
-  const start = (chosen: MemberConfig): Promise<Member> => startOrRepairLocked(chosen, values, platform, lock);
+  const start = (chosen: MemberConfig): Promise<Member> =>
+    startOrRepairLocked(chosen, values, platform, { lock, autoJoin });
   try {
     return await (autoJoin?.start(start) ?? start(config));
   } catch (error) {
@@ -43,7 +44,7 @@ async function startOrRepairLocked(
   config: MemberConfig,
   values: FlagValues,
   platform: Platform,
-  lock: DataDirLock,
+  { lock, autoJoin }: { readonly lock: DataDirLock; readonly autoJoin: AutoJoin | undefined },
 ): Promise<Member> {
   const log = platform.log.withCaller("embed/start-or-repair.ts");
   try {
@@ -55,6 +56,7 @@ async function startOrRepairLocked(
     const mayRejoin = values["quorate-repair"];
     const repaired = await repairSelf({ config, platform, log, peerUrls, connect, mayRejoin }, error);
     if (repaired === undefined) throw error;
+    if (repaired.what === "membership") autoJoin?.noteAdmitted();
     const member = await startLockedMember(repaired.config, platform, lock);
     const action = repaired.what === "database" ? "Replaced its database with a peer's" : "Rejoined as a learner";
     member.events.record({ kind: "repair", level: "problem", summary: `${action}, because: ${messageOf(error)}` });

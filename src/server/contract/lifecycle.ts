@@ -49,6 +49,7 @@ export class MemberLifecycle {
   #rejectReady: (error: EtcdError) => void = () => undefined;
   #state: State = "starting";
   #isRemoved = false;
+  #onRemovalKnown: (() => void) | undefined;
   #hasFailed = false;
 
   constructor(clock: Clock, log: Logger) {
@@ -131,10 +132,20 @@ export class MemberLifecycle {
     this.onFatal?.(error);
   }
 
+  /**
+   * Runs `action` as soon as the member knows of its removal. Unlike {@link onRemoved}, it has no delay, and also runs
+   * during a shutdown.
+   */
+  whenRemovalKnown(action: () => void): void {
+    if (this.#isRemoved) action();
+    else this.#onRemovalKnown = action;
+  }
+
   /** Call when the cluster has removed this member. As in etcd, the member then stops. */
   removed(delayMs = REMOVED_STOP_DELAY_MS): void {
     if (this.#isRemoved) return;
     this.#isRemoved = true;
+    this.#onRemovalKnown?.();
     this.after(delayMs, () => {
       const error = "the member has been permanently removed from the cluster";
       this.#log.warn("server error", { error });
