@@ -1,9 +1,12 @@
 import { describe, expect, test } from "vitest";
 import { rejoinDelayMs } from "../../src/auto-join/waiting-member.ts";
+import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
+import { flipBit } from "../../test/support/flip-bit.ts";
 import { initialClusterOf } from "../run/recover-machines.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
 import { Fleet, type FleetOptions } from "./fleet.ts";
 
+const withoutFlag = "--quorate-auto-join=false";
 const backupFlags = ["--quorate-backup-url=s3://simulated/etcd"];
 
 async function formed(options: Partial<FleetOptions> = {}): Promise<Fleet> {
@@ -183,22 +186,17 @@ describe("replacement", { timeout: 60_000 }, () => {
     expect(await fleet.finish()).toEqual([]);
   });
 
-  test("leaves a learner that was added without the flag a learner", async () => {
-    const fleet = await formed();
-    const [m1] = fleet.machines;
-    const learner = fleet.addMachine();
-    const { flags } = learner;
-    await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.add([learner.peerUrl], true)));
-    const list = `--initial-cluster=${initialClusterOf(fleet.machines)}`;
-    learner.flags = [...flags, list, "--quorate-auto-join=false", "--initial-cluster-state=existing"];
-    fleet.start(learner);
-    await fleet.runFor(3_000);
-    fleet.halt(learner);
-    learner.flags = flags;
-    fleet.start(learner);
-    await fleet.runFor(15_000);
-    expect([learner.isServing, learner.member?.raft.isLearner]).toEqual([true, true]);
-    expect(await fleet.finish()).toEqual([]);
+  test("by --quorate-repair serves clients only after the promotion", async () => {
+    const fleet = await formed({ flags: ["--quorate-repair", "--snapshot-count=10000"] });
+    const [, m2] = fleet.machines;
+    const before = idOf(m2);
+    fleet.halt(m2);
+    const disk = new VirtualDisk(m2.drive, new VirtualClock(fleet.world.scheduler));
+    flipBit(disk, `${dataDir}/member/wal/0000000000000000-0000000000000000.wal`, m2.clientUrl);
+    await fleet.world.scheduler.run(m2.boot());
+    expect(idOf(m2)).not.toBe(before);
+    expect(m2.member?.raft.isLearner).toBe(false);
+    await expectComplete(fleet);
   });
 
   test("keeps the old member while another learner takes the only place", async () => {
@@ -221,6 +219,18 @@ describe("replacement", { timeout: 60_000 }, () => {
     expect(await fleet.finish()).toEqual([]);
   });
 
+  test("names the remedy if the quorum needs this member, whose initial directory was never installed", async () => {
+    const fleet = new Fleet({ seed: 1, size: 3 });
+    const [m1, m2] = fleet.machines;
+    // Like a recovered member, m1 has the data of a cluster whose other members have not started.
+    m1.flags = [...m1.flags, withoutFlag];
+    fleet.start(m1);
+    await fleet.runFor(3_000);
+    fleet.start(m2);
+    await expectWaiting(fleet, m2, /a voter that has not started.*quorate recover send/);
+    expect(await fleet.finish()).toEqual([]);
+  });
+
   test("does not add a second member with one name", async () => {
     const fleet = await formed();
     const [m1, , m3] = fleet.machines;
@@ -228,6 +238,76 @@ describe("replacement", { timeout: 60_000 }, () => {
     moved.flags = [...moved.flags, "--name=m2", `--initial-cluster=m1=${m1.peerUrl},m3=${m3.peerUrl}`];
     fleet.start(moved);
     await expectWaiting(fleet, moved, /the member named m2 has another peer URL/);
+    expect(await fleet.finish()).toEqual([]);
+  });
+});
+
+describe("a learner that was added without the flag", { timeout: 60_000 }, () => {
+  /** Returns after the learner has restarted with the flag. */
+  async function addLearner(fleet: Fleet, isListed = false): Promise<Machine> {
+    const learner = fleet.addMachine();
+    const list = `--initial-cluster=${initialClusterOf(fleet.machines)}`;
+    const flags = [...learner.flags, ...(isListed ? [list] : []), "--quorate-auto-join"];
+    await fleet.world.scheduler.run(Promise.resolve(fleet.machines[0].member?.changes.add([learner.peerUrl], true)));
+    learner.flags = [...flags, list, withoutFlag, "--initial-cluster-state=existing"];
+    fleet.start(learner);
+    await fleet.runFor(3_000);
+    fleet.halt(learner);
+    learner.flags = flags;
+    await fleet.world.scheduler.run(learner.boot());
+    fleet.start(learner);
+    return learner;
+  }
+
+  test("stays a learner, and does not rejoin after its removal", async () => {
+    const fleet = await formed();
+    const learner = await addLearner(fleet);
+    const id = idOf(learner);
+    await fleet.runFor(15_000);
+    expect([learner.isServing, learner.member?.raft.isLearner]).toEqual([true, true]);
+    fleet.halt(learner);
+    await fleet.world.scheduler.run(Promise.resolve(fleet.machines[0].member?.changes.remove(id)));
+    fleet.start(learner);
+    await expectWaiting(fleet, learner, /removed as a learner that an operator had added/);
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test.each([
+    ["it is not listed", [], false],
+    ["no voter has the flag", [withoutFlag], true],
+  ])("is replaced only after its removal if %s", async (_, flags, isListed) => {
+    const fleet = await formed({ flags });
+    const learner = await addLearner(fleet, isListed);
+    const id = idOf(learner);
+    fleet.wipe(learner);
+    await expectWaiting(fleet, learner, /is a learner, and its replacement would become a voter/);
+    await fleet.world.scheduler.run(Promise.resolve(fleet.machines[0].member?.changes.remove(id)));
+    await expectComplete(fleet);
+  });
+});
+
+describe("among voters without the flag, a new member", { timeout: 60_000 }, () => {
+  async function join(flags: readonly string[]): Promise<[Fleet, Machine]> {
+    const fleet = await formed({ flags: [withoutFlag] });
+    const joiner = fleet.addMachine();
+    joiner.flags = [...joiner.flags, "--quorate-auto-join", ...flags];
+    fleet.start(joiner);
+    return [fleet, joiner];
+  }
+
+  test("is not added if nothing listens at its peer URL", async () => {
+    const [fleet, joiner] = await join(["--listen-peer-urls=http://10.0.0.4:2390"]);
+    await expectWaiting(fleet, joiner, /cannot reach its own peer URL/);
+    expect(fleet.machines[0].member?.membership.members()).toHaveLength(3);
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test("gives up the learner's place if only its own machine reaches its peer URL", async () => {
+    const url = "http://127.0.0.1:2390";
+    const [fleet, joiner] = await join([`--listen-peer-urls=${url}`, `--initial-advertise-peer-urls=${url}`]);
+    await expectWaiting(fleet, joiner, /no voter has connected to/);
+    await fleet.runFor(5_000);
+    expect(fleet.machines[0].member?.membership.members()).toHaveLength(3);
     expect(await fleet.finish()).toEqual([]);
   });
 });
@@ -245,6 +325,17 @@ describe("a removed member", { timeout: 120_000 }, () => {
     expect(m2.boots).toBe(2);
     expect(quarantined(m2)).toHaveLength(1);
     await expectComplete(fleet);
+  });
+
+  test("that is stopped right after its removal waits like one that has exited", async () => {
+    const fleet = await formed();
+    const [m1, , m3] = fleet.machines;
+    await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.remove(idOf(m3))));
+    await fleet.runFor(300);
+    await fleet.world.scheduler.run(m3.stop());
+    fleet.start(m3);
+    await expectWaiting(fleet, m3, /removed while it was running/);
+    expect(await fleet.finish()).toEqual([]);
   });
 
   test.each(["the delay has passed", "an operator adds it"])("that was running rejoins when %s", async (event) => {

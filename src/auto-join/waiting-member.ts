@@ -28,6 +28,7 @@ import type { MemberDirectory } from "./member-directory.ts";
 import { JoinClient, paths, probeTimeoutMs, servePost, serveStatus, type WaitingStatus } from "./protocol.ts";
 import { type LiveCluster, requestAdmission } from "./request-admission.ts";
 import { currentMembers, membersAt, peerClientOptions, type PeerState, survey } from "./survey.ts";
+import { checkNotUnstartedVoter } from "./unstarted-voter.ts";
 import { Wait } from "./wait.ts";
 
 /** A member that was removed while it served is probably about to be shut down. */
@@ -153,17 +154,12 @@ export class WaitingMember {
       if (!known.has(url) && this.#unlistedUrls.size < unlistedUrlsMax) this.#unlistedUrls.add(url);
   }
 
-  /** A voter that was added by hand may be the reason why the cluster has no quorum. */
+  /** A voter that has never started may be the reason why the cluster has no quorum. */
   async #checkNotAwaited(peers: readonly PeerState[]): Promise<void> {
     const { initialAdvertisePeerUrls } = this.#parts.config;
     for (const { url } of peers.filter(({ kind }) => kind === "running")) {
       const cluster = await this.#peerClient.members(url, probeTimeoutMs).catch(() => undefined);
-      const own = membersAt(cluster?.members ?? [], initialAdvertisePeerUrls).at(0);
-      if (own === undefined || own.isLearner || own.name !== "") continue;
-      throw new Wait(
-        `the cluster at ${url} has no quorum, and lists this member as a voter that has not started`,
-        `if this member has never run, start it once with --join=${url} in place of --quorate-auto-join and --initial-cluster`,
-      );
+      checkNotUnstartedVoter(url, membersAt(cluster?.members ?? [], initialAdvertisePeerUrls).at(0));
     }
   }
 
@@ -213,6 +209,12 @@ export class WaitingMember {
 
   #checkMayRejoin({ members }: LiveCluster, rejoinAtMs: number): void {
     const { name, initialAdvertisePeerUrls: urls } = this.#parts.config;
+    if (this.#parts.directory.record.wasManualLearner === true) {
+      throw new Wait(
+        "this member was removed as a learner that an operator had added, and would rejoin as a voter",
+        `stop it if it is no longer needed; to make it a voter, move ${this.#parts.config.dataDir} away and restart it`,
+      );
+    }
     const remainingMs = rejoinAtMs - this.#parts.platform.clock.now();
     // A longer time means that the clock was set back.
     if (remainingMs <= 0 || remainingMs > rejoinDelayMs) return;
