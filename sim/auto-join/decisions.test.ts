@@ -329,9 +329,9 @@ describe("a removed member", { timeout: 120_000 }, () => {
 
   test("that is stopped right after its removal waits like one that has exited", async () => {
     const fleet = await formed();
-    const [m1, , m3] = fleet.machines;
-    await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.remove(idOf(m3))));
-    await fleet.runFor(300);
+    const [, , m3] = fleet.machines;
+    // The request completes when m3 has applied its own removal.
+    await fleet.world.scheduler.run(Promise.resolve(m3.member?.changes.remove(idOf(m3))));
     await fleet.world.scheduler.run(m3.stop());
     fleet.start(m3);
     await expectWaiting(fleet, m3, /removed while it was running/);

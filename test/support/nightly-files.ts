@@ -16,6 +16,8 @@ export const nightlyFiles: readonly string[] = [
   "test/interop/client-certificates.test.ts",
   // test/interop/member-repair.test.ts, test/cluster/silent-corruption.test.ts
   "test/interop/corruption.test.ts",
+  // test/cluster/silent-corruption.test.ts
+  "test/cluster/rejected-snapshots.long.test.ts",
   // test/interop/proxies.test.ts
   "test/process/grpc-proxy.long.test.ts",
   "test/process/gateway.long.test.ts",
