@@ -18,6 +18,8 @@ export class MemberDirectory {
   readonly memberDir: string;
   /** Where a restore is built, because the data directory may hold quarantined data. */
   readonly staging: { readonly dataDir: string; readonly walDir: string | undefined };
+  /** The restored `member` directory, next to its final name. A join record in it commits the restore. */
+  readonly #restoredDir: string;
   readonly #platform: Platform;
   readonly #dataDir: string;
   /** Undefined if the WAL is in `member/wal`. */
@@ -27,6 +29,7 @@ export class MemberDirectory {
     this.#platform = platform;
     this.#dataDir = dataDir;
     this.memberDir = join(dataDir, "member");
+    this.#restoredDir = join(dataDir, "auto-join.restored");
     this.#walDir = walDir === undefined || resolve(walDir) === resolve(this.memberDir, "wal") ? undefined : walDir;
     this.staging = { dataDir: join(dataDir, "auto-join.restoring"), walDir: this.#walDir && `${this.#walDir}.staged` };
   }
@@ -82,7 +85,9 @@ export class MemberDirectory {
 
   /** Makes the restore in {@link staging} final. */
   commitRestore(record: JoinRecord): void {
-    writeJoinRecord(this.#platform.disk, join(this.staging.dataDir, "member"), record);
+    // A power failure may lose a directory that is moved to another parent, so that move precedes the commit.
+    this.#rename(join(this.staging.dataDir, "member"), this.#restoredDir);
+    writeJoinRecord(this.#platform.disk, this.#restoredDir, record);
     this.settleRestore();
   }
 
@@ -90,7 +95,7 @@ export class MemberDirectory {
   settleRestore(): void {
     const { disk } = this.#platform;
     const { dataDir, walDir } = this.staging;
-    const staged = join(dataDir, "member");
+    const staged = this.#restoredDir;
     if (hasJoinRecord(disk, staged) && !this.#hasAppliedEntries()) {
       // The record may not be durable yet if the process was killed while writing it.
       disk.syncDirectorySync(staged);
@@ -98,7 +103,7 @@ export class MemberDirectory {
       disk.remove(this.memberDir, { recursive: true });
       this.#rename(staged, this.memberDir);
     }
-    const leftovers = walDir === undefined ? [dataDir] : [dataDir, walDir, unfinishedWalDir(walDir)];
+    const leftovers = walDir === undefined ? [dataDir, staged] : [dataDir, staged, walDir, unfinishedWalDir(walDir)];
     for (const path of leftovers) if (disk.exists(path)) disk.remove(path, { recursive: true });
   }
 
