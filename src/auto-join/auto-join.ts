@@ -197,9 +197,12 @@ export class AutoJoin {
     return nowMs - this.#logged.sinceMs;
   }
 
-  /** With authentication, a leader without auto-join accepts a promotion only from root. */
-  #promoteAsClient({ membership, memberId }: Member): Promise<unknown> {
-    const endpoints = membership.voters().flatMap(({ clientUrls }) => clientUrls);
+  /**
+   * With authentication, a leader without auto-join accepts a promotion only from root. The request goes to the leader,
+   * because an upstream follower may forward it without the identity in the client certificate.
+   */
+  #promoteAsClient({ membership, memberId, raft }: Member): Promise<unknown> {
+    const endpoints = membership.member(raft.leaderId)?.clientUrls ?? [];
     return withClient(this.#options, endpoints, (client) =>
       client.call(methods.memberPromote, { ID: memberId }, { timeoutMs: 10_000 }),
     );
