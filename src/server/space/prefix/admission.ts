@@ -2,6 +2,7 @@
  * Decides whether a write fits in its prefix quotas, before it is proposed. An admitted write holds a reservation until its
  * proposal settles, so that concurrent writes on this member cannot each take the same remaining quota.
  */
+import { hashKey } from "../../../base/key-hash.ts";
 import type { Steps, WorkMeter } from "../../../base/steps.ts";
 import type { Store } from "../../../mvcc/store.ts";
 import type { PrefixTotals } from "../../../mvcc/usage/usage.ts";
@@ -103,7 +104,7 @@ export class PrefixAdmission {
     if (history > 0 && history + charge.historyBytes > historyMax) resources.push("historyBytes");
     if (resources.length === 0) return undefined;
     const writeClass = lowestClassOf(puts, this.#parts.store);
-    return { rule, prefix, writeClass, resources, used, pending, charge };
+    return { rule, prefix, writeClass, resources, used, pending, charge, keyHash: hashKey(puts[0].key, 0, 0) };
   }
 
   /** Only the tombstones of the current revision are left as history. */

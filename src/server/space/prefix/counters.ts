@@ -55,7 +55,7 @@ export class PrefixCounters implements UsageObserver {
 }
 
 /** Drops the oldest entry if the map would exceed `sizeMax`. */
-export function setBounded<Value>(map: Map<string, Value>, key: string, value: Value, sizeMax: number): void {
+export function setBounded<Key, Value>(map: Map<Key, Value>, key: Key, value: Value, sizeMax: number): void {
   map.set(key, value);
   if (map.size <= sizeMax) return;
   const [oldest] = map.keys();

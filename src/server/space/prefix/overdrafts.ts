@@ -5,7 +5,8 @@
  * it admitted count against it, because a lowered limit or concurrent members can leave a prefix far beyond its limit.
  *
  * History: an allowance for each class, renewed by compaction. A fixed ceiling would not do, because deletes are always
- * accepted and would raise the history above it.
+ * accepted and would raise the history above it. A deletion mark is often only a guess, so one key gets only a part of
+ * that allowance.
  */
 import type { Store } from "../../../mvcc/store.ts";
 import type { PrefixTotals } from "../../../mvcc/usage/usage.ts";
@@ -17,6 +18,10 @@ import { setBounded } from "./counters.ts";
 const RESERVE_SHARE = 0.1;
 /** The history allowance holds two objects of the default maximum size. */
 const RESERVE_MIN: PrefixTotals = { liveBytes: 64 << 10, keys: 16, historyBytes: 4 << 20 };
+/** The deletion marks of one key: this share of the allowance, but at least this many writes. */
+const KEY_SHARE = 1 / 8;
+const KEY_WRITES_MIN = 4;
+const KEYS_MAX = 64;
 const OVERDRAFTS_MAX = 10_000;
 
 export type Resource = keyof PrefixTotals;
@@ -27,6 +32,8 @@ interface Overdraft {
   /** At most the usage above `base`, so deletes restore the reserve. */
   readonly spent: { liveBytes: number; keys: number };
   spentHistory: Partial<Record<WriteClass, number>>;
+  /** What deletion marks have spent, by the hash of their key. */
+  spentByKey: Map<number, number>;
   /** A compaction of this revision renews the history allowances. */
   revision: number;
 }
@@ -40,6 +47,8 @@ export interface Excess {
   readonly used: PrefixTotals;
   readonly pending: PrefixTotals;
   readonly charge: PrefixTotals;
+  /** The hash of the first key that it puts. */
+  readonly keyHash: number;
 }
 
 export class Overdrafts {
@@ -52,13 +61,17 @@ export class Overdrafts {
 
   /** @returns the resource whose reserve does not cover the write, if any. */
   uncovered(excess: Excess): Resource | undefined {
-    const { rule, writeClass, resources, charge } = excess;
+    const { rule, writeClass, resources, charge, keyHash } = excess;
     if (writeClass === "ordinary") return resources[0];
-    const { spent, spentHistory } = this.#overdraftOf(excess);
+    const { spent, spentHistory, spentByKey } = this.#overdraftOf(excess);
     return resources.find((resource) => {
       const reserve = Math.max(RESERVE_MIN[resource], rule.limits[resource] * RESERVE_SHARE);
       if (resource === "historyBytes") {
-        return writeClass === "update" || (spentHistory[writeClass] ?? 0) + writtenBytes(charge) > reserve;
+        const bytes = writtenBytes(charge);
+        const keyBytesMax =
+          writeClass === "deletion" ? Math.max(reserve * KEY_SHARE, bytes * KEY_WRITES_MIN) : Infinity;
+        if (writeClass === "update" || (spentByKey.get(keyHash) ?? 0) >= keyBytesMax) return true;
+        return (spentHistory[writeClass] ?? 0) + bytes > reserve;
       }
       return spent[resource] + charge[resource] > reserve * reserveShares[writeClass];
     });
@@ -66,11 +79,14 @@ export class Overdrafts {
 
   /** Call for a write that is covered. @returns a refund, for a write that stores nothing. */
   spend(excess: Excess): () => void {
-    const { writeClass, resources, charge } = excess;
-    const { spent, spentHistory } = this.#overdraftOf(excess);
+    const { writeClass, resources, charge, keyHash } = excess;
+    const { spent, spentHistory, spentByKey } = this.#overdraftOf(excess);
     for (const resource of resources) if (resource !== "historyBytes") spent[resource] += charge[resource];
     const history = resources.includes("historyBytes") ? writtenBytes(charge) : 0;
-    const add = (bytes: number): void => void (spentHistory[writeClass] = (spentHistory[writeClass] ?? 0) + bytes);
+    const add = (bytes: number): void => {
+      spentHistory[writeClass] = (spentHistory[writeClass] ?? 0) + bytes;
+      if (writeClass === "deletion") setBounded(spentByKey, keyHash, (spentByKey.get(keyHash) ?? 0) + bytes, KEYS_MAX);
+    };
     add(history);
     // `spent` follows the actual usage, and needs no refund.
     return () => add(-history);
@@ -83,7 +99,13 @@ export class Overdrafts {
     let overdraft = this.#overdrafts.get(id);
     if (overdraft === undefined) {
       const base = { liveBytes: Infinity, keys: Infinity };
-      overdraft = { base, spent: { liveBytes: 0, keys: 0 }, spentHistory: {}, revision: currentRevision };
+      overdraft = {
+        base,
+        spent: { liveBytes: 0, keys: 0 },
+        spentHistory: {},
+        spentByKey: new Map(),
+        revision: currentRevision,
+      };
       setBounded(this.#overdrafts, id, overdraft, OVERDRAFTS_MAX);
     }
     const { base, spent } = overdraft;
@@ -93,6 +115,7 @@ export class Overdrafts {
     }
     if (compactRevision >= overdraft.revision) {
       overdraft.spentHistory = {};
+      overdraft.spentByKey = new Map();
       overdraft.revision = currentRevision;
     }
     return overdraft;

@@ -209,7 +209,7 @@ test("lock keys are charged", async () => {
 test.each([
   { kind: "a value", write: pair("/a/k", object(500_000)), writes: 3 },
   { kind: "ignore_value", write: pair("/a/k", 0, { ignoreValue: true }), writes: 3 },
-  { kind: "a terminating object", write: pair("/a/k", object(500_000, true)), writes: 3 + 8 },
+  { kind: "a terminating object", write: pair("/a/k", object(500_000, true)), writes: 3 + 4 },
 ])("rewriting $kind stops at the history limit, until old revisions are compacted", async ({ write, writes }) => {
   const space = { ...spaceConfigDefaults, historyMs: 20_000 };
   const { cluster, follower } = await start([quota("/a/", { liveBytes: 1e6, historyBytes: 2e6 })], { space });
@@ -227,6 +227,14 @@ test.each([
   await cluster.scheduler.runFor(15_000);
   expect(await put(follower, "/a/k", object(500_000))).toBe("ok");
   expect(await fill(rewrite)).toBe(writes);
+});
+
+test("updates of one encrypted object leave the history allowance for deletion marks", async () => {
+  const { leader } = await start([quota("/a/", { historyBytes: 1_000 })]);
+  await put(leader, "/a/pod", object(100_000));
+  const encrypted = Buffer.concat([bytes("k8s:enc:aescbc:v1:key:"), Buffer.alloc(50_000)]);
+  expect(await fill(() => put(leader, "/a/secret", encrypted))).toBeLessThan(15);
+  expect(await put(leader, "/a/pod", object(100_000, true))).toBe("ok");
 });
 
 test("writes that store nothing leave the history allowance to the others", async () => {
