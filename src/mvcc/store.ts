@@ -27,6 +27,7 @@ import { attempt, reading, type Wait } from "../base/waits.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
 import type { Change } from "./change.ts";
 import { Compaction, type StepResult } from "./compaction.ts";
+import type { KeyRange } from "./index/key-ranges.ts";
 import { Core, type StoreCounters } from "./core.ts";
 import { CompactionHashes, HashJob, type HashSource, type KeyValueHash } from "./hash.ts";
 import { HistoryHold } from "./history-hold.ts";
@@ -44,6 +45,7 @@ import { applyDeleteRange, applyPut, applyPutInSteps, applyTxn, currentRow, read
 import { allRangesChecked, type TxnRules } from "./txn-plan.ts";
 import { largestPrefixes, totalUsage } from "./usage/largest-prefixes.ts";
 import { firstKey, type KeyBound, totalsOfPrefix } from "./usage/prefix-usage.ts";
+import { rangeWork } from "./usage/range-work.ts";
 import { topKeys, type TopKeys } from "./usage/top-keys.ts";
 import type { PrefixTotals, Usage, UsageObserver, UsageReport } from "./usage/usage.ts";
 import { WriteTxn } from "./write-txn.ts";
@@ -183,6 +185,11 @@ export class Store {
   /** Space used by the keys that begin with `prefix`. Like {@link usage}, it takes one addition for each chunk of the index. */
   totalsOfPrefix(prefix: Uint8Array): PrefixTotals {
     return totalsOfPrefix(this.#core.index, prefix);
+  }
+
+  /** @see rangeWork */
+  rangeWork(range: KeyRange, unitsMax: number): number {
+    return rangeWork(this.#core.index, range, unitsMax);
   }
 
   /** The next key that has rows, even if it is deleted. */

@@ -37,7 +37,7 @@ export function firstKey(index: KeyIndex, bound: KeyBound): Uint8Array | undefin
   return chunk < chunks.length ? index.key(chunks[chunk].slots[position]) : undefined;
 }
 
-function positionOf(index: KeyIndex, key: Uint8Array): OrderPosition {
+export function positionOf(index: KeyIndex, key: Uint8Array): OrderPosition {
   const result = { chunk: 0, position: 0 };
   index.order.lowerBound(key, result);
   return result;

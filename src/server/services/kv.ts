@@ -22,15 +22,16 @@ import type { PutRequest, RangeRequest, TxnRequest } from "../../wire/hot/types.
 import { isWideTxn } from "../../wire/wide-request.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-result.ts";
-import type { ProposalCallback } from "../contract/member.ts";
+import type { ProposalCallback, RequestOwner } from "../contract/member.ts";
 import type { SpaceRejection } from "../contract/space.ts";
 import type { RequestStatistics } from "../statistics/request-statistics.ts";
+import { applyWorkOf } from "./apply-work.ts";
 import { respondDeleteRange, respondPut, respondRange, respondTxn } from "./kv-respond.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import { streamRange } from "./range-stream.ts";
 import { type Classifier, classifyPut, classifyRange, classifyTxn } from "./request-class.ts";
 import type { ServiceContext } from "./service-context.ts";
-import type { QueuedMethod } from "./tenant.ts";
+import { type QueuedMethod, windowUnits } from "./tenant.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 import type { PutSummary } from "../../wire/hot/request-text.ts";
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnly, isSerializable } from "./txn-check.ts";
@@ -237,7 +238,9 @@ export class KvService {
       respondDeleteRange(this.#context, call, result as DeleteRangeResult);
     };
     const canonical = canonicalDeleteRangeRequest(bytes, request);
-    this.#context.proposer.propose(call, "deleteRange", canonical, respond, this.#context.tenants.ownerOf(call));
+    const { member, proposer, tenants } = this.#context;
+    const units = tenants.isContended(call) ? member.store.rangeWork(request, windowUnits) : 0;
+    proposer.propose(call, "deleteRange", canonical, respond, tenants.ownerOf(call, units));
   }
 
   #txn(call: UnaryCall, bytes: Uint8Array): void {
@@ -256,9 +259,9 @@ export class KvService {
     call.request = ownedBytes;
     if (isReadOnly(request))
       return this.#readTxn(call, ownedBytes === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
-    const { proposer } = this.#context;
+    const { proposer, tenants } = this.#context;
     const canonical = canonicalTxnRequest(bytes, request);
-    const owner = this.#context.tenants.ownerOf(call);
+    const owner = tenants.isContended(call) ? runToCompletion(this.#ownerOfTxn(call, request)) : call;
     if (!proposer.mustPrepare(request))
       return proposer.propose(call, "txn", canonical, this.#txnResponder(call), owner);
     const isOwned = ownedBytes !== undefined && canonical === bytes;
@@ -282,13 +285,13 @@ export class KvService {
       return this.#context.rejectForSpace(call, final, canonical, (copy) => this.#txn(call, copy));
     }
     if (isReadOnly(request)) return this.#readTxn(call, request);
-    yield* this.#context.proposer.proposeTxn(
-      call,
-      canonical,
-      request,
-      this.#txnResponder(call),
-      this.#context.tenants.ownerOf(call),
-    );
+    const owner = yield* this.#ownerOfTxn(call, request);
+    yield* this.#context.proposer.proposeTxn(call, canonical, request, this.#txnResponder(call), owner);
+  }
+
+  *#ownerOfTxn(call: UnaryCall, request: TxnRequest): Steps<RequestOwner> {
+    const { member, meter, tenants } = this.#context;
+    return tenants.isContended(call) ? tenants.ownerOf(call, yield* applyWorkOf(request, member.store, meter)) : call;
   }
 
   /** A write beyond its prefix quota would not have been stored, so it must not raise the alarm for all tenants. */

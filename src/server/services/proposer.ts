@@ -201,13 +201,18 @@ export class Proposer {
     if (this.#waitingBytes > waitingBytesMax) return fail(callback, new EtcdError("tooManyRequests"));
     const request = copyBytes(borrowed);
     this.#waitingBytes += request.length;
-    const rejected = (error: unknown): void => {
+    owner?.window?.proposed(request.length);
+    const endWait = (): void => {
       this.#waitingBytes -= request.length;
+      owner?.window?.settled(request.length);
+    };
+    const rejected = (error: unknown): void => {
+      endWait();
       fail(callback, error);
     };
     const accepted = ({ caller, release }: Checked): void => {
-      this.#waitingBytes -= request.length;
       member.propose(kind, request, release === undefined ? callback : releasing(release, callback), caller, owner);
+      endWait();
     };
     const check = (error: EtcdError | undefined): void => {
       if (error !== undefined) rejected(error);

@@ -34,8 +34,9 @@ export function classifyTxn(bytes: Uint8Array): RequestClass {
   if (isWideTxn(bytes)) return "write";
   const txn = decodeRequest(decodeTxnRequest, bytes);
   if (isReadOnly(txn)) return "read";
-  const { success, failure } = txn;
-  const isGuardedPut = success.length === 1 && failure.length <= 1 && failure.every(({ kind }) => kind === "range");
+  const { compare, success, failure } = txn;
+  const reads = [...compare, ...failure.map((op) => (op.kind === "range" ? op.range : undefined))];
+  const isGuardedPut = success.length === 1 && reads.length <= 2 && reads.every((read) => read?.rangeEnd.length === 0);
   return isGuardedPut && success[0].kind === "put" ? classOfPut(success[0].put) : "write";
 }
 

@@ -4,10 +4,10 @@ import type { RequestClass } from "./request-class.ts";
 import { Tenant } from "./tenant.ts";
 
 /** A contended tenant whose window is full. Requests are numbered by their first bytes. */
-function setUp(bytesMax = Infinity) {
+function setUp(bytesMax = Infinity, isApplying = () => false) {
   const clock = new ManualClock();
   const memory = { bytes: 0, bytesMax };
-  const tenant = new Tenant(clock, memory);
+  const tenant = new Tenant(clock, memory, isApplying);
   tenant.share.isContended = true;
   tenant.proposed(2 << 20);
   const started: number[] = [];
@@ -52,6 +52,17 @@ test("proposals that stall, as after a leader failure, stop counting against the
   submit("write", first, 3);
   clock.advance(0);
   expect(started).toEqual([1, 2]);
+});
+
+test("a long apply is no stall", () => {
+  let isApplying = true;
+  const { clock, started, submit } = setUp(Infinity, () => isApplying);
+  submit("write", first, 1);
+  clock.advance(3000);
+  expect(started).toEqual([]);
+  isApplying = false;
+  clock.advance(1000);
+  expect(started).toEqual([1]);
 });
 
 test("an urgent write starts immediately, and releases no waiting write", () => {

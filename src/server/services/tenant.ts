@@ -20,7 +20,13 @@ const requestBytesPerTurn = 128 * 1024;
 /** The window, and what an entry takes of it besides its size: about 240 small writes. */
 const windowBytes = 1024 * 1024;
 const entryOverheadBytes = 4096;
-/** A full window without progress is ignored after this time, so that writes time out as usual without a quorum. */
+/** What a work unit of applying an entry takes of the window. */
+const unitBytes = 256;
+export const windowUnits: number = windowBytes / unitBytes;
+/**
+ * A full window without progress is ignored after this time, so that writes time out as usual without a quorum. A long
+ * apply counts as progress.
+ */
 const stalledWindowMs = 1000;
 /** Of the reads, and of the writes, of one connection. All of them may have to start in one iteration. */
 const waitingPerConnectionMax = 1024;
@@ -61,6 +67,7 @@ export class Tenant implements ProposalWindow {
   readonly #clock: Clock;
   readonly #slicer: Slicer;
   readonly #memory: WaitingMemory;
+  readonly #isApplying: () => boolean;
   readonly #reads: Queue = new RoundRobin();
   readonly #writes: Queue = new RoundRobin();
   /** The queues that have a job in the slicer. */
@@ -71,10 +78,11 @@ export class Tenant implements ProposalWindow {
   #stallTimer: Timer | undefined;
   #isStalled = false;
 
-  constructor(clock: Clock, memory: WaitingMemory) {
+  constructor(clock: Clock, memory: WaitingMemory, isApplying: () => boolean) {
     this.#clock = clock;
     this.#slicer = slicerOf(clock);
     this.#memory = memory;
+    this.#isApplying = isApplying;
   }
 
   get hasWaiting(): boolean {
@@ -102,6 +110,14 @@ export class Tenant implements ProposalWindow {
   /** Starts the waiting writes of the call's connection, so that the call does not overtake them. */
   releaseWrites({ connectionNotes }: QueuedCall): void {
     while (this.#startOldest(this.#writes, connectionNotes));
+  }
+
+  /** The window for an entry whose apply takes this many work units. They also use turns, because it may be proposed later. */
+  windowFor(units: number): ProposalWindow {
+    if (units === 0) return this;
+    const bytes = Math.ceil(Math.min(units, windowUnits)) * unitBytes;
+    this.#slicer.chargeShare(this.share, units / this.#slicer.meter.unitsPerStep);
+    return { proposed: (size) => this.proposed(size + bytes), settled: (size) => this.settled(size + bytes) };
   }
 
   proposed(entryBytes: number): void {
@@ -167,8 +183,10 @@ export class Tenant implements ProposalWindow {
 
   #ignoreWindow(): void {
     this.#stallTimer = undefined;
-    this.#isStalled = true;
-    this.#lostBytes = this.#proposedBytes;
+    if (!this.#isApplying()) {
+      this.#isStalled = true;
+      this.#lostBytes = this.#proposedBytes;
+    }
     this.#serve(this.#writes);
   }
 

@@ -164,6 +164,34 @@ test("a wide transaction does not wait for the backlog of another tenant", async
   await running.run(Promise.all(backlog));
 });
 
+const write = (key: string): object => ({ requestPut: { key: Buffer.from(key) } });
+const padding = times(100, () => ({ requestTxn: { compare: times(20, () => ({ key: Buffer.from("a") })) } }));
+
+test.each([
+  ["a range", { success: [{ requestRange: { ...listed, countOnly: true } }, write("w")] }],
+  ["a compare", { compare: [listed], success: [write("w")], failure: [write("w")] }],
+  ["a Lease's compare", { compare: [{ ...listed, result: 1 }], success: [write("/a/leases/n/l")] }],
+  ["a nested range", { success: [{ requestTxn: { failure: [{ requestRange: listed }] } }, write("w")] }],
+  ["a wide transaction", { success: [{ requestRange: { ...listed, countOnly: true } }, write("w"), ...padding] }],
+  ["a range without a write", { success: [{ requestRange: { ...listed, countOnly: true } }, { requestTxn: {} }] }],
+])("a light tenant waits for few of the entries that scan many keys in %s", async (_name, txn) => {
+  const { running, connect } = await start();
+  const [light, greedy] = [connect("light"), times(20, () => connect("greedy"))];
+  for (let batch = 0; batch < 5; batch++) {
+    const success = times(100, (at) => ({
+      requestPut: { key: Buffer.from(`k${batch}/${at}`), value: Buffer.alloc(8192) },
+    }));
+    await running.run(call(greedy[0], methods.txn, { success }));
+  }
+  await running.run(Promise.all([light, ...greedy].map((client) => get(client, "a"))));
+  const firstIndex = running.member.raft.commitIndex;
+  const load = greedy.map((client) => call(client, methods.txn, txn));
+  await running.scheduler.runUntil(() => running.member.raft.commitIndex > firstIndex);
+  await running.run(put(light, "a", "v"));
+  expect(running.member.raft.appliedIndex - firstIndex).toBeLessThan(6);
+  await running.run(Promise.all(load));
+});
+
 const guarded = (key: string): object => ({
   compare: [{ key: Buffer.from(key) }],
   success: [{ requestPut: { key: Buffer.from(key) } }],

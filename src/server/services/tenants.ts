@@ -59,11 +59,19 @@ export class Tenants {
     this.#find(call)?.tenant.releaseWrites(call);
   }
 
-  /** The owner of a proposal for the call. Under contention, the proposal counts against its tenant's window. */
-  ownerOf(call: UnaryCall): RequestOwner {
-    if (call.holder.share?.isContended !== true) return call;
+  isContended(call: UnaryCall): boolean {
+    return call.holder.share?.isContended === true;
+  }
+
+  /**
+   * The owner of a proposal for the call. Under contention, the proposal counts against its tenant's window.
+   *
+   * @param units - the work of applying it, besides its puts.
+   */
+  ownerOf(call: UnaryCall, units = 0): RequestOwner {
+    if (!this.isContended(call)) return call;
     return {
-      window: this.#find(call)?.tenant,
+      window: this.#find(call)?.tenant.windowFor(units),
       get cancelled() {
         return call.cancelled;
       },
@@ -88,7 +96,9 @@ export class Tenants {
     const identity = this.#active.size < tenantsMax || this.#active.has(own) ? own : overflowIdentity;
     let entry = this.#active.get(identity);
     if (entry === undefined) {
-      entry = { tenant: new Tenant(this.#member.platform.clock, this.#memory), lastRequestMs: 0, isActive: true };
+      const member = this.#member;
+      const isApplying = (): boolean => member.raft.appliedIndex < member.raft.commitIndex;
+      entry = { tenant: new Tenant(member.platform.clock, this.#memory, isApplying), lastRequestMs: 0, isActive: true };
       this.#active.set(identity, entry);
       if (this.#active.size > 2) entry.tenant.share.isContended = true;
       else this.#updateContention();

@@ -11,7 +11,9 @@ import { RoundRobin } from "../../platform/round-robin.ts";
 import { type Share, slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { TxnRequest } from "../../wire/hot/types.ts";
+import type { ProposalWindow } from "../contract/member.ts";
 import type { ServiceContext } from "./service-context.ts";
+import { windowUnits } from "./tenant.ts";
 import { decodeCheckedTxn } from "./txn-check.ts";
 
 /** Above this, only tenants with less than {@link smallBacklogBytes} may add a transaction, up to twice as much in total. */
@@ -22,6 +24,8 @@ interface Waiting {
   readonly call: UnaryCall;
   readonly share: Share | undefined;
   readonly bytes: Uint8Array;
+  /** Its work is unknown until it is decoded, so it fills the window of a contended tenant. */
+  readonly window: ProposalWindow | undefined;
 }
 
 /** Serves a valid transaction. @param bytes - owned and canonical. */
@@ -47,7 +51,9 @@ export class WideTxnQueue {
     const limit = (this.#backlogs.get(share) ?? 0) < smallBacklogBytes ? 2 * waitingBytesMax : waitingBytesMax;
     if (this.#waitingBytes > limit) throw new EtcdError("tooManyRequests");
     this.#account(share, bytes.length);
-    this.#waiting.add(share, { call, share, bytes: copyBytes(bytes) });
+    const { window } = this.#context.tenants.ownerOf(call, windowUnits);
+    window?.proposed(0);
+    this.#waiting.add(share, { call, share, bytes: copyBytes(bytes), window });
     this.#jobs.add(this.#serveNext());
   }
 
@@ -61,9 +67,10 @@ export class WideTxnQueue {
   *#serveNext(): Steps<void> {
     const waiting = this.#waiting.take();
     assert(waiting !== undefined, "each job has a waiting transaction");
-    const { call, share, bytes } = waiting;
+    const { call, share, bytes, window } = waiting;
     this.#account(share, -bytes.length);
     try {
+      if (call.cancelled) return;
       for (const _ of this.#decodeAndHandle(call, bytes)) {
         yield;
         if (call.cancelled) return;
@@ -71,6 +78,8 @@ export class WideTxnQueue {
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
       this.#context.fail(call, error);
+    } finally {
+      window?.settled(0);
     }
   }
 
