@@ -39,7 +39,7 @@ test("a follower accepts no further snapshot during a slow installation, and cat
   await cluster.scheduler.runUntil(() => follower.virtual.hasLogged('"applying snapshot"'));
   for (let round = 1; round < 10; round++) await write(round);
   await cluster.scheduler.runFor(30_000);
-  const rejections = follower.virtual.lines.filter((line) => line.includes("an earlier snapshot is being installed"));
+  const rejections = follower.virtual.lines.filter((line) => /failed to save.*an earlier snapshot is being/.test(line));
   expect(rejections).toHaveLength(1);
   const { disk } = follower.virtual.platform;
   expect(disk.list("/data/member/snap").filter((name) => name.endsWith(".snap.db"))).toHaveLength(1);

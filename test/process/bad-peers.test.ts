@@ -142,7 +142,12 @@ test("truncated or invalid snapshots are rejected before anything is replaced", 
     intact, // valid, but older than the index in the message
   ];
   for (const invalidFile of invalidFiles) {
-    const { status, body } = await send("POST", "/raft/snapshot", { body: Buffer.concat([messageBytes, invalidFile]) });
+    // With another sender in the header, the backoff after a rejection does not apply.
+    const changes = { "X-Server-From": (unknownId + 1n).toString(16) };
+    const { status, body } = await send("POST", "/raft/snapshot", {
+      changes,
+      body: Buffer.concat([messageBytes, invalidFile]),
+    });
     expect({ status, body }).toEqual({
       status: 500,
       body: expect.stringMatching(/^failed to save KV snapshot \(.*\)\n$/) as string,
