@@ -124,10 +124,20 @@ describe("with a backup repository", { timeout: 60_000 }, () => {
     await expectComplete(fleet);
   });
 
+  test.each([
+    ["--quorate-auto-join-timeline=1", /selects 1, but no repository holds a backup/],
+    ["--initial-cluster-state=existing", /there is no backup, but --initial-cluster-state is existing/],
+  ])("a restore with %s waits if the repository is empty", async (flag, reason) => {
+    const fleet = new Fleet({ seed: 1, size: 3, flags: [...backupFlags, "--quorate-auto-join-restore", flag] });
+    fleet.start(...fleet.machines);
+    await expectWaiting(fleet, fleet.machines[0], reason);
+    expect(await fleet.finish()).toEqual([]);
+    expect(fleet.acknowledged.size).toBe(0);
+  });
+
   test("a timeline that was already restored is not restored again", async () => {
-    const fleet = await formed({
-      flags: [...backupFlags, "--quorate-auto-join-restore", "--quorate-auto-join-timeline=1"],
-    });
+    const fleet = await formed({ flags: [...backupFlags, "--quorate-auto-join-restore"] });
+    for (const machine of fleet.machines) machine.flags = [...machine.flags, "--quorate-auto-join-timeline=1"];
     for (const machine of fleet.machines) fleet.wipe(machine);
     await fleet.requireSettled();
     await fleet.runFor(6_000);
@@ -325,6 +335,17 @@ describe("a removed member", { timeout: 120_000 }, () => {
     expect(m2.boots).toBe(2);
     expect(quarantined(m2)).toHaveLength(1);
     await expectComplete(fleet);
+  });
+
+  test("that was still a learner waits like one that served", async () => {
+    const fleet = await formed();
+    const [{ member }, joiner] = [fleet.machines[0], fleet.addMachine()];
+    fleet.start(joiner);
+    const learner = () => member?.membership.members().find(({ isLearner, name }) => isLearner && name !== "");
+    await fleet.world.scheduler.runUntil(() => learner() !== undefined);
+    await fleet.world.scheduler.run(Promise.resolve(member?.changes.remove(learner()?.id ?? 0n)));
+    await expectWaiting(fleet, joiner, /removed while it was running/);
+    expect(await fleet.finish()).toEqual([]);
   });
 
   test("that is stopped right after its removal waits like one that has exited", async () => {

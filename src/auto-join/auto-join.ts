@@ -1,6 +1,6 @@
 /** `--quorate-auto-join`: starts a member on whatever its data directory holds, and brings it to the state of a voter. */
 import { AlarmType } from "../alarm/alarm-store.ts";
-import { messageOf } from "../base/errors.ts";
+import { asError, messageOf } from "../base/errors.ts";
 import { methods } from "../client/methods.ts";
 import { formatId } from "../membership/member.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
@@ -18,6 +18,7 @@ import { BackupSource, type BackupSourceOptions } from "./backup-source.ts";
 import type { BootstrapPlan } from "./bootstrap-plan.ts";
 import { MemberDirectory } from "./member-directory.ts";
 import { withClient } from "./request-admission.ts";
+import { findSecondCluster } from "./second-cluster.ts";
 import { currentMembers, peerClientOptions } from "./survey.ts";
 import { RevertedAdmission, Wait } from "./wait.ts";
 import { type Decision, rejoinDelayMs, WaitingMember } from "./waiting-member.ts";
@@ -30,6 +31,7 @@ const failedStartRetryMs = { first: 2_000, max: 300_000 };
 const revertedRetryMs = { first: 30_000, max: 300_000 };
 const reminderMs = 30_000;
 const orphanCheckMs = 5_000;
+const secondClusterCheckMs = 5_000;
 const voterPollMs = 100;
 const rolePollMs = 1_000;
 /** The cluster has one voter less until the promotion, so it comes sooner than with `--quorate-auto-promote`. */
@@ -81,8 +83,9 @@ export class AutoJoin {
       try {
         const member = await start(configFor(config, decision));
         // No Raft message has been sent yet: that takes an iteration of the event loop.
-        const { claim, plan } = directory.record;
+        const { claim, supersededBy, plan, wasAdmitted = false } = directory.record;
         if (claim !== undefined) directory.record = { plan };
+        else if (supersededBy !== undefined) directory.record = { plan, wasAdmitted };
         return member;
       } catch (error) {
         if (error instanceof RemovedError || error instanceof UsedIdError) {
@@ -105,6 +108,7 @@ export class AutoJoin {
     registerJoinEndpoints(server, member, this.#directory.record.plan);
     member.lifecycle.after(orphanCheckMs, () => void this.#checkOrphan(member));
     if (this.#directory.record.wasAdmitted !== true) this.#followRole(member);
+    if (this.#options.dnsName !== undefined) void this.#checkSecondCluster(member);
   }
 
   close(): void {
@@ -117,10 +121,10 @@ export class AutoJoin {
   }
 
   /** Call as soon as the member knows of its removal: the process may be stopped right after it. */
-  noteRemoved(wasServing: boolean): void {
+  noteRemoved(wasRunning: boolean): void {
     try {
-      if (this.#isManualLearner) this.#directory.record = { wasManualLearner: true };
-      this.#directory.markRemoved(wasServing ? this.#options.platform.clock.now() + rejoinDelayMs : 0);
+      if (this.#isManualLearner) this.#directory.record = { ...this.#directory.record, wasManualLearner: true };
+      this.#directory.markRemoved(wasRunning ? this.#options.platform.clock.now() + rejoinDelayMs : 0);
     } catch (error) {
       this.#log.warn("failed to record the removal of this member", { error });
     }
@@ -206,6 +210,23 @@ export class AutoJoin {
     return withClient(this.#options, endpoints, (client) =>
       client.call(methods.memberPromote, { ID: memberId }, { timeoutMs: 10_000 }),
     );
+  }
+
+  /** Stops the member like a removed one, so that it also stays out while the other cluster restarts. */
+  async #checkSecondCluster(member: Member): Promise<void> {
+    const { lifecycle } = member;
+    const clusterId = await findSecondCluster(member);
+    if (lifecycle.isStopping) return;
+    if (clusterId === undefined)
+      return void lifecycle.after(secondClusterCheckMs, () => void this.#checkSecondCluster(member));
+    const supersededBy = formatId(clusterId);
+    this.#log.error("stopping, because another cluster runs at a member's peer URL", { "cluster-id": supersededBy });
+    try {
+      this.#directory.record = { ...this.#directory.record, supersededBy };
+    } catch (error) {
+      return lifecycle.fail(asError(error));
+    }
+    lifecycle.removed(0);
   }
 
   /**

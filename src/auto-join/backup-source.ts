@@ -46,6 +46,16 @@ export class BackupSource {
     return [...urls];
   }
 
+  /** Call if a restore was requested and no repository holds data. @throws {Wait} if a timeline was named. */
+  noteNothingToRestore(): void {
+    const { timeline } = this.#options;
+    if (timeline === undefined) return this.#warn("no repository holds a backup, so nothing is restored");
+    throw new Wait(
+      `--quorate-auto-join-timeline selects ${timeline}, but no repository holds a backup`,
+      "correct the backup repository; for an empty cluster, remove the flag",
+    );
+  }
+
   /** Selects the latest state in the repositories. The description is equal on members that would restore the same. */
   async pin(urls: readonly string[]): Promise<{ readonly pinned: PinnedRestore; readonly description: string }> {
     const plans = [];

@@ -23,6 +23,8 @@ export interface JoinRecord {
   readonly wasAdmitted?: boolean;
   /** The member was removed as a learner that an operator had added. It does not rejoin, which would make it a voter. */
   readonly wasManualLearner?: boolean;
+  /** The ID, in hex, of a second cluster for which this member has stopped. Only an operator can choose between them. */
+  readonly supersededBy?: string | undefined;
 }
 
 export function hasJoinRecord(disk: Disk, memberDir: string): boolean {
@@ -35,7 +37,7 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
   const file = disk.open(join(memberDir, fileName), "read");
   try {
     const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
-    const { claim, plan, wasAdmitted, wasManualLearner } = asObject(
+    const { claim, plan, wasAdmitted, wasManualLearner, supersededBy } = asObject(
       JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))),
     );
     return {
@@ -43,6 +45,7 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
       plan: plan === undefined ? undefined : parsePlan(plan),
       wasAdmitted: wasAdmitted === true,
       wasManualLearner: wasManualLearner === true,
+      supersededBy: asString(supersededBy) || undefined,
     };
   } catch (error) {
     if (error instanceof SyntaxError) return {};

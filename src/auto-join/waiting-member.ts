@@ -109,6 +109,14 @@ export class WaitingMember {
 
   async #decide(rejoinAtMs: number | undefined): Promise<Decision> {
     const { config, directory } = this.#parts;
+    const { supersededBy } = directory.record;
+    if (rejoinAtMs !== undefined && supersededBy !== undefined) {
+      throw new Wait(
+        `this member has the data of an earlier cluster, and found cluster ${supersededBy} at a member's peer URL`,
+        `to join that cluster, empty ${config.dataDir} or its volume and restart this member. To keep this data ` +
+          `instead, stop that cluster, empty its volumes, and delete ${directory.memberDir}/removed-*`,
+      );
+    }
     const peers = await survey(this.#client, this.#peerUrls());
     if (peers.some(({ kind }) => kind !== "waiting")) this.#source = undefined;
     for (const peer of peers) {
@@ -264,7 +272,14 @@ export class WaitingMember {
       const advice = "make the repository readable; it may hold the only copy of the data";
       throw new Wait(`all members are empty, and the backup repository cannot be read: ${messageOf(error)}`, advice);
     });
-    if (urls.length === 0) return { description: "no backup" };
+    if (urls.length === 0) {
+      if (mayRestore) backups.noteNothingToRestore();
+      if (config.initialClusterState === "new") return { description: "no backup" };
+      throw new Wait(
+        "all members are empty and there is no backup, but --initial-cluster-state is existing",
+        "correct the backup repository; for an empty cluster, restart the members without that flag, or without restore.enabled in the Helm chart",
+      );
+    }
     if (mayRestore) return backups.pin(urls);
     throw new Wait(
       `all members are empty, but the backup repository ${urls[0]} holds data`,

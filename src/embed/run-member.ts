@@ -91,7 +91,7 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
   }
 }
 
-/** @returns undefined if the member has auto-join, and learns of its removal before it serves clients. */
+/** @returns undefined if the member has auto-join, and learns that it was removed while it was down. */
 async function runOnce(options: RunOptions): Promise<RunningMember | undefined> {
   const { platform, onRemoved } = options;
   let audit: AuditLog | undefined;
@@ -148,9 +148,14 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     }
     const member = await startOrRepair(config, values, platform, autoJoin);
     member.lifecycle.onFatal = onFatal;
-    member.lifecycle.whenRemovalKnown(() => autoJoin?.noteRemoved(isServing));
+    let wasRunning = false;
+    member.lifecycle.whenRemovalKnown(() => {
+      // A member that was removed while it was down never hears from a leader.
+      wasRunning = isServing || member.raft.leaderId !== 0n;
+      autoJoin?.noteRemoved(wasRunning);
+    });
     member.lifecycle.onRemoved = () => {
-      if (autoJoin === undefined || isServing) onRemoved();
+      if (autoJoin === undefined || wasRunning || isServing) onRemoved();
       else stoppedToRejoin = member.stop();
     };
     limitsFile?.follow(member.prefixQuotas, member.lifecycle);

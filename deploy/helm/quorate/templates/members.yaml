@@ -20,6 +20,8 @@ data:
   ETCD_INITIAL_CLUSTER: {{ join "," $members | quote }}
   {{- if .Values.restore.enabled }}
   ETCD_QUORATE_AUTO_JOIN_RESTORE: "true"
+  # The pods wait if there is no backup.
+  ETCD_INITIAL_CLUSTER_STATE: existing
   {{- if .Values.restore.identitySecret }}
   ETCD_QUORATE_AUTO_JOIN_IDENTITY_FILE: /etc/quorate/restore/identity
   {{- end }}
