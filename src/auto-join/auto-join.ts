@@ -218,7 +218,7 @@ export class AutoJoin {
     const clusterId = await findSecondCluster(member);
     if (lifecycle.isStopping) return;
     if (clusterId === undefined)
-      return void lifecycle.after(secondClusterCheckMs, () => void this.#checkSecondCluster(member));
+      return lifecycle.after(secondClusterCheckMs, () => void this.#checkSecondCluster(member));
     const supersededBy = formatId(clusterId);
     this.#log.error("stopping, because another cluster runs at a member's peer URL", { "cluster-id": supersededBy });
     try {
