@@ -1,7 +1,5 @@
 import { expect, test } from "vitest";
-import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
-import { removeRemovedMarker } from "../../src/server/cluster/removed-marker.ts";
-import { dataDir, type Machine } from "../world/machine.ts";
+import type { Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
 
 const flags = ["--quorate-auto-join-dns-name=peers"];
@@ -73,44 +71,4 @@ test("one member that finds an unlisted address prevents the bootstrap", options
   await expectWaiting(fleet, m1, /m3 has not agreed to a bootstrap/);
   publish(fleet, "other", hosts);
   await expectOneCluster(fleet);
-});
-
-test("retained volumes do not revive an abandoned cluster", options, async () => {
-  const fleet = new Fleet({ seed: 1, size: 3, flags });
-  const [m1, ...retained] = fleet.machines;
-  const publishHosts = (machines: readonly Machine[]): void =>
-    publish(
-      fleet,
-      "peers",
-      machines.map(({ host }) => host),
-    );
-  publishHosts(fleet.machines);
-  fleet.start(...fleet.machines);
-  await fleet.requireSettled();
-  await fleet.runFor(1_000);
-  for (const machine of retained) fleet.halt(machine);
-  publishHosts([m1]);
-  m1.flags = [...m1.flags, `--initial-cluster=m1=${m1.peerUrl}`];
-  fleet.wipe(m1);
-  await fleet.requireSettled([m1]);
-  await fleet.runFor(1_000);
-  // The operator has chosen to start over although old volumes exist.
-  expect(fleet.problems.splice(0)).toEqual([expect.stringContaining("while another cluster exists")]);
-
-  const reason = /has the data of an earlier cluster/;
-  fleet.start(...retained);
-  for (const machine of retained) await expectWaiting(fleet, machine, reason);
-  fleet.halt(m1);
-  for (const machine of retained) machine.kill();
-  fleet.start(...retained);
-  await expectWaiting(fleet, retained[0], reason);
-
-  // The operator chooses the old data instead.
-  for (const machine of retained) {
-    const disk = new VirtualDisk(machine.drive, new VirtualClock(fleet.world.scheduler));
-    await fleet.world.scheduler.run(removeRemovedMarker(disk, `${dataDir}/member`));
-  }
-  await fleet.runFor(10_000);
-  expect((await fleet.keysOn(retained[0]))?.clusterId).toBe([...fleet.acknowledged.keys()][0]);
-  await fleet.finish();
 });

@@ -26,6 +26,8 @@ export class Fleet {
   readonly random: SeededRandom;
   readonly machines: Machine[] = [];
   readonly problems: string[] = [];
+  /** The errors with which a member may exit. */
+  readonly expectedErrors: (new (...args: never[]) => Error)[] = [CrashedError];
   /** The acknowledged keys of each cluster, with their times. The newest cluster comes last. */
   readonly acknowledged = new Map<bigint, Map<string, number>>();
   /** The cluster in which each volume has served. */
@@ -77,6 +79,11 @@ export class Fleet {
     else machine.powerFail();
     machine.replaceDrive(this.random.uint32());
     this.restartSoon(machine);
+  }
+
+  /** The operator gives up the current cluster, although some of its volumes remain. It must not serve after its successor. */
+  abandon(): void {
+    this.#served.clear();
   }
 
   runFor(ms: number): Promise<void> {
@@ -145,7 +152,7 @@ export class Fleet {
   }
 
   #ended(machine: Machine, ending: Ending): void {
-    if (ending.kind !== "removed" && !(ending.error instanceof CrashedError)) {
+    if (ending.kind !== "removed" && !this.expectedErrors.some((type) => ending.error instanceof type)) {
       this.problems.push(`${machine.name} exited (${ending.kind}): ${describeError(ending.error)}`);
     }
     this.restartSoon(machine);

@@ -9,7 +9,7 @@ import type { World } from "../world/world.ts";
 
 /** Recovers from the disks of `survivors`, and gives every machine its new disk. @returns the reason, if recovery is refused. */
 export async function recoverMachines(
-  { scheduler, internet, machines }: World,
+  { scheduler, internet, machines }: Pick<World, "scheduler" | "internet" | "machines">,
   survivors: readonly Machine[],
 ): Promise<string | undefined> {
   const drive = new VirtualDrive({ seed: 1 });

@@ -16,7 +16,12 @@ import {
 } from "./protocol.ts";
 import { membersAt, peerClientOptions, survey } from "./survey.ts";
 
-export function registerJoinEndpoints(server: PeerServer, member: Member, plan: BootstrapPlan | undefined): void {
+export function registerJoinEndpoints(
+  server: PeerServer,
+  member: Member,
+  plan: BootstrapPlan | undefined,
+  isServing: () => boolean,
+): void {
   const { memberId, raft } = member;
   let isAdmitting = false;
   server.route(paths.status, (exchange) =>
@@ -25,6 +30,7 @@ export function registerJoinEndpoints(server: PeerServer, member: Member, plan: 
   server.route(paths.admit, (exchange) =>
     servePost(exchange, async (fields) => {
       const request = parseAdmitRequest(fields);
+      if (!isServing()) throw new Error("the cluster does not serve clients yet");
       if (isAdmitting) throw new Error("another member is being added");
       isAdmitting = true;
       try {

@@ -1,6 +1,6 @@
 /** `--quorate-auto-join`: starts a member on whatever its data directory holds, and brings it to the state of a voter. */
 import { AlarmType } from "../alarm/alarm-store.ts";
-import { asError, messageOf } from "../base/errors.ts";
+import { messageOf } from "../base/errors.ts";
 import { methods } from "../client/methods.ts";
 import { formatId } from "../membership/member.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
@@ -16,9 +16,9 @@ import { RemovedError, StartError, UsedIdError } from "../server/contract/start-
 import { registerJoinEndpoints } from "./admit-member.ts";
 import { BackupSource, type BackupSourceOptions } from "./backup-source.ts";
 import type { BootstrapPlan } from "./bootstrap-plan.ts";
-import { MemberDirectory } from "./member-directory.ts";
+import { MemberDirectory, type UnusableContents } from "./member-directory.ts";
 import { withClient } from "./request-admission.ts";
-import { findSecondCluster } from "./second-cluster.ts";
+import { SecondClusterCheck } from "./second-cluster.ts";
 import { currentMembers, peerClientOptions } from "./survey.ts";
 import { RevertedAdmission, Wait } from "./wait.ts";
 import { type Decision, rejoinDelayMs, WaitingMember } from "./waiting-member.ts";
@@ -31,7 +31,6 @@ const failedStartRetryMs = { first: 2_000, max: 300_000 };
 const revertedRetryMs = { first: 30_000, max: 300_000 };
 const reminderMs = 30_000;
 const orphanCheckMs = 5_000;
-const secondClusterCheckMs = 5_000;
 const voterPollMs = 100;
 const rolePollMs = 1_000;
 /** The cluster has one voter less until the promotion, so it comes sooner than with `--quorate-auto-promote`. */
@@ -54,6 +53,7 @@ export class AutoJoin {
   readonly #log: Logger;
   readonly #directory: MemberDirectory;
   #waiting: WaitingMember | undefined;
+  #secondCluster: SecondClusterCheck | undefined;
   #revertedRetryMs = revertedRetryMs.first;
   #isManualLearner = false;
   #logged = { reason: "", sinceMs: 0, atMs: 0 };
@@ -74,18 +74,14 @@ export class AutoJoin {
     const directory = this.#directory;
     for (let retryAfterMs = failedStartRetryMs.first; ;) {
       const contents = directory.inspect();
-      const decision =
-        contents.kind === "data"
-          ? { plan: directory.record.plan }
-          : await this.#decide(contents.kind === "removed" ? contents.rejoinAtMs : undefined);
+      const decision = contents.kind === "data" ? { plan: directory.record.plan } : await this.#decide(contents);
       if (decision === undefined) continue;
       if ("admission" in decision) this.#prepareToJoin(contents.kind === "removed");
       try {
         const member = await start(configFor(config, decision));
         // No Raft message has been sent yet: that takes an iteration of the event loop.
-        const { claim, supersededBy, plan, wasAdmitted = false } = directory.record;
+        const { claim, plan } = directory.record;
         if (claim !== undefined) directory.record = { plan };
-        else if (supersededBy !== undefined) directory.record = { plan, wasAdmitted };
         return member;
       } catch (error) {
         if (error instanceof RemovedError || error instanceof UsedIdError) {
@@ -105,10 +101,12 @@ export class AutoJoin {
   /** Call before the member's own server takes over the peer port. */
   attach(member: Member, server: PeerServer): void {
     this.close();
-    registerJoinEndpoints(server, member, this.#directory.record.plan);
+    const check = new SecondClusterCheck(member, this.#directory, this.#options);
+    this.#secondCluster = check;
+    check.start(server);
+    registerJoinEndpoints(server, member, this.#directory.record.plan, () => check.isServing);
     member.lifecycle.after(orphanCheckMs, () => void this.#checkOrphan(member));
     if (this.#directory.record.wasAdmitted !== true) this.#followRole(member);
-    if (this.#options.dnsName !== undefined) void this.#checkSecondCluster(member);
   }
 
   close(): void {
@@ -130,12 +128,14 @@ export class AutoJoin {
     }
   }
 
-  /**
-   * Promotes a ready learner that auto-join has added. Clients are admitted only afterwards, because a learner rejects most requests.
-   *
-   * @throws {Error} if the member stops first.
-   */
-  async becomeVoter(member: Member): Promise<void> {
+  /** Call when the member is ready, and admit clients afterwards. @throws {Error} if the member stops first. */
+  async prepareToServe(member: Member): Promise<void> {
+    await this.#secondCluster?.pass();
+    await this.#becomeVoter(member);
+  }
+
+  /** Promotes a learner that auto-join has added. A learner would reject most requests. */
+  async #becomeVoter(member: Member): Promise<void> {
     const { membership, memberId, lifecycle, alarms } = member;
     const isVoter = (): boolean => membership.member(memberId)?.isLearner === false;
     if (isVoter() || this.#directory.record.wasAdmitted !== true) return;
@@ -167,7 +167,7 @@ export class AutoJoin {
   }
 
   /** @returns undefined after a pause, if the member must go on waiting. */
-  async #decide(rejoinAtMs: number | undefined): Promise<Decision | undefined> {
+  async #decide(contents: UnusableContents): Promise<Decision | undefined> {
     const { platform, backups, onWaiting } = this.#options;
     if (this.#waiting === undefined) {
       const own = { directory: this.#directory, backups: new BackupSource(backups, platform) };
@@ -175,7 +175,7 @@ export class AutoJoin {
       onWaiting(this.#waiting.server);
     }
     try {
-      return await this.#waiting.decide(rejoinAtMs);
+      return await this.#waiting.decide(contents);
     } catch (error) {
       const unchangedMs = this.#report(error);
       if (error instanceof RevertedAdmission) {
@@ -210,23 +210,6 @@ export class AutoJoin {
     return withClient(this.#options, endpoints, (client) =>
       client.call(methods.memberPromote, { ID: memberId }, { timeoutMs: 10_000 }),
     );
-  }
-
-  /** Stops the member like a removed one, so that it also stays out while the other cluster restarts. */
-  async #checkSecondCluster(member: Member): Promise<void> {
-    const { lifecycle } = member;
-    const clusterId = await findSecondCluster(member);
-    if (lifecycle.isStopping) return;
-    if (clusterId === undefined)
-      return lifecycle.after(secondClusterCheckMs, () => void this.#checkSecondCluster(member));
-    const supersededBy = formatId(clusterId);
-    this.#log.error("stopping, because another cluster runs at a member's peer URL", { "cluster-id": supersededBy });
-    try {
-      this.#directory.record = { ...this.#directory.record, supersededBy };
-    } catch (error) {
-      return lifecycle.fail(asError(error));
-    }
-    lifecycle.removed(0);
   }
 
   /**

@@ -6,7 +6,6 @@ import { messageOf } from "../base/errors.ts";
 import { normalizeAddress } from "../base/ip.ts";
 import { peerUrlOf } from "../peer/url-picker.ts";
 import type { Platform } from "../platform/platform.ts";
-import { peerDial } from "../server/cluster/peer-dial.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import { JoinClient } from "./protocol.ts";
 import { peerClientOptions, survey } from "./survey.ts";
@@ -73,8 +72,7 @@ async function leadsToThisProcess(
   url: string,
   ip: string,
 ): Promise<boolean> {
-  const dial = peerDial(config, platform, undefined, ip);
-  const client = new JoinClient({ ...peerClientOptions(config, platform), dial });
+  const client = new JoinClient(peerClientOptions(config, platform, ip));
   const [peer] = await survey(client, [url]);
   client.close();
   return peer.kind === "waiting" && peer.status.processId === processId;

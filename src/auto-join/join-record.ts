@@ -7,8 +7,9 @@ import { asObject, asString } from "../membership/json.ts";
 import type { Disk } from "../platform/disk.ts";
 import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
 import { type BootstrapPlan, parsePlan } from "./bootstrap-plan.ts";
+import { type FirstServed, parseFirstServed } from "./cluster-report.ts";
 
-const fileName = "auto-join.json";
+export const joinRecordName = "auto-join.json";
 const bytesMax = 1 << 20;
 
 export interface JoinRecord {
@@ -23,21 +24,24 @@ export interface JoinRecord {
   readonly wasAdmitted?: boolean;
   /** The member was removed as a learner that an operator had added. It does not rejoin, which would make it a voter. */
   readonly wasManualLearner?: boolean;
-  /** The ID, in hex, of a second cluster for which this member has stopped. Only an operator can choose between them. */
+  readonly firstServed?: FirstServed | undefined;
+  /** The ID, in hex, of a second cluster for which this member has stopped. It waits until an operator deletes this file. */
   readonly supersededBy?: string | undefined;
+  /** Its cluster was open to clients when it was superseded. */
+  readonly wasServing?: boolean;
 }
 
 export function hasJoinRecord(disk: Disk, memberDir: string): boolean {
-  return disk.exists(join(memberDir, fileName));
+  return disk.exists(join(memberDir, joinRecordName));
 }
 
 /** Empty if the file is missing or invalid. That is safe: the member then joins like any other. */
 export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
   if (!hasJoinRecord(disk, memberDir)) return {};
-  const file = disk.open(join(memberDir, fileName), "read");
+  const file = disk.open(join(memberDir, joinRecordName), "read");
   try {
     const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
-    const { claim, plan, wasAdmitted, wasManualLearner, supersededBy } = asObject(
+    const { claim, plan, wasAdmitted, wasManualLearner, firstServed, supersededBy, wasServing } = asObject(
       JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))),
     );
     return {
@@ -45,7 +49,9 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
       plan: plan === undefined ? undefined : parsePlan(plan),
       wasAdmitted: wasAdmitted === true,
       wasManualLearner: wasManualLearner === true,
+      firstServed: parseFirstServed(firstServed),
       supersededBy: asString(supersededBy) || undefined,
+      wasServing: wasServing === true,
     };
   } catch (error) {
     if (error instanceof SyntaxError) return {};
@@ -57,7 +63,7 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
 
 /** Atomic and durable. */
 export function writeJoinRecord(disk: Disk, memberDir: string, record: JoinRecord): void {
-  const path = join(memberDir, fileName);
+  const path = join(memberDir, joinRecordName);
   disk.makeDirectory(memberDir);
   const file = disk.open(`${path}.tmp`, "create", 0o600);
   try {

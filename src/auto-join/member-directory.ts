@@ -8,11 +8,15 @@ import { rejectUnfinishedRestore, unfinishedWalDir } from "../server/bootstrap/i
 import { hasWal } from "../server/bootstrap/stored-identity.ts";
 import { readRemovedMarker, writeRemovedMarker } from "../server/cluster/removed-marker.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
+import { SupersededError } from "../server/contract/start-error.ts";
 import { readConsistentIndex } from "../storage/backend/schema.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
-import { hasJoinRecord, type JoinRecord, readJoinRecord, writeJoinRecord } from "./join-record.ts";
+import { hasJoinRecord, type JoinRecord, joinRecordName, readJoinRecord, writeJoinRecord } from "./join-record.ts";
 
-export type Contents = { readonly kind: "data" | "empty" } | { readonly kind: "removed"; readonly rejoinAtMs: number };
+export type UnusableContents =
+  | { readonly kind: "empty" }
+  | { readonly kind: "removed"; readonly rejoinAtMs: number }
+  | { readonly kind: "superseded"; readonly error: SupersededError };
 
 export class MemberDirectory {
   readonly memberDir: string;
@@ -47,10 +51,13 @@ export class MemberDirectory {
    *
    * @throws {StartError} for data without a WAL, whose volume may only be unmounted.
    */
-  inspect(): Contents {
+  inspect(): UnusableContents | { readonly kind: "data" } {
     const { disk } = this.#platform;
     this.settleRestore();
     rejectUnfinishedRestore(disk, this.#dataDir);
+    const { supersededBy, wasServing = false } = this.record;
+    if (supersededBy !== undefined)
+      return { kind: "superseded", error: this.supersededError(supersededBy, wasServing) };
     const rejoinAtMs = readRemovedMarker(disk, this.memberDir);
     if (rejoinAtMs !== undefined) return { kind: "removed", rejoinAtMs };
     if (this.hasWal) return { kind: "data" };
@@ -59,6 +66,16 @@ export class MemberDirectory {
     // Startup completes an interrupted `etcdutl snapshot restore`.
     if (!disk.exists(walDir) && disk.exists(unfinishedWalDir(walDir))) return { kind: "data" };
     return throwMissingWal(join(this.memberDir, "snap"), walDir);
+  }
+
+  supersededError(clusterId: string, wasServing: boolean): SupersededError {
+    const loss = wasServing ? " while that was open to clients, and may lack its last writes" : "";
+    return new SupersededError(
+      `cluster ${clusterId} has superseded this member's cluster${loss}`,
+      `to join ${clusterId}, move ${this.#dataDir} away or replace its volume, and restart this member. To keep this ` +
+        `data instead, do that with all members of ${clusterId} at the same time, then delete ` +
+        `${join(this.memberDir, joinRecordName)} on each superseded member`,
+    );
   }
 
   get hasWal(): boolean {

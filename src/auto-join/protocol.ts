@@ -4,6 +4,7 @@
  *     GET  /quorate/join          the state of a member, whether it waits or runs
  *     POST /quorate/join/claim    reserves an empty member for the cluster that the caller is about to bootstrap
  *     POST /quorate/join/admit    asks a voter to add the caller as a learner, in place of any member at its URL
+ *     POST /quorate/join/report   exchanges reports between running members, to find a second cluster
  */
 import { HttpDialer } from "../http1/client.ts";
 import { fetchWhole } from "../http1/fetch.ts";
@@ -18,8 +19,14 @@ import { onlyMethod, readWholeBody, respondError } from "../peer/server.ts";
 import { peerUrlOf } from "../peer/url-picker.ts";
 import type { Admission } from "../server/contract/config.ts";
 import { type BootstrapPlan, parsePlan } from "./bootstrap-plan.ts";
+import { type ClusterReport, parseClusterReport } from "./cluster-report.ts";
 
-export const paths = { status: "/quorate/join", claim: "/quorate/join/claim", admit: "/quorate/join/admit" } as const;
+export const paths = {
+  status: "/quorate/join",
+  claim: "/quorate/join/claim",
+  admit: "/quorate/join/admit",
+  report: "/quorate/join/report",
+} as const;
 
 /** The timeout of a request that needs no proposal. */
 export const probeTimeoutMs = 3_000;
@@ -85,11 +92,15 @@ export class JoinClient {
     };
   }
 
+  async exchangeReports(url: string, own: ClusterReport): Promise<ClusterReport> {
+    return parseClusterReport(await this.#post(url, paths.report, own, probeTimeoutMs));
+  }
+
   async #post(url: string, path: string, message: object, timeoutMs: number): Promise<Fields> {
     const fields = [["Content-Type", "application/json"]] as const;
     const { head, body } = await fetchWhole(
       this.#dialer,
-      { method: "POST", base: peerUrlOf(url), path, fields, body: Buffer.from(JSON.stringify(message)) },
+      { method: "POST", base: peerUrlOf(url), path, fields, body: encode(message) },
       { timeoutMs, bodyBytesMax: smallBodyBytesMax },
     );
     return fieldsOf(head.status, body);
@@ -158,6 +169,11 @@ export function servePost(exchange: Exchange, handle: (fields: Fields) => object
 }
 
 function respondJson(exchange: Exchange, message: object): void {
-  const text = JSON.stringify(message, (_, value: unknown) => (typeof value === "bigint" ? formatId(value) : value));
-  exchange.respond(200, [["Content-Type", "application/json"]], Buffer.from(text));
+  exchange.respond(200, [["Content-Type", "application/json"]], encode(message));
+}
+
+function encode(message: object): Buffer {
+  return Buffer.from(
+    JSON.stringify(message, (_, value: unknown) => (typeof value === "bigint" ? formatId(value) : value)),
+  );
 }

@@ -1,25 +1,215 @@
 /**
- * Retained volumes can revive a cluster that was abandoned in a recovery or a restore. Behind one DNS name, clients would
- * then reach both clusters. The abandoned one is recognized by a voter whose name and peer URL now belong to the other.
+ * Old volumes can revive a cluster that a recovery, a restore or a new installation has replaced, and clients would then
+ * reach both. So a member exchanges a report with its peers before it serves, and afterwards with every listed or known
+ * member that it is not connected to. Both sides apply `mustStop`, so one direction suffices.
  */
-import { PeerClient } from "../peer/client.ts";
+import { quorumSize } from "../base/quorum.ts";
+import { formatId } from "../membership/member.ts";
+import { formatUrlsMap } from "../membership/peer-urls.ts";
+import type { PeerServer } from "../peer/server.ts";
+import type { Logger } from "../platform/logger.ts";
+import { pause } from "../repair/cluster-health.ts";
+import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
-import { currentMembers, membersAt, peerClientOptions } from "./survey.ts";
+import {
+  type ClusterReport,
+  type FirstServed,
+  isSameDeployment,
+  mustStop,
+  parseClusterReport,
+} from "./cluster-report.ts";
+import type { JoinRecord } from "./join-record.ts";
+import type { MemberDirectory } from "./member-directory.ts";
+import { JoinClient, paths, probeTimeoutMs, servePost } from "./protocol.ts";
+import { peerClientOptions } from "./survey.ts";
 
-/** @returns the ID of a cluster that has a quorum, and a member in place of one of this cluster's voters. */
-export async function findSecondCluster(member: Member): Promise<bigint | undefined> {
-  const { config, platform, membership, memberId, clusterId } = member;
-  const absent = membership.voters().filter(({ id }) => id !== memberId && !member.isConnectedTo(id));
-  if (absent.length === 0) return undefined;
-  const client = new PeerClient(peerClientOptions(config, platform));
-  const ask = async (name: string, url: string): Promise<bigint> => {
-    const other = await currentMembers(client, url);
-    const isSuccessor = membersAt(other?.members ?? [], [url]).some((each) => each.name === name);
-    if (other === undefined || other.clusterId === clusterId || !isSuccessor) throw new Error("no second cluster");
-    return other.clusterId;
-  };
-  // A silent peer must not delay the result, because this cluster is about to serve.
-  return Promise.any(absent.flatMap(({ name, peerUrls }) => peerUrls.map((url) => ask(name, url))))
-    .catch(() => undefined)
-    .finally(() => client.close());
+const intervalMs = { starting: 1_000, serving: 5_000 };
+/** Between rounds while the other cluster is stopping. */
+const retryMs = 250;
+
+export interface Deployment {
+  /** From the flags. The member's own configuration has the list with which it was bootstrapped. */
+  readonly config: MemberConfig;
+  readonly dnsName?: string | undefined;
+}
+
+export class SecondClusterCheck {
+  readonly #member: Member;
+  readonly #directory: MemberDirectory;
+  readonly #config: MemberConfig;
+  readonly #dnsName: string;
+  readonly #log: Logger;
+  /** A copy, so that a member that serves reads no file. */
+  #record: JoinRecord;
+  #firstServed: FirstServed | undefined;
+  #servingSinceMs: number | undefined;
+  /** The latest complete round, or else the first. */
+  #round: Promise<ClusterReport[]> = Promise.resolve([]);
+  /** The newest other cluster so far. It still counts after it has become unreachable. */
+  #newest: ClusterReport | undefined;
+  #onPeerServing: (() => void) | undefined;
+
+  constructor(member: Member, directory: MemberDirectory, { config, dnsName = "" }: Deployment) {
+    this.#member = member;
+    this.#directory = directory;
+    this.#config = config;
+    this.#dnsName = dnsName;
+    this.#log = member.platform.log.withCaller("auto-join/second-cluster.ts");
+    this.#record = directory.record;
+    this.#firstServed = this.#record.firstServed;
+  }
+
+  /** Whether a member of this cluster has passed the check. */
+  get isServing(): boolean {
+    return this.#servingSinceMs !== undefined;
+  }
+
+  /** The first round runs concurrently with the election. */
+  start(server: PeerServer): void {
+    server.route(paths.report, (exchange) =>
+      servePost(exchange, (fields) => {
+        this.#receive(parseClusterReport(fields));
+        return this.#report();
+      }),
+    );
+    this.#round = this.#exchangeWithAll();
+    void this.#repeatAfter(this.#round);
+  }
+
+  /**
+   * Call when the member is ready. A silent peer delays only the first member of a cluster, by one timeout at most.
+   *
+   * @throws {Error} if the member stops instead.
+   */
+  async pass(): Promise<void> {
+    const { lifecycle, platform, store } = this.#member;
+    const peerServes = new Promise<void>((resolve) => (this.#onPeerServing = resolve));
+    if (!this.isServing) await Promise.race([peerServes, this.#excludeOthers()]);
+    if (lifecycle.isStopping) throw new Error("the member stopped before it served clients");
+    const nowMs = platform.clock.now();
+    this.#firstServed ??= {
+      atMs: Math.max(nowMs, firstServedMs(this.#newest) + 1),
+      wasEmpty: store.currentRevision <= 1,
+    };
+    this.#servingSinceMs ??= nowMs;
+    if (this.#firstServed.atMs !== this.#record.firstServed?.atMs) this.#save({ firstServed: this.#firstServed });
+  }
+
+  /** Resolves when no other cluster serves, or this member has stopped for one. */
+  async #excludeOthers(): Promise<void> {
+    const { lifecycle, platform } = this.#member;
+    // Serving for the first time supersedes other clusters, so it needs current responses.
+    let others = await (this.#firstServed === undefined ? this.#exchangeWithAll() : this.#round);
+    while (!this.isServing && !lifecycle.isStopping) {
+      const earlier = this.#newest === undefined ? [] : [{ ...this.#newest, hasQuorum: false }];
+      const successor = [...others, ...earlier].find((other) => mustStop(this.#report(), other, true));
+      if (successor !== undefined) return this.#stop(successor);
+      if (!others.some(({ hasQuorum, servingSinceMs }) => hasQuorum && servingSinceMs !== undefined)) return;
+      await pause(platform.clock, retryMs);
+      others = await this.#exchangeWithAll();
+    }
+  }
+
+  async #repeatAfter(round: Promise<ClusterReport[]>): Promise<void> {
+    const { lifecycle } = this.#member;
+    await round;
+    this.#round = round;
+    if (lifecycle.isStopping) return;
+    const delayMs = this.isServing ? intervalMs.serving : intervalMs.starting;
+    lifecycle.after(delayMs, () => void this.#repeatAfter(this.#exchangeWithAll()));
+  }
+
+  /** @returns the reports of other clusters that arrive within the timeout. */
+  async #exchangeWithAll(): Promise<ClusterReport[]> {
+    const { config, platform, lifecycle } = this.#member;
+    const others: ClusterReport[] = [];
+    const exchange = async (url: string, ip?: string): Promise<void> => {
+      const client = new JoinClient(peerClientOptions(config, platform, ip));
+      const report = await client.exchangeReports(url, this.#report()).catch(() => undefined);
+      client.close();
+      if (report !== undefined && this.#receive(report)) others.push(report);
+    };
+    // Unlisted members have no known URL. They are assumed to share this member's port and certificate names.
+    const exchangeByDns = async (): Promise<void> => {
+      if (this.#dnsName === "" || this.isServing) return;
+      const addresses = await platform.resolver.lookupAddresses(this.#dnsName).catch(() => []);
+      await Promise.all(addresses.map((ip) => exchange(config.initialAdvertisePeerUrls[0], ip)));
+    };
+    const all = Promise.all([...this.#peerUrls().map((url) => exchange(url)), exchangeByDns()]);
+    await Promise.race([all, new Promise<void>((resolve) => lifecycle.after(probeTimeoutMs, resolve))]);
+    return others;
+  }
+
+  #peerUrls(): string[] {
+    const member = this.#member;
+    const { initialCluster, initialAdvertisePeerUrls } = this.#config;
+    const members = member.membership.members();
+    const connected = this.isServing ? members.filter(({ id }) => member.isConnectedTo(id)) : [];
+    const urls = new Set([...initialCluster, ...members].flatMap(({ peerUrls }) => peerUrls));
+    for (const url of [...initialAdvertisePeerUrls, ...connected.flatMap(({ peerUrls }) => peerUrls)]) urls.delete(url);
+    return [...urls];
+  }
+
+  #report(): ClusterReport {
+    const member = this.#member;
+    const { config, clusterId, memberId, membership, raft } = member;
+    const voters = membership.voters();
+    const connected = voters.filter(({ id }) => id === memberId || member.isConnectedTo(id));
+    return {
+      clusterId,
+      member: formatUrlsMap([{ name: config.name, peerUrls: config.initialAdvertisePeerUrls.toSorted() }]),
+      initialCluster: formatUrlsMap(this.#config.initialCluster),
+      dnsName: this.#dnsName,
+      hasQuorum: raft.leaderId !== 0n && connected.length >= quorumSize(voters.length),
+      firstServed: this.#firstServed,
+      servingSinceMs: this.#servingSinceMs,
+    };
+  }
+
+  /** @returns whether the report is from another cluster of this deployment. */
+  #receive(other: ClusterReport): boolean {
+    const own = this.#report();
+    if (other.clusterId === own.clusterId) this.#adopt(other);
+    if (other.clusterId === own.clusterId || !isSameDeployment(own, other)) return false;
+    if (this.#newest === undefined || firstServedMs(other) > firstServedMs(this.#newest)) {
+      this.#newest = other;
+      this.#log.warn("found a member of a second cluster", {
+        "remote-peer": other.member,
+        "remote-peer-cluster-id": formatId(other.clusterId),
+      });
+    }
+    if (mustStop(own, other, false)) this.#stop(other);
+    return true;
+  }
+
+  /** The later time counts, because an operator who resumes a superseded cluster renews it. */
+  #adopt(peer: ClusterReport): void {
+    if (firstServedMs(peer) > (this.#firstServed?.atMs ?? -Infinity)) this.#firstServed = peer.firstServed;
+    if (peer.servingSinceMs === undefined) return;
+    this.#servingSinceMs = Math.min(peer.servingSinceMs, this.#servingSinceMs ?? Infinity);
+    this.#onPeerServing?.();
+  }
+
+  /** The record keeps the member out after a restart, also while the other cluster is down. */
+  #stop({ clusterId }: ClusterReport): void {
+    const { lifecycle } = this.#member;
+    if (lifecycle.isStopping) return;
+    const supersededBy = formatId(clusterId);
+    this.#save({ supersededBy, wasServing: this.isServing });
+    lifecycle.fail(this.#directory.supersededError(supersededBy, this.isServing));
+  }
+
+  /** A full disk must prevent neither a start nor a stop. */
+  #save(changes: JoinRecord): void {
+    this.#record = { ...this.#record, ...changes };
+    try {
+      this.#directory.record = this.#record;
+    } catch (error) {
+      this.#log.warn("failed to record the result of the check for a second cluster", { error });
+    }
+  }
+}
+
+function firstServedMs(report: ClusterReport | undefined): number {
+  return report?.firstServed?.atMs ?? -Infinity;
 }

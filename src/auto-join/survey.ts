@@ -53,6 +53,7 @@ export function membersAt(members: readonly ClusterMember[], urls: readonly stri
   return members.filter(({ peerUrls }) => peerUrls.some((url) => urls.includes(url)));
 }
 
-export function peerClientOptions(config: MemberConfig, platform: Platform): PeerClientOptions {
-  return { platform, dialTimeoutMs: peerDialTimeoutMs(config), dial: peerDial(config, platform) };
+/** @param ip - the address to dial, in place of a lookup of the URL's host. */
+export function peerClientOptions(config: MemberConfig, platform: Platform, ip?: string): PeerClientOptions {
+  return { platform, dialTimeoutMs: peerDialTimeoutMs(config), dial: peerDial(config, platform, undefined, ip) };
 }

@@ -24,7 +24,7 @@ import type { BootstrapPlan, PinnedRestore } from "./bootstrap-plan.ts";
 import { requireOnlyListedAddresses } from "./dns-check.ts";
 import { IncomingDials } from "./incoming-dials.ts";
 import { firstMember, isListedCluster, requireAllEmpty } from "./listed-members.ts";
-import type { MemberDirectory } from "./member-directory.ts";
+import type { MemberDirectory, UnusableContents } from "./member-directory.ts";
 import { JoinClient, paths, probeTimeoutMs, servePost, serveStatus, type WaitingStatus } from "./protocol.ts";
 import { type LiveCluster, requestAdmission } from "./request-admission.ts";
 import { currentMembers, membersAt, peerClientOptions, type PeerState, survey } from "./survey.ts";
@@ -93,30 +93,23 @@ export class WaitingMember {
   /**
    * Makes one attempt. A plan is recorded in the data directory; an admission is left to the caller.
    *
-   * @param rejoinAtMs - undefined for an empty directory.
    * @throws {Error} with the reason to wait.
    */
-  async decide(rejoinAtMs: number | undefined): Promise<Decision> {
-    const state = rejoinAtMs === undefined ? "empty" : "removed";
+  async decide(contents: UnusableContents): Promise<Decision> {
+    const state = contents.kind === "empty" ? "empty" : "removed";
     this.#state = state;
+    if (contents.kind === "superseded") throw new Wait(contents.error.message, contents.error.advice);
     try {
-      return await this.#decide(rejoinAtMs);
+      return await this.#decide(contents.kind === "removed" ? contents.rejoinAtMs : undefined);
     } catch (error) {
       this.#state = state;
       throw error;
     }
   }
 
+  /** @param rejoinAtMs - undefined for an empty directory. */
   async #decide(rejoinAtMs: number | undefined): Promise<Decision> {
     const { config, directory } = this.#parts;
-    const { supersededBy } = directory.record;
-    if (rejoinAtMs !== undefined && supersededBy !== undefined) {
-      throw new Wait(
-        `this member has the data of an earlier cluster, and found cluster ${supersededBy} at a member's peer URL`,
-        `to join that cluster, empty ${config.dataDir} or its volume and restart this member. To keep this data ` +
-          `instead, stop that cluster, empty its volumes, and delete ${directory.memberDir}/removed-*`,
-      );
-    }
     const peers = await survey(this.#client, this.#peerUrls());
     if (peers.some(({ kind }) => kind !== "waiting")) this.#source = undefined;
     for (const peer of peers) {

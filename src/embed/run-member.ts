@@ -190,7 +190,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     options.stalls?.start();
     options.onStarted?.(member);
     await member.whenReady();
-    await autoJoin?.becomeVoter(member);
+    await autoJoin?.prepareToServe(member);
     if (stoppedToRejoin !== undefined) throw new Error("the member was removed");
     isServing = true;
     log.info("ready to serve client requests");

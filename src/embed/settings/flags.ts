@@ -251,7 +251,7 @@ export const flags = {
     "Clustering",
     text,
     "",
-    "DNS name that resolves to the addresses of all members, such as a headless Service. --quorate-auto-join bootstraps a cluster only if each address belongs to a member of --initial-cluster, and stops a member that finds a second cluster.",
+    "DNS name that resolves to the addresses of all members, such as a headless Service. --quorate-auto-join bootstraps a cluster only if each address belongs to a member of --initial-cluster. A starting member also checks these addresses for a second cluster.",
   ),
   "quorate-auto-join-restore": flag(
     "Clustering",
