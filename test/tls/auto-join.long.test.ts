@@ -73,6 +73,25 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     for (const index of [0, 3]) expect(await get(cluster.connect(index), "key")).toBe("value");
   });
 
+  test("the old majority does not serve when it returns after a recovery", async () => {
+    await cluster.start(all);
+    await put(cluster.connect(0), "key", "old");
+    for (const member of cluster.members) await member?.kill();
+    const recover = ["recover", `--from=${cluster.dataDir(0)}`, "--initial-cluster=m0", "--write-out=json"];
+    const { clusterId } = JSON.parse((await runAsync(program("quorate"), recover)).stdout) as { clusterId: string };
+    expect((await runAsync(program("quorate"), [...recover, `--yes=${clusterId}`])).code).toBe(0);
+    await cluster.start([0]);
+    await put(cluster.connect(0), "key", "new");
+
+    for (const member of await Promise.all([1, 2].map((index) => cluster.launch(index)))) {
+      expect(await member.waitForLine("the member stops: it has found a second cluster")).toBe(true);
+      expect(await member.waitForLine("ready to serve client requests")).toBe(false);
+    }
+    await cluster.wipe(1);
+    await cluster.start([1]);
+    expect(await get(cluster.connect(1), "key")).toBe("new");
+  });
+
   test("a restore takes the newest of two repositories, once every member has it", async () => {
     const [repository, saved] = ["continuous", "saved"].map((name) => join(cluster.folder, name));
     const continuous = `--quorate-backup-url=${repository}`;
