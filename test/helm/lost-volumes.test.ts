@@ -81,3 +81,33 @@ test("recovers from the loss of three volumes of five, from the newer of the oth
   await db.waitForMembers(5);
   await writer.expectNoLostWrites(5);
 });
+
+test("retained claims do not revive their cluster after a smaller installation", async () => {
+  const { kubelet } = cluster;
+  await writer.pause();
+  await db.helm("uninstall", "db");
+  await db.waitForPods([]);
+  await db.kubectl("delete", "pvc/data-db-0");
+  const values = [image, "replicas=1", "shutdownDelaySeconds=1"];
+  await expect(db.apply(...values)).rejects.toThrow("the claim data-db-4 of an earlier installation");
+  await db.apply(...values, "forceScaleIn=5-to-1-at-revision-1");
+  await db.waitForMembers(1);
+  await db.exec("etcdctl put cluster new");
+
+  await setMaintenance(true);
+  await expect(db.apply("replicas=4")).rejects.toThrow(/no pod is ready.*forceScaleOut=1-to-4-at-revision-3/);
+  const forced = "--set=replicas=4,forceScaleOut=1-to-4-at-revision-3";
+  await db.helm("upgrade", "db", chart, "--reuse-values", forced, "--dry-run=server");
+  await setMaintenance(false);
+  await db.waitForMembers(1);
+
+  await db.apply("replicas=4");
+  const retained = ["db-1", "db-2", "db-3"];
+  const isWaiting = (pod: string): boolean => /waiting to join.*has superseded/.test(kubelet.container(pod).log);
+  await eventually("the old members wait", () => retained.every(isWaiting), { pauseMs: 200, limitMs: 120_000 });
+  for (const pod of retained) expect(kubelet.container(pod).log).not.toContain("open to clients");
+  await expect(db.apply("replicas=1", "forceScaleIn=4-to-1-at-revision-5")).rejects.toThrow("may be joining");
+  await db.kubectl("delete", "--wait=false", ...retained.flatMap((pod) => [`pvc/data-${pod}`, `pod/${pod}`]));
+  await db.waitForMembers(4);
+  expect(await db.exec("etcdctl get cluster --print-value-only", 3)).toBe("new\n");
+});

@@ -7,8 +7,9 @@ imagePullSecrets: []
 
 # To raise it, only upgrade. Before you lower it, run `quorate member scale-in`.
 replicas: 3
-# Skips the check of one scale-in. The error of that check prints the value, which is valid for one release revision.
+# Each skips the check of one change of replicas. The error of that check prints the value, which is valid for one release revision.
 forceScaleIn: ""
+forceScaleOut: ""
 
 # Runs the pods without their members, for `quorate recover` after quorum loss. Delete the pods after a change.
 maintenance: false

@@ -55,44 +55,12 @@ persistence.storageClass: {{ .Values.persistence.storageClass | default "" | quo
 {{- $listed := dig "data" "ETCD_INITIAL_CLUSTER" "" $config | splitList "," | compact | len }}
 {{- $from := max $listed (dig "spec" "replicas" 0 $statefulSet) | int }}
 {{- $to := int .Values.replicas }}
-{{- $override := printf "%d-to-%d-at-revision-%d" $from $to .Release.Revision }}
-{{- if and (lt $to $from) (ne .Values.forceScaleIn $override) }}
-  {{- range $ordinal := until $from }}
-    {{- $name := printf "%s-%d" $.Release.Name $ordinal }}
-    {{- $state := include "quorate.podState" (lookup "v1" "Pod" $.Release.Namespace $name) }}
-    {{- $problem := "" }}
-    {{- if lt $ordinal $to }}
-      {{- if ne $state "ready" }}{{ $problem = "would remain, but is not ready" }}{{ end }}
-    {{- else if eq $state "ready" }}
-      {{- $problem = "is still a member" }}
-    {{- else if ne $state "removed" }}
-      {{- $problem = "may still be a member: its pod reports no removal in the last 7 minutes" }}
-    {{- end }}
-    {{- if $problem }}
-      {{- fail (printf "cannot lower replicas from %d to %d: %s %s. First run `kubectl exec -n %s %s-0 -- quorate member scale-in %d`, then upgrade again. If `etcdctl member list` shows only the members that remain, skip this check with --set forceScaleIn=%s" $from $to $name $problem $.Release.Namespace $.Release.Name $to $override) }}
-    {{- end }}
-  {{- end }}
+{{- $change := dict "Release" .Release "Values" .Values "from" $from "to" $to }}
+{{- if eq $from 0 }}
+  {{- include "quorate.checkInstall" $change }}
+{{- else if lt $to $from }}
+  {{- include "quorate.checkScaleIn" $change }}
+{{- else if gt $to $from }}
+  {{- include "quorate.checkScaleOut" $change }}
 {{- end }}
-{{- end }}
-
-{{/*
-"ready", "removed" or "unknown". A pod that is merely not ready may still be a member. A removed member exits with a log
-line that becomes the container's termination message, and rejoins 10 minutes later. Its pod must be gone by then,
-after a shutdown delay of up to 2 minutes.
-*/}}
-{{- define "quorate.podState" -}}
-{{- $state := "unknown" }}
-{{- range dig "status" "containerStatuses" list . }}
-  {{- if eq .name "etcd" }}
-    {{- $exit := dig "state" "terminated" (dig "lastState" "terminated" dict .) . }}
-    {{- if contains "the member has been permanently removed from the cluster" (dig "message" "" $exit) }}
-      {{- $age := sub (now | unixEpoch) (toDate "2006-01-02T15:04:05Z07:00" $exit.finishedAt | unixEpoch) }}
-      {{- if lt $age 420 }}{{ $state = "removed" }}{{ end }}
-    {{- end }}
-  {{- end }}
-{{- end }}
-{{- range dig "status" "conditions" list . }}
-  {{- if and (eq .type "Ready") (eq .status "True") }}{{ $state = "ready" }}{{ end }}
-{{- end }}
-{{- $state }}
 {{- end }}
