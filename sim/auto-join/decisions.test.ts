@@ -1,6 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { rejoinDelayMs } from "../../src/auto-join/waiting-member.ts";
-import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
+import { VirtualClock, VirtualDisk, VirtualDrive } from "../../src/platform/virtual/index.ts";
+import { LogMismatchError } from "../../src/raft/errors.ts";
+import { copyContents } from "../../test/support/copied-drive.ts";
 import { flipBit } from "../../test/support/flip-bit.ts";
 import { initialClusterOf } from "../run/recover-machines.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
@@ -159,6 +161,40 @@ describe("replacement", { timeout: 60_000 }, () => {
     fleet.wipe(m1);
     await fleet.requireSettled();
     expect(idOf(m1)).not.toBe(before);
+    await expectComplete(fleet);
+  });
+
+  test.each([2, 3])("of the only listed member resumes after a crash with %i members in the cluster", async (count) => {
+    const fleet = await formed({ size: 1 });
+    const [m1, m2, m3] = [fleet.machines[0], fleet.addMachine(), fleet.addMachine()];
+    fleet.start(m2, m3);
+    await fleet.requireSettled();
+    await fleet.runFor(6_000);
+    fleet.wipe(m1);
+    await fleet.world.scheduler.runUntil(() => m2.member?.membership.members().length === 2);
+    fleet.halt(m1);
+    await fleet.runFor(3_000);
+    // Without the learner, the state is that of a leader failure between the two changes.
+    const learner = m2.member?.membership.members().find(({ isLearner }) => isLearner);
+    if (count === 2) await fleet.world.scheduler.run(Promise.resolve(m2.member?.changes.remove(learner?.id ?? 0n)));
+    expect(m2.member?.membership.members()).toHaveLength(count);
+    fleet.start(m1);
+    await expectComplete(fleet);
+  });
+
+  test("follows the rollback of a volume", async () => {
+    const fleet = await formed();
+    fleet.expectedErrors.push(LogMismatchError);
+    const [follower] = fleet.machines.filter(({ member }) => member?.raft.leaderId !== member?.memberId);
+    const [before, copy] = [idOf(follower), new VirtualDrive({ seed: 1 })];
+    copyContents(follower.drive.root, copy.root);
+    await fleet.runFor(1_000);
+    follower.kill();
+    follower.drive = copy;
+    fleet.start(follower);
+    await fleet.requireSettled();
+    expect(idOf(follower)).not.toBe(before);
+    expect(quarantined(follower)).toHaveLength(1);
     await expectComplete(fleet);
   });
 

@@ -8,6 +8,7 @@ import { PeerClient } from "../peer/client.ts";
 import type { PeerServer } from "../peer/server.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
+import { LogMismatchError } from "../raft/errors.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { type ClusterAccess, pause } from "../repair/cluster-health.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
@@ -128,6 +129,16 @@ export class AutoJoin {
     }
   }
 
+  /**
+   * Call before the process exits with a fatal error. A volume that was rolled back has lost acknowledged entries and
+   * votes, so the next start replaces the member.
+   */
+  noteFailed(error: Error): void {
+    if (!(error instanceof LogMismatchError)) return;
+    this.#log.warn("the data directory is an older copy; after a restart, this member quarantines it and rejoins");
+    this.noteRemoved(false);
+  }
+
   /** Call when the member is ready, and admit clients afterwards. @throws {Error} if the member stops first. */
   async prepareToServe(member: Member): Promise<void> {
     await this.#secondCluster?.pass();
@@ -152,11 +163,12 @@ export class AutoJoin {
 
   /** A disk error ends the process, like any other at startup. */
   #prepareToJoin(hasOldData: boolean): void {
+    const { joining } = this.#directory.record;
     if (hasOldData) {
       const fields = { "set-aside": this.#directory.quarantine() };
       this.#log.warn("the data of the removed member is quarantined and may be deleted", fields);
     }
-    this.noteAdmitted();
+    this.#directory.record = { joining, wasAdmitted: true };
   }
 
   /** Remembers the member's last role, which the membership no longer has after the removal. */

@@ -3,7 +3,7 @@
  * The functions are synchronous, so that no request is handled between a decision and its record.
  */
 import { join } from "node:path";
-import { asObject, asString } from "../membership/json.ts";
+import { asObject, asString, asStrings } from "../membership/json.ts";
 import type { Disk } from "../platform/disk.ts";
 import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
 import { type BootstrapPlan, parsePlan } from "./bootstrap-plan.ts";
@@ -11,6 +11,12 @@ import { type FirstServed, parseFirstServed } from "./cluster-report.ts";
 
 export const joinRecordName = "auto-join.json";
 const bytesMax = 1 << 20;
+
+interface Joining {
+  /** In hex. */
+  readonly clusterId: string;
+  readonly peerUrls: readonly string[];
+}
 
 export interface JoinRecord {
   /**
@@ -20,6 +26,8 @@ export interface JoinRecord {
   readonly claim?: string | undefined;
   /** How this member was bootstrapped. It counts only together with a WAL. */
   readonly plan?: BootstrapPlan | undefined;
+  /** The cluster that was asked to admit this member. Once it has removed the predecessor, none of its members dials here. */
+  readonly joining?: Joining | undefined;
   /** Auto-join or a repair has added this member, so it promotes itself. A learner that an operator added does not. */
   readonly wasAdmitted?: boolean;
   /** The member was removed as a learner that an operator had added. It does not rejoin, which would make it a voter. */
@@ -41,12 +49,13 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
   const file = disk.open(join(memberDir, joinRecordName), "read");
   try {
     const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
-    const { claim, plan, wasAdmitted, wasManualLearner, firstServed, supersededBy, wasServing } = asObject(
+    const { claim, plan, joining, wasAdmitted, wasManualLearner, firstServed, supersededBy, wasServing } = asObject(
       JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))),
     );
     return {
       claim: asString(claim) || undefined,
       plan: plan === undefined ? undefined : parsePlan(plan),
+      joining: joining === undefined ? undefined : parseJoining(joining),
       wasAdmitted: wasAdmitted === true,
       wasManualLearner: wasManualLearner === true,
       firstServed: parseFirstServed(firstServed),
@@ -59,6 +68,11 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
   } finally {
     file.close();
   }
+}
+
+function parseJoining(value: unknown): Joining {
+  const { clusterId, peerUrls } = asObject(value);
+  return { clusterId: asString(clusterId), peerUrls: asStrings(peerUrls) };
 }
 
 /** Atomic and durable. */

@@ -13,7 +13,7 @@ import { messageOf } from "../base/errors.ts";
 import { asString } from "../membership/json.ts";
 import { formatId, isPublished } from "../membership/member.ts";
 import { formatUrlsMap } from "../membership/peer-urls.ts";
-import { PeerClient } from "../peer/client.ts";
+import { type ClusterMembers, PeerClient } from "../peer/client.ts";
 import { PeerServer, respondError } from "../peer/server.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -75,6 +75,7 @@ export class WaitingMember {
     this.#dials = new IncomingDials(platform.clock);
     this.#processId = this.#randomId();
     this.#startedMs = platform.clock.monotonic();
+    this.#remember(parts.directory.record.joining?.peerUrls ?? []);
     this.server = new PeerServer(platform);
     this.server.route(paths.status, (exchange) => serveStatus(exchange, this.#status()));
     this.server.route(paths.claim, (exchange) => servePost(exchange, ({ token }) => this.#claim(asString(token))));
@@ -132,8 +133,8 @@ export class WaitingMember {
     await this.#checkNotAwaited(peers);
     if (rejoinAtMs !== undefined) {
       throw new Wait(
-        "this member was removed from its cluster, and no cluster with a quorum responds",
-        `start the other members; to take part in a new cluster instead, move ${config.dataDir} away and restart`,
+        "this member was removed from its cluster or has an outdated volume, and no cluster with a quorum responds",
+        `start the other members, or run \`quorate recover\` if their quorum is permanently lost; to take part in a new cluster instead, move ${config.dataDir} away and restart`,
       );
     }
     return this.#bootstrap(peers);
@@ -166,9 +167,11 @@ export class WaitingMember {
 
   async #findCluster(peers: readonly PeerState[]): Promise<LiveCluster | undefined> {
     const running = peers.filter((peer) => peer.kind === "running");
-    const { config } = this.#parts;
+    const { config, directory } = this.#parts;
+    const isOwn = ({ clusterId, members }: ClusterMembers): boolean =>
+      isListedCluster(config, members) || formatId(clusterId) === directory.record.joining?.clusterId;
     const all = await Promise.all(running.map(({ url }) => currentMembers(this.#peerClient, url)));
-    const lists = all.map((list) => (list !== undefined && isListedCluster(config, list.members) ? list : undefined));
+    const lists = all.map((list) => (list !== undefined && isOwn(list) ? list : undefined));
     const cluster = lists.find((list) => list !== undefined);
     if (cluster === undefined) {
       const at = all.findIndex((list) => list !== undefined);
@@ -196,7 +199,10 @@ export class WaitingMember {
     if (rejoinAtMs !== undefined) this.#checkMayRejoin(cluster, rejoinAtMs);
     const { claim } = directory.record;
     // An unwritable directory must fail before the membership changes.
-    directory.record = { claim };
+    directory.record = {
+      claim,
+      joining: { clusterId: formatId(cluster.clusterId), peerUrls: [...this.#unlistedUrls] },
+    };
     const parts = { config, connect, processId: this.#processId, client: this.#client, dials: this.#dials };
     const admission = await requestAdmission(parts, cluster);
     if (directory.record.claim !== claim) throw new Wait("the cluster has lost its data while it added this member");
@@ -296,7 +302,7 @@ export class WaitingMember {
     if (urls.length > 0) {
       throw new Wait(
         `${config.name} has seen a member with data at ${urls[0]}`,
-        `to keep that data, stop the empty members and run \`quorate recover\` with it; to discard it, stop that member and restart ${config.name}`,
+        `to keep that data, stop the empty members and run \`quorate recover\` with it; to discard it, stop that member, and restart ${config.name} with an empty data directory`,
       );
     }
     if (platform.clock.monotonic() - this.#startedMs < listenMs) throw new Wait(`${config.name} has just started`);

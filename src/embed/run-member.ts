@@ -95,7 +95,9 @@ export async function runMember(options: RunOptions): Promise<RunningMember> {
 async function runOnce(options: RunOptions): Promise<RunningMember | undefined> {
   const { platform, onRemoved } = options;
   let audit: AuditLog | undefined;
+  let autoJoin: AutoJoin | undefined;
   const onFatal = (error: Error): void => {
+    autoJoin?.noteFailed(error);
     audit?.abandon();
     options.onFatal(error);
   };
@@ -121,7 +123,6 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     onHandled,
     onSent: (call, tookMs) => statistics?.requests.onSent(call, tookMs),
   });
-  let autoJoin: AutoJoin | undefined;
   let isServing = false;
   let stoppedToRejoin: Promise<void> | undefined;
   try {
