@@ -188,6 +188,7 @@ test("scales out again on a retained volume, and checks a scale-in against the l
   expect(await db.exec("ls data", 3)).toMatch(/member.*broken/);
   await writer.expectNoLostWrites(4);
   await expect(db.apply()).rejects.toThrow("from 4 to 3: db-3 is still a member");
+  await db.kubectl("delete", "statefulset", "db", "--cascade=orphan");
   const { version } = JSON.parse(await db.helm("status", "db", "--output=json")) as { version: number };
   await expect(db.apply(`forceScaleIn=4-to-3-at-revision-${version + 1}`)).rejects.toThrow("db-3 is still a member");
 });

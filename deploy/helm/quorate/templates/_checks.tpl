@@ -41,19 +41,17 @@ persistence.storageClass: {{ .Values.persistence.storageClass | default "" | quo
 {{- range $key, $value := include "quorate.fixedValues" . | fromYaml }}
   {{- $installed := dig "metadata" "annotations" (printf "quorate/%s" $key) $value $config }}
   {{- if ne $installed $value }}
-    {{- fail (printf "%s cannot change from %q to %q: restarted members could not reach the others. Install a new release and restore a backup into it" $key $installed $value) }}
+    {{- fail (printf "%s cannot change from %q to %q: restarted members could not reach the others. Install a new release and restore a backup into it. If the claims were created with the new value, uninstall and install again, which keeps them" $key $installed $value) }}
   {{- end }}
 {{- end }}
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-{{- range $key, $value := include "quorate.claimValues" . | fromYaml }}
-  {{- $installed := dig "metadata" "annotations" (printf "quorate/%s" $key) $value $statefulSet }}
-  {{- if ne $installed $value }}
-    {{- fail (printf "%s cannot change from %q to %q: a StatefulSet's claim template is immutable. Run `kubectl delete statefulset -n %s %s --cascade=orphan`, which keeps the pods, and upgrade again. The value then applies to new claims: expand the existing claims, or replace the members one at a time" $key $installed $value $.Release.Namespace $.Release.Name) }}
-  {{- end }}
-{{- end }}
 {{- /* After `kubectl scale`, either the StatefulSet or the member list may be the larger. */}}
 {{- $listed := dig "data" "ETCD_INITIAL_CLUSTER" "" $config | splitList "," | compact | len }}
 {{- $from := max $listed (dig "spec" "replicas" 0 $statefulSet) | int }}
+{{- if not $statefulSet }}
+  {{- /* A new StatefulSet adopts orphaned pods, and deletes those beyond its replicas. */}}
+  {{- $from = include "quorate.countOrdinals" (dict "Release" .Release "kind" "Pod" "prefix" .Release.Name) | atoi | max $from | int }}
+{{- end }}
 {{- $to := int .Values.replicas }}
 {{- $change := dict "Release" .Release "Values" .Values "from" $from "to" $to }}
 {{- if eq $from 0 }}
@@ -62,5 +60,11 @@ persistence.storageClass: {{ .Values.persistence.storageClass | default "" | quo
   {{- include "quorate.checkScaleIn" $change }}
 {{- else if gt $to $from }}
   {{- include "quorate.checkScaleOut" $change }}
+{{- end }}
+{{- range $key, $value := include "quorate.claimValues" . | fromYaml }}
+  {{- $installed := dig "metadata" "annotations" (printf "quorate/%s" $key) $value $statefulSet }}
+  {{- if ne $installed $value }}
+    {{- fail (printf "%s cannot change from %q to %q: a StatefulSet's claim template is immutable. Run `kubectl delete statefulset -n %s %s --cascade=orphan`, which keeps the pods, and upgrade again. The value then applies to new claims: expand the existing claims, or replace the members one at a time" $key $installed $value $.Release.Namespace $.Release.Name) }}
+  {{- end }}
 {{- end }}
 {{- end }}

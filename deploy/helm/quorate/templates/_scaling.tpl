@@ -2,16 +2,11 @@
 
 {{/* Claims that get no pod may belong to voters, or hold the only copy of the data. */}}
 {{- define "quorate.checkInstall" -}}
-{{- $from := 0 }}
-{{- $prefix := printf "data-%s-" .Release.Name }}
-{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
-  {{- if and (regexMatch (printf "^%s[0-9]+$" $prefix) .metadata.name) (not .metadata.deletionTimestamp) }}
-    {{- $from = trimPrefix $prefix .metadata.name | atoi | add1 | max $from }}
-  {{- end }}
-{{- end }}
+{{- $prefix := printf "data-%s" .Release.Name }}
+{{- $from := include "quorate.countOrdinals" (dict "Release" .Release "kind" "PersistentVolumeClaim" "prefix" $prefix) | atoi }}
 {{- $override := printf "%d-to-%d-at-revision-%d" $from .to .Release.Revision }}
 {{- if and (lt .to $from) (ne .Values.forceScaleIn $override) }}
-  {{- fail (printf "cannot install with replicas=%d: the claim %s%d of an earlier installation may belong to a member. Install with replicas=%d, or delete the claims that you no longer need. If their members were removed, skip this check with --set forceScaleIn=%s" .to $prefix (sub $from 1) $from $override) }}
+  {{- fail (printf "cannot install with replicas=%d: the claim %s-%d of an earlier installation may belong to a member. Install with replicas=%d, or delete the claims that you no longer need. If their members were removed, skip this check with --set forceScaleIn=%s" .to $prefix (sub $from 1) $from $override) }}
 {{- end }}
 {{- end }}
 
@@ -81,6 +76,17 @@ after a shutdown delay of up to 2 minutes.
   {{- if and (eq .type "Ready") (eq .status "True") }}{{ $state = "ready" }}{{ end }}
 {{- end }}
 {{- $state }}
+{{- end }}
+
+{{/* The highest ordinal plus one among the objects named PREFIX-ORDINAL that are not being deleted. */}}
+{{- define "quorate.countOrdinals" -}}
+{{- $count := 0 }}
+{{- range (lookup "v1" .kind .Release.Namespace "").items }}
+  {{- if and (regexMatch (printf "^%s-[0-9]{1,3}$" $.prefix) .metadata.name) (not .metadata.deletionTimestamp) }}
+    {{- $count = splitList "-" .metadata.name | last | atoi | add1 | max $count }}
+  {{- end }}
+{{- end }}
+{{- $count }}
 {{- end }}
 
 {{- define "quorate.secondsSince" -}}
