@@ -55,7 +55,11 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
   if (hasWal) prepare(disk, log, walDir, "WAL directory");
   else if (disk.list(snapDir).some((name) => name.endsWith(".snap"))) throwMissingWal(snapDir, walDir);
   // A fully fsynced WAL is still lost if the entry of a parent directory is not durable.
-  else if (!config.unsafeNoFsync) syncDirectoryEntries(disk, [config.dataDir, memberDir, snapDir]);
+  else if (!config.unsafeNoFsync) {
+    const walParents = missingDirectories(disk, dirname(walDir));
+    if (walParents.length > 0) prepare(disk, log, dirname(walDir), "WAL directory");
+    syncDirectoryEntries(disk, [config.dataDir, memberDir, snapDir, ...walParents]);
+  }
   return { memberDir, snapDir, walDir, backendPath, hasWal, hasBackend };
 }
 
