@@ -137,6 +137,25 @@ describe("with a backup repository", { timeout: 60_000 }, () => {
     expect(fleet.acknowledged.size).toBe(0);
   });
 
+  test("a timeline is restored again if its cluster has returned and written to it", async () => {
+    const fleet = await formed({ size: 1, flags: [...backupFlags, "--quorate-auto-join-restore"] });
+    const [m1] = fleet.machines;
+    const { drive } = m1;
+    m1.flags = [...m1.flags, "--quorate-auto-join-timeline=1"];
+    fleet.wipe(m1);
+    await fleet.runFor(12_000);
+    m1.kill();
+    m1.drive = drive;
+    fleet.start(m1);
+    await fleet.runFor(6_000);
+    const latest = [...[...fleet.acknowledged.values()][0].keys()].at(-1);
+    await fleet.runFor(6_000);
+    fleet.wipe(m1);
+    await fleet.runFor(12_000);
+    expect((await fleet.keysOn(m1))?.keys).toContain(latest);
+    await fleet.finish();
+  });
+
   test("a timeline that was already restored is not restored again", async () => {
     const fleet = await formed({ flags: [...backupFlags, "--quorate-auto-join-restore"] });
     for (const machine of fleet.machines) machine.flags = [...machine.flags, "--quorate-auto-join-timeline=1"];
@@ -196,6 +215,25 @@ describe("replacement", { timeout: 60_000 }, () => {
     expect(idOf(follower)).not.toBe(before);
     expect(quarantined(follower)).toHaveLength(1);
     await expectComplete(fleet);
+  });
+
+  test("spares the voters that a rolled-back volume does not know", async () => {
+    const fleet = await formed({ size: 1 });
+    const [m1, m2, m3] = [fleet.machines[0], fleet.addMachine(), fleet.addMachine()];
+    const copy = new VirtualDrive({ seed: 1 });
+    copyContents(m1.drive.root, copy.root);
+    fleet.start(m2, m3);
+    await fleet.requireSettled();
+    await fleet.runFor(1_000);
+    const written = [...[...fleet.acknowledged.values()][0].keys()];
+    for (const machine of fleet.machines) fleet.halt(machine);
+    m1.drive = copy;
+    fleet.start(m1, m2);
+    await expectWaiting(fleet, m2, /does not list this member/);
+    fleet.start(m3);
+    await fleet.runFor(10_000);
+    expect([...((await fleet.keysOn(m2))?.keys ?? [])]).toEqual(expect.arrayContaining(written));
+    await fleet.finish();
   });
 
   test("leaves a member that responds at the peer URL", async () => {

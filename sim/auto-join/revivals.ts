@@ -12,6 +12,8 @@ export interface Scenario {
   readonly replacement: "recovery" | "installation";
   /** The old cluster has no member at the new cluster's URLs. */
   readonly isDisjoint: boolean;
+  /** The old cluster ran without auto-join. */
+  readonly predatesFlag?: boolean;
 }
 
 export interface Replaced {
@@ -23,7 +25,13 @@ export interface Replaced {
 }
 
 /** Returns with all machines down, before the new cluster's first start. */
-export async function replaceCluster({ seed, size, replacement, isDisjoint }: Scenario): Promise<Replaced> {
+export async function replaceCluster({
+  seed,
+  size,
+  replacement,
+  isDisjoint,
+  predatesFlag = false,
+}: Scenario): Promise<Replaced> {
   const fleet = new Fleet({
     seed,
     size,
@@ -33,8 +41,10 @@ export async function replaceCluster({ seed, size, replacement, isDisjoint }: Sc
   const [current, retained] = [machines.slice(0, -quorumSize(size)), machines.slice(-quorumSize(size))];
   fleet.expectedErrors.push(SupersededError);
   publish(fleet, machines);
+  setAutoJoin(machines, !predatesFlag);
   fleet.start(...machines);
   await fleet.requireSettled();
+  setAutoJoin(machines, true);
   await fleet.runFor(isDisjoint ? 6_000 : 1_000);
   for (const machine of current) {
     const id = machine.member?.memberId ?? 0n;
@@ -62,6 +72,11 @@ export async function replaceCluster({ seed, size, replacement, isDisjoint }: Sc
     }
   }
   return { fleet, current, retained };
+}
+
+/** Takes effect at the next start. */
+export function setAutoJoin(machines: readonly Machine[], isOn: boolean): void {
+  for (const machine of machines) machine.flags = [...machine.flags, `--quorate-auto-join=${isOn}`];
 }
 
 /** Starts the machines, and lets their cluster acknowledge writes. */
@@ -93,6 +108,7 @@ export async function reviveCluster(seed: number): Promise<readonly string[]> {
     size: seed % 3 === 0 ? 5 : 3,
     replacement: seed % 2 === 0 ? "recovery" : "installation",
     isDisjoint: seed % 4 >= 2,
+    predatesFlag: seed % 2 === 0 && seed % 5 < 3,
   });
   const { random, problems } = fleet;
   await serve(fleet, current);

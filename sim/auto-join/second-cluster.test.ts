@@ -3,7 +3,7 @@ import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { SupersededError } from "../../src/server/contract/start-error.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
-import { isSuperseded, publish, replaceCluster, type Scenario, serve } from "./revivals.ts";
+import { isSuperseded, publish, replaceCluster, type Scenario, serve, setAutoJoin } from "./revivals.ts";
 
 const recovery: Scenario = { seed: 1, size: 3, replacement: "recovery", isDisjoint: false };
 
@@ -17,8 +17,10 @@ function writeTimes({ acknowledged }: Fleet): number[][] {
   return [...acknowledged.values()].map((keys) => [...keys.values()]);
 }
 
-function deleteRecord({ world }: Fleet, { drive }: Machine): void {
-  new VirtualDisk(drive, new VirtualClock(world.scheduler)).remove(`${dataDir}/member/auto-join.json`);
+function deleteMarker({ world }: Fleet, { drive }: Machine): void {
+  const disk = new VirtualDisk(drive, new VirtualClock(world.scheduler));
+  const [marker] = disk.list(`${dataDir}/member`).filter((name) => name.startsWith("superseded-by-"));
+  disk.remove(`${dataDir}/member/${marker}`);
 }
 
 describe("a replaced cluster", { timeout: 60_000 }, () => {
@@ -27,7 +29,7 @@ describe("a replaced cluster", { timeout: 60_000 }, () => {
     await serve(fleet, current);
     fleet.start(...retained);
     await expectSuperseded(fleet, retained);
-    for (const machine of retained) deleteRecord(fleet, machine);
+    for (const machine of retained) deleteMarker(fleet, machine);
     await expectSuperseded(fleet, retained);
     fleet.halt(current[0]);
     for (const machine of retained) machine.powerFail();
@@ -35,7 +37,7 @@ describe("a replaced cluster", { timeout: 60_000 }, () => {
     await expectSuperseded(fleet, retained);
     expect(fleet.problems).toEqual([]);
 
-    for (const machine of retained) deleteRecord(fleet, machine);
+    for (const machine of retained) deleteMarker(fleet, machine);
     await serve(fleet, retained);
     fleet.start(...current);
     await expectSuperseded(fleet, current);
@@ -59,17 +61,39 @@ describe("a replaced cluster", { timeout: 60_000 }, () => {
     expect(await fleet.finish()).toEqual([]);
   });
 
-  test("does not serve while its successor responds without a quorum", async () => {
-    const { fleet, current, retained } = await replaceCluster({ ...recovery, size: 5 });
-    await serve(fleet, current);
-    fleet.halt(current[0]);
-    fleet.start(...retained);
-    await fleet.runFor(12_000);
-    expect(retained.map(({ isServing }) => isServing)).toEqual([false, false, false]);
-    await serve(fleet, current);
-    await expectSuperseded(fleet, retained);
-    expect(await fleet.finish()).toEqual([]);
-  });
+  test.each([false, true])(
+    "does not serve while its successor responds without a quorum (predates the flag: %s)",
+    async (predatesFlag) => {
+      const { fleet, current, retained } = await replaceCluster({ ...recovery, size: 5, predatesFlag });
+      await serve(fleet, current);
+      fleet.halt(current[0]);
+      fleet.start(...retained);
+      await fleet.runFor(12_000);
+      expect(retained.map(({ isServing }) => isServing)).toEqual([false, false, false]);
+      await serve(fleet, current);
+      await expectSuperseded(fleet, retained);
+      expect(await fleet.finish()).toEqual([]);
+    },
+  );
+
+  test.each([
+    [false, true],
+    [true, false],
+    [true, true],
+  ])(
+    "stops whichever cluster ran without the flag first (old: %s, new: %s)",
+    async (predatesFlag, startsWithoutFlag) => {
+      const { fleet, current, retained } = await replaceCluster({ ...recovery, predatesFlag });
+      setAutoJoin(current, !startsWithoutFlag);
+      await serve(fleet, current);
+      fleet.halt(current[0]);
+      await serve(fleet, retained);
+      setAutoJoin(current, true);
+      await serve(fleet, current);
+      await expectSuperseded(fleet, retained);
+      await fleet.finish();
+    },
+  );
 
   test.each(["recovery", "installation"] as const)(
     "stops before the cluster of a later %s serves again",
@@ -103,8 +127,11 @@ describe("a cluster that serves", { timeout: 60_000 }, () => {
     expect(fleet.acknowledged.size).toBe(1);
   });
 
-  test("supersedes an empty cluster that was bootstrapped during a partition", async () => {
-    const fleet = new Fleet({ seed: 1, size: 1 });
+  test.each([
+    ["bootstrapped", []],
+    ["restored", ["--quorate-backup-url=s3://simulated/etcd", "--quorate-auto-join-restore"]],
+  ])("supersedes a cluster that was %s during a partition", async (_, flags) => {
+    const fleet = new Fleet({ seed: 1, size: 1, flags });
     fleet.expectedErrors.push(SupersededError);
     const [m1, ...unlisted] = [fleet.machines[0], fleet.addMachine(), fleet.addMachine()];
     fleet.start(...fleet.machines);

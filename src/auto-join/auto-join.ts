@@ -157,7 +157,7 @@ export class AutoJoin {
     }
     // The ID in the alarm does not prove which member was wrong, so it is not disarmed automatically.
     if (!alarms.isRaised(AlarmType.Corrupt)) return;
-    const advice = "run `quorate disarm CORRUPT`, which compares the members first";
+    const advice = "compare the members with `quorate doctor`; if their data is equal, run `quorate disarm CORRUPT`";
     this.#log.warn("this member has joined, but the CORRUPT alarm is still active", { advice });
   }
 
@@ -226,7 +226,8 @@ export class AutoJoin {
 
   /**
    * A member that restarts before it has received the membership does not know its current peers. If it was removed
-   * meanwhile, they do not dial it either.
+   * meanwhile, they do not dial it either. A voter relies on its peers to report the removal: a list that lacks it may
+   * also come from a volume that was rolled back.
    */
   async #checkOrphan(member: Member): Promise<void> {
     const { config, platform } = this.#options;
@@ -238,12 +239,17 @@ export class AutoJoin {
     client.close();
     if (lifecycle.isStopping) return;
     if (lists.some((list) => list?.clusterId === clusterId && !list.members.some(({ id }) => id === memberId))) {
-      return lifecycle.removed(0);
+      const isVoter = member.membership.member(memberId)?.isLearner === false;
+      if (!isVoter && member.integrity.isolatedMemberIds.length === 0) return lifecycle.removed(0);
+      const advice = `if that peer's volume is an older copy, empty it; if this member was removed, move ${this.#directory.paths} away and restart it`;
+      this.#report(
+        new Wait("a peer with a quorum does not list this member, and has not reported its removal", advice),
+      );
     }
     const foreign = lists.find((list) => list !== undefined && list.clusterId !== clusterId);
     if (foreign !== undefined) {
       const reason = `this member has data of cluster ${formatId(clusterId)}, but its peers form ${formatId(foreign.clusterId)}`;
-      this.#report(new Wait(reason, `to join them, move ${config.dataDir} away and restart this member`));
+      this.#report(new Wait(reason, `to join them, move ${this.#directory.paths} away and restart this member`));
     }
     lifecycle.after(orphanCheckMs, () => void this.#checkOrphan(member));
   }

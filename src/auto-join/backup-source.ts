@@ -1,4 +1,5 @@
 /** The member's backup repositories, as the reason not to bootstrap an empty cluster and as the source of a restore. */
+import { relate } from "../backup/repository/lineage.ts";
 import { describePoint } from "../backup/repository/repository.ts";
 import { summarizeTimelines } from "../backup/repository/timeline-summary.ts";
 import type { ObjectStore } from "../backup/store/object-store.ts";
@@ -134,7 +135,12 @@ export class BackupSource {
 /** A flag that was left in place after one restore must not discard everything written since at the next. */
 async function rejectObsolete(store: ObjectStore, id: string | undefined): Promise<void> {
   const { summaries } = await summarizeTimelines(store);
-  const successor = summaries.find(({ timeline }) => id !== undefined && timeline.parent?.timeline === id);
+  const selected = summaries.find(({ timeline }) => timeline.id === id);
+  if (selected === undefined) return;
+  // A timeline that was written to after the restore has later writes of its own.
+  const successor = summaries.find(
+    ({ timeline }) => timeline.parent?.timeline === id && relate(timeline, selected, summaries) !== "concurrent",
+  );
   if (successor === undefined) return;
   throw new Wait(
     `--quorate-auto-join-timeline selects ${id}, which timeline ${successor.timeline.id} continues`,

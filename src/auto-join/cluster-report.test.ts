@@ -11,13 +11,22 @@ const base: ClusterReport = {
   servingSinceMs: undefined,
 };
 
+const origins = [
+  { createdBy: "auto-join" },
+  { createdBy: "operator" },
+  { createdBy: "unknown" },
+  { createdBy: "unknown", replaces: "1" },
+  { createdBy: "unknown", replaces: "2" },
+] as const;
 /** Every order of the times, including those that only wrong clocks produce. */
 const served = [1, 2, 3].flatMap((atMs) =>
-  [false, true].flatMap((wasEmpty) =>
-    [undefined, 0, 1, 2, 3, 4].map((servingSinceMs) => ({ ...base, firstServed: { atMs, wasEmpty }, servingSinceMs })),
+  origins.flatMap((origin) =>
+    [undefined, 0, 1, 2, 3, 4].map((servingSinceMs) => ({ ...base, firstServed: { atMs, ...origin }, servingSinceMs })),
   ),
 );
-const pairs = served.flatMap((a) => [base, ...served].map((b) => [a, { ...b, clusterId: 2n }] as const));
+const pairs = served.flatMap((a) =>
+  [base, ...served].map((b) => [a, { ...b, clusterId: 2n, member: "c=http://c:1" }] as const),
+);
 
 test("exactly one of two clusters with a quorum stops", () => {
   const stops = (own: ClusterReport, other: ClusterReport) => mustStop(own, other, own.servingSinceMs === undefined);

@@ -1,11 +1,17 @@
 /** What running members report to each other about their clusters, and the rule that selects one of two clusters. */
 import { asObject, asString } from "../membership/json.ts";
-import { parseId } from "../membership/member.ts";
+import { formatId, parseId } from "../membership/member.ts";
 
 /** When a cluster first served clients with auto-join. A member that joins later adopts it. */
 export interface FirstServed {
   readonly atMs: number;
-  readonly wasEmpty: boolean;
+  /**
+   * `auto-join`: empty members bootstrapped or restored it. `operator`: it was recovered, restored or resumed manually.
+   * `unknown`: it had run without the flag, so it may be much older than `atMs`.
+   */
+  readonly createdBy: "auto-join" | "operator" | "unknown";
+  /** With `unknown`: the ID, in hex, of the cluster that it was recovered or restored from. */
+  readonly replaces?: string | undefined;
 }
 
 export interface ClusterReport {
@@ -23,10 +29,12 @@ export interface ClusterReport {
 
 /** Both configurations must agree, because an unrelated cluster may have taken over a member's address and name. */
 export function isSameDeployment(a: ClusterReport, b: ClusterReport): boolean {
-  const lists = ({ initialCluster }: ClusterReport, { member }: ClusterReport): boolean =>
-    `,${initialCluster},`.includes(`,${member},`);
   if (a.dnsName !== "" && a.dnsName === b.dnsName) return true;
   return a.initialCluster === b.initialCluster || (lists(a, b) && lists(b, a));
+}
+
+function lists({ initialCluster }: ClusterReport, { member }: ClusterReport): boolean {
+  return `,${initialCluster},`.includes(`,${member},`);
 }
 
 /**
@@ -39,15 +47,25 @@ export function mustStop(own: ClusterReport, other: ClusterReport, isAboutToServ
   // A cluster that has never served has no acknowledged write to lose.
   if (own.firstServed === undefined) return isAboutToServe && other.hasQuorum;
   if (other.firstServed === undefined) return false;
-  const laterByMs = own.firstServed.atMs - other.firstServed.atMs;
-  const isNewer = laterByMs === 0 ? own.clusterId > other.clusterId : laterByMs > 0;
-  if (isNewer) return other.hasQuorum && wasOverlooked(other, own.firstServed);
-  return (other.hasQuorum || isAboutToServe) && !wasOverlooked(own, other.firstServed);
+  const replaces = (a: ClusterReport, b: ClusterReport): number =>
+    Number(a.firstServed?.replaces === formatId(b.clusterId));
+  const order = replaces(own, other) - replaces(other, own) || rankOf(own.firstServed) - rankOf(other.firstServed);
+  const isSuccessor = order === 0 ? own.clusterId > other.clusterId : order > 0;
+  if (isSuccessor) return other.hasQuorum && wasOverlooked(other, own);
+  return (other.hasQuorum || isAboutToServe) && !wasOverlooked(own, other);
 }
 
-/** An empty cluster replaces no running one: its members would have waited if they had reached it. */
-function wasOverlooked({ servingSinceMs }: ClusterReport, successor: FirstServed): boolean {
-  return successor.wasEmpty && servingSinceMs !== undefined && servingSinceMs < successor.atMs;
+/** A later cluster ranks higher. Those of unknown age rank lowest, and among them the first to get the flag is highest. */
+export function rankOf(firstServed: FirstServed | undefined): number {
+  if (firstServed === undefined) return -Infinity;
+  return firstServed.createdBy === "unknown" ? -firstServed.atMs : firstServed.atMs;
+}
+
+/** Auto-join replaces no running cluster: the empty members would have waited if their list had included it. */
+function wasOverlooked(older: ClusterReport, successor: ClusterReport): boolean {
+  const { firstServed } = successor;
+  if (firstServed?.createdBy !== "auto-join" || lists(successor, older)) return false;
+  return older.servingSinceMs !== undefined && older.servingSinceMs < firstServed.atMs;
 }
 
 /** @throws {SyntaxError} */
@@ -67,8 +85,12 @@ export function parseClusterReport(value: unknown): ClusterReport {
 /** @throws {SyntaxError} */
 export function parseFirstServed(value: unknown): FirstServed | undefined {
   if (value === undefined) return undefined;
-  const { atMs, wasEmpty } = asObject(value);
-  return { atMs: asTime(atMs), wasEmpty: wasEmpty === true };
+  const { atMs, createdBy, replaces } = asObject(value);
+  return {
+    atMs: asTime(atMs),
+    createdBy: createdBy === "auto-join" || createdBy === "operator" ? createdBy : "unknown",
+    replaces: asString(replaces) || undefined,
+  };
 }
 
 function asTime(value: unknown): number {

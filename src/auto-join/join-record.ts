@@ -2,14 +2,14 @@
  * `member/auto-join.json`, which upstream etcd ignores. It is in `member/` so that it disappears with the data.
  * The functions are synchronous, so that no request is handled between a decision and its record.
  */
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { asObject, asString, asStrings } from "../membership/json.ts";
 import type { Disk } from "../platform/disk.ts";
 import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
 import { type BootstrapPlan, parsePlan } from "./bootstrap-plan.ts";
 import { type FirstServed, parseFirstServed } from "./cluster-report.ts";
 
-export const joinRecordName = "auto-join.json";
+const fileName = "auto-join.json";
 const bytesMax = 1 << 20;
 
 interface Joining {
@@ -33,23 +33,21 @@ export interface JoinRecord {
   /** The member was removed as a learner that an operator had added. It does not rejoin, which would make it a voter. */
   readonly wasManualLearner?: boolean;
   readonly firstServed?: FirstServed | undefined;
-  /** The ID, in hex, of a second cluster for which this member has stopped. It waits until an operator deletes this file. */
-  readonly supersededBy?: string | undefined;
-  /** Its cluster was open to clients when it was superseded. */
-  readonly wasServing?: boolean;
+  /** The cluster is new, or was superseded. If it serves, it is the newest cluster. Replaced by `firstServed`. */
+  readonly isNewCluster?: boolean;
 }
 
 export function hasJoinRecord(disk: Disk, memberDir: string): boolean {
-  return disk.exists(join(memberDir, joinRecordName));
+  return disk.exists(join(memberDir, fileName));
 }
 
 /** Empty if the file is missing or invalid. That is safe: the member then joins like any other. */
 export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
   if (!hasJoinRecord(disk, memberDir)) return {};
-  const file = disk.open(join(memberDir, joinRecordName), "read");
+  const file = disk.open(join(memberDir, fileName), "read");
   try {
     const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
-    const { claim, plan, joining, wasAdmitted, wasManualLearner, firstServed, supersededBy, wasServing } = asObject(
+    const { claim, plan, joining, wasAdmitted, wasManualLearner, firstServed, isNewCluster } = asObject(
       JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))),
     );
     return {
@@ -59,8 +57,7 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
       wasAdmitted: wasAdmitted === true,
       wasManualLearner: wasManualLearner === true,
       firstServed: parseFirstServed(firstServed),
-      supersededBy: asString(supersededBy) || undefined,
-      wasServing: wasServing === true,
+      isNewCluster: isNewCluster === true,
     };
   } catch (error) {
     if (error instanceof SyntaxError) return {};
@@ -77,7 +74,7 @@ function parseJoining(value: unknown): Joining {
 
 /** Atomic and durable. */
 export function writeJoinRecord(disk: Disk, memberDir: string, record: JoinRecord): void {
-  const path = join(memberDir, joinRecordName);
+  const path = join(memberDir, fileName);
   disk.makeDirectory(memberDir);
   const file = disk.open(`${path}.tmp`, "create", 0o600);
   try {
@@ -88,5 +85,6 @@ export function writeJoinRecord(disk: Disk, memberDir: string, record: JoinRecor
     file.close();
   }
   disk.rename(`${path}.tmp`, path);
-  syncDirectoryEntries(disk, [path, memberDir]);
+  // The data directory may be new too, and a start that finds a restored WAL does not fsync its entry.
+  syncDirectoryEntries(disk, [path, memberDir, dirname(memberDir)]);
 }

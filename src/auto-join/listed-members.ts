@@ -74,7 +74,7 @@ function checkEmpty(name: string, { url, status }: EmptyPeer, list: string): voi
   if (status.state === "removed") {
     throw new Wait(
       `${name} has the data of a removed member`,
-      `to keep that data, stop ${name} and run \`quorate recover --from DATA_DIR --initial-cluster ${name}=${url}\` there; otherwise move the data directory of ${name} away and restart it`,
+      `to keep that data, stop ${name} and run \`quorate recover --from DATA_DIR --initial-cluster ${name}=${url}\` there; otherwise move the data and WAL directories of ${name} away and restart it`,
     );
   }
   if (status.initialCluster !== list) {

@@ -8,10 +8,11 @@ import { rejectUnfinishedRestore, unfinishedWalDir } from "../server/bootstrap/i
 import { hasWal } from "../server/bootstrap/stored-identity.ts";
 import { readRemovedMarker, writeRemovedMarker } from "../server/cluster/removed-marker.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
-import { SupersededError } from "../server/contract/start-error.ts";
+import type { SupersededError } from "../server/contract/start-error.ts";
 import { readConsistentIndex } from "../storage/backend/schema.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
-import { hasJoinRecord, type JoinRecord, joinRecordName, readJoinRecord, writeJoinRecord } from "./join-record.ts";
+import { hasJoinRecord, type JoinRecord, readJoinRecord, writeJoinRecord } from "./join-record.ts";
+import { readSupersededMarker, supersededError } from "./superseded-marker.ts";
 
 export type UnusableContents =
   | { readonly kind: "empty" }
@@ -55,9 +56,8 @@ export class MemberDirectory {
     const { disk } = this.#platform;
     this.settleRestore();
     rejectUnfinishedRestore(disk, this.#dataDir);
-    const { supersededBy, wasServing = false } = this.record;
-    if (supersededBy !== undefined)
-      return { kind: "superseded", error: this.supersededError(supersededBy, wasServing) };
+    const superseded = readSupersededMarker(disk, this.memberDir);
+    if (superseded !== undefined) return { kind: "superseded", error: supersededError(this, superseded) };
     const rejoinAtMs = readRemovedMarker(disk, this.memberDir);
     if (rejoinAtMs !== undefined) return { kind: "removed", rejoinAtMs };
     if (this.hasWal) return { kind: "data" };
@@ -68,14 +68,9 @@ export class MemberDirectory {
     return throwMissingWal(join(this.memberDir, "snap"), walDir);
   }
 
-  supersededError(clusterId: string, wasServing: boolean): SupersededError {
-    const loss = wasServing ? " while that was open to clients, and may lack its last writes" : "";
-    return new SupersededError(
-      `cluster ${clusterId} has superseded this member's cluster${loss}`,
-      `to join ${clusterId}, move ${this.#dataDir} away or replace its volume, and restart this member. To keep this ` +
-        `data instead, do that with all members of ${clusterId} at the same time, then delete ` +
-        `${join(this.memberDir, joinRecordName)} on each superseded member`,
-    );
+  /** For advice: everything that must be moved away to make the member empty. A WAL alone can rebuild the data. */
+  get paths(): string {
+    return this.#walDir === undefined ? this.#dataDir : `${this.#dataDir} and ${this.#walDir}`;
   }
 
   get hasWal(): boolean {

@@ -3,6 +3,7 @@
  * reach both. So a member exchanges a report with its peers before it serves, and afterwards with every listed or known
  * member that it is not connected to. Both sides apply `mustStop`, so one direction suffices.
  */
+import { readOrigin } from "../backup/repository/origin.ts";
 import { quorumSize } from "../base/quorum.ts";
 import { formatId } from "../membership/member.ts";
 import { formatUrlsMap } from "../membership/peer-urls.ts";
@@ -17,10 +18,12 @@ import {
   isSameDeployment,
   mustStop,
   parseClusterReport,
+  rankOf,
 } from "./cluster-report.ts";
 import type { JoinRecord } from "./join-record.ts";
 import type { MemberDirectory } from "./member-directory.ts";
 import { JoinClient, paths, probeTimeoutMs, servePost } from "./protocol.ts";
+import { supersededError, writeSupersededMarker } from "./superseded-marker.ts";
 import { peerClientOptions } from "./survey.ts";
 
 const intervalMs = { starting: 1_000, serving: 5_000 };
@@ -66,6 +69,9 @@ export class SecondClusterCheck {
 
   /** The first round runs concurrently with the election. */
   start(server: PeerServer): void {
+    const { wasAdmitted, isNewCluster } = this.#record;
+    if (this.#member.integrity.startedNew && wasAdmitted !== true && isNewCluster !== true)
+      this.#save({ isNewCluster: true });
     server.route(paths.report, (exchange) =>
       servePost(exchange, (fields) => {
         this.#receive(parseClusterReport(fields));
@@ -82,17 +88,25 @@ export class SecondClusterCheck {
    * @throws {Error} if the member stops instead.
    */
   async pass(): Promise<void> {
-    const { lifecycle, platform, store } = this.#member;
+    const { lifecycle, platform } = this.#member;
+    if (this.#firstServed === undefined && this.#record.isNewCluster !== true) await this.#assumeUnknownAge();
     const peerServes = new Promise<void>((resolve) => (this.#onPeerServing = resolve));
     if (!this.isServing) await Promise.race([peerServes, this.#excludeOthers()]);
     if (lifecycle.isStopping) throw new Error("the member stopped before it served clients");
     const nowMs = platform.clock.now();
     this.#firstServed ??= {
-      atMs: Math.max(nowMs, firstServedMs(this.#newest) + 1),
-      wasEmpty: store.currentRevision <= 1,
+      atMs: Math.max(nowMs, rankOf(this.#newest?.firstServed) + 1),
+      createdBy: this.#record.plan === undefined ? "operator" : "auto-join",
     };
     this.#servingSinceMs ??= nowMs;
-    if (this.#firstServed.atMs !== this.#record.firstServed?.atMs) this.#save({ firstServed: this.#firstServed });
+    if (this.#firstServed.atMs !== this.#record.firstServed?.atMs)
+      this.#save({ firstServed: this.#firstServed, isNewCluster: false });
+  }
+
+  async #assumeUnknownAge(): Promise<void> {
+    const { disk, clock } = this.#member.platform;
+    const { clusterId, parentClusterId } = await readOrigin(disk, this.#directory.memberDir);
+    this.#firstServed ??= { atMs: clock.now(), createdBy: "unknown", replaces: clusterId ?? parentClusterId };
   }
 
   /** Resolves when no other cluster serves, or this member has stopped for one. */
@@ -171,7 +185,7 @@ export class SecondClusterCheck {
     const own = this.#report();
     if (other.clusterId === own.clusterId) this.#adopt(other);
     if (other.clusterId === own.clusterId || !isSameDeployment(own, other)) return false;
-    if (this.#newest === undefined || firstServedMs(other) > firstServedMs(this.#newest)) {
+    if (this.#newest === undefined || rankOf(other.firstServed) > rankOf(this.#newest.firstServed)) {
       this.#newest = other;
       this.#log.warn("found a member of a second cluster", {
         "remote-peer": other.member,
@@ -182,21 +196,26 @@ export class SecondClusterCheck {
     return true;
   }
 
-  /** The later time counts, because an operator who resumes a superseded cluster renews it. */
+  /** The higher rank counts, because an operator who resumes a superseded cluster renews it. */
   #adopt(peer: ClusterReport): void {
-    if (firstServedMs(peer) > (this.#firstServed?.atMs ?? -Infinity)) this.#firstServed = peer.firstServed;
+    if (rankOf(peer.firstServed) > rankOf(this.#firstServed)) this.#firstServed = peer.firstServed;
     if (peer.servingSinceMs === undefined) return;
     this.#servingSinceMs = Math.min(peer.servingSinceMs, this.#servingSinceMs ?? Infinity);
     this.#onPeerServing?.();
   }
 
-  /** The record keeps the member out after a restart, also while the other cluster is down. */
+  /** The marker keeps the member out after a restart, also while the other cluster is down. */
   #stop({ clusterId }: ClusterReport): void {
-    const { lifecycle } = this.#member;
+    const { lifecycle, platform } = this.#member;
     if (lifecycle.isStopping) return;
-    const supersededBy = formatId(clusterId);
-    this.#save({ supersededBy, wasServing: this.isServing });
-    lifecycle.fail(this.#directory.supersededError(supersededBy, this.isServing));
+    const superseded = { clusterId: formatId(clusterId), wasServing: this.isServing };
+    try {
+      writeSupersededMarker(platform.disk, this.#directory.memberDir, superseded);
+      this.#save({ plan: undefined, firstServed: undefined, isNewCluster: true });
+    } catch (error) {
+      this.#log.warn("failed to record that this member's cluster is superseded", { error });
+    }
+    lifecycle.fail(supersededError(this.#directory, superseded));
   }
 
   /** A full disk must prevent neither a start nor a stop. */
@@ -208,8 +227,4 @@ export class SecondClusterCheck {
       this.#log.warn("failed to record the result of the check for a second cluster", { error });
     }
   }
-}
-
-function firstServedMs(report: ClusterReport | undefined): number {
-  return report?.firstServed?.atMs ?? -Infinity;
 }

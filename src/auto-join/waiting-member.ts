@@ -110,7 +110,7 @@ export class WaitingMember {
 
   /** @param rejoinAtMs - undefined for an empty directory. */
   async #decide(rejoinAtMs: number | undefined): Promise<Decision> {
-    const { config, directory } = this.#parts;
+    const { directory } = this.#parts;
     const peers = await survey(this.#client, this.#peerUrls());
     if (peers.some(({ kind }) => kind !== "waiting")) this.#source = undefined;
     for (const peer of peers) {
@@ -134,7 +134,7 @@ export class WaitingMember {
     if (rejoinAtMs !== undefined) {
       throw new Wait(
         "this member was removed from its cluster or has an outdated volume, and no cluster with a quorum responds",
-        `start the other members, or run \`quorate recover\` if their quorum is permanently lost; to take part in a new cluster instead, move ${config.dataDir} away and restart`,
+        `start the other members, or run \`quorate recover\` if their quorum is permanently lost; to take part in a new cluster instead, move ${directory.paths} away and restart`,
       );
     }
     return this.#bootstrap(peers);
@@ -219,7 +219,7 @@ export class WaitingMember {
     if (this.#parts.directory.record.wasManualLearner === true) {
       throw new Wait(
         "this member was removed as a learner that an operator had added, and would rejoin as a voter",
-        `stop it if it is no longer needed; to make it a voter, move ${this.#parts.config.dataDir} away and restart it`,
+        `stop it if it is no longer needed; to make it a voter, move ${this.#parts.directory.paths} away and restart it`,
       );
     }
     const remainingMs = rejoinAtMs - this.#parts.platform.clock.now();

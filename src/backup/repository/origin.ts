@@ -10,6 +10,8 @@ const bytesMax = 4096;
 export interface Origin {
   /** The point that `quorate restore` chose in a timeline. */
   readonly parent?: TimelineParent | undefined;
+  /** The ID in hex of the cluster that wrote that timeline. Files of earlier releases lack it. */
+  readonly parentClusterId?: string | undefined;
   /** The source cluster's ID in hex, if the data came from a disk or a saved snapshot. */
   readonly clusterId?: string | undefined;
 }
@@ -34,6 +36,7 @@ export async function readOrigin(disk: Disk, memberDir: string): Promise<Origin>
     const origin = JSON.parse(bytes.toString("utf8", 0, await file.read(bytes, 0))) as Origin | null;
     return {
       parent: isParent(origin?.parent) ? origin.parent : undefined,
+      parentClusterId: typeof origin?.parentClusterId === "string" ? origin.parentClusterId : undefined,
       clusterId: typeof origin?.clusterId === "string" ? origin.clusterId : undefined,
     };
   } catch (error) {

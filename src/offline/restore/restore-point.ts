@@ -50,7 +50,8 @@ export async function restorePoint(
     const point = await materialize(platform, repository, plan, { ...options, path });
     const { index, revision } = point;
     const parent = plan.timeline && ({ timeline: plan.timeline.id, index, revision, reason: "restore" } as const);
-    await writeOrigin(platform.disk, memberDir, parent === undefined ? { clusterId: plan.clusterId } : { parent });
+    const origin = parent === undefined ? { clusterId: plan.clusterId } : { parent, parentClusterId: plan.clusterId };
+    await writeOrigin(platform.disk, memberDir, origin);
     return {
       cluster: await replaceCluster(platform, path, { ...options, point, source: plan.timeline?.id ?? plan.base.key }),
       point,

@@ -137,6 +137,7 @@ export class ClusterComponents {
     this.integrity = new MemberIntegrity({
       ...checkParts,
       backend,
+      startedNew: this.history.startedNew,
       // A peer outside the membership matters only while an alarm names it.
       isolatedMemberIds: () =>
         this.history.isolatedPeerIds.filter(

@@ -91,7 +91,8 @@ export function describeNext(plan: Plan, tlsFlags: readonly string[] | undefined
     tlsFlags === undefined && plan.members.some(({ peerUrls, clientUrls }) => isSecure([...peerUrls, ...clientUrls]));
   const lines = [
     "Next, start the member on each machine as usual (systemctl start etcd, the static pod); the --initial-cluster",
-    "flags are ignored now. Or run the commands below.",
+    "flags are ignored now. Or run the commands below, with any other flags that the members had, such as",
+    "--quorate-auto-join and its --initial-cluster.",
     ...(isUnknown
       ? [
           "Replace the placeholders in capitals with the paths of your certificates; --config-file reads them from a file.",
