@@ -22,7 +22,7 @@
   {{- if lt $ordinal $.to }}
     {{- if ne $state "ready" }}{{ $doubts = append $doubts (printf "%s would remain, but is not ready" $name) }}{{ end }}
   {{- else if eq $state "ready" }}
-    {{- fail (printf "%s %s is still a member. %s" $refusal $name $advice) }}
+    {{- fail (printf "%s %s is still a member. %s. A pod needs a few seconds to show its removal" $refusal $name $advice) }}
   {{- else if eq $state "starting" }}
     {{- fail (printf "%s %s has started within the last minute, and may be joining. %s" $refusal $name $advice) }}
   {{- else if ne $state "removed" }}
