@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
 import type { Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
 
@@ -22,5 +23,30 @@ test.each([
   fleet.wipe(m1);
   await fleet.requireSettled();
   expect(unsyncedParents(m1)).toEqual([]);
+  expect(await fleet.finish()).toEqual([]);
+});
+
+test("a restore and a quarantine keep the WAL directory, which may be a mount point", { timeout: 60_000 }, async () => {
+  const fleet = new Fleet({ seed: 1, size: 3, flags: ["--wal-dir=/wal", ...restoreFlags] });
+  const { machines, world } = fleet;
+  const [m1, m2] = machines;
+  fleet.start(...machines);
+  await fleet.runFor(9_000);
+  for (const machine of machines) fleet.wipe(machine);
+  const disk = () => new VirtualDisk(m1.drive, new VirtualClock(world.scheduler));
+  disk().makeDirectory("/wal/lost+found");
+  const mountPoint = m1.drive.find("/wal");
+  await fleet.requireSettled();
+  const id = m1.member?.memberId ?? 0n;
+  fleet.halt(m1);
+  await fleet.runFor(6_000);
+  await world.scheduler.run(Promise.resolve(m2.member?.changes.remove(id)));
+  fleet.start(m1);
+  await fleet.requireSettled();
+  expect(m1.drive.find("/wal") === mountPoint).toBe(true);
+  const [quarantine] = disk()
+    .list("/wal")
+    .filter((name) => name.endsWith(".broken"));
+  expect(disk().list(`/wal/${quarantine}`)).toEqual([expect.stringMatching(/\.wal$/)]);
   expect(await fleet.finish()).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { dirname, join, resolve } from "node:path";
 import { CorruptionError } from "../base/corruption.ts";
 import type { Platform } from "../platform/platform.ts";
 import { brokenName } from "../repair/quarantine.ts";
-import { throwMissingWal } from "../server/bootstrap/data-dir.ts";
+import { syncDirectoryEntries, throwMissingWal } from "../server/bootstrap/data-dir.ts";
 import { rejectUnfinishedRestore, unfinishedWalDir } from "../server/bootstrap/interrupted-restore.ts";
 import { hasWal } from "../server/bootstrap/stored-identity.ts";
 import { readRemovedMarker, writeRemovedMarker } from "../server/cluster/removed-marker.ts";
@@ -27,7 +27,7 @@ export class MemberDirectory {
   readonly #restoredDir: string;
   readonly #platform: Platform;
   readonly #dataDir: string;
-  /** Undefined if the WAL is in `member/wal`. */
+  /** Undefined if the WAL is in `member/wal`. It may be a mount point or a symbolic link, so it is never renamed. */
   readonly #walDir: string | undefined;
 
   constructor({ dataDir, walDir }: MemberConfig, platform: Platform) {
@@ -36,7 +36,10 @@ export class MemberDirectory {
     this.memberDir = join(dataDir, "member");
     this.#restoredDir = join(dataDir, "auto-join.restored");
     this.#walDir = walDir === undefined || resolve(walDir) === resolve(this.memberDir, "wal") ? undefined : walDir;
-    this.staging = { dataDir: join(dataDir, "auto-join.restoring"), walDir: this.#walDir && `${this.#walDir}.staged` };
+    this.staging = {
+      dataDir: join(dataDir, "auto-join.restoring"),
+      walDir: this.#walDir && join(this.#walDir, "auto-join.staged"),
+    };
   }
 
   get record(): JoinRecord {
@@ -82,17 +85,18 @@ export class MemberDirectory {
     writeRemovedMarker(this.#platform.disk, this.memberDir, rejoinAtMs);
   }
 
-  /** Renames the member's directories. `member/` has the marker of the removal, so it goes last. @returns the new paths. */
+  /** Sets the member's files aside. `member/` has the marker of the removal, so it goes last. @returns the new paths. */
   quarantine(): string[] {
     const { disk, clock } = this.#platform;
-    const paths = [this.#walDir, this.memberDir].filter((path) => path !== undefined);
-    return paths
-      .filter((path) => disk.exists(path))
-      .map((path) => {
-        const target = brokenName(path, clock);
-        this.#rename(path, target);
-        return target;
-      });
+    const targets = [brokenName(this.memberDir, clock)];
+    const walDir = this.#walDir;
+    if (walDir !== undefined && this.hasWal) {
+      targets.push(join(walDir, brokenName("wal", clock)));
+      for (const name of this.#linkSegments(walDir, targets[1])) disk.remove(join(walDir, name));
+    }
+    if (walDir !== undefined && disk.exists(walDir)) disk.syncDirectorySync(walDir);
+    this.#rename(this.memberDir, targets[0]);
+    return targets;
   }
 
   /** Makes the restore in {@link staging} final. */
@@ -111,12 +115,24 @@ export class MemberDirectory {
     if (hasJoinRecord(disk, staged) && !this.#hasAppliedEntries()) {
       // The record may not be durable yet if the process was killed while writing it.
       disk.syncDirectorySync(staged);
-      if (walDir !== undefined && this.#walDir !== undefined && disk.exists(walDir)) this.#rename(walDir, this.#walDir);
+      if (walDir !== undefined && this.#walDir !== undefined && disk.exists(walDir))
+        this.#linkSegments(walDir, this.#walDir);
       disk.remove(this.memberDir, { recursive: true });
       this.#rename(staged, this.memberDir);
     }
     const leftovers = walDir === undefined ? [dataDir, staged] : [dataDir, staged, walDir, unfinishedWalDir(walDir)];
     for (const path of leftovers) if (disk.exists(path)) disk.remove(path, { recursive: true });
+  }
+
+  /** Durable and repeatable. Unlike a move between directories, it cannot lose a file. @returns the names. */
+  #linkSegments(from: string, to: string): string[] {
+    const { disk } = this.#platform;
+    const names = disk.list(from).filter((name) => name.endsWith(".wal"));
+    disk.makeDirectory(to);
+    for (const name of names) if (!disk.exists(join(to, name))) disk.link(join(from, name), join(to, name));
+    disk.syncDirectorySync(to);
+    syncDirectoryEntries(disk, [to]);
+    return names;
   }
 
   #rename(from: string, to: string): void {
