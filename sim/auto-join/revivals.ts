@@ -93,9 +93,9 @@ export function publish({ world }: Fleet, machines: readonly Machine[]): void {
   );
 }
 
-export function isSuperseded({ isServing, log }: Machine): boolean {
+export function isSuperseded({ isUp, isServing, log }: Machine): boolean {
   const wait = log.lines().findLast((line) => line.includes("waiting to join a cluster"));
-  return !isServing && wait?.includes("has superseded this member's cluster") === true;
+  return isUp && !isServing && wait?.includes("has superseded this member's cluster") === true;
 }
 
 /**

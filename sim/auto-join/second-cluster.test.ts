@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { SupersededError } from "../../src/server/contract/start-error.ts";
+import { initialClusterOf } from "../run/recover-machines.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
 import { isSuperseded, publish, replaceCluster, type Scenario, serve, setAutoJoin } from "./revivals.ts";
@@ -42,6 +43,45 @@ describe("a replaced cluster", { timeout: 60_000 }, () => {
     fleet.start(...current);
     await expectSuperseded(fleet, current);
     await fleet.finish();
+  });
+
+  test("is resumed on all its members if only one had the marker", async () => {
+    const { fleet, current, retained } = await replaceCluster(recovery);
+    await serve(fleet, current);
+    fleet.start(retained[0]);
+    await expectSuperseded(fleet, [retained[0]]);
+    fleet.halt(current[0]);
+    deleteMarker(fleet, retained[0]);
+    await serve(fleet, retained);
+    for (const machine of retained) fleet.halt(machine);
+    fleet.start(retained[1]);
+    await fleet.runFor(1_000);
+    fleet.start(...current);
+    await expectSuperseded(fleet, current);
+    await fleet.finish();
+  });
+
+  test("yields to members that joined its successor before the recovered member got the flag", async () => {
+    const { fleet, current, retained } = await replaceCluster(recovery);
+    const joined = [fleet.addMachine(), fleet.addMachine()];
+    setAutoJoin(current, false);
+    fleet.start(...current, ...joined);
+    await fleet.requireSettled([...current, ...joined]);
+    setAutoJoin(current, true);
+    current[0].kill();
+    await serve(fleet, current);
+    fleet.start(...retained);
+    await expectSuperseded(fleet, retained);
+    expect(await fleet.finish()).toEqual([]);
+  });
+
+  test("yields to its recovery even if that machine's clock is behind", async () => {
+    const { fleet, current, retained } = await replaceCluster(recovery);
+    current[0].wallOffsetMs = -3_600_000;
+    await serve(fleet, current);
+    fleet.start(...retained);
+    await expectSuperseded(fleet, retained);
+    expect(await fleet.finish()).toEqual([]);
   });
 
   test("does not serve even if it needs no election, and only DNS leads to its successor", async () => {
@@ -140,6 +180,11 @@ describe("a cluster that serves", { timeout: 60_000 }, () => {
     fleet.wipe(m1);
     fleet.halt(unlisted[0]);
     await serve(fleet, fleet.machines);
+    // Neither a restart nor the corrected list changes the result.
+    for (const machine of fleet.machines) fleet.halt(machine);
+    await serve(fleet, unlisted);
+    m1.flags = [...m1.flags, `--initial-cluster=${initialClusterOf(fleet.machines)}`];
+    fleet.start(m1);
     fleet.world.internet.healAll();
     await expectSuperseded(fleet, [m1]);
     await fleet.finish();

@@ -17,6 +17,7 @@ import { RemovedError, StartError, UsedIdError } from "../server/contract/start-
 import { registerJoinEndpoints } from "./admit-member.ts";
 import { BackupSource, type BackupSourceOptions } from "./backup-source.ts";
 import type { BootstrapPlan } from "./bootstrap-plan.ts";
+import { ClusterAge } from "./cluster-age.ts";
 import { MemberDirectory, type UnusableContents } from "./member-directory.ts";
 import { withClient } from "./request-admission.ts";
 import { SecondClusterCheck } from "./second-cluster.ts";
@@ -53,6 +54,7 @@ export class AutoJoin {
   readonly #options: AutoJoinOptions;
   readonly #log: Logger;
   readonly #directory: MemberDirectory;
+  readonly #age: ClusterAge;
   #waiting: WaitingMember | undefined;
   #secondCluster: SecondClusterCheck | undefined;
   #revertedRetryMs = revertedRetryMs.first;
@@ -63,6 +65,7 @@ export class AutoJoin {
     this.#options = options;
     this.#log = options.platform.log.withCaller("auto-join/auto-join.ts");
     this.#directory = new MemberDirectory(options.config, options.platform);
+    this.#age = new ClusterAge(options.platform, this.#directory.memberDir);
   }
 
   /**
@@ -78,6 +81,7 @@ export class AutoJoin {
       const decision = contents.kind === "data" ? { plan: directory.record.plan } : await this.#decide(contents);
       if (decision === undefined) continue;
       if ("admission" in decision) this.#prepareToJoin(contents.kind === "removed");
+      await this.#age.load();
       try {
         const member = await start(configFor(config, decision));
         // No Raft message has been sent yet: that takes an iteration of the event loop.
@@ -102,7 +106,7 @@ export class AutoJoin {
   /** Call before the member's own server takes over the peer port. */
   attach(member: Member, server: PeerServer): void {
     this.close();
-    const check = new SecondClusterCheck(member, this.#directory, this.#options);
+    const check = new SecondClusterCheck(member, { ...this.#options, directory: this.#directory, age: this.#age });
     this.#secondCluster = check;
     check.start(server);
     registerJoinEndpoints(server, member, this.#directory.record.plan, () => check.isServing);

@@ -10,7 +10,9 @@ export interface FirstServed {
    * `unknown`: it had run without the flag, so it may be much older than `atMs`.
    */
   readonly createdBy: "auto-join" | "operator" | "unknown";
-  /** With `unknown`: the ID, in hex, of the cluster that it was recovered or restored from. */
+  /** With `auto-join`: the list of the bootstrap. */
+  readonly initialCluster?: string | undefined;
+  /** The ID, in hex, of the cluster that it was recovered or restored from, or that it was resumed in place of. */
   readonly replaces?: string | undefined;
 }
 
@@ -33,7 +35,7 @@ export function isSameDeployment(a: ClusterReport, b: ClusterReport): boolean {
   return a.initialCluster === b.initialCluster || (lists(a, b) && lists(b, a));
 }
 
-function lists({ initialCluster }: ClusterReport, { member }: ClusterReport): boolean {
+function lists({ initialCluster = "" }: ClusterReport | FirstServed, { member }: ClusterReport): boolean {
   return `,${initialCluster},`.includes(`,${member},`);
 }
 
@@ -61,11 +63,14 @@ export function rankOf(firstServed: FirstServed | undefined): number {
   return firstServed.createdBy === "unknown" ? -firstServed.atMs : firstServed.atMs;
 }
 
-/** Auto-join replaces no running cluster: the empty members would have waited if their list had included it. */
+/**
+ * Auto-join replaces no running cluster: the empty members would have waited if their list had included it. Without the DNS
+ * check, they may also have missed one that has restarted since.
+ */
 function wasOverlooked(older: ClusterReport, successor: ClusterReport): boolean {
   const { firstServed } = successor;
-  if (firstServed?.createdBy !== "auto-join" || lists(successor, older)) return false;
-  return older.servingSinceMs !== undefined && older.servingSinceMs < firstServed.atMs;
+  if (firstServed?.createdBy !== "auto-join" || lists(firstServed, older)) return false;
+  return older.servingSinceMs !== undefined && (older.servingSinceMs < firstServed.atMs || successor.dnsName === "");
 }
 
 /** @throws {SyntaxError} */
@@ -85,10 +90,11 @@ export function parseClusterReport(value: unknown): ClusterReport {
 /** @throws {SyntaxError} */
 export function parseFirstServed(value: unknown): FirstServed | undefined {
   if (value === undefined) return undefined;
-  const { atMs, createdBy, replaces } = asObject(value);
+  const { atMs, createdBy, initialCluster, replaces } = asObject(value);
   return {
     atMs: asTime(atMs),
     createdBy: createdBy === "auto-join" || createdBy === "operator" ? createdBy : "unknown",
+    initialCluster: asString(initialCluster) || undefined,
     replaces: asString(replaces) || undefined,
   };
 }

@@ -7,7 +7,6 @@ import { asObject, asString, asStrings } from "../membership/json.ts";
 import type { Disk } from "../platform/disk.ts";
 import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
 import { type BootstrapPlan, parsePlan } from "./bootstrap-plan.ts";
-import { type FirstServed, parseFirstServed } from "./cluster-report.ts";
 
 const fileName = "auto-join.json";
 const bytesMax = 1 << 20;
@@ -32,9 +31,10 @@ export interface JoinRecord {
   readonly wasAdmitted?: boolean;
   /** The member was removed as a learner that an operator had added. It does not rejoin, which would make it a voter. */
   readonly wasManualLearner?: boolean;
-  readonly firstServed?: FirstServed | undefined;
-  /** The cluster is new, or was superseded. If it serves, it is the newest cluster. Replaced by `firstServed`. */
+  /** This directory began as an initial member with auto-join, and has not served yet. */
   readonly isNewCluster?: boolean;
+  /** The ID, in hex, of the cluster that has superseded this one. If the member starts again, an operator has resumed it. */
+  readonly supersededBy?: string | undefined;
 }
 
 export function hasJoinRecord(disk: Disk, memberDir: string): boolean {
@@ -47,7 +47,7 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
   const file = disk.open(join(memberDir, fileName), "read");
   try {
     const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
-    const { claim, plan, joining, wasAdmitted, wasManualLearner, firstServed, isNewCluster } = asObject(
+    const { claim, plan, joining, wasAdmitted, wasManualLearner, isNewCluster, supersededBy } = asObject(
       JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))),
     );
     return {
@@ -56,7 +56,7 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
       joining: joining === undefined ? undefined : parseJoining(joining),
       wasAdmitted: wasAdmitted === true,
       wasManualLearner: wasManualLearner === true,
-      firstServed: parseFirstServed(firstServed),
+      supersededBy: asString(supersededBy) || undefined,
       isNewCluster: isNewCluster === true,
     };
   } catch (error) {

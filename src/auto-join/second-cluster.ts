@@ -3,23 +3,16 @@
  * reach both. So a member exchanges a report with its peers before it serves, and afterwards with every listed or known
  * member that it is not connected to. Both sides apply `mustStop`, so one direction suffices.
  */
-import { readOrigin } from "../backup/repository/origin.ts";
 import { quorumSize } from "../base/quorum.ts";
-import { formatId } from "../membership/member.ts";
+import { type ClusterMember, formatId } from "../membership/member.ts";
 import { formatUrlsMap } from "../membership/peer-urls.ts";
 import type { PeerServer } from "../peer/server.ts";
 import type { Logger } from "../platform/logger.ts";
 import { pause } from "../repair/cluster-health.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
-import {
-  type ClusterReport,
-  type FirstServed,
-  isSameDeployment,
-  mustStop,
-  parseClusterReport,
-  rankOf,
-} from "./cluster-report.ts";
+import type { ClusterAge } from "./cluster-age.ts";
+import { type ClusterReport, isSameDeployment, mustStop, parseClusterReport, rankOf } from "./cluster-report.ts";
 import type { JoinRecord } from "./join-record.ts";
 import type { MemberDirectory } from "./member-directory.ts";
 import { JoinClient, paths, probeTimeoutMs, servePost } from "./protocol.ts";
@@ -30,7 +23,9 @@ const intervalMs = { starting: 1_000, serving: 5_000 };
 /** Between rounds while the other cluster is stopping. */
 const retryMs = 250;
 
-export interface Deployment {
+export interface SecondClusterParts {
+  readonly directory: MemberDirectory;
+  readonly age: ClusterAge;
   /** From the flags. The member's own configuration has the list with which it was bootstrapped. */
   readonly config: MemberConfig;
   readonly dnsName?: string | undefined;
@@ -39,12 +34,12 @@ export interface Deployment {
 export class SecondClusterCheck {
   readonly #member: Member;
   readonly #directory: MemberDirectory;
+  readonly #age: ClusterAge;
   readonly #config: MemberConfig;
   readonly #dnsName: string;
   readonly #log: Logger;
   /** A copy, so that a member that serves reads no file. */
   #record: JoinRecord;
-  #firstServed: FirstServed | undefined;
   #servingSinceMs: number | undefined;
   /** The latest complete round, or else the first. */
   #round: Promise<ClusterReport[]> = Promise.resolve([]);
@@ -52,14 +47,14 @@ export class SecondClusterCheck {
   #newest: ClusterReport | undefined;
   #onPeerServing: (() => void) | undefined;
 
-  constructor(member: Member, directory: MemberDirectory, { config, dnsName = "" }: Deployment) {
+  constructor(member: Member, { directory, age, config, dnsName = "" }: SecondClusterParts) {
     this.#member = member;
     this.#directory = directory;
     this.#config = config;
     this.#dnsName = dnsName;
     this.#log = member.platform.log.withCaller("auto-join/second-cluster.ts");
     this.#record = directory.record;
-    this.#firstServed = this.#record.firstServed;
+    this.#age = age;
   }
 
   /** Whether a member of this cluster has passed the check. */
@@ -88,32 +83,41 @@ export class SecondClusterCheck {
    * @throws {Error} if the member stops instead.
    */
   async pass(): Promise<void> {
-    const { lifecycle, platform } = this.#member;
-    if (this.#firstServed === undefined && this.#record.isNewCluster !== true) await this.#assumeUnknownAge();
+    const { platform } = this.#member;
+    const { isNewCluster = false, supersededBy, plan } = this.#record;
+    const age = this.#age;
+    if (age.firstServed === undefined && !isNewCluster) age.merge({ atMs: platform.clock.now(), createdBy: "unknown" });
     const peerServes = new Promise<void>((resolve) => (this.#onPeerServing = resolve));
     if (!this.isServing) await Promise.race([peerServes, this.#excludeOthers()]);
-    if (lifecycle.isStopping) throw new Error("the member stopped before it served clients");
+    this.#checkRunning();
     const nowMs = platform.clock.now();
-    this.#firstServed ??= {
-      atMs: Math.max(nowMs, rankOf(this.#newest?.firstServed) + 1),
-      createdBy: this.#record.plan === undefined ? "operator" : "auto-join",
-    };
+    const atMs = Math.max(nowMs, rankOf(this.#newest?.firstServed) + 1, rankOf(age.firstServed) + 1);
+    if (supersededBy !== undefined) age.merge({ atMs, createdBy: "operator", replaces: supersededBy });
+    if (age.firstServed === undefined) {
+      age.merge({
+        atMs,
+        createdBy: plan === undefined ? "operator" : "auto-join",
+        initialCluster: plan?.initialCluster,
+      });
+    }
     this.#servingSinceMs ??= nowMs;
-    if (this.#firstServed.atMs !== this.#record.firstServed?.atMs)
-      this.#save({ firstServed: this.#firstServed, isNewCluster: false });
+    // Peers that already serve would not ask this member.
+    void this.#exchangeWith(this.#peerUrls([]));
+    await age.save();
+    this.#checkRunning();
+    if (isNewCluster || supersededBy !== undefined) this.#save({ isNewCluster: false, supersededBy: undefined });
   }
 
-  async #assumeUnknownAge(): Promise<void> {
-    const { disk, clock } = this.#member.platform;
-    const { clusterId, parentClusterId } = await readOrigin(disk, this.#directory.memberDir);
-    this.#firstServed ??= { atMs: clock.now(), createdBy: "unknown", replaces: clusterId ?? parentClusterId };
+  #checkRunning(): void {
+    if (this.#member.lifecycle.isStopping) throw new Error("the member stopped before it served clients");
   }
 
   /** Resolves when no other cluster serves, or this member has stopped for one. */
   async #excludeOthers(): Promise<void> {
     const { lifecycle, platform } = this.#member;
-    // Serving for the first time supersedes other clusters, so it needs current responses.
-    let others = await (this.#firstServed === undefined ? this.#exchangeWithAll() : this.#round);
+    // A new or resumed cluster supersedes all others once it serves, so it needs current responses.
+    const isNewest = this.#age.firstServed === undefined || this.#record.supersededBy !== undefined;
+    let others = await (isNewest ? this.#exchangeWithAll() : this.#round);
     while (!this.isServing && !lifecycle.isStopping) {
       const earlier = this.#newest === undefined ? [] : [{ ...this.#newest, hasQuorum: false }];
       const successor = [...others, ...earlier].find((other) => mustStop(this.#report(), other, true));
@@ -133,8 +137,14 @@ export class SecondClusterCheck {
     lifecycle.after(delayMs, () => void this.#repeatAfter(this.#exchangeWithAll()));
   }
 
+  #exchangeWithAll(): Promise<ClusterReport[]> {
+    const member = this.#member;
+    const connected = member.membership.members().filter(({ id }) => member.isConnectedTo(id));
+    return this.#exchangeWith(this.#peerUrls(this.isServing ? connected : []));
+  }
+
   /** @returns the reports of other clusters that arrive within the timeout. */
-  async #exchangeWithAll(): Promise<ClusterReport[]> {
+  async #exchangeWith(urls: readonly string[]): Promise<ClusterReport[]> {
     const { config, platform, lifecycle } = this.#member;
     const others: ClusterReport[] = [];
     const exchange = async (url: string, ip?: string): Promise<void> => {
@@ -149,18 +159,16 @@ export class SecondClusterCheck {
       const addresses = await platform.resolver.lookupAddresses(this.#dnsName).catch(() => []);
       await Promise.all(addresses.map((ip) => exchange(config.initialAdvertisePeerUrls[0], ip)));
     };
-    const all = Promise.all([...this.#peerUrls().map((url) => exchange(url)), exchangeByDns()]);
+    const all = Promise.all([...urls.map((url) => exchange(url)), exchangeByDns()]);
     await Promise.race([all, new Promise<void>((resolve) => lifecycle.after(probeTimeoutMs, resolve))]);
     return others;
   }
 
-  #peerUrls(): string[] {
-    const member = this.#member;
+  #peerUrls(except: readonly ClusterMember[]): string[] {
     const { initialCluster, initialAdvertisePeerUrls } = this.#config;
-    const members = member.membership.members();
-    const connected = this.isServing ? members.filter(({ id }) => member.isConnectedTo(id)) : [];
+    const members = this.#member.membership.members();
     const urls = new Set([...initialCluster, ...members].flatMap(({ peerUrls }) => peerUrls));
-    for (const url of [...initialAdvertisePeerUrls, ...connected.flatMap(({ peerUrls }) => peerUrls)]) urls.delete(url);
+    for (const url of [...initialAdvertisePeerUrls, ...except.flatMap(({ peerUrls }) => peerUrls)]) urls.delete(url);
     return [...urls];
   }
 
@@ -175,7 +183,7 @@ export class SecondClusterCheck {
       initialCluster: formatUrlsMap(this.#config.initialCluster),
       dnsName: this.#dnsName,
       hasQuorum: raft.leaderId !== 0n && connected.length >= quorumSize(voters.length),
-      firstServed: this.#firstServed,
+      firstServed: this.#age.firstServed,
       servingSinceMs: this.#servingSinceMs,
     };
   }
@@ -196,9 +204,8 @@ export class SecondClusterCheck {
     return true;
   }
 
-  /** The higher rank counts, because an operator who resumes a superseded cluster renews it. */
   #adopt(peer: ClusterReport): void {
-    if (rankOf(peer.firstServed) > rankOf(this.#firstServed)) this.#firstServed = peer.firstServed;
+    if (peer.firstServed !== undefined) this.#age.merge(peer.firstServed);
     if (peer.servingSinceMs === undefined) return;
     this.#servingSinceMs = Math.min(peer.servingSinceMs, this.#servingSinceMs ?? Infinity);
     this.#onPeerServing?.();
@@ -211,7 +218,7 @@ export class SecondClusterCheck {
     const superseded = { clusterId: formatId(clusterId), wasServing: this.isServing };
     try {
       writeSupersededMarker(platform.disk, this.#directory.memberDir, superseded);
-      this.#save({ plan: undefined, firstServed: undefined, isNewCluster: true });
+      this.#save({ supersededBy: superseded.clusterId });
     } catch (error) {
       this.#log.warn("failed to record that this member's cluster is superseded", { error });
     }
