@@ -169,7 +169,8 @@ test("scales in to three, but only after the members were removed", async () => 
   expect(await db.exec("quorate member scale-in 3")).toMatch(
     /db-0 is now the leader.*Removed db-4.*Removed db-3.*Done/s,
   );
-  await db.kubectl("wait", "--for=condition=Ready=false", "pod/db-3", "pod/db-4");
+  const hasExited = "jsonpath={.status.containerStatuses[0].lastState.terminated.exitCode}=1";
+  await db.kubectl("wait", "pod/db-3", "pod/db-4", "--timeout=2m", `--for=${hasExited}`);
   await db.helm("upgrade", "db", chart, "--reuse-values", "--set=replicas=3", "--dry-run=server");
   await eventually("the removed members restart", async () =>
     (await db.pods()).slice(3).every(({ status }) => (status.containerStatuses?.[0].restartCount ?? 0) > 0),

@@ -14,7 +14,7 @@
 {{- define "quorate.checkScaleIn" -}}
 {{- $override := printf "%d-to-%d-at-revision-%d" .from .to .Release.Revision }}
 {{- $refusal := printf "cannot lower replicas from %d to %d:" .from .to }}
-{{- $advice := printf "First run `kubectl exec -n %s %s-0 -- quorate member scale-in %d`, then upgrade again" .Release.Namespace .Release.Name .to }}
+{{- $advice := printf "First run `kubectl exec -n %s %s-0 -- quorate member scale-in %d`, wait until the removed members have exited, and upgrade again" .Release.Namespace .Release.Name .to }}
 {{- $doubts := list }}
 {{- range $ordinal := until .from }}
   {{- $name := printf "%s-%d" $.Release.Name $ordinal }}
@@ -22,7 +22,7 @@
   {{- if lt $ordinal $.to }}
     {{- if ne $state "ready" }}{{ $doubts = append $doubts (printf "%s would remain, but is not ready" $name) }}{{ end }}
   {{- else if eq $state "ready" }}
-    {{- fail (printf "%s %s is still a member. %s. A pod needs a few seconds to show its removal" $refusal $name $advice) }}
+    {{- fail (printf "%s %s is still a member. %s" $refusal $name $advice) }}
   {{- else if eq $state "starting" }}
     {{- fail (printf "%s %s has started within the last minute, and may be joining. %s" $refusal $name $advice) }}
   {{- else if ne $state "removed" }}
