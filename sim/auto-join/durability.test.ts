@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
-import type { Machine } from "../world/machine.ts";
+import { defaultPageSize, encodeNewFile } from "../../src/storage/bbolt/format.ts";
+import { dataDir, type Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
 
 const restoreFlags = ["--quorate-backup-url=s3://simulated/etcd", "--quorate-auto-join-restore"];
@@ -50,3 +51,24 @@ test("a restore and a quarantine keep the WAL directory, which may be a mount po
   expect(disk().list(`/wal/${quarantine}`)).toEqual([expect.stringMatching(/\.wal$/)]);
   expect(await fleet.finish()).toEqual([]);
 });
+
+test.each([true, false])(
+  "a torn first write of the database is repeated (auto-join: %s)",
+  { timeout: 60_000 },
+  async (isOn) => {
+    const newFile = encodeNewFile(defaultPageSize);
+    const withoutPage = (page: number) => newFile.slice().fill(0, page * defaultPageSize, (page + 1) * defaultPageSize);
+    const torn = [new Uint8Array(512), newFile.slice(0, 512), withoutPage(3)];
+    const fleet = new Fleet({ seed: 1, size: torn.length, flags: [`--quorate-auto-join=${isOn}`] });
+    for (const [at, { drive }] of fleet.machines.entries()) {
+      const disk = new VirtualDisk(drive, new VirtualClock(fleet.world.scheduler));
+      disk.makeDirectory(`${dataDir}/member/snap`);
+      const file = disk.open(`${dataDir}/member/snap/db`, "createNew");
+      file.writeSync(torn[at], 0);
+      file.close();
+    }
+    fleet.start(...fleet.machines);
+    await fleet.requireSettled();
+    expect(await fleet.finish()).toEqual([]);
+  },
+);

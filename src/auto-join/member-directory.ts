@@ -10,6 +10,7 @@ import { readRemovedMarker, writeRemovedMarker } from "../server/cluster/removed
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { SupersededError } from "../server/contract/start-error.ts";
 import { readConsistentIndex } from "../storage/backend/schema.ts";
+import { isBlank } from "../storage/bbolt/blank-file.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import { hasJoinRecord, type JoinRecord, readJoinRecord, writeJoinRecord } from "./join-record.ts";
 import { readSupersededMarker, supersededError } from "./superseded-marker.ts";
@@ -147,8 +148,10 @@ export class MemberDirectory {
     const snapDir = join(this.memberDir, "snap");
     const path = join(snapDir, "db");
     if (disk.exists(snapDir) && disk.list(snapDir).some((name) => name.endsWith(".snap"))) return true;
-    if (!disk.exists(path) || disk.stat(path).size === 0) return false;
+    if (!disk.exists(path)) return false;
+    const file = disk.open(path, "read");
     try {
+      if (isBlank(file)) return false;
       const db = BoltDb.open(disk, path, { readOnly: true });
       try {
         return readConsistentIndex({ get: (bucket, key) => db.peek().bucket(bucket.bytes)?.get(key) }) > 0;
@@ -158,6 +161,8 @@ export class MemberDirectory {
     } catch (error) {
       if (error instanceof CorruptionError) return true;
       throw error;
+    } finally {
+      file.close();
     }
   }
 }

@@ -8,6 +8,7 @@ import { reading } from "../../base/waits.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import type { Pace } from "../../platform/slicer.ts";
+import { isBlank } from "./blank-file.ts";
 import type { ScanSource } from "./cursor.ts";
 import { defaultPageSize, encodeNewFile, type Meta, PageFlag, pageHeaderSize } from "./format.ts";
 import { Freelist } from "./freelist.ts";
@@ -116,7 +117,7 @@ export class BoltDb {
     const readOnly = options.readOnly === true;
     const file = disk.open(path, readOnly ? "read" : "create", options.permissions ?? 0o600);
     try {
-      if (!readOnly && isBlank(file)) {
+      if (!readOnly && isBlank(file, options.pageSize)) {
         file.writeSync(encodeNewFile(options.pageSize ?? defaultPageSize), 0);
         file.datasyncSync();
       }
@@ -460,17 +461,4 @@ function mapSizeFor(size: number): number {
   let mapped = 1 << 15;
   while (mapped < size) mapped *= 2;
   return mapped;
-}
-
-/**
- * A file with nothing in it: empty, or a creation that a crash interrupted (no longer than a new file and all zeros).
- * bbolt rejects the latter, but reinitializing it cannot lose data.
- */
-function isBlank(file: DiskFile): boolean {
-  const size = file.size();
-  if (size === 0) return true;
-  if (size > 4 * 65536) return false;
-  const bytes = new Uint8Array(size);
-  file.readSync(bytes, 0);
-  return bytes.every((byte) => byte === 0);
 }
