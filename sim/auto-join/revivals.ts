@@ -93,9 +93,13 @@ export function publish({ world }: Fleet, machines: readonly Machine[]): void {
   );
 }
 
-export function isSuperseded({ isUp, isServing, log }: Machine): boolean {
+export function isSuperseded(machine: Machine): boolean {
+  return isWaitingFor(machine, "has superseded this member's cluster");
+}
+
+function isWaitingFor({ isUp, isServing, log }: Machine, reason: string): boolean {
   const wait = log.lines().findLast((line) => line.includes("waiting to join a cluster"));
-  return isUp && !isServing && wait?.includes("has superseded this member's cluster") === true;
+  return isUp && !isServing && wait?.includes(reason) === true;
 }
 
 /**
@@ -103,12 +107,13 @@ export function isSuperseded({ isUp, isServing, log }: Machine): boolean {
  * new cluster must not restart. They join it once their volumes are replaced.
  */
 export async function reviveCluster(seed: number): Promise<readonly string[]> {
+  const predatesFlag = seed % 2 === 0 && seed % 5 < 3;
   const { fleet, current, retained } = await replaceCluster({
     seed,
     size: seed % 3 === 0 ? 5 : 3,
     replacement: seed % 2 === 0 ? "recovery" : "installation",
     isDisjoint: seed % 4 >= 2,
-    predatesFlag: seed % 2 === 0 && seed % 5 < 3,
+    predatesFlag,
   });
   const { random, problems } = fleet;
   await serve(fleet, current);
@@ -122,7 +127,10 @@ export async function reviveCluster(seed: number): Promise<readonly string[]> {
   }
   fleet.start(...retained);
   await fleet.runFor(10_000);
-  if (!retained.every(isSuperseded)) problems.push("a member of the old cluster does not wait");
+  // Data that predates the flag is ranked only once its member is ready, and the others may end the quorum before that.
+  const isWaiting = (machine: Machine): boolean =>
+    isSuperseded(machine) || (predatesFlag && isWaitingFor(machine, "but its peers form"));
+  if (!retained.every(isWaiting)) problems.push("a member of the old cluster does not wait");
   for (const machine of retained) fleet.wipe(machine);
   await fleet.requireSettled();
   if (current.some(({ platform }, at) => platform !== processes[at])) problems.push("the new cluster restarted");
