@@ -283,16 +283,45 @@ describe("replacement", { timeout: 60_000 }, () => {
     await expectComplete(fleet);
   });
 
-  test("keeps the old member while another learner takes the only place", async () => {
-    const fleet = await formed();
-    const [m1, , m3] = fleet.machines;
-    const id = idOf(m3);
-    await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.add(["http://10.0.0.9:2380"], true)));
-    fleet.wipe(m3);
-    await expectWaiting(fleet, m3, /too many learner.*etcdctl member remove/);
-    expect(m1.member?.membership.member(id)).toBeDefined();
-    expect(await fleet.finish()).toEqual([]);
-  });
+  test.each([1, 2])(
+    "keeps the old member while another learner takes the only place (own limit: %d)",
+    async (limit) => {
+      const fleet = await formed();
+      const [m1, , m3] = fleet.machines;
+      const id = idOf(m3);
+      await fleet.world.scheduler.run(Promise.resolve(m1.member?.changes.add(["http://10.0.0.9:2380"], true)));
+      m3.flags = [...m3.flags, `--max-learners=${limit}`];
+      fleet.wipe(m3);
+      await expectWaiting(fleet, m3, /too many learner.*etcdctl member remove/);
+      expect(m1.member?.membership.member(id)).toBeDefined();
+      expect(await fleet.finish()).toEqual([]);
+    },
+  );
+
+  test.each([0, 1])(
+    "joins beside another learner only when told to, if %d of two voters have the flag",
+    async (count) => {
+      const fleet = await formed({ flags: [withoutFlag, "--max-learners=2"] });
+      const [m1, m2, m3] = fleet.machines;
+      const { scheduler } = fleet.world;
+      const id = idOf(m3);
+      const other = await scheduler.run(Promise.resolve(m1.member?.changes.add(["http://10.0.0.9:2380"], true)));
+      for (const machine of [m3, m2].slice(0, 1 + count)) {
+        machine.flags = [...machine.flags, "--quorate-auto-join"];
+        fleet.halt(machine);
+        fleet.start(machine);
+      }
+      await fleet.runFor(3_000);
+      fleet.wipe(m3);
+      await expectWaiting(fleet, m3, /may not allow another.*member remove.*member add m3 --learner/);
+      await scheduler.run(Promise.resolve(m1.member?.changes.remove(id)));
+      await scheduler.run(Promise.resolve(m1.member?.changes.add([m3.peerUrl], true)));
+      await fleet.runFor(25_000);
+      expect(m3.isServing).toBe(true);
+      await scheduler.run(Promise.resolve(m1.member?.changes.remove(other?.id ?? 0n)));
+      await expectComplete(fleet);
+    },
+  );
 
   test("names the remedy if the quorum needs this member, which was added as a voter", async () => {
     const fleet = await formed({ size: 1 });

@@ -4,6 +4,7 @@ import { formatId } from "../membership/member.ts";
 import type { PeerServer } from "../peer/server.ts";
 import type { Admission } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
+import { EtcdError } from "../wire/errors.ts";
 import type { BootstrapPlan } from "./bootstrap-plan.ts";
 import {
   type AdmitRequest,
@@ -56,6 +57,11 @@ async function admit(member: Member, request: AdmitRequest): Promise<Admission> 
     request,
     predecessors.flatMap(({ peerUrls }) => peerUrls),
   );
+  const learners = membership
+    .members()
+    .filter(({ id, isLearner }) => isLearner && !predecessors.some((old) => old.id === id));
+  // The caller may have a higher limit, and a removal cannot be undone.
+  if (learners.length >= membership.maxLearners) throw new EtcdError("tooManyLearners");
   for (const { id, name, peerUrls } of predecessors) {
     if (id === member.memberId || member.isConnectedTo(id))
       throw new Error(`member ${formatId(id)} is still connected`);

@@ -7,7 +7,8 @@ import { methods } from "../client/methods.ts";
 import type { Client } from "../client/tools/client.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
 import type { ClusterMembers } from "../peer/client.ts";
-import type { ClusterAccess } from "../repair/cluster-health.ts";
+import type { Clock } from "../platform/clock.ts";
+import { type ClusterAccess, pause } from "../repair/cluster-health.ts";
 import type { Admission, MemberConfig } from "../server/contract/config.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { IncomingDials } from "./incoming-dials.ts";
@@ -23,6 +24,7 @@ const deniedPattern = /permission denied|user name is empty|user name not found|
 
 export interface AdmissionParts {
   readonly config: MemberConfig;
+  readonly clock: Clock;
   readonly processId: string;
   readonly client: JoinClient;
   readonly connect: ClusterAccess["connect"];
@@ -48,6 +50,8 @@ export async function requestAdmission(parts: AdmissionParts, cluster: LiveClust
   const learners = cluster.members.filter((member) => member.isLearner && !predecessors.includes(member));
   // Checked first, because the predecessor's volume could still return until it is removed.
   if (learners.length >= parts.config.maxLearners) throw rejection("the cluster", new EtcdError("tooManyLearners"));
+  // An ID is derived from the URLs and the current second, and a removed ID cannot be added again.
+  if (!predecessors.every(isPublished)) await pause(parts.clock, 1_000);
   for (const predecessor of predecessors) await checkNotServing(parts, predecessor);
   const voters = cluster.members.filter((member) => !member.isLearner && !predecessors.includes(member));
   const capable = cluster.peers.flatMap(({ url, status }) =>
@@ -56,6 +60,8 @@ export async function requestAdmission(parts: AdmissionParts, cluster: LiveClust
   const voter = capable.find(({ memberId, leaderId }) => memberId === leaderId) ?? capable.at(0);
   const isListed = parts.config.initialCluster.some((listed) => listed.name === name);
   if (voter === undefined || !isListed) checkNoStartedLearner(predecessors);
+  const isMixed = cluster.peers.some(({ url, status }) => status === undefined && membersAt(voters, [url]).length > 0);
+  if (voter === undefined || isMixed) checkNoSecondLearner(parts.config, learners, predecessors);
   if (voter === undefined) {
     // With a predecessor, the leader's dials prove that it reaches this process.
     if (predecessors.length === 0) await checkOwnUrls(parts);
@@ -80,6 +86,32 @@ function checkNoStartedLearner(predecessors: readonly ClusterMember[]): void {
     `to allow that, run \`etcdctl member remove ${formatId(learner.id)}\`; to keep a learner, stop this member, remove ` +
       "and add it with etcdctl, and start it without --quorate-auto-join",
   );
+}
+
+/**
+ * An upstream member checks its own `--max-learners` when it applies an addition, so with different limits the memberships
+ * diverge. Its limit is unknown here, unless it has already accepted a learner at this URL.
+ */
+function checkNoSecondLearner(
+  config: MemberConfig,
+  learners: readonly ClusterMember[],
+  predecessors: readonly ClusterMember[],
+): void {
+  if (learners.length === 0 || predecessors.some(({ isLearner }) => isLearner)) return;
+  throw new Wait(
+    `member ${formatId(learners[0].id)} is a learner, and the voters without --quorate-auto-join may not allow another`,
+    `this ends when it is promoted or removed; if every member runs with --max-learners=${config.maxLearners}, run ${manualCommands(config, predecessors)}`,
+  );
+}
+
+function manualCommands(
+  { name, initialAdvertisePeerUrls }: MemberConfig,
+  predecessors: readonly ClusterMember[],
+): string {
+  return [
+    ...predecessors.map(({ id }) => `\`etcdctl member remove ${formatId(id)}\``),
+    `\`etcdctl member add ${name} --learner --peer-urls=${initialAdvertisePeerUrls.join(",")}\``,
+  ].join(", then ");
 }
 
 /** The client API adds a member without calling it back, and an unreachable learner would keep others from joining. */
@@ -130,7 +162,7 @@ async function changeMembership(
   { clusterId, members }: LiveCluster,
   predecessors: readonly ClusterMember[],
 ): Promise<Admission> {
-  const { name, initialAdvertisePeerUrls: peerUrls } = parts.config;
+  const peerUrls = parts.config.initialAdvertisePeerUrls;
   const options = { timeoutMs: changeTimeoutMs };
   try {
     const { header, leader } = await client.call(methods.status, {}, options);
@@ -159,13 +191,9 @@ async function changeMembership(
     // An operator has added this member. A learner has no vote to lose.
     const prepared = predecessors.find((member) => member.isLearner && !isPublished(member));
     if (prepared !== undefined) return { clusterId, memberId: prepared.id, members };
-    const commands = [
-      ...predecessors.map(({ id }) => `\`etcdctl member remove ${formatId(id)}\``),
-      `\`etcdctl member add ${name} --learner --peer-urls=${peerUrls.join(",")}\``,
-    ];
     throw new Wait(
       `no voter runs with --quorate-auto-join, and the client API denies the change: ${messageOf(error)}`,
-      `grant the role root to the common name of this member's client certificate, or run as root: ${commands.join(", then ")}`,
+      `grant the role root to the common name of this member's client certificate, or run as root: ${manualCommands(parts.config, predecessors)}`,
     );
   }
 }

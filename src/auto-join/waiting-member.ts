@@ -196,6 +196,7 @@ export class WaitingMember {
 
   async #join(cluster: LiveCluster, rejoinAtMs: number | undefined): Promise<Decision> {
     const { config, directory, connect } = this.#parts;
+    const { clock } = this.#parts.platform;
     if (rejoinAtMs !== undefined) this.#checkMayRejoin(cluster, rejoinAtMs);
     const { claim } = directory.record;
     // An unwritable directory must fail before the membership changes.
@@ -203,7 +204,7 @@ export class WaitingMember {
       claim,
       joining: { clusterId: formatId(cluster.clusterId), peerUrls: [...this.#unlistedUrls] },
     };
-    const parts = { config, connect, processId: this.#processId, client: this.#client, dials: this.#dials };
+    const parts = { config, clock, connect, processId: this.#processId, client: this.#client, dials: this.#dials };
     const admission = await requestAdmission(parts, cluster);
     if (directory.record.claim !== claim) throw new Wait("the cluster has lost its data while it added this member");
     this.#state = "starting";
@@ -302,7 +303,7 @@ export class WaitingMember {
     if (urls.length > 0) {
       throw new Wait(
         `${config.name} has seen a member with data at ${urls[0]}`,
-        `to keep that data, stop the empty members and run \`quorate recover\` with it; to discard it, stop that member, and restart ${config.name} with an empty data directory`,
+        `to keep that data, stop the empty members and run \`quorate recover\` with it and any backup repository; to discard it, stop that member, and restart ${config.name} with an empty data directory`,
       );
     }
     if (platform.clock.monotonic() - this.#startedMs < listenMs) throw new Wait(`${config.name} has just started`);
