@@ -185,10 +185,14 @@ function describeCluster({ clusterId, members }: ClusterMembers): string {
 /** Requires that at least one peer reports a cluster version, and that every reported version is in the allowed range. */
 async function isCompatible(context: JoinContext, peers: readonly ClusterMember[]): Promise<boolean> {
   const { log } = context;
-  const range = await allowedRange(context, peers);
+  // Concurrently, so that silent peers cost one timeout in total.
+  const [range, texts] = await Promise.all([
+    allowedRange(context, peers),
+    Promise.all(peers.map((member) => clusterVersionOf(context, member))),
+  ]);
   let isKnown = false;
-  for (const member of peers) {
-    const text = await clusterVersionOf(context, member);
+  for (const [at, member] of peers.entries()) {
+    const text = texts[at];
     const version = text === undefined ? undefined : parseVersion(text);
     if (version === undefined) continue;
     const isLow = compareVersions(version, range.lowest) < 0;
@@ -213,17 +217,16 @@ async function allowedRange(
   return { lowest: isDowngraded ? toMinor(defaultVersion) : minClusterVersion, highest: toMinor(newestVersion) };
 }
 
-async function isDowngrading({ config, client, log }: JoinContext, peers: readonly ClusterMember[]): Promise<boolean> {
-  for (const member of peers) {
-    for (const url of member.peerUrls) {
-      try {
-        return await client.downgradeEnabled(url, requestTimeoutMs(config));
-      } catch (error) {
-        log.warn("failed to get downgrade enabled status", { "remote-member-id": formatId(member.id), error });
-      }
-    }
-  }
-  return false;
+function isDowngrading({ config, client, log }: JoinContext, peers: readonly ClusterMember[]): Promise<boolean> {
+  const responses = peers.flatMap(({ id, peerUrls }) =>
+    peerUrls.map((url) =>
+      client.downgradeEnabled(url, requestTimeoutMs(config)).catch((error: unknown) => {
+        log.warn("failed to get downgrade enabled status", { "remote-member-id": formatId(id), error });
+        throw error;
+      }),
+    ),
+  );
+  return Promise.any(responses).catch(() => false);
 }
 
 async function clusterVersionOf(
