@@ -60,6 +60,9 @@ class UnknownOutcome extends Error {
   override readonly name = "UnknownOutcome";
 }
 
+/** Rejections of a step that another client, or a member with auto-join, has just performed. */
+const concurrentChanges = [reasons.memberNotFound, reasons.peerUrlExists, reasons.memberNotLearner];
+
 /** Limit on consecutive unknown outcomes, and on consecutive polls at which the next step is unsafe. */
 const retriesMax = 10;
 /** Members reject membership changes until they have been connected to each other for five seconds. */
@@ -111,8 +114,9 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
       await perform(step, cluster, { ...job, access });
       retries = 0;
     } catch (error) {
-      if (!(error instanceof UnknownOutcome)) throw error;
-      if (++retries > retriesMax) throw new ReplacementError(error.message, { cause: error });
+      const isOutdated = concurrentChanges.some(({ message }) => isReason(error, message));
+      if (!(error instanceof UnknownOutcome) && !isOutdated) throw error;
+      if (++retries > retriesMax) throw new ReplacementError(messageOf(error), { cause: error });
       await pause(access.clock, pollMs);
     }
   }

@@ -3,7 +3,7 @@
  * or with an error that states the reason. Complete members run on virtual disks and a virtual network, in virtual
  * time.
  */
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { type ClusterAccess, withClient } from "../../src/repair/cluster-health.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
@@ -78,6 +78,19 @@ describe("one command restores a healthy cluster", () => {
       "3. wait until m4 is started",
       "4. promote m4 once it has been caught up for ten seconds",
     ]);
+    await expectHealthy("m2", "m3", "m4");
+  });
+
+  test("another client removes the dead member first", async () => {
+    fleet = await VirtualFleet.bootstrap(3);
+    fleet.kill("m1");
+    await fleet.advance(connectedMs);
+    for (const name of ["m2", "m3"]) {
+      const { changes } = fleet.machine(name).running!.member;
+      const removeOnce = changes.remove.bind(changes);
+      vi.spyOn(changes, "remove").mockImplementation((id) => removeOnce(id).then(() => removeOnce(id)));
+    }
+    expect((await replace("m1", "m4", ["m2"])).join()).not.toContain("Removed m1");
     await expectHealthy("m2", "m3", "m4");
   });
 
