@@ -95,6 +95,8 @@ const limits = { 'quorate_limits_file_info{fingerprint="1"}': steady(1) };
 export const alertCases: readonly AlertCase[] = [
   // The quiet cluster has an election.
   alertCase("NoQuorum", "etcd_server_has_leader", [0, "1+0x39 0"], {}, member),
+  // Members that wait to join have no ID.
+  alertCase("NoQuorum", "etcd_server_has_leader", [0, 1], {}, { up: steady(1), ...quorateB }),
   // Only a learner, or a member with a hung WAL, still reports a leader.
   alertCase("NoQuorum", "etcd_server_is_learner", [1, 0], {}, { ...member, ...hasLeader }),
   alertCase("NoQuorum", "quorate_server_disk_wait_seconds", [60, 0], {}, { ...member, ...hasLeader }),

@@ -6,9 +6,12 @@ groups:
   - name: quorate-availability
     rules:
       # `up` for the targets of every job that has had a member. The rule refers to itself to outlast a complete outage.
+      # A quorate member that waits to join has no ID yet.
       - record: quorate:member_up
         expr: |
-          up and on (cluster, namespace, job) (etcd_server_id or last_over_time(quorate:member_up[1h]))
+          up and on (cluster, namespace, job) (
+            etcd_server_id or etcd_server_go_version{server_go_version=~"node.*"} or last_over_time(quorate:member_up[1h])
+          )
 
       # The IDs in the membership that no target reports as its own.
       - record: quorate:member_unscraped
