@@ -1,4 +1,5 @@
 /** What the chart renders and refuses without an API server. */
+import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
@@ -43,6 +44,14 @@ test("requests from cert-manager the Secrets that the pods mount", async () => {
   expect(ofKind(objects, "Secret")).toEqual([]);
   const mounted = JSON.stringify(ofKind(objects, "StatefulSet")).match(/(?<="secretName":")[^"]+/g);
   expect(mounted).toEqual(["db-server", "db-peer", "db-admin"]);
+});
+
+test("generates a CA that outlasts a renewed certificate", async () => {
+  const secrets = ofKind(await render(["tls.mode=generated"]), "Secret");
+  const data = secrets.find(({ metadata }) => metadata.name === "db-peer")?.data ?? {};
+  const remainingMs = (key: string): number =>
+    Date.parse(new X509Certificate(Buffer.from(data[key], "base64")).validTo) - Date.now();
+  expect(remainingMs("ca.crt")).toBeGreaterThan(2 * remainingMs("tls.crt"));
 });
 
 test("passes scheduling values and extras to the pod", async () => {
@@ -102,6 +111,7 @@ test.each([
   ["restore.enabled=true", "restore.enabled needs backup.url"],
   ["tls.mode=existing", "needs tls.existing.server"],
   ["tls.mode=certManager", "needs tls.certManager.issuerRef.name"],
+  ["tls.extraServerNames={10.1.2.3}", "is an IP address"],
   ["tls.peerCommonName=client", "must differ"],
   ["extraArgs={--listen-peer-urls=http://0.0.0.0:1}", "the chart controls that flag"],
   ["extraArgs={--force-new-cluster}", "the chart controls that flag"],

@@ -9,6 +9,11 @@
 {{- if has .Values.tls.peerCommonName (list "root" "client" "quorate-server") }}
   {{- fail "tls.peerCommonName must differ from the common names of the other certificates" }}
 {{- end }}
+{{- range .Values.tls.extraServerNames }}
+  {{- if regexMatch "^[0-9.]+$" . }}
+    {{- fail (printf "tls.extraServerNames takes DNS names, but %s is an IP address. Connect by name, or use tls.mode=existing" .) }}
+  {{- end }}
+{{- end }}
 {{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
   {{- if hasKey $.Values.podLabels $label }}
     {{- fail (printf "podLabels cannot set %s, which selects the pods" $label) }}

@@ -6,7 +6,7 @@
 {{- if $stored }}
   {{- $ca = buildCustomCert (get $stored "tls.crt") (get $stored "tls.key") }}
 {{- else }}
-  {{- $ca = genCA (printf "%s-ca" .Release.Name) (max $days 3650 | int) }}
+  {{- $ca = genCA (printf "%s-ca" .Release.Name) (max $days 36500 | int) }}
 {{- end }}
 {{- $secrets := dict "ca" (dict "tls.crt" (b64enc $ca.Cert) "tls.key" (b64enc $ca.Key)) }}
 {{- range $role, $subject := include "quorate.certificates" . | fromYaml }}
