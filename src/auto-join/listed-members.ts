@@ -40,7 +40,7 @@ export function requireAllEmpty({ name, initialCluster }: MemberConfig, peers: r
     throw new Wait(
       `the cluster at ${running.join(", ")} has no quorum`,
       "start the members that still have their data. If a quorum is permanently lost, stop all members, the empty ones first, and run " +
-        "`quorate recover` with the remaining data directories",
+        "`quorate recover` with the remaining data directories and any backup repository, which may be newer",
     );
   }
   if (!initialCluster.some((member) => member.name === name)) {
@@ -64,7 +64,7 @@ export function requireAllEmpty({ name, initialCluster }: MemberConfig, peers: r
   throw new Wait(
     `no response from ${silent.join(", ")}, which may have data`,
     "start every member of --initial-cluster with --quorate-auto-join. If a member with data is permanently lost, " +
-      "start it with an empty data directory; if only its disk is left, run `quorate recover`",
+      "start it with an empty data directory; if only its disk is left, run `quorate recover` with it and any backup repository",
   );
 }
 
@@ -74,7 +74,7 @@ function checkEmpty(name: string, { url, status }: EmptyPeer, list: string): voi
   if (status.state === "removed") {
     throw new Wait(
       `${name} has the data of a removed member`,
-      `to keep that data, stop ${name} and run \`quorate recover --from DATA_DIR --initial-cluster ${name}=${url}\` there; otherwise move the data and WAL directories of ${name} away and restart it`,
+      `to keep that data, stop ${name} and run \`quorate recover --from DATA_DIR --initial-cluster ${name}=${url}\` there, with another --from for any backup repository; otherwise move the data and WAL directories of ${name} away and restart it`,
     );
   }
   if (status.initialCluster !== list) {

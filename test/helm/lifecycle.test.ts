@@ -67,6 +67,24 @@ function addLearner(pod: string): Promise<string> {
   return eventually(`${pod} is added`, add, { pauseMs: 500 });
 }
 
+/** A backup is asynchronous, so only the writes that it has received can be expected. */
+async function pauseUntilBackedUp(): Promise<void> {
+  await writer.pause();
+  const status = JSON.parse(await db.exec("etcdctl get none --write-out=json")) as { header: { revision: number } };
+  const plan = [
+    "restore",
+    `--from=${repository}`,
+    `--s3-endpoint=${s3.endpoint}`,
+    `--identity-file=${identityFile()}`,
+    "--dry-run",
+  ];
+  const isUploaded = async (): Promise<void> => {
+    const target = [`--to-revision=${status.header.revision}`, `--data-dir=${join(plane.folder, "unused")}`];
+    expect(await runAsync(program("quorate"), [...plan, ...target], awsEnvironment)).toMatchObject({ code: 0 });
+  };
+  await eventually("the backup has the last write", isUploaded, { pauseMs: 300 });
+}
+
 test("installs three members with TLS under the restricted pod security standard", async () => {
   const identity = await generateIdentity();
   writeFileSync(identityFile(), identity);
@@ -212,22 +230,7 @@ test("refuses a scale-in that it cannot check, unless the override names this re
 });
 
 test("waits after the loss of all volumes, and restores the backup when told to", async () => {
-  // A backup is asynchronous, so only the writes that it has received can be expected.
-  await writer.pause();
-  const status = JSON.parse(await db.exec("etcdctl get none --write-out=json")) as { header: { revision: number } };
-  const plan = [
-    "restore",
-    `--from=${repository}`,
-    `--s3-endpoint=${s3.endpoint}`,
-    `--identity-file=${identityFile()}`,
-    "--dry-run",
-  ];
-  const isUploaded = async (): Promise<void> => {
-    const target = [`--to-revision=${status.header.revision}`, `--data-dir=${join(plane.folder, "unused")}`];
-    expect(await runAsync(program("quorate"), [...plan, ...target], awsEnvironment)).toMatchObject({ code: 0 });
-  };
-  await eventually("the backup has the last write", isUploaded, { pauseMs: 300 });
-
+  await pauseUntilBackedUp();
   const lost = await db.pods();
   await db.kubectl("delete", "--wait=false", "pvc,pod", "--selector=app.kubernetes.io/instance=db");
   await db.waitForPods([false, false, false], lost);
@@ -252,6 +255,28 @@ test("a restore value that stays set does not affect a replacement", async () =>
   // A busy machine causes warnings, and with them another exit code.
   const report = await db.exec("quorate doctor").catch(String);
   expect(report).toMatch(/db-0.*db-1.*db-2/s);
+});
+
+test("recovers the writes that only the backup has, with the command that the chart prints", async () => {
+  // The rolling update stops only the last member, whose data then becomes outdated.
+  const pods = await db.pods();
+  const notes = await db.apply("maintenance=true", "restore.enabled=false");
+  await db.waitForPods([true, true, false], [pods[2]]);
+  await writer.expectNoLostWrites(2);
+  await pauseUntilBackedUp();
+  await db.kubectl("delete", "--wait=false", "pvc/data-db-0", "pvc/data-db-1", "pod/db-0", "pod/db-1");
+  await db.waitForPods([false, false, false], pods);
+
+  const [printed = ""] = /quorate recover .*/.exec(notes) ?? [];
+  const command = printed.replaceAll("'", "").replace("POD", "db-2");
+  const plan = await eventually("db-2 runs", () => db.exec(`${command} --write-out=json`, 2));
+  const { clusterId } = JSON.parse(plan) as { clusterId: string };
+  expect(await db.exec(`${command} --yes=${clusterId}`, 2)).toContain("alone it would lose");
+  await db.apply("maintenance=false");
+  await db.kubectl("delete", "--wait=false", "pod", "--selector=app.kubernetes.io/instance=db");
+  writer.resume();
+  await db.waitForMembers(3);
+  await writer.expectNoLostWrites(3);
 });
 
 test("runs a single member without TLS, and with existing Secrets", async () => {

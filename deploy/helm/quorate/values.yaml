@@ -65,7 +65,7 @@ restore:
   enabled: false
   # Selects a timeline if the repository has several candidates. Clear it after the restore.
   timeline: ""
-  # A Secret with the age identity in the key `identity`.
+  # A Secret with the age identity in the key `identity`. Pods in maintenance mount it too.
   identitySecret: ""
 
 # Both need the Prometheus Operator.

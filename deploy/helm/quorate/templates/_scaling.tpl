@@ -30,7 +30,7 @@
   {{- end }}
 {{- end }}
 {{- if and $doubts (ne .Values.forceScaleIn $override) }}
-  {{- fail (printf "%s %s. %s. If `etcdctl member list` shows only the members that remain, skip this check with --set forceScaleIn=%s" $refusal (join "; " $doubts) $advice $override) }}
+  {{- fail (printf "%s %s. %s. If `etcdctl member list` shows only the members that remain, or no pod has ever been ready, skip this check with --set forceScaleIn=%s" $refusal (join "; " $doubts) $advice $override) }}
 {{- end }}
 {{- end }}
 

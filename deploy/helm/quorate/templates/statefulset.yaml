@@ -1,7 +1,7 @@
 {{- $scheme := include "quorate.scheme" . }}
 {{- $ownUrl := printf "%s://$(POD_NAME).%s" $scheme (include "quorate.podDomain" .) }}
 {{- $roles := eq $scheme "https" | ternary (list "server" "peer" "admin") list }}
-{{- $identitySecret := and .Values.restore.enabled .Values.restore.identitySecret }}
+{{- $identitySecret := and (or .Values.restore.enabled .Values.maintenance) .Values.restore.identitySecret }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -86,7 +86,7 @@ function describeAbsent(members: readonly ClusterMember[], assessments: readonly
   }
   return [
     `No complete WAL from: ${names}. The last writes may have been acknowledged by these alone, and would be lost.`,
-    "If one of their disks can still be read, add it with --from.",
+    "If one of their disks can still be read, or a backup is not listed above, add it with --from.",
   ];
 }
 
