@@ -1,10 +1,11 @@
 // Fetches the third-party programs that tests and benchmarks use into an untracked cache folder:
+//   3.4: only etcdctl, from Debian 12, with which operators still restore snapshots;
 //   3.5: Debian's etcd-server and etcd-client from the newest suite that has 3.5, unpacked but not installed;
 //   3.6 and 3.7: built from the Go modules with the local Go toolchain;
 //   haproxy, sshd: unpacked from this system's Debian suite, together with any missing libraries.
-// Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.5] [3.6] [3.7] [haproxy] [sshd]
+// Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [haproxy] [sshd]
 // The default is all of them, into node_modules/.cache/peers.
-// Result: etcd35, etcdctl35 and etcdutl35, likewise for 36 and 37, haproxy and sshd. Exits with 1 if a requested etcd
+// Result: etcdctl34; etcd35, etcdctl35 and etcdutl35, likewise for 36 and 37, haproxy and sshd. Exits with 1 if a requested etcd
 // is unavailable. Without haproxy or sshd, the tests that need them are skipped; that is an error only with CI=true.
 import { spawnSync } from "node:child_process";
 import {
@@ -29,12 +30,19 @@ const SERVERS = {
   sshd: { packages: ["openssh-server", "libnss-wrapper"], preload: "libnss_wrapper.so", versionFlag: "-V" },
 };
 
-const ALL = ["3.5", "3.6", "3.7", ...Object.keys(SERVERS)];
+const ALL = ["3.4", "3.5", "3.6", "3.7", ...Object.keys(SERVERS)];
 
 const MODULE_VERSIONS = { 3.6: "v3.6.18", 3.7: "v3.7.5" };
 
-/** The Debian suites to search for etcd 3.5, in order. */
-const SUITES = ["sid", "forky", "trixie"];
+/** The versions that come from Debian: the suites to search, in order, and the packages. */
+const DEBIAN = {
+  3.4: { suites: ["bookworm"], packages: ["etcd-client"] },
+  3.5: { suites: ["sid", "forky", "trixie"], packages: ["etcd-server", "etcd-client"] },
+};
+
+function programsOf(kind) {
+  return kind === "3.4" ? ["etcdctl"] : ["etcd", "etcdctl", "etcdutl"];
+}
 
 function capture(command, args, options = {}) {
   const result = spawnSync(command, args, { encoding: "utf8", maxBuffer: 64 << 20, ...options });
@@ -66,14 +74,14 @@ function debianArchives() {
   return archives;
 }
 
-/** Unpacks etcd 3.5 from the first Debian suite that has it. Uses a private apt state and leaves the system's unchanged. */
-function fetch35(target, work) {
+/** Unpacks a version from the first Debian suite that has it. Uses a private apt state and leaves the system's unchanged. */
+function fetchDebian(kind, target, work) {
   const archives = debianArchives();
   if (archives.size === 0) throw new Error("this system has no Debian package source");
   const state = join(work, "apt");
   for (const name of ["lists/partial", "cache/archives/partial"]) mkdirSync(join(state, name), { recursive: true });
   const reasons = [];
-  for (const suite of SUITES) {
+  for (const suite of DEBIAN[kind].suites) {
     for (const [address, key] of archives) {
       const list = join(work, `${suite}.list`);
       writeFileSync(list, `deb ${key ? `[signed-by=${key}] ` : ""}${address} ${suite} main\n`);
@@ -86,13 +94,13 @@ function fetch35(target, work) {
       ].flatMap(([name, value]) => ["-o", `${name}=${value}`]);
       try {
         capture("apt-get", [...apt, "-q", "update"]);
-        capture("apt-get", [...apt, "-q", "download", "etcd-server", "etcd-client"], { cwd: work });
+        capture("apt-get", [...apt, "-q", "download", ...DEBIAN[kind].packages], { cwd: work });
         const packages = readdirSync(work).filter((name) => name.endsWith(".deb"));
-        if (!packages.every((name) => /_3\.5\./.test(name)))
-          throw new Error(`it carries ${packages.join(", ")}, not 3.5`);
+        if (!packages.every((name) => name.includes(`_${kind}.`)))
+          throw new Error(`it carries ${packages.join(", ")}, not ${kind}`);
         for (const name of packages) capture("dpkg-deb", ["-x", join(work, name), join(work, "root")]);
-        for (const name of ["etcd", "etcdctl", "etcdutl"])
-          install(join(work, "root/usr/bin", name), join(target, `${name}35`));
+        for (const name of programsOf(kind))
+          install(join(work, "root/usr/bin", name), join(target, name + kind.replace(".", "")));
         return;
       } catch (error) {
         reasons.push(`${suite}: ${error.message}`);
@@ -168,7 +176,7 @@ function argumentsOf(argv) {
   const wanted = kinds.length > 0 ? kinds : ALL;
   const unknown = wanted.filter((kind) => !ALL.includes(kind));
   if (target === undefined || unknown.length > 0) {
-    console.error("usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.5] [3.6] [3.7] [haproxy] [sshd]");
+    console.error("usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [haproxy] [sshd]");
     process.exit(2);
   }
   return { target, wanted };
@@ -181,13 +189,13 @@ for (const kind of wanted) {
   const server = SERVERS[kind];
   const isRequired = server === undefined || process.env.CI === "true";
   const suffix = kind.replace(".", "");
-  const programs = server ? [kind] : ["etcd", "etcdctl", "etcdutl"].map((name) => name + suffix);
+  const programs = server ? [kind] : programsOf(kind).map((name) => name + suffix);
   const names = programs.map((name) => join(target, name));
   if (!names.every((name) => existsSync(name)) || isOutdated(kind, names[0])) {
     const work = mkdtempSync(join(tmpdir(), "quorate-peers-"));
     try {
       if (server) fetchServer(kind, target, work);
-      else if (kind === "3.5") fetch35(target, work);
+      else if (kind in DEBIAN) fetchDebian(kind, target, work);
       else buildModules(kind, target, work);
     } catch (error) {
       console.error(`${server ? kind : `etcd ${kind}`} is unavailable: ${error.message}`);
@@ -197,8 +205,9 @@ for (const kind of wanted) {
       rmSync(work, { recursive: true, force: true });
     }
   }
+  const versionFlag = server?.versionFlag ?? (kind === "3.4" ? "version" : "--version");
   // sshd prints its version to stderr; before 9.3, as part of an error.
-  const { stdout, stderr } = spawnSync(names[0], [server?.versionFlag ?? "--version"], { encoding: "utf8" });
+  const { stdout, stderr } = spawnSync(names[0], [versionFlag], { encoding: "utf8" });
   const version = `${stdout}${stderr}`.split("\n").find((line) => /\d\.\d/.test(line));
   if (version === undefined && isRequired) failed++;
   console.log(`${names[0]}: ${version ?? "failed to run"} (in ${dirname(names[0])})`);
