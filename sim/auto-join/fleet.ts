@@ -5,8 +5,12 @@
  *   - A cluster that serves has every write that it acknowledged.
  */
 import { methods } from "../../src/client/methods.ts";
+import { HttpDialer } from "../../src/http1/client.ts";
+import { fetchWhole } from "../../src/http1/fetch.ts";
 import { formatId } from "../../src/membership/member.ts";
+import { peerUrlOf } from "../../src/peer/url-picker.ts";
 import { CrashedError, SeededRandom, type VirtualDrive } from "../../src/platform/virtual/index.ts";
+import { Metrics } from "../../src/tools/diagnosis/metrics.ts";
 import { describeError } from "../run/expected-errors.ts";
 import { flagsOf, initialClusterOf } from "../run/recover-machines.ts";
 import type { Ending, Machine } from "../world/machine.ts";
@@ -125,6 +129,25 @@ export class Fleet {
     if (response?.header === undefined) return undefined;
     const keys = new Set(response.kvs.map(({ key }) => Buffer.from(key).toString()));
     return { clusterId: response.header.clusterId, keys };
+  }
+
+  /** The body of the response to a GET, or to a POST of `json`. */
+  async fetch(url: string, path: string, json?: object): Promise<string> {
+    const { client, platform } = this.world.connect([url]);
+    client.close();
+    const dialer = new HttpDialer({ platform, dialTimeoutMs: callOptions.timeoutMs });
+    const get = { method: "GET", base: peerUrlOf(url), path, fields: [["Content-Type", "application/json"]] } as const;
+    const request =
+      json === undefined ? get : ({ ...get, method: "POST", body: Buffer.from(JSON.stringify(json)) } as const);
+    const { body } = await this.world.scheduler.run(
+      fetchWhole(dialer, request, { ...callOptions, bodyBytesMax: 1 << 20 }),
+    );
+    dialer.close();
+    return Buffer.from(body).toString();
+  }
+
+  async metricsOf({ clientUrl }: Machine): Promise<Metrics> {
+    return new Metrics(await this.fetch(clientUrl, "/metrics"));
   }
 
   /** Checks the members that serve, and stops everything. @returns all problems. */

@@ -1,6 +1,5 @@
 /** An operator replaces a cluster while a majority of its members is down, and those members return. */
 import { quorumSize } from "../../src/base/quorum.ts";
-import { SupersededError } from "../../src/server/contract/start-error.ts";
 import { initialClusterOf, recoverMachines } from "../run/recover-machines.ts";
 import type { Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
@@ -39,7 +38,6 @@ export async function replaceCluster({
   });
   const { machines, world } = fleet;
   const [current, retained] = [machines.slice(0, -quorumSize(size)), machines.slice(-quorumSize(size))];
-  fleet.expectedErrors.push(SupersededError);
   publish(fleet, machines);
   setAutoJoin(machines, !predatesFlag);
   fleet.start(...machines);
@@ -93,11 +91,7 @@ export function publish({ world }: Fleet, machines: readonly Machine[]): void {
   );
 }
 
-export function isSuperseded(machine: Machine): boolean {
-  return isWaitingFor(machine, "has superseded this member's cluster");
-}
-
-function isWaitingFor({ isUp, isServing, log }: Machine, reason: string): boolean {
+export function isWaitingFor({ isUp, isServing, log }: Machine, reason: string): boolean {
   const wait = log.lines().findLast((line) => line.includes("waiting to join a cluster"));
   return isUp && !isServing && wait?.includes(reason) === true;
 }
@@ -127,9 +121,7 @@ export async function reviveCluster(seed: number): Promise<readonly string[]> {
   }
   fleet.start(...retained);
   await fleet.runFor(10_000);
-  // Data that predates the flag is ranked only once its member is ready, and the others may end the quorum before that.
-  const isWaiting = (machine: Machine): boolean =>
-    isSuperseded(machine) || (predatesFlag && isWaitingFor(machine, "but its peers form"));
+  const isWaiting = (machine: Machine): boolean => isWaitingFor(machine, "this member has data of cluster");
   if (!retained.every(isWaiting)) problems.push("a member of the old cluster does not wait");
   for (const machine of retained) fleet.wipe(machine);
   await fleet.requireSettled();

@@ -13,11 +13,11 @@ import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { type ClusterAccess, pause } from "../repair/cluster-health.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
+import type { SecondClusterPeer } from "../server/contract/second-cluster.ts";
 import { RemovedError, StartError, UsedIdError } from "../server/contract/start-error.ts";
 import { registerJoinEndpoints } from "./admit-member.ts";
 import { BackupSource, type BackupSourceOptions } from "./backup-source.ts";
 import type { BootstrapPlan } from "./bootstrap-plan.ts";
-import { ClusterAge } from "./cluster-age.ts";
 import { MemberDirectory, type UnusableContents } from "./member-directory.ts";
 import { withClient } from "./request-admission.ts";
 import { SecondClusterCheck } from "./second-cluster.ts";
@@ -54,7 +54,6 @@ export class AutoJoin {
   readonly #options: AutoJoinOptions;
   readonly #log: Logger;
   readonly #directory: MemberDirectory;
-  readonly #age: ClusterAge;
   #waiting: WaitingMember | undefined;
   #secondCluster: SecondClusterCheck | undefined;
   #revertedRetryMs = revertedRetryMs.first;
@@ -65,7 +64,6 @@ export class AutoJoin {
     this.#options = options;
     this.#log = options.platform.log.withCaller("auto-join/auto-join.ts");
     this.#directory = new MemberDirectory(options.config, options.platform);
-    this.#age = new ClusterAge(options.platform, this.#directory.memberDir);
   }
 
   /**
@@ -81,7 +79,6 @@ export class AutoJoin {
       const decision = contents.kind === "data" ? { plan: directory.record.plan } : await this.#decide(contents);
       if (decision === undefined) continue;
       if ("admission" in decision) this.#prepareToJoin(contents.kind === "removed");
-      await this.#age.load();
       try {
         const member = await start(configFor(config, decision));
         // No Raft message has been sent yet: that takes an iteration of the event loop.
@@ -106,12 +103,16 @@ export class AutoJoin {
   /** Call before the member's own server takes over the peer port. */
   attach(member: Member, server: PeerServer): void {
     this.close();
-    const check = new SecondClusterCheck(member, { ...this.#options, directory: this.#directory, age: this.#age });
+    const check = new SecondClusterCheck(member, this.#options);
     this.#secondCluster = check;
     check.start(server);
     registerJoinEndpoints(server, member, this.#directory.record.plan, () => check.isServing);
     member.lifecycle.after(orphanCheckMs, () => void this.#checkOrphan(member));
     if (this.#directory.record.wasAdmitted !== true) this.#followRole(member);
+  }
+
+  secondClusterPeers(): SecondClusterPeer[] {
+    return this.#secondCluster?.reports.peers() ?? [];
   }
 
   close(): void {
@@ -145,7 +146,7 @@ export class AutoJoin {
 
   /** Call when the member is ready, and admit clients afterwards. @throws {Error} if the member stops first. */
   async prepareToServe(member: Member): Promise<void> {
-    await this.#secondCluster?.pass();
+    await this.#secondCluster?.pass((wait) => this.#report(wait));
     await this.#becomeVoter(member);
   }
 

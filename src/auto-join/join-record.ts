@@ -31,10 +31,6 @@ export interface JoinRecord {
   readonly wasAdmitted?: boolean;
   /** The member was removed as a learner that an operator had added. It does not rejoin, which would make it a voter. */
   readonly wasManualLearner?: boolean;
-  /** This directory began as an initial member with auto-join, and has not served yet. */
-  readonly isNewCluster?: boolean;
-  /** The ID, in hex, of the cluster that has superseded this one. If the member starts again, an operator has resumed it. */
-  readonly supersededBy?: string | undefined;
 }
 
 export function hasJoinRecord(disk: Disk, memberDir: string): boolean {
@@ -47,7 +43,7 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
   const file = disk.open(join(memberDir, fileName), "read");
   try {
     const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
-    const { claim, plan, joining, wasAdmitted, wasManualLearner, isNewCluster, supersededBy } = asObject(
+    const { claim, plan, joining, wasAdmitted, wasManualLearner } = asObject(
       JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))),
     );
     return {
@@ -56,8 +52,6 @@ export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
       joining: joining === undefined ? undefined : parseJoining(joining),
       wasAdmitted: wasAdmitted === true,
       wasManualLearner: wasManualLearner === true,
-      supersededBy: asString(supersededBy) || undefined,
-      isNewCluster: isNewCluster === true,
     };
   } catch (error) {
     if (error instanceof SyntaxError) return {};

@@ -1,6 +1,6 @@
 /**
- * Keeps a member from starting after another cluster has superseded its own, until an operator deletes the marker. It is an
- * empty file, which a full disk can still hold: `member/superseded-by-<cluster ID>[-while-serving]`.
+ * The empty file `member/superseded-by-<cluster ID>[-while-serving]`, which only earlier releases write. It keeps the member
+ * from starting until an operator deletes it, so that an upgrade revives no cluster.
  */
 import { join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
@@ -20,12 +20,6 @@ export function readSupersededMarker(disk: Disk, memberDir: string): Superseded 
     if (match !== null) return { clusterId: match[1], wasServing: match.at(2) !== undefined };
   }
   return undefined;
-}
-
-/** Synchronous: no request may be handled before the member stops. */
-export function writeSupersededMarker(disk: Disk, memberDir: string, superseded: Superseded): void {
-  disk.open(pathOf(memberDir, superseded), "create", 0o600).close();
-  disk.syncDirectorySync(memberDir);
 }
 
 export function supersededError(

@@ -146,6 +146,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
         options.onDiscovery?.();
       };
       autoJoin = createAutoJoin({ settings, config, platform, backupHost: options.backupHost, onWaiting });
+      routes.autoJoin = autoJoin;
     }
     const member = await startOrRepair(config, values, platform, autoJoin);
     member.lifecycle.onFatal = onFatal;

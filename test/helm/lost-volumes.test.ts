@@ -103,9 +103,9 @@ test("retained claims do not revive their cluster after a smaller installation",
 
   await db.apply("replicas=4");
   const retained = ["db-1", "db-2", "db-3"];
-  const isWaiting = (pod: string): boolean => /waiting to join.*has superseded/.test(kubelet.container(pod).log);
+  const isWaiting = (pod: string): boolean => /waiting to join.*has a quorum at db-0=/.test(kubelet.container(pod).log);
   await eventually("the old members wait", () => retained.every(isWaiting), { pauseMs: 200, limitMs: 120_000 });
-  for (const pod of retained) expect(kubelet.container(pod).log).not.toContain("open to clients");
+  for (const pod of retained) expect(kubelet.container(pod).log).not.toContain("ready to serve client requests");
   await expect(db.apply("replicas=1", "forceScaleIn=4-to-1-at-revision-5")).rejects.toThrow("may be joining");
   await db.kubectl("delete", "--wait=false", ...retained.flatMap((pod) => [`pvc/data-${pod}`, `pod/${pod}`]));
   await db.waitForMembers(4);

@@ -171,6 +171,12 @@ export const alertCases: readonly AlertCase[] = [
     },
   ),
   alertCase("DifferentHistory", 'quorate_network_isolated_peers{Remote="b"}', [1, 0]),
+  alertCase(
+    "SecondCluster",
+    'quorate_network_second_cluster_peers{local_cluster_id="1",remote_cluster_id="2",remote_member="b",remote_state="waiting"}',
+    [1, "1+0x38 stale"],
+    { local_cluster_id: "1", remote_cluster_id: "2" },
+  ),
   alertCase("DatabaseUnverified", "quorate_server_database_unverified", [1, "0+0x30 1+0x9"]),
   alertCase("RequestsFailing", handled("Unavailable"), [perMinute(12), perMinute(9)], a, {
     ...member,

@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
+import { formatId } from "../../src/membership/member.ts";
+import type { Diagnosis } from "../../src/tools/diagnosis/types.ts";
 import { AutoJoinCluster } from "../support/auto-join-cluster.ts";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
 import { get, put } from "../support/client.ts";
@@ -20,6 +22,12 @@ function backedUp(repository: string, revision: number): Promise<void> {
     const args = ["restore", `--from=${repository}`, `--to-revision=${revision}`, "--dry-run"];
     expect((await runAsync(program("quorate"), args)).code).toBe(0);
   });
+}
+
+async function findingsAt(index: number): Promise<Diagnosis["findings"]> {
+  const connection = [`--endpoints=${cluster.endpoint(index)}`, ...clientFlags(cluster.authority, cluster.root)];
+  const { stdout } = await runAsync(program("quorate"), ["doctor", "--write-out=json", ...connection]);
+  return (JSON.parse(stdout) as Diagnosis).findings;
 }
 
 describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"), { timeout: 240_000 }, () => {
@@ -73,7 +81,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     for (const index of [0, 3]) expect(await get(cluster.connect(index), "key")).toBe("value");
   });
 
-  test("the old majority does not serve when it returns after a recovery", async () => {
+  test("the old majority waits and is reported when it returns after a recovery", async () => {
     await cluster.start(all);
     await put(cluster.connect(0), "key", "old");
     for (const member of cluster.members) await member?.kill();
@@ -83,13 +91,28 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     await cluster.start([0]);
     await put(cluster.connect(0), "key", "new");
 
-    for (const member of await Promise.all([1, 2].map((index) => cluster.launch(index)))) {
-      expect(await member.waitForLine("the member stops: it has found a second cluster")).toBe(true);
-      expect(await member.waitForLine("ready to serve client requests")).toBe(false);
+    const old = await Promise.all([1, 2].map((index) => cluster.launch(index)));
+    for (const member of old) expect(await member.waitForLine("has a quorum at m0=")).toBe(true);
+    const { header } = await cluster.connect(0).call(methods.status, {});
+    const [oldId, newId] = [clusterId, formatId(header?.clusterId ?? 0n)];
+    for (const [index, evidence] of [
+      `of cluster ${newId} has found m1=${cluster.peerUrl(1)} of cluster ${oldId}, which has a quorum and waits`,
+      `of cluster ${oldId} has found m0=${cluster.peerUrl(0)} of cluster ${newId}, which serves clients`,
+    ].entries()) {
+      const findings = await findingsAt(index);
+      expect(findings[0]).toMatchObject({ check: "second-cluster", severity: "critical" });
+      expect(findings[0].evidence.join("\n")).toContain(evidence);
+      expect(findings.flatMap(({ steps }) => steps.map(({ risk }) => risk))).not.toContain("destructive");
     }
-    await cluster.wipe(1);
+    for (const member of old) expect(member.lines("ready to serve client requests")).toEqual([]);
+
+    await cluster.wipe(1, 2);
     await cluster.start([1]);
     expect(await get(cluster.connect(1), "key")).toBe("new");
+    expect(await cluster.members[0]?.waitForLine("a member of a second cluster no longer responds")).toBe(true);
+    await eventually("the finding ends", async () => {
+      expect((await findingsAt(0)).map(({ check }) => check)).not.toContain("second-cluster");
+    });
   });
 
   test("a restore takes the newest of two repositories, once every member has it", async () => {

@@ -15,7 +15,7 @@ import { gatewayUpgrade } from "../../http-api/gateway/websocket-bridge.ts";
 import { HealthCounters, healthHandlers, type HealthSource } from "../../http-api/health.ts";
 import { healthBeforeStart, memberHealth } from "../../http-api/member-health.ts";
 import type { BackupCounters } from "../../server/contract/backup-counters.ts";
-import { MetricsHandler } from "../../http-api/metrics/metrics-handler.ts";
+import { MetricsHandler, type MetricsSources } from "../../http-api/metrics/metrics-handler.ts";
 import type { Handler } from "../../http-api/handler.ts";
 import { pprofPrefix } from "../../http-api/pprof/pprof-handlers.ts";
 import { HttpServer, type Routes } from "../../http-api/server.ts";
@@ -48,6 +48,8 @@ export class HttpRoutes {
   #isComplete = false;
   /** Set before the first request if the member has an audit log. */
   audit: AuditLog | undefined;
+  /** Set before the member is attached. */
+  autoJoin: MetricsSources["autoJoin"];
 
   /** @param pprof - the handler for `/debug/pprof/`, if enabled. */
   constructor(settings: Settings, { clock, disk, log }: Platform, pprof: Handler | undefined, host: HostSource) {
@@ -127,6 +129,7 @@ export class HttpRoutes {
     this.#metricsHandler.setSources({
       ...served,
       audit: this.audit?.counters,
+      autoJoin: this.autoJoin,
       host: this.#host,
       health: this.#health,
       features: this.#features,

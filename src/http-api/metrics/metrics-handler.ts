@@ -10,7 +10,7 @@ import { registerBackupMetrics } from "./backup-metrics.ts";
 import { registerCertificateMetrics } from "./certificate-metrics.ts";
 import { registerGrpcMetrics, type GrpcCounters } from "./grpc-metrics.ts";
 import { registerEarlyMetrics, registerMemberMetrics, type MemberMetricsSources } from "./member-metrics.ts";
-import { registerNetworkMetrics } from "./network-metrics.ts";
+import { type NetworkMetricsSources, registerNetworkMetrics } from "./network-metrics.ts";
 import { registerLegacyMetrics } from "./legacy-metrics.ts";
 import { contentType, MetricsRegistry } from "./registry.ts";
 import { registerRuntimeMetrics } from "./runtime-metrics.ts";
@@ -31,7 +31,7 @@ const exportedOnFirstUse = new Set([
   "quoratepb.Statistics",
 ]);
 
-export interface MetricsSources extends MemberMetricsSources {
+export interface MetricsSources extends MemberMetricsSources, NetworkMetricsSources {
   readonly grpc: GrpcCounters;
   readonly host: HostSource;
   /** Undefined on a member without a backup schedule. */

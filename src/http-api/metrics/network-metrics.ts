@@ -2,14 +2,22 @@
 import type { Histogram } from "../../base/histogram.ts";
 import { formatId } from "../../membership/member.ts";
 import type { Member } from "../../server/contract/member.ts";
+import type { SecondClusterPeer } from "../../server/contract/second-cluster.ts";
 import type { Services } from "../../server/services/register.ts";
 import type { Distribution, MetricsRegistry, Sample } from "./registry.ts";
 
 type PeerCounters = ReturnType<Member["peerMetrics"]["of"]>;
 
+export interface NetworkMetricsSources {
+  readonly member: Member;
+  readonly services: Services;
+  /** Undefined on a member without auto-join. */
+  readonly autoJoin?: { secondClusterPeers(): readonly SecondClusterPeer[] } | undefined;
+}
+
 export function registerNetworkMetrics(
   registry: MetricsRegistry,
-  { member, services }: { readonly member: Member; readonly services: Services },
+  { member, services, autoJoin }: NetworkMetricsSources,
 ): void {
   const local = formatId(member.memberId);
   const link = (remote: bigint): Record<string, string> => ({ Local: local, Remote: formatId(remote) });
@@ -31,6 +39,20 @@ export function registerNetworkMetrics(
     peers()
       .filter(([, { disconnects }]) => disconnects > 0)
       .map(([id, { disconnects }]) => ({ labels: link(id), value: disconnects })),
+  );
+  registry.gauge(
+    "quorate_network_second_cluster_peers",
+    "With auto-join, 1 for each running member of another cluster of this deployment. Its state is serving, waiting or no-quorum.",
+    () =>
+      (autoJoin?.secondClusterPeers() ?? []).map((peer) => ({
+        labels: {
+          local_cluster_id: formatId(member.clusterId),
+          remote_cluster_id: formatId(peer.clusterId),
+          remote_member: peer.member,
+          remote_state: peer.state,
+        },
+        value: 1,
+      })),
   );
   registry.counter(
     "etcd_network_server_stream_failures_total",

@@ -18,6 +18,7 @@ import { checkLag, checkVersions } from "./checks/members.ts";
 import { checkLimitsFiles, checkPrefixQuotas } from "./checks/prefix-quotas.ts";
 import { checkQuorum, checkReachability, hasQuorum } from "./checks/quorum.ts";
 import { type Draft, finish } from "./checks/remedies.ts";
+import { checkSecondCluster } from "./checks/second-cluster.ts";
 import { checkAlarms, checkSpace } from "./checks/space.ts";
 import { checkErrors, checkLatency, checkReadTraffic } from "./checks/symptoms.ts";
 import { checkWalVolumes } from "./checks/wal-volume.ts";
@@ -31,6 +32,7 @@ export type CheckOptions = BackupOptions & CertificateOptions & ConsistencyOptio
 /** Causes come before their symptoms. */
 const checks: readonly ((observation: Observation, options: CheckOptions) => Draft[])[] = [
   checkClusterIds,
+  checkSecondCluster,
   checkHistories,
   checkConsistency,
   checkCertificateFiles,

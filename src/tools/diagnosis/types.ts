@@ -9,6 +9,7 @@ export type CheckName =
   | "quorum"
   | "inconsistent-data"
   | "different-history"
+  | "second-cluster"
   | "unreachable-member"
   | "unknown-endpoint"
   | "lagging-member"

@@ -193,8 +193,18 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Member {{ $labels.instance }} of {{ $labels.job }} has isolated a peer whose history differs.
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has isolated a member, or a machine outside the membership, whose history differs.
           runbook_url: docs/operations/troubleshooting.md#quoratedifferenthistory
+
+      - alert: QuorateSecondCluster
+        expr: |
+          max by (cluster, namespace, job, local_cluster_id, remote_cluster_id) (quorate_network_second_cluster_peers) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Cluster {{ $labels.local_cluster_id }} of {{ $labels.job }} has found members of a second cluster, {{ $labels.remote_cluster_id }}.
+          runbook_url: docs/operations/troubleshooting.md#quoratesecondcluster
 
       - alert: QuorateDatabaseUnverified
         expr: |

@@ -34,7 +34,7 @@
 {{- end }}
 {{- end }}
 
-{{/* Retained claims may hold an earlier cluster, which only a running member of the current one keeps from serving. */}}
+{{/* Retained claims may hold an earlier cluster, which waits only while the current one has a quorum. */}}
 {{- define "quorate.checkScaleOut" -}}
 {{- $isReady := false }}
 {{- $retained := list }}

@@ -144,8 +144,10 @@ export function backupStep(observation: Observation, directory?: string): Step {
 export function finish(drafts: readonly Draft[], observation: Observation): Finding[] {
   const named = (wanted: (draft: Draft) => boolean): Set<string> =>
     new Set(drafts.filter(wanted).flatMap(({ members }) => members));
-  const isolated = named(({ check }) => check === "different-history");
-  const differs = drafts.some(({ check }) => check === "different-history" || check === "inconsistent-data");
+  const isolated = named(({ check }) => check === "different-history" || check === "second-cluster");
+  const differs = drafts.some(({ check }) =>
+    ["different-history", "second-cluster", "inconsistent-data"].includes(check),
+  );
   const corrupt = named(({ check, summary }) => check === "alarm" && summary.startsWith("The CORRUPT "));
   const unloadable = named(({ check }) => check === "certificate-files");
   const expired = named(({ check, summary }) => check === "expiring-certificate" && / expired .* ago$/.test(summary));
