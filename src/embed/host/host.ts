@@ -6,6 +6,7 @@ import type { CertificateObserver, LoadedCertificates, TlsMaterial } from "../..
 import type { CertificateReport, HostSource } from "../../server/contract/host.ts";
 import type { ConfiguredCertificate, DescribeResponse } from "../../wire/gen/quoratepb/host.ts";
 import type { Certificate } from "../../x509/certificate.ts";
+import { clusterSettings } from "../settings/cluster-flags.ts";
 import type { FlagValues } from "../settings/flags.ts";
 import type { FileSet, RevocationFile } from "./configured-certificates.ts";
 import { PresentedCertificates } from "./presented-certificates.ts";
@@ -52,7 +53,8 @@ export class Host implements HostSource {
   async describe(): Promise<DescribeResponse> {
     await this.readFiles();
     this.#supervisor ??= detectSupervisor(this.#values["peer-cert-file"]);
-    return { ...(await this.#supervisor), dataDir: resolve(this.#values["data-dir"]), ...this.#report() };
+    const settings = clusterSettings(new Map(Object.entries(this.#values)));
+    return { ...(await this.#supervisor), dataDir: resolve(this.#values["data-dir"]), settings, ...this.#report() };
   }
 
   certificates(): CertificateReport {

@@ -37,6 +37,7 @@ import { sendCommand } from "./send-command.ts";
 import { readTlsFlags } from "./tls-flags.ts";
 import { lockSource } from "../../../tools/recovery/read-source.ts";
 import { Workspace } from "../../../tools/recovery/workspace.ts";
+import { clusterFlagNames } from "../../../embed/settings/cluster-flags.ts";
 
 export const recoverCommand: Command = {
   name: "recover",
@@ -85,7 +86,7 @@ A snapshot file may be compressed with zip or gzip, and encrypted with age.`,
       initial: "",
       usage:
         "a member's configuration file, environment file, systemd unit or manifest, from which the printed start " +
-        "commands take their TLS flags",
+        "commands take their TLS flags, quota and other cluster settings",
     },
     {
       name: "identity-file",
@@ -167,7 +168,7 @@ async function recoverFrom(platform: Platform, flags: FlagSet, terminal: Termina
     terminal,
     isJson: flags.text("write-out") === "json",
     confirmedId: flags.text("yes"),
-    tlsFlags: configFile === "" ? undefined : readTlsFlags(configFile, warn),
+    tlsFlags: configFile === "" ? undefined : readTlsFlags(configFile, warn, clusterFlagNames),
     tlsWarnings,
   };
   if (await resumeInterrupted(platform, { from, to }, session)) return;
@@ -268,7 +269,7 @@ interface Session {
   readonly isJson: boolean;
   /** `--yes`. */
   readonly confirmedId: string;
-  /** The TLS flags from `--config-file`. */
+  /** The TLS flags and other cluster settings from `--config-file`. */
   readonly tlsFlags: readonly string[] | undefined;
   /** Lines that are repeated after the start commands. */
   readonly tlsWarnings: readonly string[];

@@ -8,7 +8,7 @@ import { formatSshFlags } from "./ssh-flags.ts";
 import { formatRemotePath } from "../../../tools/recovery/remote-path.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
 import type { RemoteLocation } from "../../../tools/recovery/source.ts";
-import { tlsPlaceholders } from "./tls-flags.ts";
+import { isTlsUnknown, tlsPlaceholders } from "./tls-flags.ts";
 
 /** Assumed when a machine's data directory is unknown. */
 const defaultDataDir = "/var/lib/etcd";
@@ -20,7 +20,7 @@ export interface NextCommands {
   readonly start: string;
 }
 
-/** @param tlsFlags - the old members' TLS flags; undefined if they are unknown. */
+/** @param tlsFlags - the old members' TLS flags and other settings; undefined if they are unknown. */
 export function nextCommands(plan: Plan, tlsFlags: readonly string[] | undefined): readonly NextCommands[] {
   return plan.members.map((member) => {
     const { name, dataDir, isInPlace } = member;
@@ -72,7 +72,9 @@ function startCommand(
       `--advertise-client-urls=${clientUrls.join(",")}`,
     );
   }
-  flags.push(...(tlsFlags ?? tlsPlaceholders({ peer: isSecure(peerUrls), client: isSecure(clientUrls) })));
+  if (isTlsUnknown(tlsFlags))
+    flags.push(...tlsPlaceholders({ peer: isSecure(peerUrls), client: isSecure(clientUrls) }));
+  flags.push(...(tlsFlags ?? []));
   return `etcd ${flags.map(shellQuote).join(" ")}`;
 }
 
@@ -88,11 +90,17 @@ function listenUrl(url: string): string {
 
 export function describeNext(plan: Plan, tlsFlags: readonly string[] | undefined): string {
   const isUnknown =
-    tlsFlags === undefined && plan.members.some(({ peerUrls, clientUrls }) => isSecure([...peerUrls, ...clientUrls]));
+    isTlsUnknown(tlsFlags) && plan.members.some(({ peerUrls, clientUrls }) => isSecure([...peerUrls, ...clientUrls]));
   const lines = [
     "Next, start the member on each machine as usual (systemctl start etcd, the static pod); the --initial-cluster",
     "flags are ignored now. Or run the commands below, with any other flags that the members had, such as",
     "--quorate-auto-join and its --initial-cluster.",
+    ...(tlsFlags === undefined
+      ? [
+          "The members' settings are unknown without --config-file. Add their --quota-backend-bytes, because a database",
+          "above the quota stops all writes, and their request limits, timeouts, compaction, --max-learners and --auth-token.",
+        ]
+      : []),
     ...(isUnknown
       ? [
           "Replace the placeholders in capitals with the paths of your certificates; --config-file reads them from a file.",

@@ -3,6 +3,7 @@ import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { removeFolder, root, temporaryFolder } from "../../../../test/support/process.ts";
 import { readTlsFlags } from "./tls-flags.ts";
+import { clusterFlagNames } from "../../../embed/settings/cluster-flags.ts";
 
 const folder = temporaryFolder();
 afterAll(() => removeFolder(folder));
@@ -296,4 +297,16 @@ test.each([
   "ETCD_CERT_FILE=/a\nETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true",
 ])("the spelling of etcd 3.5 is kept: %j", (text) => {
   expect(flagsOf(text)).toEqual(["--cert-file=/a", "--experimental-peer-skip-client-san-verification=true"]);
+});
+
+test("other cluster settings are read too, and an unknown value is only a warning", () => {
+  const path = join(folder, "start.sh");
+  writeFileSync(
+    path,
+    '#!/bin/sh\netcd --quota-backend-bytes 8000000000 --max-txn-ops="$OPS" --corrupt-check-time 1m\n',
+  );
+  const warnings: string[] = [];
+  const found = readTlsFlags(path, (warning) => warnings.push(warning), clusterFlagNames);
+  expect(found).toEqual(["--quota-backend-bytes=8000000000", "--corrupt-check-time=1m0s"]);
+  expect(warnings).toEqual([expect.stringContaining("lack --max-txn-ops")]);
 });

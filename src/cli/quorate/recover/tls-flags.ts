@@ -1,8 +1,11 @@
-/** The TLS flags for the printed start commands. */
+/** The TLS flags and other cluster settings for the printed start commands. */
 import { existsSync, readdirSync } from "node:fs";
+import { messageOf } from "../../../base/errors.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
 import { readLaunchFlags } from "../../../tools/recovery/launch/launch-file.ts";
-import { flagNames, flags, formerNames } from "../../../embed/settings/flags.ts";
+import type { Files } from "../../../tools/recovery/launch/launch.ts";
+import { clusterSettings } from "../../../embed/settings/cluster-flags.ts";
+import { type FlagName, flagNames, flags, formerNames } from "../../../embed/settings/flags.ts";
 import { readUserText } from "../../../platform/node/user-file.ts";
 
 const currentFlags = flagNames.filter((name) => flags[name].section === "Security");
@@ -12,27 +15,52 @@ const tlsFlags = [
   ...formerNames.flatMap(([former, name]) => (currentFlags.includes(name) ? former : [])),
 ];
 
-/** `--name=value` for each TLS flag that the file sets. @throws {Error} when it cannot be read, or sets none. */
-export function readTlsFlags(path: string, onWarning: (message: string) => void): readonly string[] {
-  const { given, doubts } = readLaunchFlags(path, tlsFlags, {
-    read(file, isOptional) {
-      if (!isOptional || existsSync(file)) return readUserText(file);
-      onWarning(
-        terminalText(
-          `${path} names the optional file ${file}, which is not here; its TLS settings, if any, are missing`,
-        ),
-      );
-      return undefined;
-    },
+/**
+ * `--name=value` for each TLS flag in the file, and each of the cluster settings in `otherNames`.
+ *
+ * @throws {Error} when its TLS flags cannot be read, or it has none of these settings.
+ */
+export function readTlsFlags(
+  path: string,
+  onWarning: (message: string) => void,
+  otherNames: readonly FlagName[] = [],
+): readonly string[] {
+  // A file is parsed repeatedly, and may be a pipe.
+  const texts = new Map<string, string | undefined>();
+  const read: Files["read"] = (file, isOptional) => {
+    if (!isOptional || existsSync(file)) return readUserText(file);
+    onWarning(
+      terminalText(`${path} names the optional file ${file}, which is not here; its TLS settings, if any, are missing`),
+    );
+    return undefined;
+  };
+  const files: Files = {
+    read: (file, isOptional) => (texts.has(file) ? texts : texts.set(file, read(file, isOptional))).get(file),
     list: (directory) => (existsSync(directory) ? readdirSync(directory) : []),
-  });
+  };
+  const { given, doubts } = readLaunchFlags(path, tlsFlags, files);
   for (const doubt of doubts)
     onWarning(
       terminalText(`THE TLS FLAGS MAY BE INCOMPLETE, for example without --client-cert-auth. ${path}: ${doubt}`),
     );
   const found = tlsFlags.filter((name) => given.has(name)).map((name) => `--${name}=${String(given.get(name))}`);
+  // Each is read separately, because one unknown value must neither prevent the recovery nor hide the other values.
+  for (const name of otherNames.filter((each) => !tlsFlags.includes(each))) {
+    try {
+      const value = readLaunchFlags(path, [...tlsFlags, name], files).given.get(name);
+      if (value !== undefined) found.push(...clusterSettings(new Map([[name, value]])).flags);
+    } catch (error) {
+      onWarning(terminalText(`the start commands lack --${name}: ${messageOf(error)}`));
+    }
+  }
   if (found.length > 0) return found;
   throw new Error(`${path} sets no certificates: specify the file that the member is started with`);
+}
+
+/** Whether no file was read, or it has only other settings. */
+export function isTlsUnknown(given: readonly string[] | undefined): boolean {
+  const isTls = (flag: string): boolean => tlsFlags.some((name) => flag.startsWith(`--${name}=`));
+  return given === undefined || (given.length > 0 && !given.some(isTls));
 }
 
 const clientPlaceholders = [

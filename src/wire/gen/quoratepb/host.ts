@@ -28,6 +28,16 @@ export interface DescribeResponse {
   certificates: ConfiguredCertificate[];
   /** Earliest expiry first. */
   presented: PresentedCertificate[];
+  /** Absent in earlier releases. */
+  settings: ClusterSettings | undefined;
+}
+
+/** The settings that a new member should share with this one, unless they have their default values. */
+export interface ClusterSettings {
+  /** As --name=value, with paths as they were given. */
+  flags: string[];
+  /** The names of other flags that are set, and whose values cannot be copied. */
+  omitted: string[];
 }
 
 /** Of a chain, the certificate that expires first. Of a CA bundle, the issuer of the member's own certificate. */
@@ -128,7 +138,7 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
 };
 
 function createBaseDescribeResponse(): DescribeResponse {
-  return { supervisor: "", unit: "", dataDir: "", certificates: [], presented: [] };
+  return { supervisor: "", unit: "", dataDir: "", certificates: [], presented: [], settings: undefined };
 }
 
 export const DescribeResponse: MessageFns<DescribeResponse> = {
@@ -147,6 +157,9 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     }
     for (const v of message.presented) {
       PresentedCertificate.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.settings !== undefined) {
+      ClusterSettings.encode(message.settings, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -204,6 +217,14 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
             message.presented.push(PresentedCertificate.decode(reader, reader.uint32()));
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.settings = ClusterSettings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -227,6 +248,7 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
       presented: globalThis.Array.isArray(object?.presented)
         ? object.presented.map((e: any) => PresentedCertificate.fromJSON(e))
         : [],
+      settings: isSet(object.settings) ? ClusterSettings.fromJSON(object.settings) : undefined,
     };
   },
 
@@ -247,6 +269,9 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     if (message.presented?.length) {
       obj.presented = message.presented.map((e) => PresentedCertificate.toJSON(e));
     }
+    if (message.settings !== undefined) {
+      obj.settings = ClusterSettings.toJSON(message.settings);
+    }
     return obj;
   },
 
@@ -260,6 +285,94 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     message.dataDir = object.dataDir ?? "";
     message.certificates = object.certificates?.map((e) => ConfiguredCertificate.fromPartial(e)) || [];
     message.presented = object.presented?.map((e) => PresentedCertificate.fromPartial(e)) || [];
+    message.settings = (object.settings !== undefined && object.settings !== null)
+      ? ClusterSettings.fromPartial(object.settings)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseClusterSettings(): ClusterSettings {
+  return { flags: [], omitted: [] };
+}
+
+export const ClusterSettings: MessageFns<ClusterSettings> = {
+  encode(message: ClusterSettings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.flags) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.omitted) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClusterSettings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClusterSettings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.flags.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.omitted.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ClusterSettings {
+    return {
+      flags: globalThis.Array.isArray(object?.flags) ? object.flags.map((e: any) => globalThis.String(e)) : [],
+      omitted: globalThis.Array.isArray(object?.omitted) ? object.omitted.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: ClusterSettings): unknown {
+    const obj: any = {};
+    if (message.flags?.length) {
+      obj.flags = message.flags;
+    }
+    if (message.omitted?.length) {
+      obj.omitted = message.omitted;
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<ClusterSettings>, I>>(base?: I): ClusterSettings {
+    return ClusterSettings.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ClusterSettings>, I>>(object: I): ClusterSettings {
+    const message = createBaseClusterSettings();
+    message.flags = object.flags?.map((e) => e) || [];
+    message.omitted = object.omitted?.map((e) => e) || [];
     return message;
   },
 };
