@@ -4,7 +4,7 @@ import { formatId } from "../membership/member.ts";
 import type { PeerServer } from "../peer/server.ts";
 import type { Admission } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
-import { EtcdError } from "../wire/errors.ts";
+import { removeThenAdd } from "../repair/readmit.ts";
 import type { BootstrapPlan } from "./bootstrap-plan.ts";
 import {
   type AdmitRequest,
@@ -57,19 +57,17 @@ async function admit(member: Member, request: AdmitRequest): Promise<Admission> 
     request,
     predecessors.flatMap(({ peerUrls }) => peerUrls),
   );
-  const learners = membership
-    .members()
-    .filter(({ id, isLearner }) => isLearner && !predecessors.some((old) => old.id === id));
-  // The caller may have a higher limit, and a removal cannot be undone.
-  if (learners.length >= membership.maxLearners) throw new EtcdError("tooManyLearners");
-  for (const { id, name, peerUrls } of predecessors) {
-    if (id === member.memberId || member.isConnectedTo(id))
-      throw new Error(`member ${formatId(id)} is still connected`);
-    await changes.remove(id);
-    const fields = { "removed-member-id": formatId(id), name, "peer-urls": peerUrls };
-    log.warn("removed a member whose peer URL belongs to a process without its data", fields);
-  }
-  const { id, peerUrls } = await changes.add(request.peerUrls, true);
+  const readmission = { members: membership.members(), predecessors, maxLearners: membership.maxLearners };
+  const { id, peerUrls } = await removeThenAdd(readmission, {
+    async remove({ id, name, peerUrls }) {
+      if (id === member.memberId || member.isConnectedTo(id))
+        throw new Error(`member ${formatId(id)} is still connected`);
+      await changes.remove(id);
+      const fields = { "removed-member-id": formatId(id), name, "peer-urls": peerUrls };
+      log.warn("removed a member whose peer URL belongs to a process without its data", fields);
+    },
+    addLearner: () => changes.add(request.peerUrls, true),
+  });
   log.info("added a waiting member as a learner", { "added-member-id": formatId(id), "peer-urls": peerUrls });
   return { clusterId, memberId: id, members: membership.members() };
 }

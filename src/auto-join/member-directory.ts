@@ -2,8 +2,8 @@
 import { dirname, join, resolve } from "node:path";
 import { CorruptionError } from "../base/corruption.ts";
 import type { Platform } from "../platform/platform.ts";
-import { brokenName } from "../repair/quarantine.ts";
-import { syncDirectoryEntries, throwMissingWal } from "../server/bootstrap/data-dir.ts";
+import { linkFiles, quarantineMember, revertWalRename } from "../repair/quarantine.ts";
+import { throwMissingWal } from "../server/bootstrap/data-dir.ts";
 import { rejectUnfinishedRestore, unfinishedWalDir } from "../server/bootstrap/interrupted-restore.ts";
 import { hasWal } from "../server/bootstrap/stored-identity.ts";
 import { readRemovedMarker, writeRemovedMarker } from "../server/cluster/removed-marker.ts";
@@ -59,6 +59,7 @@ export class MemberDirectory {
   inspect(): UnusableContents | { readonly kind: "data" } {
     const { disk } = this.#platform;
     this.settleRestore();
+    revertWalRename(disk, { dataDir: this.#dataDir, walDir: this.#walDir });
     rejectUnfinishedRestore(disk, this.#dataDir);
     const superseded = readSupersededMarker(disk, this.memberDir);
     if (superseded !== undefined) return { kind: "superseded", error: supersededError(this, superseded) };
@@ -86,18 +87,10 @@ export class MemberDirectory {
     writeRemovedMarker(this.#platform.disk, this.memberDir, rejoinAtMs);
   }
 
-  /** Sets the member's files aside. `member/` has the marker of the removal, so it goes last. @returns the new paths. */
+  /** @returns the new paths. */
   quarantine(): string[] {
     const { disk, clock } = this.#platform;
-    const targets = [brokenName(this.memberDir, clock)];
-    const walDir = this.#walDir;
-    if (walDir !== undefined && this.hasWal) {
-      targets.push(join(walDir, brokenName("wal", clock)));
-      for (const name of this.#linkSegments(walDir, targets[1])) disk.remove(join(walDir, name));
-    }
-    if (walDir !== undefined && disk.exists(walDir)) disk.syncDirectorySync(walDir);
-    this.#rename(this.memberDir, targets[0]);
-    return targets;
+    return quarantineMember(disk, clock, { dataDir: this.#dataDir, walDir: this.#walDir });
   }
 
   /** Makes the restore in {@link staging} final. */
@@ -117,23 +110,12 @@ export class MemberDirectory {
       // The record may not be durable yet if the process was killed while writing it.
       disk.syncDirectorySync(staged);
       if (walDir !== undefined && this.#walDir !== undefined && disk.exists(walDir))
-        this.#linkSegments(walDir, this.#walDir);
+        linkFiles(disk, walDir, this.#walDir, ".wal");
       disk.remove(this.memberDir, { recursive: true });
       this.#rename(staged, this.memberDir);
     }
     const leftovers = walDir === undefined ? [dataDir, staged] : [dataDir, staged, walDir, unfinishedWalDir(walDir)];
     for (const path of leftovers) if (disk.exists(path)) disk.remove(path, { recursive: true });
-  }
-
-  /** Durable and repeatable. Unlike a move between directories, it cannot lose a file. @returns the names. */
-  #linkSegments(from: string, to: string): string[] {
-    const { disk } = this.#platform;
-    const names = disk.list(from).filter((name) => name.endsWith(".wal"));
-    disk.makeDirectory(to);
-    for (const name of names) if (!disk.exists(join(to, name))) disk.link(join(from, name), join(to, name));
-    disk.syncDirectorySync(to);
-    syncDirectoryEntries(disk, [to]);
-    return names;
   }
 
   #rename(from: string, to: string): void {

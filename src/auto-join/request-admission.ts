@@ -3,12 +3,14 @@
  * certificate authorizes it. Without such a voter, this member makes the change through the client API.
  */
 import { messageOf } from "../base/errors.ts";
+import { shellQuote } from "../base/shell-quote.ts";
 import { methods } from "../client/methods.ts";
 import type { Client } from "../client/tools/client.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
 import type { ClusterMembers } from "../peer/client.ts";
 import type { Clock } from "../platform/clock.ts";
-import { type ClusterAccess, pause } from "../repair/cluster-health.ts";
+import { type ClusterAccess, pause, withClient as withEndpoints } from "../repair/cluster-health.ts";
+import { removeThenAdd } from "../repair/readmit.ts";
 import type { Admission, MemberConfig } from "../server/contract/config.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { IncomingDials } from "./incoming-dials.ts";
@@ -110,13 +112,13 @@ function manualCommands(
 ): string {
   return [
     ...predecessors.map(({ id }) => `\`etcdctl member remove ${formatId(id)}\``),
-    `\`etcdctl member add ${name} --learner --peer-urls=${initialAdvertisePeerUrls.join(",")}\``,
+    `\`etcdctl member add ${shellQuote(name)} --learner --peer-urls=${shellQuote(initialAdvertisePeerUrls.join(","))}\``,
   ].join(", then ");
 }
 
 /** The client API adds a member without calling it back, and an unreachable learner would keep others from joining. */
 async function checkOwnUrls({ config, client, processId }: AdmissionParts): Promise<void> {
-  const { name, initialAdvertisePeerUrls: urls } = config;
+  const { initialAdvertisePeerUrls: urls } = config;
   const responses = await survey(client, urls);
   const isOwn = (peer: PeerState): boolean => peer.kind === "waiting" && peer.status.processId === processId;
   const foreign = responses.find((peer) => peer.kind !== "silent" && !isOwn(peer));
@@ -127,7 +129,7 @@ async function checkOwnUrls({ config, client, processId }: AdmissionParts): Prom
       ? `this member cannot reach its own peer URL (${errors.join("; ")})`
       : `another process responds at this member's peer URL, ${foreign.url}`,
     "correct --initial-advertise-peer-urls or --listen-peer-urls; if only other machines reach this member at that URL, " +
-      `run \`etcdctl member add ${name} --learner --peer-urls=${urls.join(",")}\``,
+      `run ${manualCommands(config, [])}`,
   );
 }
 
@@ -168,8 +170,11 @@ async function changeMembership(
     const { header, leader } = await client.call(methods.status, {}, options);
     if (header?.clusterId !== clusterId) throw new Wait("a client URL of the cluster leads to another cluster");
     checkDialedBy(parts, leader, predecessors);
-    for (const { id } of predecessors) await client.call(methods.memberRemove, { ID: id }, options);
-    const added = await client.call(methods.memberAdd, { peerURLs: [...peerUrls], isLearner: true }, options);
+    const readmission = { members, predecessors, maxLearners: parts.config.maxLearners };
+    const added = await removeThenAdd(readmission, {
+      remove: ({ id }) => client.call(methods.memberRemove, { ID: id }, options),
+      addLearner: () => client.call(methods.memberAdd, { peerURLs: [...peerUrls], isLearner: true }, options),
+    });
     if (added.member === undefined) throw new Error("the response to MemberAdd has no member");
     if (predecessors.length === 0 && !(await parts.dials.waitFor(added.member.ID, firstDialTimeoutMs))) {
       await client.call(methods.memberRemove, { ID: added.member.ID }, options);
@@ -219,10 +224,5 @@ export async function withClient<T>(
   use: (client: Client) => Promise<T>,
 ): Promise<T> {
   if (endpoints.length === 0) throw new Wait("no voter has published a client URL yet");
-  const client = await connect(endpoints);
-  try {
-    return await use(client);
-  } finally {
-    client.close();
-  }
+  return withEndpoints({ connect }, endpoints, use);
 }

@@ -7,7 +7,7 @@ import { Client } from "../client/tools/client.ts";
 import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
-import { repairSelf } from "../repair/self-repair.ts";
+import { repairSelf, resumeRejoin } from "../repair/self-repair.ts";
 import { lockDataDir } from "../server/bootstrap/data-dir.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
@@ -47,14 +47,15 @@ async function startOrRepairLocked(
   { lock, autoJoin }: { readonly lock: DataDirLock; readonly autoJoin: AutoJoin | undefined },
 ): Promise<Member> {
   const log = platform.log.withCaller("embed/start-or-repair.ts");
+  const peerUrls = otherPeerUrls(config, values);
+  const connect = connector(values, platform, log);
+  const repair = { config, platform, log, peerUrls, connect, mayRejoin: values["quorate-repair"] };
   try {
-    return await startLockedMember(config, platform, lock);
+    // Auto-join has already dealt with an empty or removed member.
+    return await startLockedMember(autoJoin === undefined ? await resumeRejoin(repair) : config, platform, lock);
   } catch (error) {
-    const peerUrls = otherPeerUrls(config, values);
     if (config.forceNewCluster) throw error;
-    const connect = connector(values, platform, log);
-    const mayRejoin = values["quorate-repair"];
-    const repaired = await repairSelf({ config, platform, log, peerUrls, connect, mayRejoin }, error);
+    const repaired = await repairSelf(repair, error);
     if (repaired === undefined) throw error;
     if (repaired.what === "membership") autoJoin?.noteAdmitted();
     const member = await startLockedMember(repaired.config, platform, lock);

@@ -10,6 +10,8 @@ export interface Disk {
   openAsync(path: string, mode: OpenMode, permissions?: number): Promise<DiskFile>;
   exists(path: string): boolean;
   stat(path: string): FileStatus;
+  /** The path of an existing file or directory, with symbolic links resolved. */
+  realPath(path: string): string;
   /** Undefined if the path does not exist. */
   statAsync(path: string): Promise<FileStatus | undefined>;
   /** Names in a directory, sorted. */

@@ -3,12 +3,23 @@
  * caught up for ten seconds. It is caught up while it learns the leader's commit index within a second and has applied
  * it. Members are never removed automatically, because a partition is indistinguishable from a failure.
  */
+import { AlarmType } from "../alarm/alarm-store.ts";
 import { messageOf } from "../base/errors.ts";
-import { formatId } from "../membership/member.ts";
+import { HttpDialer } from "../http1/client.ts";
+import { fetchWhole } from "../http1/fetch.ts";
+import { type ClusterMember, formatId } from "../membership/member.ts";
+import { fetchSpaceReport } from "../peer/space-handler.ts";
+import { peerUrlOf } from "../peer/url-picker.ts";
+import { peerDial } from "../server/cluster/peer-dial.ts";
 import type { Member } from "../server/contract/member.ts";
+import { readHttp } from "./cluster-health.ts";
 import { caughtUpMs as usualCaughtUpMs } from "./learner-progress.ts";
+import { commonQuota, quotaInMetrics, quotaObjection } from "./promotion-quota.ts";
 
 const pollMs = 1_000;
+const quotaRetryMs = 10_000;
+const timeoutMs = 3_000;
+const metricsBytesMax = 4 << 20;
 
 export interface PromotionOptions {
   readonly caughtUpMs?: number;
@@ -32,6 +43,16 @@ export function promoteWhenReady(member: Member, options: PromotionOptions = {})
     if (!isCaughtUp || !member.integrity.isVerified || now - startedMs > pollMs) sinceMs = undefined;
     else sinceMs ??= startedMs;
     if (sinceMs === undefined || now - sinceMs < caughtUpMs) return member.lifecycle.after(pollMs, () => void poll());
+    if (member.lifecycle.isStopping) return;
+    const { limitBytes: quotaBytes, reserveBytes } = member.quota;
+    const hasSpaceAlarm = member.alarms.isRaised(AlarmType.NoSpace);
+    const space = { sizeBytes: member.backend.size, quotaBytes, reserveBytes, hasSpaceAlarm };
+    const reason = await quotaObjection(space, () => quotaOfVoters(member));
+    if (reason !== undefined) {
+      const advice = "restart it with the voters' --quota-backend-bytes and --quorate-space-reserve-bytes";
+      log.warn("not promoting this learner", { ...local, reason, advice });
+      return member.lifecycle.after(quotaRetryMs, () => void poll());
+    }
     try {
       await member.changes.promote(member.memberId, undefined).catch((error: unknown) => {
         if (fallback === undefined || member.lifecycle.isStopping) throw error;
@@ -53,6 +74,24 @@ export function promoteWhenReady(member: Member, options: PromotionOptions = {})
     for: `${caughtUpMs / 1_000}s`,
   });
   void poll();
+}
+
+/** A quorate voter reports its write limit on the peer port. An upstream voter has its quota only on the client port. */
+async function quotaOfVoters({ config, platform, membership, clusterId, quota }: Member): Promise<number | undefined> {
+  const dialer = new HttpDialer({ platform, dialTimeoutMs: timeoutMs, dial: peerDial(config, platform) });
+  const limits = { timeoutMs, bodyBytesMax: metricsBytesMax };
+  const httpGet = async (url: string, path: string) =>
+    fetchWhole(dialer, { method: "GET", base: peerUrlOf(url), path, fields: [] }, limits);
+  const quotaOf = async (voter: ClusterMember): Promise<number | undefined> => {
+    const requests = voter.peerUrls.map((url) =>
+      fetchSpaceReport(dialer, { url, clusterId, method: "GET", timeoutMs }),
+    );
+    const report = await Promise.any(requests).catch(() => undefined);
+    if (report === undefined) return readHttp({ httpGet }, voter, "/metrics", quotaInMetrics);
+    // The quota with which this member would have the same write limit.
+    return Math.floor((report.limit ?? Infinity) + quota.reserveBytes);
+  };
+  return commonQuota(await Promise.all(membership.voters().map(quotaOf)).finally(() => dialer.close()));
 }
 
 function isLearner({ membership, memberId }: Member): boolean {

@@ -17,6 +17,8 @@ export interface ClusterAccess {
    * @param voter - a client of the voters whose token is reused, because a learner cannot issue tokens.
    */
   readonly connect: (endpoints: readonly string[], voter?: Pick<Client, "token">) => Promise<Client>;
+  /** A GET request to a client URL. */
+  readonly httpGet?: (url: string, path: string) => Promise<{ readonly body: Uint8Array }>;
   /** The timeout of each request. */
   readonly timeoutMs: number;
   /**
@@ -59,7 +61,7 @@ export function pause(clock: Clock, ms: number): Promise<void> {
 
 /** Runs `action` with a client of `endpoints`, then closes the client. */
 export async function withClient<T>(
-  { connect }: ClusterAccess,
+  { connect }: Pick<ClusterAccess, "connect">,
   endpoints: readonly string[],
   action: (client: Client) => Promise<T>,
   voter?: Pick<Client, "token">,
@@ -70,6 +72,22 @@ export async function withClient<T>(
   } finally {
     client.close();
   }
+}
+
+/** The first result that `parse` gets from a client URL of the member. */
+export async function readHttp<T>(
+  { httpGet }: Pick<ClusterAccess, "httpGet">,
+  { clientUrls }: Pick<MemberReport, "clientUrls">,
+  path: string,
+  parse: (body: Uint8Array) => T | undefined,
+): Promise<T | undefined> {
+  for (const url of clientUrls) {
+    const result = await httpGet?.(url, path)
+      .then(({ body }) => parse(body))
+      .catch(() => undefined);
+    if (result !== undefined) return result;
+  }
+  return undefined;
 }
 
 async function pollOnce(access: ClusterAccess): Promise<ClusterReport> {

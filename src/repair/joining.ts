@@ -4,6 +4,7 @@
  */
 import { Url } from "../base/url.ts";
 import { type ClusterMember, formatId } from "../membership/member.ts";
+import { addCommand, replaceCommand } from "../membership/member-commands.ts";
 
 export interface JoiningMember {
   readonly name: string;
@@ -43,12 +44,12 @@ export function findOwnMember(joining: JoiningMember, members: readonly ClusterM
     const url = earlier.peerUrls.join(",");
     throw new Error(
       `${earlier.name} at ${url} has run before, and its data is not in this directory: set its --data-dir or, ` +
-        `if the data is lost, run \`quorate member replace ${earlier.name} --with ${name}=${url}\` first`,
+        `if the data is lost, run \`${replaceCommand(earlier.name, { name, peerUrls: earlier.peerUrls })}\` first`,
     );
   }
   if (unstarted.length === 0) {
     throw new Error(
-      `the cluster expects no new member: run \`quorate member add ${name}=PEER_URL\`, or \`quorate member replace\`, first`,
+      `the cluster expects no new member: run \`${addCommand({ name, peerUrls: ["PEER_URL"] })}\`, or \`quorate member replace\`, first`,
     );
   }
   const reason =

@@ -7,6 +7,7 @@ import { ClientError } from "../client/client-error.ts";
 import type { Client } from "../client/tools/client.ts";
 import { methods } from "../client/methods.ts";
 import { formatId, isPublished } from "../membership/member.ts";
+import { QUOTA_BYTES_DEFAULT } from "../server/apply/quota.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import {
   type ClusterAccess,
@@ -14,10 +15,14 @@ import {
   inspectCluster,
   type MemberReport,
   pause,
+  readHttp,
   withClient,
 } from "./cluster-health.ts";
 import { LearnerProgress } from "./learner-progress.ts";
+import { commonQuota, quotaInMetrics, quotaObjection, reportedQuota } from "./promotion-quota.ts";
+import { removeThenAdd } from "./readmit.ts";
 import {
+  afterStep,
   matchesNameOrId,
   type MemberHealth,
   nameOf,
@@ -26,7 +31,8 @@ import {
   type Replacement,
   type Step,
 } from "./replacement.ts";
-import { findCorruptVoters } from "./source-check.ts";
+import { DisagreementError, findCorruptVoters } from "./source-check.ts";
+import { quotaFlag, type StartFlags, startInstructions } from "./start-instructions.ts";
 
 export interface ReplacementJob {
   readonly access: ClusterAccess;
@@ -39,6 +45,8 @@ export interface ReplacementJob {
   readonly onPlan?: (plan: readonly PlannedStep[]) => Promise<void>;
   /** The caller starts the new member, so the job ends once the learner has been added. */
   readonly isStartedByCaller?: boolean;
+  /** Reads the settings of these voters for the printed start command. Without it, the command has only the quota. */
+  readonly readStartFlags?: (voters: readonly MemberReport[]) => Promise<StartFlags>;
   /** Members that the caller has found corrupt. Default: the voters are compared before the first change. */
   readonly corruptIds?: readonly bigint[];
   /** How long the new member may take to start, and to catch up; undefined means no limit. */
@@ -101,7 +109,7 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
     }
     isAnnounced = true;
     corruptIds ??= await checkSources(cluster, { ...job, access });
-    const step = transferFromCorrupt(cluster, corruptIds) ?? nextStep(cluster, replacement, true);
+    const step = transferFromCorrupt(cluster, corruptIds, replacement) ?? nextStep(cluster, replacement, true);
     if (step.kind === "refused") {
       // The plan was feasible at the start, so a member may just have missed one poll.
       if (++retries > retriesMax) throw new ReplacementError(step.reason);
@@ -143,10 +151,31 @@ async function checkSources({ members }: ClusterReport, { access, print }: Repla
   }
 }
 
-function transferFromCorrupt({ members, leaderId }: ClusterReport, corruptIds: readonly bigint[]): Step | undefined {
-  const from = members.find(({ id }) => id === leaderId && corruptIds.includes(id));
-  const to = members.find(({ id, isUp, isLearner }) => isUp && !isLearner && !corruptIds.includes(id));
-  return from === undefined || to === undefined ? undefined : { kind: "moveLeader", from, to };
+function transferFromCorrupt(cluster: ClusterReport, corruptIds: readonly bigint[], replacement: Replacement) {
+  const from = cluster.members.find(({ id }) => id === cluster.leaderId && corruptIds.includes(id));
+  // The old member would have to transfer leadership again, possibly back to the corrupt member.
+  const to = [...remainingVoters(cluster, replacement), ...liveVoters(cluster)].find(
+    ({ id }) => !corruptIds.includes(id),
+  );
+  return from === undefined || to === undefined ? undefined : ({ kind: "moveLeader", from, to } as const);
+}
+
+function liveVoters({ members }: ClusterReport): MemberReport[] {
+  return members.filter(({ isUp, isLearner }) => isUp && !isLearner);
+}
+
+/** The live voters without the old member, unless it is the only one. */
+function remainingVoters(cluster: ClusterReport, { old }: Replacement): MemberReport[] {
+  const others = liveVoters(cluster).filter((member) => old === undefined || !matchesNameOrId(member, old));
+  return others.length > 0 ? others : liveVoters(cluster);
+}
+
+async function quotaOf(access: ClusterAccess, member: MemberReport): Promise<number | undefined> {
+  return reportedQuota(Number(member.status?.dbSizeQuota)) ?? readHttp(access, member, "/metrics", quotaInMetrics);
+}
+
+async function clusterQuota(cluster: ClusterReport, { access, replacement }: ReplacementJob) {
+  return commonQuota(await Promise.all(remainingVoters(cluster, replacement).map((voter) => quotaOf(access, voter))));
 }
 
 async function inspect(access: ClusterAccess): Promise<ClusterReport> {
@@ -169,8 +198,8 @@ async function inspectWithRetry(access: ClusterAccess): Promise<ClusterReport> {
   }
 }
 
-function endpointsOf({ endpoints }: ClusterAccess, { members }: ClusterReport): readonly string[] {
-  const known = members.filter(({ isUp, isLearner }) => isUp && !isLearner).flatMap(({ clientUrls }) => clientUrls);
+function endpointsOf({ endpoints }: ClusterAccess, cluster: ClusterReport): readonly string[] {
+  const known = liveVoters(cluster).flatMap(({ clientUrls }) => clientUrls);
   return known.length === 0 ? endpoints : known;
 }
 
@@ -204,9 +233,11 @@ function describe(step: Step, { name, peerUrls }: Replacement): string {
 function perform(step: Step, cluster: ClusterReport, job: ReplacementJob): Promise<void> {
   switch (step.kind) {
     case "remove":
-      return remove(step, cluster, job);
+      return nextStep(afterStep(cluster, step, job.replacement), job.replacement, true).kind === "add"
+        ? addInPlaceOf([step.member], cluster, job)
+        : remove(step, cluster, job);
     case "add":
-      return add(job);
+      return addInPlaceOf([], cluster, job);
     case "start":
       return waitUntilStarted(step.member, cluster, job);
     case "promote":
@@ -214,6 +245,17 @@ function perform(step: Step, cluster: ClusterReport, job: ReplacementJob): Promi
     case "moveLeader":
       return moveLeader(step.from, step.to, cluster, job);
   }
+}
+
+function addInPlaceOf(
+  predecessors: readonly MemberHealth[],
+  cluster: ClusterReport,
+  job: ReplacementJob,
+): Promise<void> {
+  return removeThenAdd(
+    { members: cluster.members, predecessors, maxLearners: 1 },
+    { remove: (member) => remove({ kind: "remove", member }, cluster, job), addLearner: () => add(job) },
+  );
 }
 
 async function remove(
@@ -242,23 +284,54 @@ async function add(job: ReplacementJob): Promise<void> {
 
 async function waitUntilStarted({ id }: MemberHealth, cluster: ClusterReport, job: ReplacementJob): Promise<void> {
   const { access, replacement, print } = job;
-  const others = cluster.members.filter((member) => member.isUp && member.id !== id);
-  const peerUrls = others.flatMap((member) => member.peerUrls.slice(0, 1));
-  const files = peerUrls.some((url) => url.startsWith("https:")) ? " and the same certificate flags as its peers" : "";
-  print(`Start it now on its machine, with an empty data directory${files}:`);
-  print(`  etcd --join ${peerUrls.join(",")} --name ${replacement.name}`);
+  const { name } = replacement;
+  const incoming = { ...cluster.members.find((member) => member.id === id)!, name };
+  const flags = (await job.readStartFlags?.(remainingVoters(cluster, replacement))) ?? { flags: [], notes: [] };
+  const quotaBytes = await clusterQuota(cluster, job);
+  for (const line of startInstructions(incoming, cluster.members, { ...flags, quotaBytes })) print(line);
   const reportProgress = progressReporter(job);
+  const checkLeader = leaderCheck(job);
   for (;;) {
-    const member = (await inspectWithRetry(access)).members.find((found) => found.id === id);
+    const current = await inspectWithRetry(access);
+    const member = current.members.find((found) => found.id === id);
     if (member === undefined) return;
-    if (member.isUp) return print(`${replacement.name} has started.`);
-    reportProgress(
+    if (member.isUp) return print(`${name} has started.`);
+    const state =
       member.name === ""
-        ? `${replacement.name} has not been started yet`
-        : `${replacement.name} does not respond at ${member.clientUrls.join(",") || "any client URL"}`,
-    );
+        ? "has not been started yet"
+        : `does not respond at ${member.clientUrls.join(",") || "any client URL"}`;
+    reportProgress(`${name} ${(await checkLeader(current)) ?? state}`);
     await pause(access.clock, pollMs);
   }
+}
+
+/**
+ * A new member that rejects the snapshot of a corrupt leader never serves, so it seems to be down. The returned function
+ * compares the voters again, at doubling intervals and after an election, and transfers leadership from a corrupt leader.
+ * Without a majority it returns the state to report.
+ */
+function leaderCheck(job: ReplacementJob): (cluster: ClusterReport) => Promise<string | undefined> {
+  const { clock } = job.access;
+  const startMs = clock.monotonic();
+  let dueMs = startMs + progressMs;
+  let leaderId: bigint | undefined;
+  let state: string | undefined;
+  return async (cluster) => {
+    leaderId ??= cluster.leaderId;
+    if (clock.monotonic() < dueMs && cluster.leaderId === leaderId) return state;
+    ({ leaderId } = cluster);
+    try {
+      const transfer = transferFromCorrupt(cluster, await checkSources(cluster, job), job.replacement);
+      if (transfer !== undefined) await moveLeader(transfer.from, transfer.to, cluster, job);
+      state = undefined;
+    } catch (error) {
+      if (!(error instanceof ReplacementError || error instanceof UnknownOutcome)) throw error;
+      if (error.cause instanceof DisagreementError)
+        state = `cannot accept a snapshot: the voters' data differs without a majority (${error.cause.difference}); run \`quorate doctor\``;
+    }
+    dueMs = 2 * clock.monotonic() - startMs;
+    return state;
+  };
 }
 
 async function promote(member: MemberHealth, job: ReplacementJob): Promise<void> {
@@ -267,7 +340,7 @@ async function promote(member: MemberHealth, job: ReplacementJob): Promise<void>
 }
 
 /**
- * Waits until a learner has been caught up for long enough and `isDone` returns true.
+ * Waits until a learner has been caught up for long enough, its quota allows a promotion, and `isDone` returns true.
  *
  * @returns false if it is not a learner anymore: another client may have promoted or removed it.
  */
@@ -280,7 +353,8 @@ async function waitUntilCaughtUp(
   const reportProgress = progressReporter(job);
   const progress = new LearnerProgress();
   for (;;) {
-    const { members, leaderId } = await inspectWithRetry(access);
+    const cluster = await inspectWithRetry(access);
+    const { members, leaderId } = cluster;
     const learner = members.find((member) => member.id === id);
     if (learner?.isLearner !== true) return false;
     const indexes = indexesOf(
@@ -288,12 +362,25 @@ async function waitUntilCaughtUp(
       members.find((member) => member.id === leaderId),
     );
     const now = access.clock.monotonic();
-    if (progress.record(indexes, now) && (await isDone())) return true;
-    reportProgress(
-      indexes === undefined ? `${replacement.name} does not respond` : `${replacement.name} ${progress.describe(now)}`,
-    );
+    const obstacle = await quotaObstacle(learner, cluster, job);
+    if (progress.record(indexes, now) && obstacle === undefined && (await isDone())) return true;
+    const state = indexes === undefined ? "does not respond" : progress.describe(now);
+    reportProgress(`${replacement.name} ${obstacle ?? state}`);
     await pause(access.clock, pollMs);
   }
+}
+
+async function quotaObstacle(learner: MemberReport, cluster: ClusterReport, job: ReplacementJob) {
+  const { status } = learner;
+  if (status === undefined) return undefined;
+  const [own, common] = await Promise.all([quotaOf(job.access, learner), clusterQuota(cluster, job)]);
+  const hasSpaceAlarm = status.errors.some((error) => error.includes("NOSPACE"));
+  const space = { sizeBytes: Number(status.dbSize), quotaBytes: own ?? QUOTA_BYTES_DEFAULT, hasSpaceAlarm };
+  const reason = await quotaObjection(space, () => Promise.resolve(common));
+  if (reason === undefined) return undefined;
+  if (own === undefined)
+    return `does not report its quota, and the default is too small: check it, then run \`etcdctl member promote ${formatId(learner.id)}\``;
+  return `stays a learner, because ${reason}: restart it with ${common === undefined ? "the voters' quota" : quotaFlag(common)}`;
 }
 
 function indexesOf(learner: MemberReport, leader: MemberReport | undefined) {

@@ -16,6 +16,7 @@
  */
 import { quorumSize } from "../base/quorum.ts";
 import { formatId } from "../membership/member.ts";
+import { addCommand } from "../membership/member-commands.ts";
 
 /** A member and its current health. */
 export interface MemberHealth {
@@ -162,7 +163,7 @@ function rolesOf({ members }: ClusterHealth, replacement: Replacement, isInProgr
   if (old?.isLearner === true) {
     return reject(
       `${nameOf(old)} is a learner and needs no replacement: run \`etcdctl member remove ` +
-        `${formatId(old.id)}\`, then \`quorate member add ${replacement.name}=${replacement.peerUrls.join(",")}\``,
+        `${formatId(old.id)}\`, then \`${addCommand(replacement)}\``,
     );
   }
   // Re-adding a member under the same name does not require the old member to be listed.
@@ -170,7 +171,7 @@ function rolesOf({ members }: ClusterHealth, replacement: Replacement, isInProgr
   if (replacement.old !== undefined && old === undefined && !wasMember && replacement.old !== replacement.name) {
     return reject(
       `no member is named ${replacement.old}; the members are ${listOf(members)}. If it has already been removed, run ` +
-        `\`quorate member add ${replacement.name}=${replacement.peerUrls.join(",")}\``,
+        `\`${addCommand(replacement)}\``,
     );
   }
   return { old, incoming: undefined };

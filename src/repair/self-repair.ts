@@ -7,35 +7,42 @@
  * Rejoining requires `--quorate-repair`. Each repair runs at most once a day.
  */
 import { dirname, join } from "node:path";
+import { InvariantError } from "../base/assert.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import { messageOf } from "../base/errors.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
+import { replaceCommand } from "../membership/member-commands.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
-import { type ClusterMembers, PeerClient } from "../peer/client.ts";
-import type { Logger } from "../platform/logger.ts";
-import type { Platform } from "../platform/platform.ts";
+import type { ClusterMembers } from "../peer/client.ts";
 import type { LogHistory } from "../server/cluster/log-history.ts";
-import { peerDial } from "../server/cluster/peer-dial.ts";
-import { peerDialTimeoutMs } from "../server/cluster/peers.ts";
+import { readRemovedMarker } from "../server/cluster/removed-marker.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
-import { DifferentDataError, LostDatabaseError, MismatchedDataError } from "../server/contract/start-error.ts";
+import {
+  DifferentDataError,
+  LostDatabaseError,
+  MismatchedDataError,
+  StartError,
+} from "../server/contract/start-error.ts";
 import { adoptDatabase } from "../server/bootstrap/adopt-database.ts";
 import { storedIdentity, hasWal } from "../server/bootstrap/stored-identity.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { type ClusterAccess, inspectCluster, type MemberReport } from "./cluster-health.ts";
+import { fetchMembers, type PeerAccess, withPeerClient } from "./fetch-members.ts";
 import { initialClusterOf } from "./joining.ts";
 import { replaceMember } from "./replace-member.ts";
-import { brokenName, quarantinedToday } from "./quarantine.ts";
+import {
+  brokenName,
+  isRecent,
+  lastMemberQuarantine,
+  lastQuarantine,
+  quarantineMember,
+  revertWalRename,
+} from "./quarantine.ts";
 import { DisagreementError, findCorruptVoters } from "./source-check.ts";
 import { storedPeerUrls } from "./stored-peers.ts";
 import { type VerifiedCopy, VerifiedDownload } from "./verified-download.ts";
 
-export interface SelfRepair {
-  readonly config: MemberConfig;
-  readonly platform: Platform;
-  readonly log: Logger;
-  /** Peer URLs from the flags. */
-  readonly peerUrls: readonly string[];
+export interface SelfRepair extends PeerAccess {
   readonly connect: ClusterAccess["connect"];
   /** `--quorate-repair`. */
   readonly mayRejoin: boolean;
@@ -62,26 +69,66 @@ class SecondClusterError extends Error {
 
 /** @returns undefined if the error is not repairable, or the repair failed; the reason is logged. */
 export async function repairSelf(given: SelfRepair, error: unknown): Promise<Repaired | undefined> {
-  const { config, platform, log } = given;
+  const { config, log } = given;
   const what = corruptPart(error, config);
   if (what === undefined) return undefined;
-  const stored = storedPeerUrls(platform.disk, join(config.dataDir, "member", "snap"), walDirOf(config));
-  const isPeer = (url: string): boolean => !config.initialAdvertisePeerUrls.includes(url);
-  const repair = { ...given, peerUrls: [...new Set([...given.peerUrls, ...stored])].filter(isPeer) };
+  const repair = withStoredPeers(given, join(config.dataDir, "member", "snap"), walDirOf(config));
   if (repair.peerUrls.length === 0) return undefined;
   log.error(`the ${what} of this member cannot be used`, { error });
   try {
     await checkNoSecondCluster(repair);
     return what === "WAL" ? await rejoin(repair) : await replaceDatabase(repair);
   } catch (cause) {
-    const sameMember = `${config.name}=${config.initialAdvertisePeerUrls.join(",")}`;
-    const advice = `run \`quorate member replace ${config.name} --with ${sameMember}\`, and start it with an empty directory and --join`;
+    if (cause instanceof InvariantError) throw cause;
+    const command = replaceCommand(config.name, { name: config.name, peerUrls: config.initialAdvertisePeerUrls });
+    const advice = `run \`${command}\`, and start it with an empty directory and --join`;
     log.error("this member cannot repair itself", {
       error: messageOf(cause),
       ...(!(cause instanceof DisagreementError || cause instanceof SecondClusterError) && { advice }),
     });
     return undefined;
   }
+}
+
+/**
+ * Call before the start. Completes a rejoin that was interrupted after the membership change: the flags alone would start
+ * the removed member, or bootstrap a new cluster.
+ *
+ * @returns the configuration to start with.
+ * @throws {StartError} if a rejoin may be incomplete, and no peer responds.
+ */
+export async function resumeRejoin(given: SelfRepair): Promise<MemberConfig> {
+  const { config, platform } = given;
+  const { disk, clock } = platform;
+  if (!given.mayRejoin || config.forceNewCluster) return config;
+  revertWalRename(disk, config);
+  const memberDir = join(config.dataDir, "member");
+  const isMarked = readRemovedMarker(disk, memberDir) !== undefined;
+  const old = isMarked ? memberDir : lastMemberQuarantine(disk, config.dataDir);
+  const hasOwnWal = hasWal(disk, config.dataDir, config.walDir);
+  if (old === undefined || (hasOwnWal && !isMarked)) return config;
+  const snapDir = lastQuarantine(disk, join(memberDir, "snap"), "snap") ?? join(old, "snap");
+  const repair = withStoredPeers(
+    withStoredPeers(given, join(old, "snap"), join(old, "wal")),
+    snapDir,
+    walDirOf(config),
+  );
+  const joining = await joiningConfig(repair).catch(async (cause: unknown) => {
+    if (hasOwnWal || !(isMarked || isRecent(old, clock)) || repair.peerUrls.length === 0) return;
+    await fetchMembers(repair).catch(() => {
+      const advice = `start its peers or, to bootstrap a new cluster, move ${old} away`;
+      throw new StartError(
+        `this member has no WAL after its repair, and cannot rejoin (${messageOf(cause)}): ${advice}`,
+      );
+    });
+  });
+  if (joining !== undefined && isMarked) quarantine(repair);
+  return joining ?? config;
+}
+
+function withStoredPeers(repair: SelfRepair, snapDir: string, walDir: string): SelfRepair {
+  const urls = new Set([...repair.peerUrls, ...storedPeerUrls(repair.platform.disk, snapDir, walDir)]);
+  return { ...repair, peerUrls: [...urls].filter((url) => !repair.config.initialAdvertisePeerUrls.includes(url)) };
 }
 
 function corruptPart(error: unknown, config: MemberConfig): "database" | "WAL" | undefined {
@@ -128,10 +175,10 @@ async function replaceDatabase(repair: SelfRepair): Promise<Repaired> {
   const { config, platform, log } = repair;
   const { disk, clock } = platform;
   const directory = join(config.dataDir, "member", "snap");
-  checkRepairInterval(repair, directory, "db");
+  checkRepairInterval(repair, lastQuarantine(disk, directory, "db"));
   const self = storedIdentity(disk, config.dataDir, config.walDir);
   if (self === undefined) throw new Error("its WAL does not contain its member ID");
-  const access = accessTo(repair, await fetchMembers(repair, self));
+  const access = accessTo(repair, await ownCluster(repair, self));
   const quarantinePath = join(directory, brokenName("db", clock));
   return withVerifiedCopy(repair, access, async ({ source, path, corrupt }) => {
     const checkLog = (own: LogHistory): Promise<void> => checkSameHistory(repair, own, source);
@@ -213,7 +260,7 @@ async function findCorruptPeers(repair: SelfRepair, access: ClusterAccess): Prom
 
 async function rejoin(repair: SelfRepair): Promise<Repaired> {
   const { config, platform, log, mayRejoin } = repair;
-  const { disk, clock } = platform;
+  const { disk } = platform;
   if (!mayRejoin) {
     throw new Error(
       "its vote may be lost with the WAL, so it would have to rejoin as a new member: start it with " +
@@ -223,16 +270,9 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
   if (!hasWal(disk, config.dataDir, config.walDir)) {
     throw new Error(`there is no WAL in ${walDirOf(config)}: check --wal-dir, and whether its volume is mounted`);
   }
-  checkRepairInterval(repair, config.dataDir, "member");
-  const moves = [[join(config.dataDir, "member"), join(config.dataDir, brokenName("member", clock))]];
-  if (config.walDir !== undefined) moves.unshift([config.walDir, brokenName(config.walDir, clock)]);
-  // A mount point cannot be renamed, so test the renames before changing the membership.
-  for (const [path, quarantinePath] of moves) {
-    disk.rename(path, quarantinePath);
-    disk.rename(quarantinePath, path);
-  }
+  checkRepairInterval(repair, lastMemberQuarantine(disk, config.dataDir));
   const replacement = { old: config.name, name: config.name, peerUrls: config.initialAdvertisePeerUrls };
-  const cluster = await fetchMembers(repair, storedIdentity(disk, config.dataDir, config.walDir));
+  const cluster = await ownCluster(repair, storedIdentity(disk, config.dataDir, config.walDir));
   const access = accessTo(repair, cluster);
   const corruptIds = await findCorruptPeers(repair, access);
   await replaceMember({
@@ -242,25 +282,32 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
     print: (line) => log.warn(line),
     isStartedByCaller: true,
   });
-  for (const [path, quarantinePath] of moves) disk.rename(path, quarantinePath);
-  await disk.syncDirectory(config.dataDir);
-  const quarantinePath = moves.map(([, path]) => path);
-  log.warn("this member rejoins its cluster as a learner; its old data is quarantined and may be removed", {
-    "set-aside": quarantinePath,
-  });
-  const { members } = await fetchMembers(repair, cluster);
-  const own = members.find(({ peerUrls }) => peerUrls.some((url) => replacement.peerUrls.includes(url)));
-  if (own === undefined) throw new Error("the cluster has not added it yet");
-  const initialCluster = parseUrlsMap(initialClusterOf(own, config.name, members));
-  const joining = { ...config, discovery: undefined, initialClusterState: "existing", initialCluster } as const;
+  quarantine(repair);
+  const joining = await joiningConfig(repair, cluster.clusterId);
   return { config: { ...joining, corruptPeerIds: corruptIds }, what: "membership" };
 }
 
-function checkRepairInterval({ platform: { disk, clock } }: SelfRepair, directory: string, name: string): void {
-  const earlier = quarantinedToday(disk, directory, name, clock);
-  if (earlier === undefined) return;
+function quarantine({ config, platform, log }: SelfRepair): void {
+  log.warn("this member rejoins its cluster as a learner; its old data is quarantined and may be removed", {
+    "set-aside": quarantineMember(platform.disk, platform.clock, config),
+  });
+}
+
+/** @throws {Error} unless a peer lists a learner that has this member's URL and has never started. */
+async function joiningConfig(repair: SelfRepair, expectedId?: bigint): Promise<MemberConfig> {
+  const { config } = repair;
+  const isAdded = (member: ClusterMember): boolean => isOwn(config, member) && member.isLearner && !isPublished(member);
+  const { members } = await fetchMembers(repair, ({ clusterId, members }) =>
+    clusterId === (expectedId ?? clusterId) && members.some(isAdded) ? undefined : "has not added this member yet",
+  );
+  const initialCluster = parseUrlsMap(initialClusterOf(members.find(isAdded)!, config.name, members));
+  return { ...config, discovery: undefined, initialClusterState: "existing", initialCluster };
+}
+
+function checkRepairInterval({ platform }: SelfRepair, earlier: string | undefined): void {
+  if (earlier === undefined || !isRecent(earlier, platform.clock)) return;
   throw new Error(
-    `it was already repaired within the last day (${join(directory, earlier)}): check the disk first; to ` +
+    `it was already repaired within the last day (${earlier}): check the disk first; to ` +
       "retry now, remove that path",
   );
 }
@@ -281,37 +328,12 @@ function isOwn(config: MemberConfig, { peerUrls }: Pick<ClusterMember, "peerUrls
  *
  * @param self - undefined when the WAL no longer holds the cluster ID. The cluster must then list this member's peer URL.
  */
-function fetchMembers(repair: SelfRepair, self: { readonly clusterId: bigint } | undefined): Promise<ClusterMembers> {
-  return withPeerClient(repair, async (client) => {
-    const reasons: string[] = [];
-    for (const url of repair.peerUrls) {
-      try {
-        const cluster = await client.members(url, requestMs);
-        const { clusterId, members } = cluster;
-        const isOwnCluster =
-          self === undefined ? members.some((member) => isOwn(repair.config, member)) : clusterId === self.clusterId;
-        if (isOwnCluster && members.length > 0) return cluster;
-        reasons.push(`${url} belongs to cluster ${formatId(clusterId)}, which does not include this member`);
-      } catch (error) {
-        reasons.push(messageOf(error));
-      }
-    }
-    throw new Error(`no other member responds: ${reasons.join("; ")}`);
+function ownCluster(repair: SelfRepair, self: { readonly clusterId: bigint } | undefined): Promise<ClusterMembers> {
+  return fetchMembers(repair, ({ clusterId, members }) => {
+    const isOwnCluster =
+      self === undefined ? members.some((member) => isOwn(repair.config, member)) : clusterId === self.clusterId;
+    return isOwnCluster ? undefined : `belongs to cluster ${formatId(clusterId)}, which does not include this member`;
+  }).catch((cause: unknown) => {
+    throw new Error(`no other member responds: ${messageOf(cause)}`, { cause });
   });
-}
-
-async function withPeerClient<T>(
-  { config, platform }: SelfRepair,
-  use: (client: PeerClient) => Promise<T>,
-): Promise<T> {
-  const client = new PeerClient({
-    platform,
-    dialTimeoutMs: peerDialTimeoutMs(config),
-    dial: peerDial(config, platform),
-  });
-  try {
-    return await use(client);
-  } finally {
-    client.close();
-  }
 }

@@ -20,12 +20,14 @@ const health = {
 /** The sources of a repair differ, and none has a majority. */
 export class DisagreementError extends Error {
   override readonly name = "DisagreementError";
+  readonly difference: string;
 
   constructor(difference: string) {
     super(
       `the members' data differs and no version has a majority (${difference}). Nothing was changed. Find the corrupt member, ` +
         "for example by comparing `etcdctl get --consistency=s` on each, and remove it, or run `quorate recover` with all disks",
     );
+    this.difference = difference;
   }
 }
 

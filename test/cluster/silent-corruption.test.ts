@@ -151,6 +151,23 @@ test("a member that rejoins after WAL corruption does not copy the corrupt leade
   expect(get(member("m2"), "pay")).toBe(value);
 });
 
+test.each([2, 3])("the leader of %i voters becomes corrupt while a new member is awaited", async (size) => {
+  await start(snapshots, size);
+  await write("more", "keys", 110);
+  const print = (line: string): void => {
+    if (!line.startsWith("Start it now")) return;
+    flip("m1");
+    fleet.start("m4", ["--join=http://10.0.0.2:2380"]).catch(() => undefined);
+  };
+  const replacement = { old: undefined, name: "m4", peerUrls: [fleet.machine("m4").peerUrl] };
+  const added = fleet.run(replaceMember({ access: fleet.access("m2"), replacement, print, waitTimeoutMs: 45_000 }));
+  if (size === 2) await expect(added).rejects.toThrow("m4 cannot accept a snapshot: the voters' data differs");
+  else expect(await added.then(() => get(member("m4"), "pay"))).toBe(value);
+  expect(fleet.machine("m1").hasLogged("down or unreachable")).toBe(false);
+  expect(fleet.machine("m1").hasLogged("the follower rejected the last snapshot")).toBe(true);
+  expect(fleet.machine("m4").hasLogged("this member rejected the leader's snapshot")).toBe(true);
+});
+
 test("a follower rejects the snapshot of a corrupt leader, and accepts the next leader's", async () => {
   await start(snapshots);
   fleet.kill("m2");

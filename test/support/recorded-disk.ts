@@ -47,6 +47,10 @@ export class RecordedDisk implements Disk {
     return this.#files.has(path);
   }
 
+  realPath(path: string): string {
+    return path;
+  }
+
   stat(path: string): FileStatus {
     return { size: this.file(path).size(), isDirectory: false, permissions: 0o600, modifiedMs: 0, device: 0, links: 1 };
   }

@@ -5,9 +5,9 @@
 import { messageOf } from "../../base/errors.ts";
 import { Url } from "../../base/url.ts";
 import type { ClusterMember } from "../../membership/member.ts";
-import { type ClusterMembers, PeerClient } from "../../peer/client.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { fetchMembers } from "../../repair/fetch-members.ts";
 import {
   deriveClientUrls,
   initialClusterOf,
@@ -15,15 +15,11 @@ import {
   type JoiningMember,
   findOwnMember,
 } from "../../repair/joining.ts";
-import { peerDial } from "../../server/cluster/peer-dial.ts";
-import { peerDialTimeoutMs } from "../../server/cluster/peers.ts";
 import { StartError } from "../../server/contract/start-error.ts";
 import { storedIdentity, hasWal } from "../../server/bootstrap/stored-identity.ts";
 import type { FlagValues } from "./flags.ts";
 import { type Settings, withValues } from "./settings.ts";
 import { joiningTls } from "./tls-settings.ts";
-
-const membersTimeoutMs = 10_000;
 
 /** The flags that `--join` derives unless they are set. */
 type DerivedFlags = Pick<
@@ -51,7 +47,11 @@ export async function joinSettings(settings: Settings, platform: Platform, log: 
     log.info("the member has already joined its cluster; not contacting the --join URLs", { ...derived });
     return withValues(settings, derived);
   }
-  const { members } = await fetchMembers(settings, platform, log);
+  const config = { ...settings.member, peerTls: joiningTls(values, platform.clock, log) };
+  const { members } = await fetchMembers({ config, platform, log, peerUrls: values.join }).catch((error: unknown) => {
+    const urls = values.join.join(",");
+    throw new StartError(`--join: no member responds at ${urls}, which must be peer URLs: ${messageOf(error)}`);
+  });
   const isLocal = await localUrls(
     members.flatMap(({ peerUrls }) => peerUrls),
     platform,
@@ -119,31 +119,6 @@ function loopbackFor(url: string): string[] {
   const { scheme, hostname, port } = Url.parse(url);
   const isCovered = ["0.0.0.0", "::", "localhost", "::1"].includes(hostname) || hostname.startsWith("127.");
   return isCovered || scheme.startsWith("unix") ? [] : [`${scheme}://127.0.0.1:${port}`];
-}
-
-async function fetchMembers({ values, member }: Settings, platform: Platform, log: Logger): Promise<ClusterMembers> {
-  const config = { ...member, peerTls: joiningTls(values, platform.clock, log) };
-  const client = new PeerClient({
-    platform,
-    dialTimeoutMs: peerDialTimeoutMs(config),
-    dial: peerDial(config, platform),
-  });
-  let reason = "";
-  try {
-    for (const url of values.join) {
-      try {
-        const cluster = await client.members(url, membersTimeoutMs);
-        if (cluster.members.length > 0) return cluster;
-        reason = `${url} reports no members`;
-      } catch (error) {
-        log.warn("failed to get cluster response", { address: `${url}/members`, error });
-        reason = messageOf(error);
-      }
-    }
-  } finally {
-    client.close();
-  }
-  throw new StartError(`--join: no member responds at ${values.join.join(",")}, which must be peer URLs: ${reason}`);
 }
 
 /** An address is local if this process can listen on it. */

@@ -97,6 +97,10 @@ export class NodeDisk implements Disk {
     return fs.existsSync(path);
   }
 
+  realPath(path: string): string {
+    return blocking(path, () => fs.realpathSync(path));
+  }
+
   stat(path: string): FileStatus {
     return toStatus(blocking(path, () => fs.statSync(path)));
   }

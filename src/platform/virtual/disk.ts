@@ -1,4 +1,5 @@
 /** One process's `Disk` on a {@link VirtualDrive}. Calls take virtual time, and the disk is unusable after a crash. */
+import { resolve } from "node:path";
 import type { Clock } from "../clock.ts";
 import {
   type DirectoryLock,
@@ -63,6 +64,11 @@ export class VirtualDisk implements Disk {
   exists(path: string): boolean {
     this.checkAlive();
     return this.drive.find(path) !== undefined;
+  }
+
+  realPath(path: string): string {
+    this.#find(path);
+    return resolve("/", path);
   }
 
   stat(path: string): FileStatus {

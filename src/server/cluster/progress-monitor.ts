@@ -20,7 +20,7 @@ const CHECK_INTERVAL_MS_MIN = 1_000;
 
 export interface ProgressMonitorParts {
   readonly base: MemberContext;
-  readonly peers: Pick<Peers, "link" | "reportedCommit">;
+  readonly peers: Pick<Peers, "link" | "metrics" | "reportedCommit">;
   readonly install: { readonly isInstalling: boolean };
   readonly diskStall: { readonly isStalled: boolean };
 }
@@ -80,13 +80,15 @@ export class ProgressMonitor {
   }
 
   #localReason({ id, softState, hardState, lastIndex }: RaftStatus, leader: PeerLink | undefined): string {
-    const { base, install, diskStall } = this.#parts;
+    const { base, install, diskStall, peers } = this.#parts;
     if (install.isInstalling) return "a snapshot is being installed";
     if (diskStall.isStalled) return "a WAL write has not completed";
     if (base.applied.index < hardState.commit) return "committed entries are waiting to be applied";
     if (softState.lead === NONE) return "no leader is known";
     if (softState.lead === id) return "no quorum has acknowledged the latest entries";
     if (leader?.isReceivingSnapshot === true) return "a snapshot is being received";
+    if (peers.metrics.of(softState.lead).snapshotBackoffSeconds > 0)
+      return "this member rejected the leader's snapshot; if the leader's data is corrupt, run `etcdctl move-leader`";
     if (leader?.hasInbound === false)
       return "the leader has not connected to this member's peer URL, so it cannot send a snapshot";
     if (leader?.hasOutbound === false) return "this member cannot connect to the leader's peer URL";
@@ -108,7 +110,7 @@ export class ProgressMonitor {
     this.#log.warn("follower is making no progress", {
       "local-member-id": formatId(id),
       "remote-peer-id": formatId(follower.id),
-      reason: isSilent ? "the follower is down or unreachable" : followerReason(follower, link),
+      reason: followerReason(follower, link, isSilent),
       "stalled-for": stalledFor,
       "progress-state": follower.state,
       "match-index": follower.match,
@@ -134,7 +136,13 @@ export class ProgressMonitor {
   }
 }
 
-function followerReason({ state }: Progress, link: PeerLink): string {
+function followerReason({ state }: Progress, link: PeerLink | undefined, isSilent: boolean): string {
+  // A learner that has rejected a snapshot stops responding to heartbeats: see peer/snapshot-backoff.ts.
+  // Until its first snapshot, a new member also rejects the streams of a leader that it does not know yet.
+  const isReachable = link?.dialError === undefined || link.dialError.includes("failed to find local node");
+  if (isReachable && link?.snapshotError?.startsWith("unexpected http status") === true)
+    return "the follower rejected the last snapshot, for example because this leader's data is corrupt; see its server log";
+  if (link === undefined || isSilent) return "the follower is down or unreachable";
   if (!link.hasOutbound) return "the follower is running, but the leader cannot connect to its peer URL";
   if (link.snapshotError !== undefined) return "the last snapshot transfer failed";
   if (state === "snapshot") return "a snapshot is being sent";

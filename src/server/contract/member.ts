@@ -129,6 +129,8 @@ export interface PasswordHasher {
 export interface SpaceQuota {
   /** Infinity if the quota is disabled. */
   readonly limitBytes: number;
+  /** The last part of the quota, which ordinary writes may not use. */
+  readonly reserveBytes: number;
 }
 
 /** Database usage by key prefix, sampled every ten seconds. */

@@ -1,3 +1,5 @@
+import { replaceCommand } from "../../membership/member-commands.ts";
+
 /**
  * The member cannot start with its configuration or data. This is an operational error for the operator rather than a
  * client. The program logs it at level `fatal` and exits with 1. Texts are etcd's where etcd has one.
@@ -48,8 +50,8 @@ export class UsedIdError extends StartError {
   constructor(memberId: string, own: { readonly name: string; readonly initialAdvertisePeerUrls: readonly string[] }) {
     super(`member ${memberId} has already been bootstrapped`);
     this.advice =
-      "its data is lost but it is still a member of the cluster: run `quorate member replace " +
-      `${own.name} --with ${own.name}=${own.initialAdvertisePeerUrls.join(",")}\`, then start it with an empty ` +
+      "its data is lost but it is still a member of the cluster: run `" +
+      `${replaceCommand(own.name, { name: own.name, peerUrls: own.initialAdvertisePeerUrls })}\`, then start it with an empty ` +
       "directory and --join. If the other members have no quorum, run `quorate recover` with their disks";
   }
 }

@@ -1,5 +1,6 @@
 /** `quorate member`: membership changes that take several steps. */
 import { messageOf } from "../../../base/errors.ts";
+import { terminalText } from "../../../base/terminal-text.ts";
 import { parseUrlsMap } from "../../../membership/peer-urls.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import type { ClusterAccess } from "../../../repair/cluster-health.ts";
@@ -9,8 +10,10 @@ import { openContext } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { FlagSpec } from "../../shared/flags.ts";
+import { httpGet } from "../../shared/http-get.ts";
 import { confirmOnTerminal, yesFlag } from "../confirm.ts";
 import { scaleInCommand } from "./scale-in.ts";
+import { readStartFlags } from "./start-flags.ts";
 
 const jobFlags: readonly FlagSpec[] = [
   { name: "dry-run", type: "bool", initial: false, usage: "print the planned steps without performing them" },
@@ -102,6 +105,8 @@ async function run(invocation: Invocation, replacement: Replacement): Promise<vo
   const context = await openContext(invocation, { isQuiet: true });
   const { endpoints, timeoutMs } = context;
   const connect: ClusterAccess["connect"] = (expected, voter) => context.connect(expected, undefined, voter);
+  const get = async (url: string, path: string) => httpGet(url, path, { timeoutMs, security: context.security });
+  const access = { clock: new NodeClock(), endpoints, connect, timeoutMs, httpGet: get };
   const waitTimeoutMs = flags.duration("wait");
   const isJson = flags.text("write-out") === "json";
   const isDryRun = flags.bool("dry-run");
@@ -113,10 +118,11 @@ async function run(invocation: Invocation, replacement: Replacement): Promise<vo
   };
   try {
     await replaceMember({
-      access: { clock: new NodeClock(), endpoints, connect, timeoutMs },
+      access,
+      readStartFlags: (voters) => readStartFlags(access, voters),
       replacement,
       print(line) {
-        (isJson ? terminal.error : terminal.output).write(`${line}\n`);
+        (isJson ? terminal.error : terminal.output).write(`${terminalText(line)}\n`);
         terminal.flush();
       },
       async onPlan(plan) {
