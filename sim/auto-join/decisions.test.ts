@@ -372,6 +372,23 @@ describe("a learner that was added without the flag", { timeout: 60_000 }, () =>
     return learner;
   }
 
+  test("is not removed by a rolled-back volume that does not know it", async () => {
+    const fleet = await formed({ size: 1 });
+    const [m1] = fleet.machines;
+    const [volume, copy] = [m1.drive, new VirtualDrive({ seed: 1 })];
+    copyContents(volume.root, copy.root);
+    const learner = await addLearner(fleet);
+    const id = idOf(learner);
+    for (const drive of [copy, volume]) {
+      for (const machine of fleet.machines) fleet.halt(machine);
+      m1.drive = drive;
+      fleet.start(m1, learner);
+      await fleet.runFor(12_000);
+    }
+    expect(idOf(learner)).toBe(id);
+    await fleet.finish();
+  });
+
   test("stays a learner, and does not rejoin after its removal", async () => {
     const fleet = await formed();
     const learner = await addLearner(fleet);

@@ -231,8 +231,8 @@ export class AutoJoin {
 
   /**
    * A member that restarts before it has received the membership does not know its current peers. If it was removed
-   * meanwhile, they do not dial it either. A voter relies on its peers to report the removal: a list that lacks it may
-   * also come from a volume that was rolled back.
+   * meanwhile, they do not dial it either. Any other member relies on its peers to report the removal: a list that lacks
+   * it may also come from a volume that was rolled back.
    */
   async #checkOrphan(member: Member): Promise<void> {
     const { config, platform } = this.#options;
@@ -244,8 +244,8 @@ export class AutoJoin {
     client.close();
     if (lifecycle.isStopping) return;
     if (lists.some((list) => list?.clusterId === clusterId && !list.members.some(({ id }) => id === memberId))) {
-      const isVoter = member.membership.member(memberId)?.isLearner === false;
-      if (!isVoter && member.integrity.isolatedMemberIds.length === 0) return lifecycle.removed(0);
+      const knowsPeers = member.membership.member(memberId) !== undefined;
+      if (!knowsPeers && member.integrity.isolatedMemberIds.length === 0) return lifecycle.removed(0);
       const advice = `if that peer's volume is an older copy, empty it; if this member was removed, move ${this.#directory.paths} away and restart it`;
       this.#report(
         new Wait("a peer with a quorum does not list this member, and has not reported its removal", advice),
