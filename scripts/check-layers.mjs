@@ -113,7 +113,7 @@ const hostGlobals = [
 ];
 
 const protocols = ["base", "platform", "wire", "http2", "grpc"];
-const formats = ["storage/bbolt", "storage/wal", "storage/snap", "storage/backend"];
+const formats = ["storage/bbolt", "storage/wal", "storage/snap", "storage/backend", "storage/member"];
 const replicated = ["mvcc", "lease", "auth", "alarm", "membership"];
 const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer"];
 const serverModules = "contract auth consensus apply background cluster space bootstrap statistics services"
@@ -142,6 +142,7 @@ const allowed = {
   grpc: ["base", "platform", "wire", "http2"],
   raft: ["base", "wire"],
   "storage/bbolt": ["base", "platform"],
+  "storage/member": ["base", "platform"],
   "storage/wal": ["base", "platform", "wire"],
   "storage/snap": ["base", "platform", "wire"],
   "storage/backend": ["base", "platform", "wire", "storage/bbolt"],
