@@ -116,7 +116,6 @@ export const consensusMutations = {
           return { ...cluster, members: cluster.members.map((member) => ({ ...member, clientUrls: [] })) };
         }),
         wrap(HistoryCheck.prototype, "check", () => Promise.resolve("open")),
-        wrap(HistoryCheck.prototype, "failWithUsedId", () => undefined),
       ];
       return () => undos.forEach((undo) => undo());
     },

@@ -1,7 +1,7 @@
 /**
  * `GET /quorate/history?index=N` on the peer port, a quorate extension. It reports checksums of the last committed Raft
- * entries up to index N and the known data directories, by which a peer recognizes a different history without reading the
- * database.
+ * entries up to index N, the newest committed entry and the known data directories, by which a peer recognizes a different
+ * history without reading the database.
  */
 import { asObject, asString } from "../membership/json.ts";
 import { formatId, parseId } from "../membership/member.ts";

@@ -17,6 +17,9 @@ type Field = readonly [string, string];
 export const incompatibleVersionText = "incompatible version";
 export const clusterIdMismatchText = "cluster ID mismatch";
 
+/** A quorate extension of `POST /raft`: the sender knows no publication of the recipient. */
+export const unstartedField = "X-Quorate-Unstarted";
+
 /** The header fields of every request to `/raft...`. */
 export function peerHeaders(local: LocalMember): Field[] {
   return [

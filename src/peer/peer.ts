@@ -61,6 +61,8 @@ export class Peer {
   isPaused = false;
   /** See {@link PeerTransport.upstreamVersion}. */
   upstreamVersion: Version | undefined = undefined;
+  /** The peer URLs that the sender of the latest stream request advertised. */
+  advertisedUrls: readonly string[] = [];
   /** In the transport's list of peers to flush. */
   needsFlush = false;
   readonly #parts: PeerParts;
@@ -113,6 +115,17 @@ export class Peer {
       dialError: this.#readers.find((reader) => reader.dialError !== undefined)?.dialError,
       snapshotError: this.#snapshots.lastError,
     };
+  }
+
+  /**
+   * Whether a sender with this peer's ID is another process: it advertises none of the peer's URLs, while a process that does
+   * is connected in both directions. Its stream would displace that process's, and Raft would take its acknowledgements for theirs.
+   */
+  isDuplicate(senderUrls: readonly string[]): boolean {
+    const { urls, link } = this;
+    const isRegistered = (advertised: readonly string[]): boolean => advertised.some((url) => urls.includes(url));
+    const isConnected = link.hasInbound && link.hasOutbound && isRegistered(this.advertisedUrls);
+    return isConnected && senderUrls.length > 0 && !isRegistered(senderUrls);
   }
 
   /** Queues a message. Stream messages are written by {@link flush}. */
@@ -199,7 +212,7 @@ export class Peer {
       status: this.status,
       counters,
       receive: this.#parts.receive,
-      removedFromCluster: (error) => handlers.removedFromCluster(error),
+      removedFromCluster: () => handlers.removedFromCluster(peerId),
     });
   }
 

@@ -9,7 +9,7 @@ import type { Message } from "../wire/raft/types.ts";
 import type { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { HttpDialer } from "../http1/client.ts";
 import { fetchWhole } from "../http1/fetch.ts";
-import { peerHeaders } from "./peer-headers.ts";
+import { peerHeaders, unstartedField } from "./peer-headers.ts";
 import {
   pipelineConcurrency,
   pipelineQueueMax,
@@ -74,9 +74,10 @@ export class Pipeline {
   }
 
   async #post(body: Uint8Array): Promise<Error | undefined> {
-    const { local, peerId, dialer, log, logLimiter, picker, counters } = this.#parts;
+    const { local, peerId, dialer, log, logLimiter, picker, counters, handlers } = this.#parts;
     const url = picker.pick();
-    const fields = [["Content-Type", "application/protobuf"], ...peerHeaders(local)] as const;
+    const fields = [["Content-Type", "application/protobuf"] as const, ...peerHeaders(local)];
+    if (handlers.isUnstarted?.(peerId) === true) fields.push([unstartedField, "true"]);
     const limits = { timeoutMs: pipelineTimeoutMs, bodyBytesMax: smallBodyBytesMax };
     try {
       const isFrequent = body.length <= pipelineReuseBytesMax;
@@ -95,7 +96,7 @@ export class Pipeline {
   #failed(error: Error): void {
     const { peerId, status, counters, handlers } = this.#parts;
     status.deactivate("write", "pipeline", error.message);
-    if (error instanceof RemovedError) handlers.removedFromCluster(error);
+    if (error instanceof RemovedError) handlers.removedFromCluster(peerId);
     handlers.reportUnreachable(peerId);
     counters.sendFailures++;
   }

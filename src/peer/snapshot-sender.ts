@@ -75,7 +75,7 @@ export class SnapshotSender {
       return;
     }
     log.warn("failed to send database snapshot", { ...details, error: error.message });
-    if (error instanceof RemovedError) handlers.removedFromCluster(error);
+    if (error instanceof RemovedError) handlers.removedFromCluster(peerId);
     picker.unreachable(url);
     status.deactivate("post", "sendMsgSnap", error.message);
     handlers.reportUnreachable(peerId);

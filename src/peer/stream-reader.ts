@@ -51,7 +51,7 @@ export interface StreamReaderParts {
   readonly status: PeerStatus;
   readonly counters: PeerCounters;
   readonly receive: (message: Message) => void;
-  readonly removedFromCluster: (error: Error) => void;
+  readonly removedFromCluster: () => void;
 }
 
 export class StreamReader {
@@ -178,7 +178,7 @@ export class StreamReader {
     const { local, peerId, picker } = this.#parts;
     picker.unreachable(url);
     if (head.status === 410) {
-      this.#parts.removedFromCluster(removedError());
+      this.#parts.removedFromCluster();
       return this.#dialFailed(removedError().message);
     }
     if (head.status === 404) {

@@ -20,7 +20,7 @@ import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import { DialPacer } from "./dial-pacer.ts";
 import { HttpDialer } from "../http1/client.ts";
 import type { Exchange, HeaderFields } from "../http1/server-connection.ts";
-import { upstreamVersion, incompatibility, peerIdentityOf, tryParseId } from "./peer-headers.ts";
+import { upstreamVersion, incompatibility, peerIdentityOf, tryParseId, unstartedField } from "./peer-headers.ts";
 import { messageBytesMax } from "./limits.ts";
 import { PeerMetrics } from "./metrics.ts";
 import { Peer, typeName, type PeerLink, type StreamKind } from "./peer.ts";
@@ -330,6 +330,10 @@ export class PeerTransport {
   #servePipeline(exchange: Exchange): void {
     if (!onlyMethod(exchange, "POST") || !this.#isCompatible(exchange, this.#responseFields)) return;
     this.#addSenderAsRemote(exchange);
+    const { from } = peerIdentityOf(exchange);
+    if (from !== undefined && this.urlsOf(from).length > 0) {
+      this.#handlers.posted?.(from, exchange.field(unstartedField.toLowerCase()) === "true");
+    }
     readWholeBody(exchange, messageBytesMax, (body) => {
       if (body === undefined) {
         this.#badMessage(exchange, "failed to read Raft message", "error reading raft message");
@@ -423,7 +427,8 @@ export class PeerTransport {
     }
     peer.upstreamVersion = upstreamVersion(exchange);
     peer.writer(kind).attach(exchange.stream(fields));
-    for (const url of peerIdentityOf(exchange).peerUrls) this.#pacer.release(peerUrlOf(url));
+    peer.advertisedUrls = peerIdentityOf(exchange).peerUrls;
+    for (const url of peer.advertisedUrls) this.#pacer.release(peerUrlOf(url));
     this.#handlers.connectionChanged?.(from, true);
   }
 
@@ -435,10 +440,21 @@ export class PeerTransport {
   }
 
   #isCompatible(exchange: Exchange, fields: HeaderFields): boolean {
-    const problem = incompatibility(exchange, this.#local, this.#log, this.#logLimiter);
+    const problem = incompatibility(exchange, this.#local, this.#log, this.#logLimiter) ?? this.#duplication(exchange);
     if (problem === undefined) return true;
     respondError(exchange, 412, problem, fields);
     return false;
+  }
+
+  /** The body for a 412 response, if the sender is a copy of a connected peer. */
+  #duplication(exchange: Exchange): string | undefined {
+    const { from, peerUrls } = peerIdentityOf(exchange);
+    if (from === undefined || this.#peers.get(from)?.isDuplicate(peerUrls) !== true) return undefined;
+    if (this.#logLimiter.shouldLog(`duplicate ${from}`)) {
+      const urls = { "remote-peer-urls": this.urlsOf(from), "duplicate-peer-urls": peerUrls };
+      this.#log.error("rejected a second process with the ID of a connected peer", this.#ids(from, urls));
+    }
+    return "another process with this member ID is connected";
   }
 
   #addSenderAsRemote(exchange: Exchange): void {

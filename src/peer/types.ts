@@ -30,14 +30,18 @@ export interface PeerHandlers {
   becameReachable?(memberId: bigint): void;
   /** A peer that is not in the membership has requested a stream. It repeats the request until it is accepted. */
   unknownPeerDialed?(memberId: bigint): void;
+  /** Whether this member knows no publication of the peer. Posted messages state that, for a peer that cannot dial to ask. */
+  isUnstarted?(memberId: bigint): boolean;
+  /** A peer has posted a message, with or without that statement about this member. Precedes {@link receive}. */
+  posted?(memberId: bigint, statesUnstarted: boolean): void;
   /** True for a member that was removed from the cluster. */
   isRemoved(memberId: bigint): boolean;
   /** A message to this peer was lost. The Raft core switches the peer to probing. */
   reportUnreachable(memberId: bigint): void;
   /** The outcome of {@link PeerTransport.sendSnapshot}. */
   reportSnapshot(memberId: bigint, ok: boolean): void;
-  /** A peer reports that this member was removed from the cluster and must stop. May be called repeatedly. */
-  removedFromCluster(error: Error): void;
+  /** A peer reports that this member was removed from the cluster. May be called repeatedly. */
+  removedFromCluster(reporterId: bigint): void;
 }
 
 export interface PeerTransportOptions {

@@ -9,6 +9,7 @@ import {
   findingsOf,
   grownCluster,
   hasAlarm,
+  isolatedCount,
   isolation,
   launch,
   memberOf,
@@ -83,13 +84,13 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
       flags: shortLog,
     },
     { what: "a compacted log", first: { writes: 40, compacts: true }, second: { writes: 0 }, flags: shortLog },
-  ])("is isolated with $what, and the peers raise the alarm", async ({ first, second, flags = [] }) => {
+  ])("is isolated with $what, and the peers report it and keep serving", async ({ first, second, flags = [] }) => {
     await bootstrapTwice(first, second, [...flags, "--quorate-repair"]);
     launch(fleet, "m3");
     await fleet.advance(8_000);
     expect(await read(fleet, "m3")).toBe("refused");
     expect(fleet.machine("m3").hasLogged(isolation)).toBe(true);
-    expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([true, true]);
+    for (const name of ["m1", "m2"]) expect([isolatedCount(fleet, name), hasAlarm(fleet, name)]).toEqual([1, false]);
     await expectFirstHistory("m3", first.writes);
   });
 
@@ -114,7 +115,7 @@ describe("the survivor of a cluster that was bootstrapped again", () => {
     await write(fleet, "m1", "second");
     fleet.internet.healAll();
     for (let count = 0; count < 2; count++) expect(await read(fleet, "m3")).toBe("refused");
-    expect(hasAlarm(fleet, "m1")).toBe(true);
+    expect([isolatedCount(fleet, "m1"), hasAlarm(fleet, "m1")]).toEqual([1, false]);
   });
 
   test("is not repaired from the majority after the initial corruption check", async () => {
@@ -225,7 +226,7 @@ describe("a member whose directory returns after it also served in the second cl
   });
 });
 
-test("a first member that bootstrapped alone again and has restarted raises the alarm; doctor reports both clusters", async () => {
+test("a first member that bootstrapped alone again and has restarted keeps serving; both clusters report the conflict", async () => {
   fleet = await grownCluster();
   for (const name of ["m2", "m3"]) fleet.internet.cut(fleet.machine(name).host, "10.0.0.1");
   fleet.wipe("m1");
@@ -236,8 +237,8 @@ test("a first member that bootstrapped alone again and has restarted raises the 
   }
   fleet.internet.healAll();
   await fleet.advance(10_000);
-  expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([true, false]);
-  expect((await findingsOf(fleet, "m1"))[0].check).toBe("different-history");
+  expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([false, false]);
+  expect([isolatedCount(fleet, "m1"), isolatedCount(fleet, "m2")]).toEqual([2, 1]);
 });
 
 test("the leader that a quorum reports outranks a second cluster with a higher term", async () => {
@@ -286,6 +287,15 @@ test("a forced cluster raises no alarm for a member that has replaced all the me
   launch(fleet, "m4", [`--initial-cluster=m4=${fleet.machine("m4").peerUrl}`]);
   await fleet.advance(8_000);
   expect([fleet.machine("m1").hasLogged(isolation), hasAlarm(fleet, "m1")]).toEqual([true, false]);
+});
+
+test("--force-new-cluster on one member stops the members that it leaves out", async () => {
+  fleet = await VirtualFleet.bootstrap(3);
+  await write(fleet, "m1", "first");
+  fleet.kill("m1");
+  await startAll(fleet, ["m1"], ["--force-new-cluster"]);
+  await fleet.advance(1_000);
+  for (const name of ["m2", "m3"]) expect(fleet.machine(name).failure?.message).toBe("removed from the cluster");
 });
 
 describe("members restored under the same IDs", () => {

@@ -3,10 +3,10 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { FirstPublication } from "../../src/server/cluster/first-publication.ts";
 import { SnapshotVerifier } from "../../src/server/cluster/snapshot-verifier.ts";
-import { writeUsedIdMarker } from "../../src/server/cluster/used-id-marker.ts";
 import { UsedIdError } from "../../src/server/contract/start-error.ts";
 import {
   grownCluster,
+  isolatedCount,
   isolation,
   launch,
   memberOf,
@@ -94,6 +94,19 @@ describe("a member with an empty volume is rejected", () => {
     await expectRejected("m2", []);
   });
 
+  test("by a quorum of members that its flags do not list", async () => {
+    fleet = await VirtualFleet.bootstrap(2, ["--strict-reconfig-check=false"]);
+    const unlisted = ["m3", "m4", "m5"];
+    for (const name of unlisted) {
+      await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine(name).peerUrl], false));
+      await fleet.run(fleet.start(name, ["--join=http://10.0.0.1:2380"]));
+    }
+    fleet.kill("m2");
+    fleet.wipe("m1");
+    await write(fleet, "m3", "acknowledged");
+    await expectRejected("m1", []);
+  });
+
   test("for a member that was added, and the remedy in the message works", async () => {
     fleet = await VirtualFleet.bootstrap(2);
     await fleet.advance(6_000);
@@ -165,7 +178,7 @@ describe("a member with an empty volume is rejected", () => {
     const disk = fleet.diskOf("m1");
     for (const directory of ["/etcd", "/etcd/member"])
       if (!disk.exists(directory)) disk.makeDirectory(directory, 0o700);
-    writeUsedIdMarker(disk, "/etcd/member");
+    disk.open("/etcd/member/used-id", "create", 0o600).close();
     const join = ["--join=http://10.0.0.2:2380"];
     await fleet.run(fleet.start("m1", join));
     await fleet.advance(20_000);
@@ -203,6 +216,59 @@ describe("a member with an empty volume is rejected", () => {
     await fleet.advance(12_000);
     expect(fleet.machine("m1").hasLogged("applied snapshot")).toBe(false);
     expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
+  });
+});
+
+describe("a refusal ends with its cause", () => {
+  const marker = "/etcd/member/used-id";
+
+  test("the only member starts once its former peers have stopped", async () => {
+    fleet = await grownCluster();
+    fleet.wipe("m1");
+    launch(fleet, "m1");
+    await fleet.advance(4_000);
+    expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
+    for (const name of ["m2", "m3"]) fleet.kill(name);
+    await startAll(fleet, ["m1"]);
+    expect(fleet.diskOf("m1").exists(marker)).toBe(false);
+  });
+
+  test("a refused member takes part in a new bootstrap once the peers are empty too", async () => {
+    fleet = await VirtualFleet.bootstrap(3);
+    await write(fleet, "m1", "first");
+    for (const name of ["m1", "m2"]) fleet.kill(name);
+    fleet.wipe("m3");
+    await expectRejected("m3", [], () => fleet.advance(2_000).then(() => launch(fleet, "m1")));
+    for (const name of ["m1", "m2"]) fleet.wipe(name);
+    await startAll(fleet, ["m1", "m2", "m3"]);
+    expect(fleet.diskOf("m3").exists(marker)).toBe(false);
+  });
+
+  test("a member that has caught up under upstream etcd starts, although it lags and has another directory ID", async () => {
+    fleet = await VirtualFleet.bootstrap(3, ["--snapshot-count=10", "--snapshot-catchup-entries=5"]);
+    await write(fleet, "m1", "first");
+    const id = memberOf(fleet, "m3").memberId.toString(16);
+    fleet.kill("m3");
+    removeIdentity(fleet, "m3");
+    for (const path of [marker, `/etcd/member/directory-${id}-1`]) fleet.diskOf("m3").open(path, "create").close();
+    await write(fleet, "m1", "second", 130);
+    await startAll(fleet, ["m3"]);
+    expect([await read(fleet, "m3"), fleet.diskOf("m3").exists(marker)]).toEqual(["second", false]);
+  });
+
+  test.each([
+    { what: "one former peer, immediately", peers: ["m2"], afterMs: 0 },
+    { what: "a former quorum, later", peers: ["m2", "m3"], afterMs: 11_000 },
+  ])("the only member keeps serving its writes beside $what", async ({ peers, afterMs }) => {
+    fleet = await grownCluster();
+    for (const name of ["m2", "m3"]) fleet.kill(name);
+    fleet.wipe("m1");
+    await startAll(fleet, ["m1"]);
+    await write(fleet, "m1", "second");
+    await fleet.advance(afterMs);
+    for (const name of peers) launch(fleet, name, [`--initial-cluster=${name}=${fleet.machine(name).peerUrl}`]);
+    await fleet.advance(12_000);
+    expect([await read(fleet, "m1"), isolatedCount(fleet, "m1")]).toEqual(["second", peers.length]);
   });
 });
 

@@ -93,20 +93,18 @@ async function expectSurvivorsData(): Promise<void> {
   expect(await read(2)).toBe("first");
 }
 
-function expectAlarm(): Promise<void> {
-  return eventually("the alarm is raised", async () => {
-    const { alarms } = await withClient(endpoint(0), (client) => client.call(methods.alarm, {}));
-    expect(alarms).toMatchObject([{ alarm: 2 }]);
-  });
+async function expectReportedConflict(): Promise<void> {
+  const advice: unknown = expect.stringContaining("quorate recover");
+  const evidence: unknown = expect.arrayContaining([expect.stringContaining("m0 has isolated m2")]);
+  await expectFindings("different-history", [{ advice, evidence }], endpoint(0));
+  await write("later", 1, [1]);
 }
 
-test("doctor explains the alarm of a second cluster, and its remedy recovers the survivor's data", async () => {
+test("doctor reports a second cluster, and its remedy recovers the survivor's data", async () => {
   commands = all.map(() => program("etcd"));
   await bootstrapTwice(3, 3);
   expect(await (await launch(2)).waitForLine(isolation)).toBe(true);
-  await expectAlarm();
-  const advice: unknown = expect.stringContaining("quorate recover");
-  await expectFindings("alarm", [{ advice }], endpoint(0));
+  await expectReportedConflict();
   const { clusterId = "" } = await doctor(endpoint(0));
   await stop(...all);
   const to = join(folder, "recovered");
@@ -163,11 +161,11 @@ for (const release of releasesOr("3.6")) {
       await expectSurvivorsData();
     });
 
-    test("a second cluster isolates an upstream survivor and raises the alarm", async () => {
+    test("a second cluster isolates an upstream survivor and keeps serving", async () => {
       use("qqu");
       await bootstrapTwice(2, 9);
       const survivor = await launch(2);
-      await expectAlarm();
+      await expectReportedConflict();
       expect(survivor.log()).not.toContain("ready to serve client requests");
       await expectSurvivorsData();
     });

@@ -129,3 +129,8 @@ export async function findingsOf(fleet: VirtualFleet, ...names: readonly string[
 export function hasAlarm(fleet: VirtualFleet, name: string): boolean {
   return memberOf(fleet, name).alarms.isRaised(AlarmType.Corrupt);
 }
+
+/** The number of peers in the gauge `quorate_network_isolated_peers`. */
+export function isolatedCount(fleet: VirtualFleet, name: string): number {
+  return memberOf(fleet, name).integrity.isolatedMemberIds.length;
+}

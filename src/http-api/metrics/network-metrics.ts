@@ -32,7 +32,7 @@ export function registerNetworkMetrics(
   );
   registry.gauge(
     "quorate_network_isolated_peers",
-    "1 for each peer that is isolated because its history differs.",
+    "1 for each running peer that is isolated because its history differs, whether or not it is a member.",
     () => member.integrity.isolatedMemberIds.map((id) => ({ labels: link(id), value: 1 })),
   );
   registry.counter("etcd_network_disconnected_peers_total", "The total number of disconnected peers.", () =>

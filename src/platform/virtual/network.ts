@@ -38,6 +38,8 @@ export interface ProcessClock extends Clock {
 
 /** One direction between two hosts; may be changed at any time. */
 export interface Link {
+  /** A firewall rule for new connections in this direction. Connections that the other host opens are unaffected. */
+  dials?: "refused" | "dropped";
   isCut: boolean;
   /** If undefined, the network's default applies. */
   delayMs: number | undefined;
@@ -220,9 +222,10 @@ class HostNetwork implements Network {
         this.#clock.setGlobalTimer(internet.sampleDelayMs(host, from), arrive);
       };
       const arrive = (): void => {
-        if (isSettled) return;
+        const { dials } = internet.link(from, host);
+        if (isSettled || dials === "dropped") return;
         const listener = internet.listeners.get(keyOf(host, address));
-        if (listener === undefined) {
+        if (listener === undefined || dials === "refused") {
           respond(() => reject(new NetworkError("ECONNREFUSED", `connection refused: ${keyOf(host, address)}`)));
           return;
         }

@@ -45,11 +45,9 @@ import {
 import { joinCluster, rejectIfBootstrapped } from "./join-cluster.ts";
 import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
 import { logRecoveredMembership } from "./recovered-membership.ts";
-import { LostDatabaseError, MemberLookupError, StartError, UsedIdError } from "../contract/start-error.ts";
+import { LostDatabaseError, MemberLookupError, StartError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
-import { writeForcedMarker } from "../cluster/forced-marker.ts";
 import { removeRemovedMarker } from "../cluster/removed-marker.ts";
-import { hasUsedIdMarker, removeUsedIdMarker } from "../cluster/used-id-marker.ts";
 import { chooseSkip, firstPass, startAfterSkipped } from "./skipped-entries.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
@@ -102,8 +100,6 @@ async function startNew(context: Context): Promise<Bootstrapped> {
     await defragmentAboveThreshold(backend, config.bootstrapDefragThresholdMegabytes, log);
     const { memberId, clusterId, hardState, entries } = cluster;
     const metadata = Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
-    // A marker from an earlier WAL does not apply to this one, whose ID is checked again.
-    await removeUsedIdMarker(platform.disk, dirs.memberDir);
     const wal = await Wal.create(platform.disk, dirs.walDir, metadata, walOptions(context));
     if (entries.length > 0) await save(wal, hardState, entries);
     log.info("starting local member", idFields(cluster));
@@ -202,8 +198,6 @@ async function restart(context: Context): Promise<Bootstrapped> {
     wal = opened.wal;
     const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(opened.metadata);
     const ids = { memberId, clusterId };
-    if (!config.forceNewCluster && hasUsedIdMarker(platform.disk, dirs.memberDir))
-      throw new UsedIdError(formatId(memberId), config);
     const found = await completeBootstrap(context, opened, { snapshot: newest, backend, memberId });
     const forced = config.forceNewCluster
       ? force(context, wal, { ...found, from }, { ...ids, backend, membership })
@@ -315,9 +309,7 @@ function force(
   const consistentIndex = readConsistentIndex(backend);
   const history = new SurvivingLog({ ...completeHistory(found, member), memberId, consistentIndex }).force();
   const save = async (): Promise<void> => {
-    await writeForcedMarker(disk, memberDir);
     await saveForced({ disk, snapDir, wal }, found, history);
-    await removeUsedIdMarker(disk, memberDir);
     await removeRemovedMarker(disk, memberDir);
     const commits = { "wal-commit-index": found.hardState.commit, "commit-index": history.hardState.commit };
     log.info("forcing restart member", { ...idFields(member), ...commits });

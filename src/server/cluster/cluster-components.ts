@@ -14,7 +14,7 @@ import type { LeaseExpiry } from "../background/lease-expiry.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
 import { MemberIntegrity } from "./data-integrity.ts";
 import { HistoryCheck } from "./history-check.ts";
-import { membersOfLog } from "./initial-members.ts";
+import { knownPeers } from "./initial-members.ts";
 import { LeaderRequests } from "./leader-requests.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
 import { LeaseRequests } from "./lease-requests.ts";
@@ -61,9 +61,11 @@ export class ClusterComponents {
     const dialTimeoutMs = peerDialTimeoutMs(config);
     const client = new PeerClient({ platform, dialTimeoutMs, dial: peerDial(config, platform) });
     this.#client = client;
+    const isIsolated = (id: bigint): boolean => this.history.gate.isIsolated(id);
     this.#verifier = new SnapshotVerifier({
       ...parts,
       client,
+      isIsolated,
       isolate: (id, difference) => this.history.isolate(id, difference),
     });
     this.snapshots = new SnapshotSource({ backend, node, clock, log, memberId, quotaBytes: state.quota.limitBytes });
@@ -71,6 +73,7 @@ export class ClusterComponents {
       ...parts,
       client,
       urlsOf: (id) => this.peers.urlsOf(id),
+      linkOf: (id) => this.peers.link(id),
       release: (message, isIncoming, isAdmitted) => this.peers.release(message, isIncoming, isAdmitted),
     });
     const peers = new Peers({
@@ -92,7 +95,9 @@ export class ClusterComponents {
         isRemoved: (id) => membership.isRemoved(id),
         reportUnreachable: (id) => consensus.report(() => node.reportUnreachable(id)),
         reportSnapshot: (id, ok) => consensus.report(() => node.reportSnapshot(id, ok)),
-        removedFromCluster: () => lifecycle.removed(0),
+        removedFromCluster: (id) => void this.history.removalReported(id),
+        isUnstarted: (id) => this.history.isUnstarted(id),
+        posted: (id, statesUnstarted) => this.history.usedId.posted(id, statesUnstarted),
       },
     });
     this.peers = peers;
@@ -132,17 +137,14 @@ export class ClusterComponents {
       log,
       requestTimeoutMs: timeoutMs,
       isVerified,
+      isIsolated,
     };
     this.corruption = new CorruptionCheck({ ...checkParts, sharesHistory: () => this.history.sharesHistory() });
     this.integrity = new MemberIntegrity({
       ...checkParts,
       backend,
-      startedNew: this.history.startedNew,
-      // A peer outside the membership matters only while an alarm names it.
-      isolatedMemberIds: () =>
-        this.history.isolatedPeerIds.filter(
-          (id) => membership.member(id) !== undefined || state.alarms.list().some((alarm) => alarm.memberId === id),
-        ),
+      startedNew: this.history.usedId.startedNew,
+      isolatedMemberIds: () => this.history.isolated.runningIds,
       proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
     });
     this.changes = new Reconfiguration({
@@ -177,10 +179,7 @@ export class ClusterComponents {
   /** Dials the peers, including the members of a cluster that is being joined, and starts the corruption checks. */
   start(): void {
     const { config, bootstrapped, consensus } = this.#parts.base;
-    const { state } = this.#parts;
-    const isBootstrapping = state.membership.members().length === 0;
-    this.peers.start(isBootstrapping ? membersOfLog(bootstrapped.storage, bootstrapped.memberId) : undefined);
-    this.peers.addRemotes(bootstrapped.remotes);
+    this.peers.start(knownPeers(bootstrapped));
     this.#verifier.start();
     this.history.start();
     this.corruption.startPeriodic({

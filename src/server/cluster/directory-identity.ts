@@ -1,34 +1,31 @@
 /**
- * Distinguishes data directories that use the same member ID, also after their Raft logs are compacted. The records are empty
- * files in `member/`, which upstream etcd ignores:
- *
- *     directory-<member ID>-<directory ID>   this directory's random ID, and the ID with which each peer has started
- *     initial-state-<digest>                 the leases, auth data and alarms to which the first entry of a leader applied
+ * Distinguishes data directories that use the same member ID, also after their Raft logs are compacted. It keeps the
+ * `directory` and `initialState` markers.
  *
  * Only a directory that has not taken part in a cluster gets an ID and a digest. A peer without an ID is recorded with ID 0.
  */
 import { createHash } from "node:crypto";
-import { join } from "node:path";
 import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { readLeaseRows } from "../../lease/lease-rows.ts";
-import { formatId, parseId } from "../../membership/member.ts";
 import type { IdentityReport } from "../../peer/history-handler.ts";
 import { type BackendReader, buckets } from "../../storage/backend/bucket.ts";
 import { scanBucket } from "../../storage/backend/scan-bucket.ts";
+import { markers } from "../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../storage/member/member-files.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 
 const NO_ID = 0n;
-const directoryPattern = /^directory-([0-9a-f]{1,16})-([0-9a-f]{1,16})$/;
-const initialStatePattern = /^initial-state-([0-9a-f]{16})$/;
 
 export class DirectoryIdentity implements IdentityReport {
   readonly directories = new Map<bigint, bigint>();
   initialState: string | undefined;
   readonly #base: MemberContext;
+  readonly #files: MemberFiles;
 
   /** Call at startup. */
   constructor(base: MemberContext) {
     this.#base = base;
+    this.#files = new MemberFiles(base.platform.disk, base.bootstrapped.dirs.memberDir);
     this.#load();
   }
 
@@ -41,24 +38,24 @@ export class DirectoryIdentity implements IdentityReport {
    * if the WAL has no entry of a leader: no peer has recorded the previous ID then.
    */
   renew(): void {
-    const { platform, bootstrapped, log } = this.#base;
-    const { disk, random } = platform;
-    const { dirs, memberId, storage, backend } = bootstrapped;
+    const { random } = this.#base.platform;
+    const { memberId, storage, backend } = this.#base.bootstrapped;
     const id = (BigInt(random.uint32()) << 32n) | BigInt(random.uint32()) | 1n;
-    const names = [directoryName(memberId, id)];
     // A member with an empty Raft log gets its state from the leader.
-    if (storage.lastIndex() > 0) names.push(`initial-state-${digestOf(backend)}`);
-    try {
-      const stale = disk.list(dirs.memberDir).filter((name) => isRecord(name) && !names.includes(name));
-      for (const name of names) disk.open(join(dirs.memberDir, name), "create", 0o600).close();
-      // A crash must not leave the directory without an ID.
-      disk.syncDirectorySync(dirs.memberDir);
-      for (const name of stale) disk.remove(join(dirs.memberDir, name));
-      if (stale.length > 0) disk.syncDirectorySync(dirs.memberDir);
-    } catch (error) {
-      log.warn("failed to record the identity of the data directory", { error });
-    }
-    this.#load();
+    const digest = storage.lastIndex() > 0 ? digestOf(backend) : undefined;
+    this.#change(() => {
+      this.#files.set(markers.directory, [memberId, id]);
+      if (digest === undefined) this.#files.clear(markers.initialState);
+      else this.#files.set(markers.initialState, digest);
+    });
+  }
+
+  /** Removes all records. Call at startup. */
+  forget(): void {
+    this.#change(() => {
+      this.#files.clear(markers.directory);
+      this.#files.clear(markers.initialState);
+    });
   }
 
   /** Whether both members know their initial state, and it differs. */
@@ -84,39 +81,30 @@ export class DirectoryIdentity implements IdentityReport {
 
   /** Records the directory of a peer that has started in this history, and forgets removed members. */
   async record(peerId: bigint, remote: IdentityReport): Promise<void> {
-    const { platform, bootstrapped } = this.#base;
-    const { disk } = platform;
-    const { memberDir } = bootstrapped.dirs;
     for (const [memberId, id] of this.directories) {
-      if (memberId !== peerId && !bootstrapped.membership.isRemoved(memberId)) continue;
+      if (memberId !== peerId && !this.#base.bootstrapped.membership.isRemoved(memberId)) continue;
       this.directories.delete(memberId);
-      await disk.removeAsync(join(memberDir, directoryName(memberId, id)));
+      await this.#files.remove(markers.directory, [memberId, id]);
     }
     const id = remote.directories.get(peerId) ?? NO_ID;
-    const file = await disk.openAsync(join(memberDir, directoryName(peerId, id)), "create", 0o600);
-    await file.closeAsync();
-    await disk.syncDirectory(memberDir);
+    await this.#files.add(markers.directory, [peerId, id]);
     this.directories.set(peerId, id);
   }
 
-  #load(): void {
-    const { platform, bootstrapped } = this.#base;
-    this.directories.clear();
-    this.initialState = undefined;
-    for (const name of platform.disk.list(bootstrapped.dirs.memberDir)) {
-      const match = directoryPattern.exec(name);
-      if (match !== null) this.directories.set(parseId(match[1]), parseId(match[2]));
-      this.initialState ??= initialStatePattern.exec(name)?.[1];
+  #change(write: () => void): void {
+    try {
+      write();
+    } catch (error) {
+      this.#base.log.warn("failed to record the identity of the data directory", { error });
     }
+    this.#load();
   }
-}
 
-function directoryName(memberId: bigint, id: bigint): string {
-  return `directory-${formatId(memberId)}-${formatId(id)}`;
-}
-
-function isRecord(name: string): boolean {
-  return directoryPattern.test(name) || initialStatePattern.test(name);
+  #load(): void {
+    this.directories.clear();
+    for (const [memberId, id] of this.#files.list(markers.directory)) this.directories.set(memberId, id);
+    this.initialState = this.#files.list(markers.initialState).at(0);
+  }
 }
 
 /** Covers the state that applying depends on, that HashKV omits, and that no `etcdutl snapshot restore` changes. */

@@ -2,21 +2,13 @@
  * Records the directory ID of an admitted peer, as soon as the Raft logs prove that the peer has started in this history. Until
  * its publication a peer may still be restored again, so its directory is not final.
  */
-import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
-import type { HistoryReport } from "../../peer/history-handler.ts";
+import { formatId, isPublished } from "../../membership/member.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import type { DirectoryIdentity } from "./directory-identity.ts";
 import type { LogHistory } from "./log-history.ts";
+import type { PeerReport } from "./peer-reports.ts";
 
 const RETRY_MS_MAX = 60_000;
-
-/** What a peer reports about its history. */
-export interface PeerReport {
-  readonly url: string;
-  readonly members: readonly ClusterMember[];
-  /** Undefined for upstream etcd. */
-  readonly history: HistoryReport | undefined;
-}
 
 export interface DirectoryRecorderParts {
   readonly base: MemberContext;

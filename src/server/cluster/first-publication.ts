@@ -10,7 +10,7 @@ import { type ClusterMember, formatId, isPublished } from "../../membership/memb
 import type { Membership } from "../../membership/membership.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import type { HistoryCheck } from "./history-check.ts";
-import { membersOfLog } from "./initial-members.ts";
+import { isOnlyMember } from "./initial-members.ts";
 import { BOOTSTRAP_TERM } from "./log-history.ts";
 
 const RETRY_MS_MAX = 5_000;
@@ -31,20 +31,14 @@ export class FirstPublication {
 
   /** @param publish - called synchronously if nothing has to be checked, and never if the member stops first. */
   whenAllowed(publish: () => void): void {
-    const { lifecycle } = this.#parts.base;
-    if (isPublished(this.#own) || this.#isAlone) return publish();
-    void this.#check().then(() => lifecycle.unlessStopping(publish));
+    const { base, history } = this.#parts;
+    const proceed = (): void => history.usedId.beforePublishing(publish);
+    if (isPublished(this.#own) || isOnlyMember(base.bootstrapped)) return proceed();
+    void this.#check().then(() => base.lifecycle.unlessStopping(proceed));
   }
 
   get #own(): ClusterMember | undefined {
     return this.#parts.membership.member(this.#parts.base.bootstrapped.memberId);
-  }
-
-  get #isAlone(): boolean {
-    const { storage, memberId } = this.#parts.base.bootstrapped;
-    const members = this.#parts.membership.members();
-    if (members.length > 0) return members.every(({ id }) => id === memberId);
-    return storage.initialState().hardState.commit > 0 && membersOfLog(storage, memberId).length === 0;
   }
 
   async #check(): Promise<void> {
@@ -70,7 +64,7 @@ export class FirstPublication {
   /** @param errors - collects the errors that prevented a comparison. */
   async #isConfirmed(errors: unknown[]): Promise<boolean> {
     const { base, membership, history } = this.#parts;
-    if (!history.startedNew && isPublished(this.#own)) return true;
+    if (isPublished(this.#own)) return true;
     try {
       await base.consensus.confirmRead();
     } catch (error) {
@@ -78,17 +72,20 @@ export class FirstPublication {
       return false;
     }
     const own = this.#own;
-    if (history.startedNew && isPublished(own)) history.failWithUsedId();
     if (own === undefined || own.name === "" || isPublished(own)) return true;
     const voters = membership.voters();
-    const isQuorum = (): boolean => this.#agreeing.size + 1 >= quorumSize(voters.length);
+    const isQuorum = (more = 0): boolean => 1 + this.#agreeing.size + more >= quorumSize(voters.length);
     const isLeader = ({ id }: ClusterMember): number => Number(id === base.consensus.node.lead);
     // One peer at a time, because each comparison reads both databases.
     for (const peer of voters.toSorted((a, b) => isLeader(b) - isLeader(a))) {
       if (isQuorum() || !history.gate.isOpen(peer.id) || this.#agreeing.has(peer.id)) continue;
       await this.#compareWith(peer, errors);
     }
-    return isQuorum();
+    // A peer that cannot be dialed makes the comparison itself, so it counts if no other peer can be asked.
+    const pending = voters.filter(({ id }) => !this.#agreeing.has(id) && history.gate.isOpen(id));
+    const isOneWay = pending.every(({ id }) => history.cannotDial(id));
+    const isDisputed = voters.some(({ id }) => history.gate.isIsolated(id));
+    return isQuorum(isOneWay && !isDisputed ? pending.length : 0);
   }
 
   async #compareWith({ id, peerUrls }: ClusterMember, errors: unknown[]): Promise<void> {

@@ -7,6 +7,21 @@ import { type ClusterMember, parseMember } from "../../membership/member.ts";
 import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { ConfChangeType, EntryType } from "../../wire/raft/types.ts";
+import type { Bootstrapped } from "../contract/bootstrapped.ts";
+
+/** The other members, also before this member has applied the first entry. */
+export function knownPeers({ membership, storage, memberId, remotes }: Bootstrapped): ClusterMember[] {
+  const members = membership.members();
+  if (members.length > 0) return members.filter(({ id }) => id !== memberId);
+  return [...membersOfLog(storage, memberId), ...remotes];
+}
+
+export function isOnlyMember(bootstrapped: Bootstrapped): boolean {
+  const { membership, storage } = bootstrapped;
+  // A joining member that restarts with an empty log knows no member at all.
+  const knowsMembers = membership.members().length > 0 || storage.initialState().hardState.commit > 0;
+  return knowsMembers && knownPeers(bootstrapped).length === 0;
+}
 
 /** @param storage - the Raft log of a member whose membership is still empty. */
 export function membersOfLog(storage: MemoryStorage, memberId: bigint): ClusterMember[] {

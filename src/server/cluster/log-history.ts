@@ -60,13 +60,17 @@ export class LogHistory {
   report(upTo: number): Pick<HistoryReport, "entries" | "publishing"> {
     const last = Math.min(upTo, this.committed);
     const indexes = Array.from({ length: COMPARED_ENTRIES }, (_, back) => last - back);
-    return { entries: indexes.flatMap((index) => this.#checksumAt(index) ?? []), publishing: this.#publishing() };
+    if (last < this.committed) indexes.push(this.committed);
+    return { entries: indexes.flatMap((index) => this.#checksumAt(index) ?? []), publishing: this.publishing() };
   }
 
   /** `unknown`: the logs have no entry in common that identifies a history. */
   compare(remote: readonly EntryChecksum[]): "same" | "different" | "unknown" {
+    const newest = this.#checksumAt(this.committed);
     let isSame = false;
     for (const { index, term, checksum } of remote) {
+      // Terms never decrease along a log, which shows a rollback even if the entries are compacted.
+      if (newest !== undefined && (index - newest.index) * (term - newest.term) < 0) return "different";
       const local = this.#checksumAt(index);
       if (local === undefined) continue;
       if (local.term !== term) return "different";
@@ -112,7 +116,8 @@ export class LogHistory {
     return entryChecksum(index, skipped.terms[position], skipped.checksums[position]);
   }
 
-  #publishing(): bigint[] {
+  /** The members whose publication is in the log but not applied yet. */
+  publishing(): bigint[] {
     const end = this.#storage.lastIndex() + 1;
     const start = this.#applied.index + 1;
     const entries = start < end ? this.#storage.entries(start, end, UNAPPLIED_BYTES_MAX) : undefined;

@@ -34,6 +34,8 @@ export interface PeerHashesParts {
   readonly clock: Clock;
   readonly log: Logger;
   readonly requestTimeoutMs: number;
+  /** The hash of a peer with another history is no evidence of corruption. */
+  readonly isIsolated?: (peerId: bigint) => boolean;
 }
 
 export interface LocalHash extends KeyValueHash {
@@ -43,7 +45,7 @@ export interface LocalHash extends KeyValueHash {
 export interface PeerHash {
   readonly id: bigint;
   readonly urls: readonly string[];
-  /** Undefined when the peer is unreachable, declines, or does not have the revision. */
+  /** Undefined when the peer is unreachable or isolated, declines, or does not have the revision. */
   readonly hash: RevisionHash | undefined;
   readonly error?: unknown;
 }
@@ -79,7 +81,9 @@ export async function requestHash(parts: PeerHashesParts, peer: ClusterMember, r
   let lastError: unknown;
   for (const url of urls) {
     try {
-      return { id, urls, hash: await client.hashKv(url, clusterId, revision, requestTimeoutMs) };
+      const hash = await client.hashKv(url, clusterId, revision, requestTimeoutMs);
+      // Checked last, because a peer that has just started may be isolated while it computes the hash.
+      return { id, urls, hash: parts.isIsolated?.(id) === true ? undefined : hash };
     } catch (error) {
       lastError = error;
       log.warn("failed hash kv request", {

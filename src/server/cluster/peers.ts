@@ -27,6 +27,7 @@ export interface MessageFilter {
   readonly gate: PeerGate;
   admits(incoming: Message): boolean;
   withholds(outgoing: Message): boolean;
+  nonMemberDialed(peerId: bigint): void;
 }
 
 export interface PeersParts {
@@ -70,7 +71,7 @@ export class Peers {
         receive: (message) => this.#receive(message),
         becameReachable: (id) => filter.gate.restartSlowCheck(id),
         connectionChanged: (id, isConnected) => (isConnected ? filter.gate.connected(id) : filter.gate.close(id)),
-        unknownPeerDialed: (id) => filter.gate.checkIfDue(id),
+        unknownPeerDialed: (id) => filter.nonMemberDialed(id),
       },
       snapshotDirectory,
       checkDatabase: parts.checkDatabase,
@@ -91,14 +92,6 @@ export class Peers {
   /** Dials all peers. @param members - default: the peers in the membership. */
   start(members: readonly ClusterMember[] = this.#remoteMembers()): void {
     for (const member of members) this.#transport.addPeer(member.id, member.peerUrls);
-  }
-
-  /**
-   * Adds the members of the cluster being joined, so that they get responses before their ConfChange entries are
-   * applied.
-   */
-  addRemotes(members: readonly ClusterMember[]): void {
-    for (const member of members) this.#transport.addRemote(member.id, member.peerUrls);
   }
 
   /** Call when a ConfChange has taken effect. @param member - the new state; undefined if the member was removed. */

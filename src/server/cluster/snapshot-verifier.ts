@@ -20,9 +20,10 @@ import { Membership } from "../../membership/membership.ts";
 import { hashBackend } from "../../mvcc/hash-backend.ts";
 import type { PeerClient } from "../../peer/client.ts";
 import { slicerOf } from "../../platform/slicer.ts";
-import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
+import { markers as markerKinds, type UnverifiedSnapshot } from "../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../storage/member/member-files.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { WireError } from "../../wire/wire-error.ts";
 import type { MemberState } from "../apply/state.ts";
@@ -31,7 +32,6 @@ import { requestTimeoutMs } from "../contract/config.ts";
 import { compareCreatedKeys } from "./created-keys.ts";
 import { compareWithPeers, type HashComparison, hashKv, isDeclined, type LocalHash, PRESENT } from "./peer-hashes.ts";
 import { compareSharedRevisions, REVISIONS_OF_ANOTHER_HISTORY, type SharedRevisions } from "./shared-revisions.ts";
-import { markerPath, readMarkers, type UnverifiedMarker, writeMarker } from "./unverified-marker.ts";
 
 const RETRY_MS_MIN = 1_000;
 const RETRY_MS_MAX = 300_000;
@@ -42,17 +42,21 @@ export interface SnapshotVerifierParts {
   readonly base: MemberContext;
   readonly state: MemberState;
   readonly client: PeerClient;
+  readonly isIsolated: (peerId: bigint) => boolean;
   readonly isolate: (peerId: bigint, difference: string) => void;
 }
 
 export class SnapshotVerifier {
   readonly #parts: SnapshotVerifierParts;
-  #markers: readonly UnverifiedMarker[];
+  readonly #files: MemberFiles;
+  /** In ascending index order. */
+  #markers: readonly UnverifiedSnapshot[];
   #retryMs = RETRY_MS_MIN;
 
   constructor(parts: SnapshotVerifierParts) {
     this.#parts = parts;
-    this.#markers = readMarkers(parts.base.platform.disk, parts.base.bootstrapped.dirs.memberDir);
+    this.#files = new MemberFiles(parts.base.platform.disk, parts.base.bootstrapped.dirs.memberDir);
+    this.#markers = this.#files.list(markerKinds.unverified).sort((a, b) => a.index - b.index);
   }
 
   get isVerified(): boolean {
@@ -71,6 +75,7 @@ export class SnapshotVerifier {
       log,
       lifecycle,
     } = this.#parts.base;
+    if (this.#parts.isIsolated(senderId)) throw new Error(`the history of ${formatId(senderId)} differs`);
     const copy = await Backend.open(disk, clock, log, path, { readOnly: true, pageCacheBytes: PAGE_CACHE_BYTES });
     let verdict: Verdict;
     try {
@@ -236,9 +241,9 @@ export class SnapshotVerifier {
     return comparison.agreeing.includes(senderId) && comparison.differing.length > 0;
   }
 
-  async #mark(marker: UnverifiedMarker): Promise<void> {
-    const { platform, bootstrapped, log } = this.#parts.base;
-    await writeMarker(platform.disk, bootstrapped.dirs.memberDir, marker);
+  async #mark(marker: UnverifiedSnapshot): Promise<void> {
+    const { log } = this.#parts.base;
+    await this.#files.add(markerKinds.unverified, marker);
     log.warn("no second member can confirm the snapshot; excluded from corruption checks until one does", {
       "snapshot-index": marker.index,
       "remote-snapshot-sender-id": formatId(marker.senderId),
@@ -253,7 +258,7 @@ export class SnapshotVerifier {
   }
 
   async #retry(): Promise<void> {
-    const { platform, bootstrapped, log, lifecycle } = this.#parts.base;
+    const { log, lifecycle } = this.#parts.base;
     const markers = this.#markers;
     const verdict = await this.#judgeInstalled(markers[markers.length - 1]).catch((error: unknown) => {
       log.warn("failed to verify the installed snapshot", { error });
@@ -262,12 +267,14 @@ export class SnapshotVerifier {
     if (verdict !== "confirmed" || markers !== this.#markers) return this.#scheduleRetry(this.#retryMs);
     this.#markers = [];
     log.info("verified the installed snapshot");
-    // A marker that survives a crash only causes another verification.
-    const paths = new Set(markers.map((marker) => markerPath(bootstrapped.dirs.memberDir, marker)));
-    for (const path of paths) await tryRemoveAsync(platform.disk, path, log);
+    try {
+      for (const marker of markers) await this.#files.remove(markerKinds.unverified, marker);
+    } catch (error) {
+      log.warn("failed to remove a marker; the next start repeats the verification", { error });
+    }
   }
 
-  async #judgeInstalled({ index, senderId }: UnverifiedMarker): Promise<Verdict> {
+  async #judgeInstalled({ index, senderId }: UnverifiedSnapshot): Promise<Verdict> {
     const {
       base: { applied, log, lifecycle },
       state,
@@ -297,16 +304,16 @@ export class SnapshotVerifier {
     return members.filter(({ id, name, isLearner }) => name !== "" && !isLearner && !excluded.includes(id));
   }
 
-  /** Keeps a dead witness from delaying the snapshot by the long timeout of a hash request. */
+  /** Keeps a dead witness from delaying the snapshot by the long timeout of a hash request. An isolated one has other data. */
   async #reachable(members: readonly ClusterMember[]): Promise<ClusterMember[]> {
-    const { client, base } = this.#parts;
+    const { client, base, isIsolated } = this.#parts;
     const probe = async (member: ClusterMember, url: string): Promise<ClusterMember[]> => {
       await client.versions(url, base.config.electionTimeoutMs);
       return [{ ...member, peerUrls: [url] }];
     };
-    const probes = members.map((member) =>
-      Promise.any(member.peerUrls.map((url) => probe(member, url))).catch(() => []),
-    );
+    const probes = members
+      .filter(({ id }) => !isIsolated(id))
+      .map((member) => Promise.any(member.peerUrls.map((url) => probe(member, url))).catch(() => []));
     return (await Promise.all(probes)).flat();
   }
 

@@ -56,6 +56,12 @@ export function checkHistories(observation: Observation, { consistency }: Consis
   );
   const members = [...new Set([...isolations.flat(), ...lists.map(({ name }) => name)])].sort();
   if (members.length === 0) return [];
+  const outsiders = members.filter((name) => !observation.members.some((member) => member.name === name));
+  const outsiderAdvice =
+    `A machine outside the membership runs with this cluster ID: ${listNames(outsiders)}. The server logs have its peer ` +
+    "URLs. If this cluster has the right data, stop that machine and move its data directory away. Otherwise stop this " +
+    "cluster, and run `quorate recover` with that directory if the other side has no quorum.";
+  const isAmongMembers = lists.length > 0 || isolations.some(([, peer]) => !outsiders.includes(peer));
   return [
     {
       check: "different-history",
@@ -66,7 +72,7 @@ export function checkHistories(observation: Observation, { consistency }: Consis
         ...isolations.map(([name, peer]) => `${name} has isolated ${peer}; its server log states the difference`),
         ...lists.map((list) => `${list.name} has a quorum among ${listNames(list.members)}`),
       ],
-      advice: keepHistoryAdvice,
+      advice: isAmongMembers ? keepHistoryAdvice : outsiderAdvice,
       steps: keepHistorySteps(observation),
     },
   ];
