@@ -8,6 +8,7 @@ import { parseArgs } from "node:util";
 import { commandsPage } from "./commands.ts";
 import { configurationPage } from "./configuration.ts";
 import { brokenLinks } from "./links.ts";
+import { withMemberFiles } from "./member-files.ts";
 import { metricsPage } from "./metrics.ts";
 
 const { check } = parseArgs({ options: { check: { type: "boolean" } } }).values;
@@ -16,6 +17,7 @@ const generated = {
   "docs/reference/configuration.md": configurationPage(),
   "docs/reference/metrics.md": metricsPage(),
   "docs/reference/quorate-cli.md": commandsPage(),
+  "docs/internals/storage.md": withMemberFiles(readFileSync("docs/internals/storage.md", "utf8")),
 };
 
 const problems: string[] = [];

@@ -125,7 +125,7 @@ test("a member that lacks the entries reports the gap and starts a timeline with
   const [first, second, third] = cluster.machines;
   // The numbers of the timelines in the repository that it was once restored from say nothing about this one.
   const parent = { timeline: "000009-00000000", index: 1, revision: 1, reason: "restore" } as const;
-  await scheduler.run(writeOrigin(third.platform!.disk, `${dataDir}/member`, { parent }));
+  writeOrigin(third.platform!.disk, `${dataDir}/member`, { parent });
   await scheduler.run(third.stop());
   for (const machine of [first, second]) machine.kill();
   for (const machine of [first, second]) machine.flags = machine.flags.filter((flag) => !flag.includes("backup"));

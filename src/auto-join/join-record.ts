@@ -2,14 +2,13 @@
  * `member/auto-join.json`, which upstream etcd ignores. It is in `member/` so that it disappears with the data.
  * The functions are synchronous, so that no request is handled between a decision and its record.
  */
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import { asObject, asString, asStrings } from "../membership/json.ts";
 import type { Disk } from "../platform/disk.ts";
 import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
+import { records } from "../storage/member/file-kinds.ts";
+import { MemberFiles } from "../storage/member/member-files.ts";
 import { type BootstrapPlan, parsePlan } from "./bootstrap-plan.ts";
-
-const fileName = "auto-join.json";
-const bytesMax = 1 << 20;
 
 interface Joining {
   /** In hex. */
@@ -34,31 +33,23 @@ export interface JoinRecord {
 }
 
 export function hasJoinRecord(disk: Disk, memberDir: string): boolean {
-  return disk.exists(join(memberDir, fileName));
+  return new MemberFiles(disk, memberDir).hasRecord(records.autoJoin);
 }
 
 /** Empty if the file is missing or invalid. That is safe: the member then joins like any other. */
 export function readJoinRecord(disk: Disk, memberDir: string): JoinRecord {
-  if (!hasJoinRecord(disk, memberDir)) return {};
-  const file = disk.open(join(memberDir, fileName), "read");
-  try {
-    const bytes = Buffer.alloc(Math.min(file.size(), bytesMax));
-    const { claim, plan, joining, wasAdmitted, wasManualLearner } = asObject(
-      JSON.parse(bytes.toString("utf8", 0, file.readSync(bytes, 0))),
-    );
-    return {
-      claim: asString(claim) || undefined,
-      plan: plan === undefined ? undefined : parsePlan(plan),
-      joining: joining === undefined ? undefined : parseJoining(joining),
-      wasAdmitted: wasAdmitted === true,
-      wasManualLearner: wasManualLearner === true,
-    };
-  } catch (error) {
-    if (error instanceof SyntaxError) return {};
-    throw error;
-  } finally {
-    file.close();
-  }
+  return new MemberFiles(disk, memberDir).read(records.autoJoin, parseRecord) ?? {};
+}
+
+function parseRecord(json: unknown): JoinRecord {
+  const { claim, plan, joining, wasAdmitted, wasManualLearner } = asObject(json);
+  return {
+    claim: asString(claim) || undefined,
+    plan: plan === undefined ? undefined : parsePlan(plan),
+    joining: joining === undefined ? undefined : parseJoining(joining),
+    wasAdmitted: wasAdmitted === true,
+    wasManualLearner: wasManualLearner === true,
+  };
 }
 
 function parseJoining(value: unknown): Joining {
@@ -68,17 +59,8 @@ function parseJoining(value: unknown): Joining {
 
 /** Atomic and durable. */
 export function writeJoinRecord(disk: Disk, memberDir: string, record: JoinRecord): void {
-  const path = join(memberDir, fileName);
   disk.makeDirectory(memberDir);
-  const file = disk.open(`${path}.tmp`, "create", 0o600);
-  try {
-    file.truncate(0);
-    file.writeSync(Buffer.from(`${JSON.stringify(record)}\n`), 0);
-    file.syncSync();
-  } finally {
-    file.close();
-  }
-  disk.rename(`${path}.tmp`, path);
+  new MemberFiles(disk, memberDir).write(records.autoJoin, record);
   // The data directory may be new too, and a start that finds a restored WAL does not fsync its entry.
-  syncDirectoryEntries(disk, [path, memberDir, dirname(memberDir)]);
+  syncDirectoryEntries(disk, [memberDir, dirname(memberDir)]);
 }

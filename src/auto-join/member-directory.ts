@@ -6,19 +6,19 @@ import { linkFiles, quarantineMember, revertWalRename } from "../repair/quaranti
 import { throwMissingWal } from "../server/bootstrap/data-dir.ts";
 import { rejectUnfinishedRestore, unfinishedWalDir } from "../server/bootstrap/interrupted-restore.ts";
 import { hasWal } from "../server/bootstrap/stored-identity.ts";
-import { readRemovedMarker, writeRemovedMarker } from "../server/cluster/removed-marker.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
-import type { SupersededError } from "../server/contract/start-error.ts";
 import { readConsistentIndex } from "../storage/backend/schema.ts";
 import { isBlank } from "../storage/bbolt/blank-file.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
+import { markers, type Superseded } from "../storage/member/file-kinds.ts";
+import { MemberFiles } from "../storage/member/member-files.ts";
 import { hasJoinRecord, type JoinRecord, readJoinRecord, writeJoinRecord } from "./join-record.ts";
-import { readSupersededMarker, supersededError } from "./superseded-marker.ts";
+import { Wait } from "./wait.ts";
 
 export type UnusableContents =
   | { readonly kind: "empty" }
   | { readonly kind: "removed"; readonly rejoinAtMs: number }
-  | { readonly kind: "superseded"; readonly error: SupersededError };
+  | { readonly kind: "superseded"; readonly error: Wait };
 
 export class MemberDirectory {
   readonly memberDir: string;
@@ -26,6 +26,7 @@ export class MemberDirectory {
   readonly staging: { readonly dataDir: string; readonly walDir: string | undefined };
   /** The restored `member` directory, next to its final name. A join record in it commits the restore. */
   readonly #restoredDir: string;
+  readonly #files: MemberFiles;
   readonly #platform: Platform;
   readonly #dataDir: string;
   /** Undefined if the WAL is in `member/wal`. It may be a mount point or a symbolic link, so it is never renamed. */
@@ -35,6 +36,7 @@ export class MemberDirectory {
     this.#platform = platform;
     this.#dataDir = dataDir;
     this.memberDir = join(dataDir, "member");
+    this.#files = new MemberFiles(platform.disk, this.memberDir);
     this.#restoredDir = join(dataDir, "auto-join.restored");
     this.#walDir = walDir === undefined || resolve(walDir) === resolve(this.memberDir, "wal") ? undefined : walDir;
     this.staging = {
@@ -61,9 +63,9 @@ export class MemberDirectory {
     this.settleRestore();
     revertWalRename(disk, { dataDir: this.#dataDir, walDir: this.#walDir });
     rejectUnfinishedRestore(disk, this.#dataDir);
-    const superseded = readSupersededMarker(disk, this.memberDir);
-    if (superseded !== undefined) return { kind: "superseded", error: supersededError(this, superseded) };
-    const rejoinAtMs = readRemovedMarker(disk, this.memberDir);
+    const superseded = this.#files.list(markers.superseded).at(0);
+    if (superseded !== undefined) return { kind: "superseded", error: this.#supersededWait(superseded) };
+    const rejoinAtMs = this.#files.list(markers.removed).at(0);
     if (rejoinAtMs !== undefined) return { kind: "removed", rejoinAtMs };
     if (this.hasWal) return { kind: "data" };
     if (!this.#hasAppliedEntries()) return { kind: "empty" };
@@ -84,7 +86,7 @@ export class MemberDirectory {
 
   /** @param rejoinAtMs - the earliest time to join again, in milliseconds since 1970. */
   markRemoved(rejoinAtMs = 0): void {
-    writeRemovedMarker(this.#platform.disk, this.memberDir, rejoinAtMs);
+    this.#files.set(markers.removed, rejoinAtMs);
   }
 
   /** @returns the new paths. */
@@ -116,6 +118,18 @@ export class MemberDirectory {
     }
     const leftovers = walDir === undefined ? [dataDir, staged] : [dataDir, staged, walDir, unfinishedWalDir(walDir)];
     for (const path of leftovers) if (disk.exists(path)) disk.remove(path, { recursive: true });
+  }
+
+  /** Only earlier releases write the marker. It is honored so that an upgrade revives no cluster. */
+  #supersededWait(superseded: Superseded): Wait {
+    const { clusterId, wasServing } = superseded;
+    const loss = wasServing ? " while that was open to clients, and may lack its last writes" : "";
+    return new Wait(
+      `cluster ${clusterId} has superseded this member's cluster${loss}`,
+      `check that ${clusterId} runs and has the data that you want; then move ${this.paths} away or replace the volume, and ` +
+        `restart this member. To keep this data instead, stop all members of ${clusterId}, move their data away, and ` +
+        `delete ${this.#files.pathOf(markers.superseded, superseded)}`,
+    );
   }
 
   #rename(from: string, to: string): void {

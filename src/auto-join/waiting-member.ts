@@ -99,7 +99,7 @@ export class WaitingMember {
   async decide(contents: UnusableContents): Promise<Decision> {
     const state = contents.kind === "empty" ? "empty" : "removed";
     this.#state = state;
-    if (contents.kind === "superseded") throw new Wait(contents.error.message, contents.error.advice);
+    if (contents.kind === "superseded") throw contents.error;
     try {
       return await this.#decide(contents.kind === "removed" ? contents.rejoinAtMs : undefined);
     } catch (error) {

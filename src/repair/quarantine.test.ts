@@ -3,7 +3,8 @@ import { dirname, join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
 import { removeFolder, temporaryFolder } from "../../test/support/process.ts";
 import { createNodePlatform, createStderrLogger } from "../platform/node/index.ts";
-import { readRemovedMarker } from "../server/cluster/removed-marker.ts";
+import { markers } from "../storage/member/file-kinds.ts";
+import { MemberFiles } from "../storage/member/member-files.ts";
 import { lastMemberQuarantine, quarantineMember } from "./quarantine.ts";
 
 const folder = realpathSync(temporaryFolder());
@@ -46,11 +47,12 @@ test.each([
       isComplete = true;
     } catch (error) {
       if (error !== interruption) throw error;
-      if (readRemovedMarker(disk, join(root, "data/member")) !== undefined) quarantineMember(disk, clock, directories);
+      if (new MemberFiles(disk, join(root, "data/member")).has(markers.removed))
+        quarantineMember(disk, clock, directories);
     }
     expect(realpathSync(join(root, link))).toBe(join(root, "volume"));
     expect(files.filter((file) => disk.exists(join(root, file)))).toEqual([]);
-    expect(readRemovedMarker(disk, join(root, "data/member"))).toBeUndefined();
+    expect(new MemberFiles(disk, join(root, "data/member")).has(markers.removed)).toBe(false);
     expect(lastMemberQuarantine(disk, directories.dataDir)).toBeDefined();
     const kept = readdirSync(root, { recursive: true, encoding: "utf8" }).filter((path) => /(db|id|\.wal)$/.test(path));
     expect(new Set(kept.map((path) => readFileSync(join(root, path), "utf8")))).toEqual(new Set(files));

@@ -8,7 +8,8 @@ import type { Clock } from "../platform/clock.ts";
 import { type Disk, DiskError } from "../platform/disk.ts";
 import { syncDirectoryEntries } from "../server/bootstrap/data-dir.ts";
 import { hasWal } from "../server/bootstrap/stored-identity.ts";
-import { readRemovedMarker, writeRemovedMarker } from "../server/cluster/removed-marker.ts";
+import { markers } from "../storage/member/file-kinds.ts";
+import { MemberFiles } from "../storage/member/member-files.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 
 type Directories = Pick<MemberConfig, "dataDir" | "walDir">;
@@ -87,13 +88,11 @@ export function quarantineMember(
     }
   };
 
-  writeRemovedMarker(disk, memberDir, readRemovedMarker(disk, memberDir) ?? 0);
+  const files = new MemberFiles(disk, memberDir);
+  files.set(markers.removed, files.list(markers.removed).at(0) ?? 0);
   if (isDedicated || keepsMemberDir) moveFiles(walDir, "wal", ".wal");
   if (keepsMemberDir) moveFiles(snapDir, "snap");
-  assert(
-    readRemovedMarker(disk, memberDir) !== undefined,
-    "the marker must remain until the last step of a quarantine",
-  );
+  assert(files.has(markers.removed), "the marker must remain until the last step of a quarantine");
   if (keepsMemberDir) moveFiles(memberDir, "member");
   else disk.rename(memberDir, newTarget(dataDir, "member"));
   disk.syncDirectorySync(dataDir);

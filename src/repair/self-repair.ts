@@ -15,7 +15,8 @@ import { replaceCommand } from "../membership/member-commands.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
 import type { ClusterMembers } from "../peer/client.ts";
 import type { LogHistory } from "../server/cluster/log-history.ts";
-import { readRemovedMarker } from "../server/cluster/removed-marker.ts";
+import { markers } from "../storage/member/file-kinds.ts";
+import { MemberFiles } from "../storage/member/member-files.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import {
   DifferentDataError,
@@ -103,7 +104,7 @@ export async function resumeRejoin(given: SelfRepair): Promise<MemberConfig> {
   if (!given.mayRejoin || config.forceNewCluster) return config;
   revertWalRename(disk, config);
   const memberDir = join(config.dataDir, "member");
-  const isMarked = readRemovedMarker(disk, memberDir) !== undefined;
+  const isMarked = new MemberFiles(disk, memberDir).has(markers.removed);
   const old = isMarked ? memberDir : lastMemberQuarantine(disk, config.dataDir);
   const hasOwnWal = hasWal(disk, config.dataDir, config.walDir);
   if (old === undefined || (hasOwnWal && !isMarked)) return config;

@@ -9,7 +9,8 @@ import { downloadSnapshot } from "../client/tools/snapshot-download.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { tryRemove } from "../platform/try-remove.ts";
-import { readMarkers } from "../server/cluster/unverified-marker.ts";
+import { markers } from "../storage/member/file-kinds.ts";
+import { MemberFiles } from "../storage/member/member-files.ts";
 import { checkDatabase } from "../storage/bbolt/check.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
 import { tryReadWal } from "../storage/wal/wal-reader.ts";
@@ -105,7 +106,7 @@ export class VerifiedDownload {
     } = this.#parts;
     const failures = this.#failures.join("; ") || "no further peer with verified data is reachable";
     if (this.#downloads.length === 0) throw new Error(`no database could be downloaded: ${failures}`);
-    const isIndependent = readMarkers(disk, memberDir).length === 0;
+    const isIndependent = !new MemberFiles(disk, memberDir).has(markers.unverified);
     const witness: RowWitness = (rows) =>
       findSalvagedRows(disk, join(memberDir, "snap", "db"), isIndependent ? rows : []);
     const hasSecond = this.#downloads.length > 1;

@@ -9,7 +9,7 @@ test.each([{ parent }, { parent, parentClusterId: "ab" }, { clusterId: "ab" }])(
   async (origin) => {
     const scheduler = new Scheduler();
     const disk = new VirtualDisk(new VirtualDrive({ seed: 1 }), new VirtualClock(scheduler));
-    await scheduler.run(writeOrigin(disk, "/", origin));
+    writeOrigin(disk, "/", origin);
     expect(await scheduler.run(readOrigin(disk, "/"))).toEqual(origin);
   },
 );

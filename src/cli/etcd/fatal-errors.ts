@@ -8,7 +8,6 @@ import {
   MemberLookupError,
   MismatchedDataError,
   StartError,
-  SupersededError,
   UsedIdError,
 } from "../../server/contract/start-error.ts";
 import { adviceOnStart } from "./start-advice.ts";
@@ -68,13 +67,12 @@ function reasonOf(error: Error): string | undefined {
   if (error instanceof CorruptionError) return "its data is corrupt";
   if (error instanceof DifferentDataError) return "its data differs from that of its peers";
   if (error instanceof UsedIdError) return "its ID was already used with another data directory";
-  if (error instanceof SupersededError) return "it has found a second cluster";
   if (findDiskError(error) !== undefined) return "failed to persist data";
   return error instanceof StartError ? "it cannot apply a committed entry" : undefined;
 }
 
 function adviceFor(error: Error): string | undefined {
-  if (error instanceof UsedIdError || error instanceof SupersededError) return error.advice;
+  if (error instanceof UsedIdError) return error.advice;
   if (error instanceof LogMismatchError) {
     return (
       "its data directory is an older copy or belongs to another cluster: remove the member from the cluster, " +

@@ -51,7 +51,7 @@ export async function restorePoint(
     const { index, revision } = point;
     const parent = plan.timeline && ({ timeline: plan.timeline.id, index, revision, reason: "restore" } as const);
     const origin = parent === undefined ? { clusterId: plan.clusterId } : { parent, parentClusterId: plan.clusterId };
-    await writeOrigin(platform.disk, memberDir, origin);
+    writeOrigin(platform.disk, memberDir, origin);
     return {
       cluster: await replaceCluster(platform, path, { ...options, point, source: plan.timeline?.id ?? plan.base.key }),
       point,

@@ -47,7 +47,8 @@ import { repairOverwrittenWal } from "./repair-overwritten-wal.ts";
 import { logRecoveredMembership } from "./recovered-membership.ts";
 import { LostDatabaseError, MemberLookupError, StartError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
-import { removeRemovedMarker } from "../cluster/removed-marker.ts";
+import { markers } from "../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../storage/member/member-files.ts";
 import { chooseSkip, firstPass, startAfterSkipped } from "./skipped-entries.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
@@ -310,7 +311,7 @@ function force(
   const history = new SurvivingLog({ ...completeHistory(found, member), memberId, consistentIndex }).force();
   const save = async (): Promise<void> => {
     await saveForced({ disk, snapDir, wal }, found, history);
-    await removeRemovedMarker(disk, memberDir);
+    new MemberFiles(disk, memberDir).clear(markers.removed);
     const commits = { "wal-commit-index": found.hardState.commit, "commit-index": history.hardState.commit };
     log.info("forcing restart member", { ...idFields(member), ...commits });
   };

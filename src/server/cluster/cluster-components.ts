@@ -143,7 +143,6 @@ export class ClusterComponents {
     this.integrity = new MemberIntegrity({
       ...checkParts,
       backend,
-      startedNew: this.history.usedId.startedNew,
       isolatedMemberIds: () => this.history.isolated.runningIds,
       proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
     });

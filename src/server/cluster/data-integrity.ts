@@ -9,7 +9,6 @@ import { compareWithPeers, type HashComparison, hashKv, type LocalHash, PRESENT 
 export interface IntegrityParts extends CorruptionCheckParts {
   readonly backend: { readonly size: number };
   readonly isolatedMemberIds: () => readonly bigint[];
-  readonly startedNew: boolean;
   readonly proposeAlarm: (request: Uint8Array) => void;
 }
 
@@ -26,10 +25,6 @@ export class MemberIntegrity implements DataIntegrity {
 
   get isolatedMemberIds(): readonly bigint[] {
     return this.#parts.isolatedMemberIds();
-  }
-
-  get startedNew(): boolean {
-    return this.#parts.startedNew;
   }
 
   async compare(hash: KeyValueHash): Promise<"undisputed" | "disputed" | "outvoted"> {

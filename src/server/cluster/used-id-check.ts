@@ -30,7 +30,7 @@ export interface UsedIdCheckParts {
 
 export class UsedIdCheck {
   /** The process started on a directory in which the member had not taken part in a cluster. */
-  readonly startedNew: boolean;
+  readonly #startedNew: boolean;
   readonly #parts: UsedIdCheckParts;
   readonly #files: MemberFiles;
   readonly #logLimiter: RateLimitedLogger;
@@ -53,8 +53,8 @@ export class UsedIdCheck {
     this.#wasRefused = this.#files.has(markers.usedId);
     // Upstream and earlier releases, which create no directory ID, publish a member as soon as it knows the leader.
     const mayHavePublished = !identity.hasId && bootstrapped.hardState.term > BOOTSTRAP_TERM;
-    this.startedNew = !log.hasLeaderEntry && !mayHavePublished;
-    if (this.startedNew) identity.renew();
+    this.#startedNew = !log.hasLeaderEntry && !mayHavePublished;
+    if (this.#startedNew) identity.renew();
     // The directory has since caught up under upstream etcd, so its records describe data that it no longer has.
     else if (this.#wasRefused && !isOnlyMember(bootstrapped)) identity.forget();
   }
@@ -65,7 +65,7 @@ export class UsedIdCheck {
 
   /** No peer can know a publication from this directory: a member publishes only after its WAL has an entry of a leader. */
   get isNew(): boolean {
-    return this.startedNew && !this.#parts.log.hasLeaderEntry;
+    return this.#startedNew && !this.#parts.log.hasLeaderEntry;
   }
 
   /** @param publish - called synchronously unless an earlier start was refused, and never if the member stops first. */
@@ -137,7 +137,7 @@ export class UsedIdCheck {
   /** This member has only just bootstrapped a cluster of its own. */
   get #hasBootstrappedAlone(): boolean {
     const { base } = this.#parts;
-    const isFirstStart = this.#hasJustStarted && (this.startedNew || this.#wasRefused) && !this.#isDeliberate;
+    const isFirstStart = this.#hasJustStarted && (this.#startedNew || this.#wasRefused) && !this.#isDeliberate;
     return isFirstStart && isOnlyMember(base.bootstrapped);
   }
 

@@ -309,10 +309,8 @@ export interface Member {
 export interface DataIntegrity {
   /** False while the database comes from a snapshot that no second member has confirmed. */
   readonly isVerified: boolean;
-  /** Members with which this member exchanges no Raft messages, because their history differs. */
+  /** Running peers with which this member exchanges no Raft messages, because their history differs. */
   readonly isolatedMemberIds: readonly bigint[];
-  /** The process started on a directory in which the member had not taken part in a cluster. */
-  readonly startedNew: boolean;
   /** Compares the hash of a copy of this member's data with the reachable peers. `outvoted`: a majority shares another hash. */
   compare(hash: KeyValueHash): Promise<"undisputed" | "disputed" | "outvoted">;
   /** Runs a corruption check now, and raises the CORRUPT alarm if it fails. */

@@ -55,14 +55,3 @@ export class UsedIdError extends StartError {
       "directory and --join. If the other members have no quorum, run `quorate recover` with their disks";
   }
 }
-
-/** With `--quorate-auto-join`: another cluster of the same deployment takes precedence over this member's. */
-export class SupersededError extends StartError {
-  override readonly name = "SupersededError";
-  readonly advice: string;
-
-  constructor(message: string, advice: string) {
-    super(message);
-    this.advice = advice;
-  }
-}

@@ -3,7 +3,7 @@
  * file whose name holds its value, so a full disk can still store it. A *record* is a JSON file.
  * The table in docs/internals/storage.md is generated from this one.
  */
-export interface FileKind {
+interface FileKind {
   /** The file name, with placeholders. */
   readonly name: string;
   readonly meaning: string;
@@ -72,10 +72,11 @@ export const markers = {
     parse: ([index, senderId]) => ({ index: Number(index), senderId: fromHex(senderId) }),
     format: ({ index, senderId }) => `unverified-${index}-${senderId.toString(16)}`,
   }),
+  /** In milliseconds since 1970. */
   removed: marker<number>({
     name: "removed-<time>",
-    meaning: "A member with auto-join was removed. It rejoins after that time, in milliseconds since 1970",
-    durableBefore: "The member exits",
+    meaning: "The member was removed. Auto-join rejoins after that time, and a repair completes its quarantine",
+    durableBefore: "The exit or the quarantine",
     clearedBy: "The rejoin; `--force-new-cluster`",
     pattern: /^removed-(\d{1,15})$/,
     parse: ([rejoinAtMs]) => Number(rejoinAtMs),

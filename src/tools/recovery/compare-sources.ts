@@ -11,7 +11,8 @@ import { memoryDisk } from "../../platform/virtual/memory-disk.ts";
 import { CopyVote } from "../../repair/copy-vote.ts";
 import { DatabaseCopy } from "../../repair/database-diff.ts";
 import { replayWal } from "../../repair/wal-replay.ts";
-import { readMarkers } from "../../server/cluster/unverified-marker.ts";
+import { markers } from "../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../storage/member/member-files.ts";
 import { selectSource } from "./select-source.ts";
 import { entriesOf } from "./planner.ts";
 import type { DatabaseInfo, Source } from "./source.ts";
@@ -80,7 +81,8 @@ class Comparer {
       this.#unreadable.set(database, `${name}: ${error.message}`);
       return;
     }
-    const isDerived = source.kind === "backup" || readMarkers(disk, join(database.path, "..", "..")).length > 0;
+    const isDerived =
+      source.kind === "backup" || new MemberFiles(disk, join(database.path, "..", "..")).has(markers.unverified);
     this.add({ database, copy, origin: isDerived ? undefined : String(source.memberId ?? source.name) });
   }
 

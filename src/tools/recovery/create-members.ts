@@ -262,7 +262,7 @@ async function writeFiles(
   const walDir = member.walDir === undefined ? join(staged, "wal") : stagedWalDir(member.walDir);
   disk.remove(walDir, { recursive: true });
   await writeWal(platform, clusterOf(plan, member), { walDir, snapDir });
-  await writeOrigin(disk, staged, { clusterId: plan.oldClusterId });
+  writeOrigin(disk, staged, { clusterId: plan.oldClusterId });
   for (const directory of [snapDir, staged, member.dataDir]) await disk.syncDirectory(directory);
   const replaced = member.isInPlace ? join(member.dataDir, "member") : undefined;
   if (member.walDir !== undefined) adopt?.(walDir, replaced);
