@@ -42,7 +42,8 @@ function runFlock(descriptor: number): Promise<{ status: number | string | null;
 }
 
 function searchPath(): string {
-  return process.env["PATH"] ?? "/usr/bin:/bin";
+  const { PATH: path = "" } = process.env;
+  return path === "" ? "/usr/local/bin:/usr/bin:/bin" : path;
 }
 
 async function isInstalled(): Promise<boolean> {

@@ -2,8 +2,8 @@
  * Makes Linux list this process as `etcd ARGUMENTS` instead of `node etcd ARGUMENTS`. `pgrep -x`, `killall` and kube-bench
  * match /proc/PID/comm; `pidof` and security scanners split /proc/PID/cmdline at its NUL bytes.
  */
-import { closeSync, openSync, readFileSync, readSync, writeFileSync, writeSync } from "node:fs";
-import { basename } from "node:path";
+import { closeSync, existsSync, openSync, readFileSync, readSync, writeFileSync, writeSync } from "node:fs";
+import { basename, delimiter, resolve } from "node:path";
 import { isSea } from "node:sea";
 
 /** `arg_start` is field 48 in proc_pid_stat(5); the fields after the command name begin with field 3. */
@@ -18,7 +18,7 @@ export function showAsProgram(): void {
     if (!isSea()) removeInterpreter(name);
   } catch {
     // Some sandboxes deny /proc/self/mem. A title cannot contain NUL bytes, but is enough for `ps` and `pidof`.
-    process.title = [program, ...args].join(" ");
+    process.title = [commandName(program, name), ...args].join(" ");
   }
   try {
     // Single executables need this too: Node.js 24 names its thread "MainThread".
@@ -28,13 +28,44 @@ export function showAsProgram(): void {
   }
 }
 
+/**
+ * The command as it was probably given. The kernel passes an interpreter only the script's path, so `etcd` cannot be told
+ * from the full path that a search of PATH finds. The short form is assumed unless the parent is known to use the path.
+ */
+function commandName(script: string, name: string): string {
+  if (basename(script) !== name) return name;
+  const found = process.env["PATH"]
+    ?.split(delimiter)
+    .map((folder) => resolve(folder, name))
+    .find((path) => existsSync(path));
+  return found === resolve(script) && !parentUsesPath(script) ? name : script;
+}
+
+/** systemd units name full paths. `sudo`, `timeout` and `sh -c` have the command among their own arguments. */
+function parentUsesPath(script: string): boolean {
+  // A hardened unit cannot read its parent's entry in /proc.
+  if (process.env["SYSTEMD_EXEC_PID"] === String(process.pid)) return true;
+  try {
+    const read = (file: string): string => readFileSync(`/proc/${process.ppid}/${file}`, "latin1");
+    const isUnit = process.env["INVOCATION_ID"] !== undefined && read("comm") === "systemd\n";
+    return (
+      isUnit ||
+      read("cmdline")
+        .split(/[\s\0"';]/)
+        .includes(script)
+    );
+  } catch {
+    return false;
+  }
+}
+
 /** Overwrites the memory that the kernel serves as /proc/PID/cmdline. Node.js works on a copy of it. */
 function removeInterpreter(name: string): void {
   const original = readFileSync("/proc/self/cmdline", "latin1");
   const [script, ...args] = original.split("\0").slice(1 + process.execArgv.length, -1);
   // The size is fixed, and the kernel ignores the separators unless the last byte is NUL.
   const replacement = Buffer.alloc(original.length);
-  replacement.write([basename(script) === name ? script : name, ...args].join("\0"), 0, original.length - 1, "latin1");
+  replacement.write([commandName(script, name), ...args].join("\0"), 0, original.length - 1, "latin1");
   const stat = readFileSync("/proc/self/stat", "latin1");
   const address = Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[argStartIndex]);
   if (!Number.isSafeInteger(address) || address === 0) throw new Error("the address of the arguments is unknown");
