@@ -19,3 +19,13 @@ export class CorruptionError extends Error {
     this.offset = location.offset;
   }
 }
+
+/** @returns undefined if `read` finds corrupt data or malformed JSON. */
+export function unlessCorrupt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof CorruptionError || error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}

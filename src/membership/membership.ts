@@ -154,6 +154,18 @@ export class Membership {
     return repaired;
   }
 
+  /** Replaces the members and the removed IDs. @returns whether they differed. */
+  replaceMembers(table: MemberTable): boolean {
+    const rowsOf = (of: MemberTable): string => [...of.list().map(memberToJson), ...of.removedIds()].join();
+    if (rowsOf(table) === rowsOf(this.#table)) return false;
+    for (const { id } of this.#table.list()) this.#backend.delete(buckets.members, text(formatId(id)));
+    for (const id of this.#table.removedIds()) this.#backend.delete(buckets.membersRemoved, text(formatId(id)));
+    this.#table = table;
+    for (const member of table.list()) this.#writeMember(member);
+    for (const id of table.removedIds()) this.#backend.put(buckets.membersRemoved, text(formatId(id)), text("removed"));
+    return true;
+  }
+
   /** Promotes an existing learner directly, without a ConfChange entry. @returns the updated member. */
   promote(id: bigint): ClusterMember {
     const promoted = this.#table.update(id, { isLearner: false });

@@ -8,6 +8,8 @@ import type { VirtualPlatform } from "../../src/platform/virtual/index.ts";
 import { memberConfig } from "../../src/server/contract/config.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { startMember } from "../../src/server/start-member.ts";
+import { readValidSnapshots, readWal } from "../../src/storage/wal/wal-reader.ts";
+import { resetWal } from "../../src/storage/wal/reset.ts";
 import { copyContents } from "../support/copied-drive.ts";
 import { get, put } from "../support/member.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
@@ -102,7 +104,7 @@ test("a surviving learner becomes a voter", async () => {
   await expectRecovered(machineWith(learner.drive.root));
 });
 
-test("a member refuses to start on a database that is ahead of the WAL, until --force-new-cluster is given", async () => {
+test("without peers, a database that is ahead of the WAL is rejected until --force-new-cluster is given", async () => {
   const machine = mixed();
   await expect(machine.scheduler.run(startReady(machine.boot(), plain))).rejects.toThrow("--force-new-cluster");
   await expectRecovered(machine);
@@ -154,6 +156,38 @@ test.each([
       expect(operation).toBeGreaterThan(10);
       return;
     }
+    await startWithAllKeys(machine, `power failed at operation ${operation}`);
+  }
+});
+
+/** Leaves only the WAL after the last snapshot, and no snapshot file. */
+async function purged(seed: number): Promise<VirtualMachine> {
+  const machine = machineWith(end.drive.root, seed);
+  const { disk } = machine.boot();
+  const [walDir, snapDir] = ["/data/member/wal", "/data/member/snap"];
+  const snapshot = readValidSnapshots(disk, walDir).at(-1)!;
+  expect(snapshot.index).toBeGreaterThan(0);
+  const { metadata, entries, hardState } = readWal(disk, walDir, snapshot).contents;
+  const segment = await machine.scheduler.run(resetWal(disk, walDir, { metadata, entries, hardState, snapshot }));
+  for (const directory of [walDir, snapDir]) {
+    for (const name of disk.list(directory))
+      if (name !== "db" && name !== segment.name) disk.remove(`${directory}/${name}`);
+    disk.syncDirectorySync(directory);
+  }
+  return machine;
+}
+
+test("a power failure while a normal start replaces a missing snapshot file loses no entry", async () => {
+  for (let operation = 1; ; operation++) {
+    const machine = await purged(operation);
+    const startAndStop = async (platform: VirtualPlatform): Promise<void> =>
+      (await startMember(plain, platform)).stop();
+    const platform = machine.boot();
+    if (!(await machine.crashDuring(platform, operation, () => startAndStop(platform)))) {
+      expect(operation).toBeGreaterThan(10);
+      return;
+    }
+    await machine.scheduler.run(startAndStop(machine.boot()));
     await startWithAllKeys(machine, `power failed at operation ${operation}`);
   }
 });

@@ -109,11 +109,7 @@ const maintenance: Maintenance[] = [
     async work(platform) {
       const { disk, log } = platform;
       await withBackend(platform, (backend) =>
-        migrate(
-          { backend, disk, log, walDir: "/data/member/wal", snapDir: "/data/member/snap" },
-          parseTarget("3.5"),
-          false,
-        ),
+        migrate({ backend, disk, log, walDir: "/data/member/wal" }, parseTarget("3.5"), false),
       );
     },
   },

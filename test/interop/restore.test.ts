@@ -1,13 +1,25 @@
 /**
  * Upstream and quorate members serve the same data from a directory that quorate's etcdutl restored, alone and in one
- * cluster.
+ * cluster. quorate also serves the directories that etcdctl 3.4 restores.
  */
 import { gunzipSync } from "node:zlib";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { createStderrLogger } from "../../src/platform/node/index.ts";
+import { NodeDisk } from "../../src/platform/node/disk.ts";
+import { readDataDir } from "../../src/tools/recovery/read-source.ts";
 import { fixtureText } from "../support/fixture.ts";
-import { freePorts, program, removeFolder, root, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
+import {
+  externalProgram,
+  freePorts,
+  program,
+  removeFolder,
+  root,
+  runSync,
+  ServerProcess,
+  temporaryFolder,
+} from "../support/process.ts";
 import { readContents } from "./contents.ts";
 import { upstreamEtcd, releases, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
@@ -99,3 +111,63 @@ describe.each(releases)("%s", (release) => {
     });
   });
 });
+
+const etcdctl34 = externalProgram("etcdctl34");
+
+describe.skipIf(etcdctl34 === undefined)(
+  "a restore by etcdctl 3.4, which keeps the former members in the database",
+  () => {
+    async function restoreMembers(snapshot: string, size: number) {
+      const file = unpack(snapshot);
+      const ports = await freePorts(2 * size);
+      const peers = ports.slice(size).map((port, at) => `new${at}=http://127.0.0.1:${port}`);
+      return peers.map((peer, at) => {
+        const [name, url] = peer.split("=");
+        const dataDir = join(folder, name);
+        const flags = [`--name=${name}`, `--initial-cluster=${peers.join()}`];
+        const { code, stderr } = runSync(etcdctl34!, [
+          "snapshot",
+          "restore",
+          file,
+          `--data-dir=${dataDir}`,
+          `--initial-advertise-peer-urls=${url}`,
+          ...flags,
+        ]);
+        expect(code, stderr).toBe(0);
+        return { name, dataDir, bootstrapFlags: flags, ports: { client: ports[at], peer: ports[size + at] } };
+      });
+    }
+
+    test.each([
+      ["with-members", 3, "as restored"],
+      ["with-members", 1, "forced"],
+      ["with-leases", 2, "without .snap files"],
+      ["with-auth", 1, "as restored"],
+    ])("%s, %i members, %s: only the new members form the cluster", async (snapshot, size, variant) => {
+      const members = await restoreMembers(snapshot, size);
+      for (const { dataDir } of variant === "without .snap files" ? members : []) {
+        const snapDir = join(dataDir, "member/snap");
+        for (const name of readdirSync(snapDir)) if (name.endsWith(".snap")) rmSync(join(snapDir, name));
+      }
+      for (const args of [[`--force-new-cluster=${variant === "forced"}`], []]) {
+        servers = await Promise.all(members.map((member) => ServerProcess.launch({ ...member, args })));
+        for (const server of servers) expect(await server.waitUntilReady(), server.lines.join("\n")).toBe(true);
+        for (const { endpoint, peerUrl } of servers) {
+          const listed = (await (await fetch(`${peerUrl}/members`)).json()) as { name: string }[];
+          expect(listed.map(({ name }) => name).sort()).toEqual(members.map(({ name }) => name));
+          if (snapshot === "with-auth") await expect(readContents(endpoint, [])).rejects.toThrow("user name is empty");
+          else await expectState(endpoint, recordedState(snapshot, "named"));
+        }
+        await Promise.all(servers.map((server) => server.kill()));
+      }
+    });
+
+    test("quorate recover sees the new members and term in a directory that never started", async () => {
+      const [{ dataDir }] = await restoreMembers("with-members", 2);
+      const { source, release } = await readDataDir(new NodeDisk(createStderrLogger("error")), dataDir);
+      release();
+      expect(source.databases[0].position).toEqual({ index: 2, term: 1 });
+      expect(source.databases[0].members.map(({ name }) => name).sort()).toEqual(["new0", "new1"]);
+    });
+  },
+);

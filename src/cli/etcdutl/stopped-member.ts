@@ -21,7 +21,6 @@ export interface StoppedMember {
   readonly log: Logger;
   readonly backend: Backend;
   readonly walDir: string;
-  readonly snapDir: string;
   /** Closes the database and unlocks the data directory. */
   close(): Promise<void>;
 }
@@ -65,7 +64,7 @@ export async function openStoppedMember(
     removeTemporaryCopies(disk, snapDir, log);
     const failpoints = failpointsOfProcess(process.env)?.slots ?? failpointsOff;
     const backend = await Backend.open(disk, clock, log, path, { failpoints, lock, pageCacheBytes });
-    return { disk, log, backend, walDir, snapDir, close: () => backend.close().finally(() => lock.release()) };
+    return { disk, log, backend, walDir, close: () => backend.close().finally(() => lock.release()) };
   } catch (error) {
     lock.release();
     throw error;

@@ -17,7 +17,6 @@ import { messageOf } from "../../base/errors.ts";
 import { decodeEntryRequest } from "../../server/apply/entry-request.ts";
 import { storageVersion, storageVersionRow } from "../../server/cluster/version-monitor.ts";
 import { writeStorageVersion } from "../../storage/backend/schema.ts";
-import { loadNewestSnapshot } from "../../storage/snap/snap-files.ts";
 import { readWal, readValidSnapshots } from "../../storage/wal/wal-reader.ts";
 import { overwrittenSegments } from "../../storage/wal/overwritten-wal-reader.ts";
 import { walExists } from "../../storage/wal/segment.ts";
@@ -32,7 +31,6 @@ interface MemberStorage {
   readonly log: Logger;
   readonly backend: Backend;
   readonly walDir: string;
-  readonly snapDir: string;
 }
 
 export const oldestTarget: Version = { major: 3, minor: 5, patch: 0 };
@@ -110,11 +108,10 @@ function hintFor(disk: Disk, walDir: string): string {
  * The oldest version that can read the WAL after its last snapshot. Only the downgrade test request can require more than
  * 3.5.
  */
-function versionOfWal({ disk, log, walDir, snapDir }: MemberStorage): Version | undefined {
+function versionOfWal({ disk, log, walDir }: MemberStorage): Version | undefined {
   let entries;
   try {
-    const snapshot = loadNewestSnapshot(disk, log, snapDir, readValidSnapshots(disk, walDir, log));
-    const from = { index: snapshot?.metadata.index ?? 0, term: snapshot?.metadata.term ?? 0 };
+    const from = readValidSnapshots(disk, walDir, log).at(-1) ?? { index: 0, term: 0 };
     ({ entries } = readWal(disk, walDir, from, log).contents);
   } catch (error) {
     log.error("Failed to finalize config", { error: messageOf(error) });

@@ -7,6 +7,7 @@
  * The files end up as after a snapshot from the leader, so any etcd can start from them, even after a crash midway.
  */
 import { join } from "node:path";
+import { emptyBytes } from "../../base/bytes.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import { formatId } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
@@ -18,14 +19,15 @@ import { snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import { Wal } from "../../storage/wal/wal.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
-import type { Entry } from "../../wire/raft/types.ts";
+import { createConfState, type Entry } from "../../wire/raft/types.ts";
 import { LogHistory } from "../cluster/log-history.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { MismatchedDataError } from "../contract/start-error.ts";
 import { WalMetrics } from "../contract/wal-metrics.ts";
-import { memoryStorage, newestSnapshot } from "./bootstrap.ts";
+import { memoryStorage } from "./bootstrap.ts";
 import { isWalInDataDirRoot } from "./data-dir.ts";
 import { historyFromDatabase, saveForced } from "./force-new-cluster.ts";
+import { readStoredLog } from "./stored-log.ts";
 
 export interface Adoption {
   readonly config: MemberConfig;
@@ -48,8 +50,8 @@ export async function adoptDatabase(adoption: Adoption): Promise<{ index: number
   const { disk, clock, failpoints = failpointsOff } = platform;
   const snapDir = join(config.dataDir, "member", "snap");
   const walDir = config.walDir ?? join(config.dataDir, "member", "wal");
-  const { snapshot, read } = newestSnapshot({ platform, log, dirs: { snapDir, walDir } });
-  const from = snapshot?.metadata ?? { index: 0, term: 0 };
+  const { snapshot, read } = readStoredLog({ platform, log, dirs: { snapDir, walDir } });
+  const { from } = read;
   const options = {
     clock,
     log,
@@ -60,7 +62,9 @@ export async function adoptDatabase(adoption: Adoption): Promise<{ index: number
   };
   const { wal, metadata, hardState, entries } = await Wal.open(disk, walDir, from, options, read);
   try {
-    await checkLog?.(new LogHistory(memoryStorage(snapshot, hardState, entries), { index: 0, term: 0 }));
+    const start =
+      from.index === 0 ? undefined : { data: emptyBytes, metadata: { ...from, confState: createConfState() } };
+    await checkLog?.(new LogHistory(memoryStorage(start, hardState, entries), { index: 0, term: 0 }));
     const backend = await Backend.open(disk, clock, log, received, { readOnly: true });
     const stored = { snapshot, hardState, entries };
     let history;

@@ -110,13 +110,6 @@ export function checkLog(log: LogToCheck): void {
   const { snapshot, entries, hardState, backend, dirs } = log;
   const consistentIndex = readConsistentIndex(backend);
   const lastIndex = entries.at(-1)?.index ?? snapshot?.metadata.index ?? 0;
-  if (consistentIndex > lastIndex) {
-    throw new MismatchedDataError(
-      `${dirs.backendPath} has applied entries up to ${consistentIndex}, but the WAL in ${dirs.walDir} ends at ` +
-        `${lastIndex}: they are from different points in time; restore both from one backup or, if nothing else ` +
-        "is left of the cluster, start once with --force-new-cluster",
-    );
-  }
   if (hardState.commit > lastIndex) {
     throw new MismatchedDataError(
       `the WAL in ${dirs.walDir} has commit index ${hardState.commit}, but ends at ${lastIndex}: part of it is ` +

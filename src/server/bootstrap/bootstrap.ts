@@ -4,7 +4,7 @@
  *
  *     WAL snapshot records ──► newest matching .snap ──► WAL from there: IDs, HardState, entries
  *                                     │                          │
- *     database: consistent index  ────┴── must be consistent ────┘
+ *     database: consistent index  ────┴──── are reconciled ──────┘
  *
  * In both cases Raft then starts with the snapshot's configuration and emits every committed entry after it, and the
  * entries above the consistent index are applied. The oldest entries of a long WAL are skipped (skipped-entries.ts).
@@ -24,15 +24,16 @@ import { MemoryStorage } from "../../raft/memory-storage.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { readStorageVersion, readConsistentIndex } from "../../storage/backend/schema.ts";
 import type { DataDirLock } from "./data-dir-lock.ts";
-import { loadNewestSnapshot, newestSnapshotName, snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
-import { type ReadWal, readValidSnapshots, readWal, type Skip, tryReadWal } from "../../storage/wal/wal-reader.ts";
+import { snapshotDatabaseName } from "../../storage/snap/snap-files.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
 import { type OpenedWal, Wal, type WalOptions } from "../../storage/wal/wal.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import type { Entry, HardState, Snapshot } from "../../wire/raft/types.ts";
+import { BOOTSTRAP_TERM } from "../cluster/log-history.ts";
 import type { Bootstrapped, DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import { checkBackend, checkLog, checkV2Keys, membersAt } from "./bootstrap-checks.ts";
+import { continueFromDatabase } from "./continue-from-database.ts";
 import { isWalInDataDirRoot, openDataDir, throwMissingWal } from "./data-dir.ts";
 import { type FoundHistory, type History, completeHistory, saveForced, SurvivingLog } from "./force-new-cluster.ts";
 import {
@@ -50,6 +51,8 @@ import { WalMetrics } from "../contract/wal-metrics.ts";
 import { markers } from "../../storage/member/file-kinds.ts";
 import { MemberFiles } from "../../storage/member/member-files.ts";
 import { chooseSkip, firstPass, startAfterSkipped } from "./skipped-entries.ts";
+import { completeRestoredDatabase, readConfChanges } from "./restored-database.ts";
+import { readStoredLog, type StoredLog } from "./stored-log.ts";
 import { checkV2Entries } from "./v2-wal-check.ts";
 
 /** Larger requests can delay heartbeats and elections. etcd warns above this size. */
@@ -97,7 +100,11 @@ async function startNew(context: Context): Promise<Bootstrapped> {
   const cluster = await resolveCluster(context);
   const backend = await openBackend(context);
   try {
-    if (readConsistentIndex(backend) > 0) throwMissingWal(dirs.backendPath, dirs.walDir);
+    // A restored database needs no WAL: it has applied only bootstrap entries, which are written again.
+    if (readConsistentIndex(backend) > cluster.entries.length) throwMissingWal(dirs.backendPath, dirs.walDir);
+    const membership = Membership.open(backend, config.maxLearners);
+    checkBackend(backend, { membership, requestedVersion: config.requestedVersion, path: dirs.backendPath });
+    await completeRestoredDatabase({ backend, membership }, cluster.entries, log);
     await defragmentAboveThreshold(backend, config.bootstrapDefragThresholdMegabytes, log);
     const { memberId, clusterId, hardState, entries } = cluster;
     const metadata = Metadata.encode({ NodeID: memberId, ClusterID: clusterId }).finish();
@@ -112,7 +119,7 @@ async function startNew(context: Context): Promise<Bootstrapped> {
       wal,
       hardState,
       walMetrics: context.walMetrics,
-      membership: Membership.open(backend, config.maxLearners),
+      membership,
       storage: memoryStorage(undefined, hardState, entries),
       replayTable: membersAt(undefined, dirs.snapDir),
       savedSnapshot: { index: 0, term: 0 },
@@ -177,24 +184,20 @@ async function restart(context: Context): Promise<Bootstrapped> {
   }
   // A forced new cluster is built from all entries.
   const firstSkip = config.forceNewCluster ? undefined : firstPass(config);
-  const { snapshot: newest, read, recorded } = newestSnapshot(context, firstSkip);
-  if (newest === undefined) log.info("No snapshot found. Recovering WAL from scratch!");
-  const promoted = membersAt(newest, dirs.snapDir);
-  if (newest !== undefined) checkV2Keys(newest, { snapDir: dirs.snapDir, log, skips: config.skipsV2KeysCheck });
-  const backend = await openBackendFor(context, newest);
+  const initial = readStoredLog(context, firstSkip);
+  if (initial.read.from.index === 0) log.info("No snapshot found. Recovering WAL from scratch!");
+  if (initial.snapshot !== undefined) {
+    checkV2Keys(initial.snapshot, { snapDir: dirs.snapDir, log, skips: config.skipsV2KeysCheck });
+  }
+  const backend = await openBackendFor(context, initial.read.from);
   let wal: Wal | undefined;
   try {
     const membership = Membership.open(backend, config.maxLearners);
     checkBackend(backend, { membership, requestedVersion: config.requestedVersion, path: dirs.backendPath });
-    // A forced new cluster does not need the snapshot file if the database already covers that snapshot.
-    const databaseCoversSnapshot =
-      config.forceNewCluster && recorded !== undefined && recorded.index <= readConsistentIndex(backend);
-    const from = newest?.metadata ?? (databaseCoversSnapshot ? recorded : { index: 0, term: 0 });
+    const { snapshot: newest, read } = await reconcile({ ...context, backend, membership }, initial);
+    const { from } = read;
     const stored = { config, snapDir: dirs.snapDir, snapshot: newest, backend, membership };
-    const skip =
-      firstSkip === undefined
-        ? undefined
-        : chooseSkip(stored, (read ?? readWal(platform.disk, dirs.walDir, from, undefined, firstSkip)).contents);
+    const skip = firstSkip === undefined ? undefined : chooseSkip(stored, read.contents);
     const opened = await Wal.open(platform.disk, dirs.walDir, from, { ...walOptions(context), skip }, read);
     wal = opened.wal;
     const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(opened.metadata);
@@ -208,7 +211,7 @@ async function restart(context: Context): Promise<Bootstrapped> {
     checkLog({ snapshot, hardState, entries: checked, memberId, backend, dirs, maxLearners: config.maxLearners });
     // Only etcd 3.5 and older serve the v2 API, and they store no storage version.
     if (readStorageVersion(backend) === undefined) checkV2Entries(checked, { log, skips: config.skipsV2KeysCheck });
-    for (const member of membership.syncPromotionsFrom(promoted)) {
+    for (const member of membership.syncPromotionsFrom(membersAt(newest, dirs.snapDir))) {
       log.warn("Syncing member in v3store", { member: memberToText(member) });
     }
     logRecoveredMembership(log, { membership, requestedVersion: config.requestedVersion, ...ids });
@@ -242,28 +245,19 @@ async function restart(context: Context): Promise<Bootstrapped> {
   }
 }
 
-/**
- * The snapshot to start from, and the WAL after it if that was read too. Normally this is the newest snapshot file, and
- * only the later segments are read, once. The whole WAL is searched only if they do not match.
- */
-export function newestSnapshot(
-  { platform, log, dirs }: Pick<Context, "platform" | "log"> & { readonly dirs: Pick<DataDir, "snapDir" | "walDir"> },
-  skip?: Skip,
-): {
-  readonly snapshot: Snapshot | undefined;
-  readonly read: ReadWal | undefined;
-  /** The newest snapshot recorded in the WAL, if no snapshot file exists. */
-  readonly recorded?: WalSnapshot | undefined;
-} {
-  const { disk } = platform;
-  const newest = newestSnapshotName(disk, dirs.snapDir);
-  const read = newest === undefined ? undefined : tryReadWal(disk, dirs.walDir, newest, skip);
-  if (newest !== undefined && read !== undefined) {
-    const snapshot = loadNewestSnapshot(disk, log, dirs.snapDir, [newest]);
-    if (snapshot !== undefined || newest.index === 0) return { snapshot, read };
+/** Makes the database and the log agree on the members and on the last applied entry. */
+async function reconcile(
+  member: Context & { readonly backend: Backend; readonly membership: Membership },
+  stored: StoredLog,
+): Promise<StoredLog> {
+  const { config, platform, log, dirs, backend } = member;
+  const { from } = stored.read;
+  if (from.term === BOOTSTRAP_TERM && from.index === readConsistentIndex(backend)) {
+    await completeRestoredDatabase(member, readConfChanges(platform.disk, dirs.walDir), log);
   }
-  const valid = readValidSnapshots(disk, dirs.walDir, log);
-  return { snapshot: loadNewestSnapshot(disk, log, dirs.snapDir, valid), read: undefined, recorded: valid.at(-1) };
+  // A forced new cluster saves its snapshot together with its new entries, and needs no peers.
+  if (config.forceNewCluster || !(await continueFromDatabase(member, stored, walOptions(member)))) return stored;
+  return readStoredLog(member, firstPass(config));
 }
 
 /**
@@ -281,11 +275,12 @@ async function completeBootstrap(
   if (isBootstrapped || config.initialClusterState === "existing") return { snapshot, hardState, entries };
   const cluster = initialCluster(await register(await lookUpMembers(config), log));
   if (cluster.memberId !== found.memberId || entries.length > cluster.entries.length) {
-    throw new StartError(
-      `the WAL in this directory belongs to member ${formatId(found.memberId)} and is empty, but the flags ` +
-        `describe member ${formatId(cluster.memberId)}; remove the directory, or start with the flags of the ` +
-        "first start",
-    );
+    // An added member that is restarted without its flags gets its entries when the leader connects.
+    log.warn("the WAL is empty and the flags describe another member; waiting for a leader", {
+      "local-member-id": formatId(found.memberId),
+      advice: "if no cluster expects this member, remove the directory, or start with the flags of the first start",
+    });
+    return { snapshot, hardState, entries };
   }
   log.warn("the first start of this member was interrupted; bootstrapping the cluster again");
   await save(wal, cluster.hardState, cluster.entries);
@@ -355,9 +350,8 @@ async function openBackend({ config, platform, dirs, lock, onFatal }: Context): 
 }
 
 /** Opens the database, or the newer one that a leader sent and that was not yet installed. */
-async function openBackendFor(context: Context, snapshot: Snapshot | undefined): Promise<Backend> {
+async function openBackendFor(context: Context, { index }: WalSnapshot): Promise<Backend> {
   const { dirs, platform, config, log } = context;
-  const index = snapshot?.metadata.index ?? 0;
   const received = join(dirs.snapDir, snapshotDatabaseName(index));
   const hasReceived = index > 0 && platform.disk.exists(received);
   if (!dirs.hasBackend && index > 0 && !hasReceived) {

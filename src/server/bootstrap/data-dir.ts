@@ -10,6 +10,8 @@ import { DiskError, type Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { removeTemporaryCopies } from "../../storage/backend/defrag.ts";
+import { newestSnapshotName } from "../../storage/snap/snap-files.ts";
+import { BOOTSTRAP_TERM } from "../cluster/log-history.ts";
 import { DataDirLock } from "./data-dir-lock.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import type { MemberConfig } from "../contract/config.ts";
@@ -53,7 +55,7 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
   const hasWal = disk.exists(walDir) && disk.list(walDir).some((name) => name.endsWith(".wal"));
   const hasBackend = disk.exists(backendPath);
   if (hasWal) prepare(disk, log, walDir, "WAL directory");
-  else if (disk.list(snapDir).some((name) => name.endsWith(".snap"))) throwMissingWal(snapDir, walDir);
+  else if (hasUsedSnapshots(disk, snapDir, hasBackend)) throwMissingWal(snapDir, walDir);
   // A fully fsynced WAL is still lost if the entry of a parent directory is not durable.
   else if (!config.unsafeNoFsync) {
     const walParents = missingDirectories(disk, dirname(walDir));
@@ -61,6 +63,11 @@ export async function openDataDir(disk: Disk, log: Logger, config: MemberConfig)
     syncDirectoryEntries(disk, [config.dataDir, memberDir, snapDir, ...walParents]);
   }
   return { memberDir, snapDir, walDir, backendPath, hasWal, hasBackend };
+}
+
+/** The snapshot that a restore writes beside its database does not show that the member has run. */
+function hasUsedSnapshots(disk: Disk, snapDir: string, hasBackend: boolean): boolean {
+  return (newestSnapshotName(disk, snapDir)?.term ?? Infinity) > (hasBackend ? BOOTSTRAP_TERM : 0);
 }
 
 /**

@@ -125,15 +125,18 @@ export function completeHistory(
   return historyFromDatabase(found, { backend, membership });
 }
 
-/** A snapshot of the database, and the entries after it. */
+/**
+ * A snapshot of the database, and the entries after it.
+ *
+ * @param term - the term of the last applied entry, which databases from before 3.5 do not store.
+ */
 export function historyFromDatabase(
   found: History,
   { backend, membership }: { readonly backend: BackendReader; readonly membership: Membership },
+  term: number = readTerm(backend) || found.hardState.term,
 ): History & { readonly snapshot: Snapshot } {
   const { hardState } = found;
   const index = readConsistentIndex(backend);
-  // Databases from before 3.5 do not store the term.
-  const term = readTerm(backend) || hardState.term;
   // After a restore, the stored ConfState still describes the former cluster.
   const confState = { ...createConfState(), ...confStateOf(membership.members()) };
   return {

@@ -1,6 +1,6 @@
 /** Reads the identity of the member that owns a data directory, without starting the member. */
 import { join } from "node:path";
-import { CorruptionError } from "../../base/corruption.ts";
+import { unlessCorrupt } from "../../base/corruption.ts";
 import { type ClusterMember, formatId, parseMember } from "../../membership/member.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
@@ -42,14 +42,5 @@ function readMember(disk: Disk, path: string, id: bigint): ClusterMember | undef
     return member;
   } finally {
     db.close();
-  }
-}
-
-function unlessCorrupt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof CorruptionError || error instanceof SyntaxError) return undefined;
-    throw error;
   }
 }

@@ -76,6 +76,11 @@ export interface ReadWal {
   readonly from: WalSnapshot;
   readonly contents: WalContents;
   readonly tail: WalTail;
+  /**
+   * The snapshot records from which the log may continue: those followed by no entry, or by the entry after their index.
+   * Any other snapshot is covered by the entries, or was received and never installed.
+   */
+  readonly snapshots: readonly WalSnapshot[];
 }
 
 /**
@@ -92,7 +97,8 @@ export function readWal(disk: Disk, directory: string, from: WalSnapshot, log?: 
     while (reader.next()) collector.add();
     collector.finish();
     const { crc, ending, path, lastValidOffset: offset } = reader;
-    return { from, contents: collector, tail: { segments, offset, crc, ending, path, lastIndex: collector.lastIndex } };
+    const { snapshots, lastIndex } = collector;
+    return { from, contents: collector, snapshots, tail: { segments, offset, crc, ending, path, lastIndex } };
   } finally {
     reader.close();
   }
@@ -251,7 +257,10 @@ class Collector implements WalContents {
   hardState: HardState = { term: 0, vote: NONE, commit: 0 };
   readonly entries: Entry[] = [];
   readonly skipped: SkippedEntries = { sizes: [], terms: [], checksums: [], kept: [] };
+  readonly snapshots: WalSnapshot[] = [];
   lastIndex = 0;
+  /** The snapshot records since the last entry. */
+  readonly #recentSnapshots: WalSnapshot[] = [];
   readonly #skip: Skip;
   #skipThrough: number;
   #copiedBytes = 0;
@@ -289,10 +298,12 @@ class Collector implements WalContents {
 
   finish(): void {
     this.#checks.finish();
+    this.snapshots.push(...this.#recentSnapshots);
     if (this.#isSuperseded && this.hardState.commit <= this.#from.index) this.#discardAll();
   }
 
   #addSnapshot({ index, term }: WalSnapshot): void {
+    this.#recentSnapshots.push({ index, term });
     this.lastIndex = Math.max(this.lastIndex, index);
     const conflicts = index === this.#from.index && (this.#termAtSnapshot ?? term) !== term;
     if (conflicts && this.hardState.commit < index) this.#isSuperseded = true;
@@ -309,6 +320,9 @@ class Collector implements WalContents {
    */
   #addEntry(entry: Entry): void {
     this.lastIndex = entry.index;
+    if (this.#recentSnapshots.length > 0) {
+      this.snapshots.push(...this.#recentSnapshots.splice(0).filter(({ index }) => index === entry.index - 1));
+    }
     const position = entry.index - this.#from.index - 1;
     if (position <= 0) this.#isSuperseded = false;
     if (position < 0) {

@@ -136,7 +136,7 @@ export class Wal {
    * Opens the WAL for writing and reads everything after the snapshot `from`, which must be recorded in it. A torn tail
    * is truncated first (the old segment is kept as `.broken`), and stale bytes after the last record are removed.
    *
-   * @param before - the result of an earlier read that was valid to the end; reused unless the WAL has changed or
+   * @param before - the result of an earlier read; reused unless its tail was torn, the WAL has changed or
    *   either read skips entries.
    * @throws {CorruptionError} if the WAL is corrupt; nothing is changed then. {DiskError} `EWOULDBLOCK` if another
    *   process has it open.
@@ -150,7 +150,8 @@ export class Wal {
   ): Promise<OpenedWal> {
     const lock = options.isLocked === true ? undefined : await lockDirectory(disk, directory);
     try {
-      const isComplete = options.skip === undefined && before?.contents.skipped.sizes.length === 0;
+      const isComplete =
+        options.skip === undefined && before?.tail.ending === "end" && before.contents.skipped.sizes.length === 0;
       const canReuse = isComplete && before.from.index === from.index && isUnchanged(disk, directory, before);
       const { contents, tail } = canReuse ? before : readWal(disk, directory, from, options.log, options.skip);
       const last = tail.segments[tail.segments.length - 1];

@@ -12,6 +12,8 @@ import { decodeRowKey } from "../../storage/backend/row-key.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { checkDatabase } from "../../storage/bbolt/check.ts";
 import { DataDirLock } from "../../server/bootstrap/data-dir-lock.ts";
+import { readConfChanges, restoredMembers } from "../../server/bootstrap/restored-database.ts";
+import { BOOTSTRAP_TERM } from "../../server/cluster/log-history.ts";
 import { BoltDb } from "../../storage/bbolt/db.ts";
 import type { Tx } from "../../storage/bbolt/tx.ts";
 import { parseSnapshotDatabaseName } from "../../storage/snap/snap-files.ts";
@@ -65,7 +67,7 @@ export async function readDataDir(disk: Disk, dataDir: string, dedicated?: strin
   try {
     const damage: string[] = [];
     const databaseDamage: string[] = [];
-    const databases = readDatabases(disk, snapDir, databaseDamage);
+    const databases = readDatabases(disk, snapDir, databaseDamage).map((found) => asRestored(disk, walDir, found));
     const wal = readWal(disk, walDir, damage, databases.at(0)?.position);
     damage.push(...databaseDamage);
     const ids = wal.metadata === undefined ? undefined : Metadata.decode(wal.metadata);
@@ -127,6 +129,19 @@ export async function lockSource(disk: Disk, dataDir: string, walDir: string | u
     lock.release();
     throw error;
   }
+}
+
+/** A restore's consistent index is its number of members. The WAL of a database beyond this index is not read twice. */
+const RESTORED_INDEX_MAX = 100;
+
+/** A restored database may still have the former cluster's members, and a term that would outrank newer disks. */
+function asRestored(disk: Disk, walDir: string, database: DatabaseInfo): DatabaseInfo {
+  const { index } = database.position;
+  if (index > RESTORED_INDEX_MAX || !walExists(disk, walDir)) return database;
+  const table = restoredMembers(readConfChanges(disk, walDir), index);
+  if (table === undefined) return database;
+  const position = { index, term: BOOTSTRAP_TERM };
+  return { ...database, position, members: table.list(), removedIds: table.removedIds() };
 }
 
 const noWal: WalSalvage = { metadata: undefined, runs: [], errors: [] };

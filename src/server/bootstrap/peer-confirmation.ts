@@ -1,0 +1,121 @@
+/**
+ * Delays the start of a member whose database is ahead of its WAL. It may have acknowledged entries that neither file
+ * holds, and could then elect a leader that lacks them. That is impossible once a quorum of other voters has every
+ * committed entry, which a linearizable read on each of them proves. Their history must also include the database.
+ */
+import { messageOf } from "../../base/errors.ts";
+import type { ClusterMember } from "../../membership/member.ts";
+import type { Membership } from "../../membership/membership.ts";
+import { PeerClient } from "../../peer/client.ts";
+import type { EntryChecksum } from "../../peer/history-handler.ts";
+import type { Logger } from "../../platform/logger.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
+import { EtcdError } from "../../wire/errors.ts";
+import { peerDial } from "../cluster/peer-dial.ts";
+import { peerDialTimeoutMs } from "../cluster/peers.ts";
+import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
+
+/** Long enough for machines that were restored together to boot. */
+const WAIT_MS_MAX = 300_000;
+const RETRY_MS = 1_000;
+const REMINDER_MS = 30_000;
+/** The peer reads its whole database. */
+const HASH_TIMEOUT_MS = 120_000;
+/** The largest index that the history endpoint accepts. */
+const NEWEST_INDEX = 10 ** 15 - 1;
+
+interface WaitingMember {
+  readonly config: MemberConfig;
+  readonly platform: Platform;
+  readonly log: Logger;
+  readonly backend: Backend;
+  readonly membership: Membership;
+  readonly memberId: bigint;
+  readonly clusterId: bigint;
+}
+
+/** Why the member must not start, or the highest term that a peer reported. */
+type Confirmation = { readonly obstacle: string } | { readonly term: number };
+
+export async function confirmWithPeers(member: WaitingMember): Promise<Confirmation> {
+  const { config, platform, log, membership, memberId } = member;
+  const { clock } = platform;
+  const voters = membership.voters();
+  const peers = voters.filter(({ id }) => id !== memberId);
+  if (peers.length === 0) return { obstacle: "no other voter has the missing entries" };
+  const quorum = Math.floor(voters.length / 2) + 1;
+  // The other of two voters has every committed entry, and cannot serve a linearizable read alone.
+  const needsRead = peers.length >= quorum;
+  const needed = Math.min(quorum, peers.length);
+  const dial = peerDial(config, platform);
+  const client = new PeerClient({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
+  let term = 0;
+  const failureOf = async ({ name, peerUrls }: ClusterMember): Promise<string[]> => {
+    try {
+      const reported = await Promise.any(peerUrls.map((url) => checkPeer(member, client, url, needsRead)));
+      term = Math.max(term, reported);
+      return [];
+    } catch (error) {
+      return [`${name}: ${messageOf(error instanceof AggregateError ? error.errors[0] : error)}`];
+    }
+  };
+  const deadlineMs = clock.monotonic() + WAIT_MS_MAX;
+  let loggedMs = -Infinity;
+  try {
+    for (;;) {
+      const failures = (await Promise.all(peers.map(failureOf))).flat();
+      if (peers.length - failures.length >= needed) break;
+      const nowMs = clock.monotonic();
+      if (nowMs >= deadlineMs) return { obstacle: `too few peers have the missing entries (${failures.join("; ")})` };
+      if (nowMs >= loggedMs + REMINDER_MS) {
+        loggedMs = nowMs;
+        const advice = "start the other members; if they cannot form a quorum, stop all and run `quorate recover`";
+        log.warn("the database is ahead of the WAL; waiting for healthy peers", { failures, advice });
+      }
+      await new Promise<void>((resolve) => void clock.setTimer(resolve, RETRY_MS));
+    }
+  } finally {
+    client.close();
+  }
+  log.warn("the database is ahead of the WAL; catching up from the peers");
+  return { term };
+}
+
+/** @returns the term of the peer's last committed entry; 0 if unknown. */
+async function checkPeer(member: WaitingMember, client: PeerClient, url: string, needsRead: boolean): Promise<number> {
+  const timeoutMs = requestTimeoutMs(member.config);
+  if ((await client.members(url, timeoutMs)).clusterId !== member.clusterId) throw new Error("cluster ID mismatch");
+  // This endpoint makes a linearizable read, on upstream members too.
+  if (needsRead) await client.downgradeEnabled(url, timeoutMs);
+  const newest = (await client.history(url, NEWEST_INDEX, timeoutMs))?.entries.at(0);
+  const includesDatabase =
+    newest === undefined ? hasRevision(member, client, url) : hasEntry(member, client, url, newest);
+  if (!(await includesDatabase)) throw new Error("it lacks entries that the database has applied");
+  return newest?.term ?? 0;
+}
+
+async function hasEntry(
+  { backend, config }: WaitingMember,
+  client: PeerClient,
+  url: string,
+  newest: EntryChecksum,
+): Promise<boolean> {
+  const [index, term] = [readConsistentIndex(backend), readTerm(backend)];
+  if (newest.index < index || newest.term < term) return false;
+  const entry = (await client.history(url, index, requestTimeoutMs(config)))?.entries.at(0);
+  // The peer may have compacted its log past the index.
+  return entry === undefined || entry.term === term;
+}
+
+/** An upstream member does not report its log. */
+async function hasRevision({ backend, clusterId }: WaitingMember, client: PeerClient, url: string): Promise<boolean> {
+  try {
+    await client.hashKv(url, clusterId, backend.lastRow()?.main ?? 0, HASH_TIMEOUT_MS);
+    return true;
+  } catch (error) {
+    if (error instanceof EtcdError) return error.reason === "compacted";
+    throw error;
+  }
+}
