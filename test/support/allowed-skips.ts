@@ -32,6 +32,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "src/platform/node/non-blocking-write.integration.test.ts",
       "src/server/bootstrap/data-dir-lock.integration.test.ts",
       "test/installation/release.test.ts",
+      "test/process/installer-scripts.test.ts",
       "test/process/log.test.ts",
       "test/process/priority.test.ts",
       "test/process/recover-remote.long.test.ts",

@@ -10,6 +10,9 @@ import type { NewCluster } from "./new-cluster.ts";
 import { type RestoreHost, writeWal } from "./new-member.ts";
 import { checkRestorePaths, type RestorePaths } from "./paths.ts";
 
+/** A member or another restore that has just taken the lock creates its first file within this time. */
+const LOCK_WAIT_MS = 500;
+
 export interface StagedMember {
   readonly memberDir: string;
   readonly databasePath: string;
@@ -26,12 +29,12 @@ export async function createMember<Result extends Filled>(
   fill: (staged: StagedMember) => Promise<Result>,
 ): Promise<Result> {
   const { disk, log } = host;
-  const { dataDir, walDir } = checkRestorePaths(disk, options);
+  const paths = checkRestorePaths(disk, options);
+  const { dataDir, walDir } = paths;
   const created = makeDirectories(disk, [dataDir]);
-  let lock: DataDirLock | undefined;
+  let lock: Pick<DataDirLock, "release"> | undefined;
   try {
-    lock = await DataDirLock.tryAcquire(disk, { dataDir, walDir });
-    if (lock === undefined) throw new DataDirLockedError(options.dataDir);
+    lock = await lockEmptyDirectory(host, paths);
     // Checked again: another process may have filled the directory before it was locked.
     const result = await installMember(host, fill, checkRestorePaths(disk, options), created);
     verifyPersistedState({ disk, log, dataDir, walDir, isExact: true });
@@ -45,6 +48,29 @@ export async function createMember<Result extends Filled>(
     }
     throw error;
   }
+}
+
+/**
+ * A process that holds the lock on an empty directory is a member whose files were moved away or deleted. Scripts stop
+ * it during the restore or only afterwards, so the restore cannot wait for it.
+ *
+ * @throws {DataDirLockedError} if another restore is running.
+ */
+async function lockEmptyDirectory(
+  host: RestoreHost,
+  { dataDir, walDir, memberDir }: RestorePaths,
+): Promise<Pick<DataDirLock, "release">> {
+  const { disk, log } = host;
+  try {
+    return await DataDirLock.acquire(host, { dataDir, walDir }, LOCK_WAIT_MS);
+  } catch (error) {
+    if (!(error instanceof DataDirLockedError)) throw error;
+  }
+  if (disk.exists(memberDir) || disk.exists(join(dataDir, "member"))) throw new DataDirLockedError(dataDir);
+  log.warn("a member still runs on the files that were removed from this directory; stop it now", {
+    "data-dir": dataDir,
+  });
+  return { release: disk.inheritOwner(dataDir, [dataDir, walDir]) };
 }
 
 /** @param created - the directories that this restore has created; extended here. */
