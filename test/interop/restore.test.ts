@@ -6,8 +6,11 @@ import { gunzipSync } from "node:zlib";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { Membership, readMemberTable } from "../../src/membership/membership.ts";
+import { NodeClock } from "../../src/platform/node/clock.ts";
 import { createStderrLogger } from "../../src/platform/node/index.ts";
 import { NodeDisk } from "../../src/platform/node/disk.ts";
+import { Backend } from "../../src/storage/backend/backend.ts";
 import { readDataDir } from "../../src/tools/recovery/read-source.ts";
 import { fixtureText } from "../support/fixture.ts";
 import {
@@ -160,6 +163,23 @@ describe.skipIf(etcdctl34 === undefined)(
         }
         await Promise.all(servers.map((server) => server.kill()));
       }
+    });
+
+    test("a database that was used with the former members is corrected", async () => {
+      const [member] = await restoreMembers("with-members", 1);
+      const log = createStderrLogger("error");
+      const open = (): Promise<Backend> =>
+        Backend.open(new NodeDisk(log), new NodeClock(), log, join(member.dataDir, "member/snap/db"));
+      const restored = await open();
+      const former = readMemberTable(restored);
+      await restored.close();
+      await (await ServerProcess.start(member)).stop();
+      const used = await open();
+      expect(Membership.open(used, 1).replaceMembers(former)).toBe(true);
+      await used.commit();
+      await used.close();
+      servers = [await ServerProcess.start(member)];
+      expect(await (await fetch(`${servers[0].peerUrl}/members`)).json()).toMatchObject([{ name: "new0" }]);
     });
 
     test("quorate recover sees the new members and term in a directory that never started", async () => {

@@ -36,6 +36,7 @@ import { checkBackend, checkLog, checkV2Keys, membersAt } from "./bootstrap-chec
 import { continueFromDatabase } from "./continue-from-database.ts";
 import { isWalInDataDirRoot, openDataDir, throwMissingWal } from "./data-dir.ts";
 import { type FoundHistory, type History, completeHistory, saveForced, SurvivingLog } from "./force-new-cluster.ts";
+import { dropFormerMembers } from "./former-members.ts";
 import {
   checkAdvertised,
   type InitialCluster,
@@ -254,7 +255,7 @@ async function reconcile(
   const { from } = stored.read;
   if (from.term === BOOTSTRAP_TERM && from.index === readConsistentIndex(backend)) {
     await completeRestoredDatabase(member, readConfChanges(platform.disk, dirs.walDir), log);
-  }
+  } else dropFormerMembers(member, stored);
   // A forced new cluster saves its snapshot together with its new entries, and needs no peers.
   if (config.forceNewCluster || !(await continueFromDatabase(member, stored, walOptions(member)))) return stored;
   return readStoredLog(member, firstPass(config));

@@ -12,7 +12,7 @@ import type { Membership } from "../../membership/membership.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import { readConsistentIndex, readStorageVersion, readTerm } from "../../storage/backend/schema.ts";
+import { readConsistentIndex, readStorageVersion } from "../../storage/backend/schema.ts";
 import type { ReadWal, Skip } from "../../storage/wal/wal-reader.ts";
 import { Wal, type WalOptions } from "../../storage/wal/wal.ts";
 import { Metadata } from "../../wire/gen/etcdserverpb/etcdserver.ts";
@@ -22,7 +22,7 @@ import type { MemberConfig } from "../contract/config.ts";
 import { MismatchedDataError } from "../contract/start-error.ts";
 import { historyFromDatabase, saveForced } from "./force-new-cluster.ts";
 import { confirmWithPeers } from "./peer-confirmation.ts";
-import { type StoredLog, termAt } from "./stored-log.ts";
+import { isAheadOf, type StoredLog, termAt } from "./stored-log.ts";
 import { checkV2Entries, v2WriteOf } from "./v2-wal-check.ts";
 
 interface OpenMember {
@@ -67,13 +67,6 @@ export async function continueFromDatabase(
   }
   log.info("saved a Raft snapshot of the database to continue from", { "snapshot-index": index });
   return true;
-}
-
-/** The WAL may also have an uncommitted entry at the consistent index that a later leader has overwritten. */
-function isAheadOf(read: ReadWal, backend: Backend): boolean {
-  const index = readConsistentIndex(backend);
-  const term = termAt(read, index);
-  return term === undefined || (index > read.contents.hardState.commit && readTerm(backend) > term);
 }
 
 /** @returns the highest term that a peer reported. */

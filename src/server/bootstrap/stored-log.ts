@@ -5,6 +5,8 @@
 import { unlessCorrupt } from "../../base/corruption.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { Logger } from "../../platform/logger.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { loadNewestSnapshot, newestSnapshotName } from "../../storage/snap/snap-files.ts";
 import { type ReadWal, readValidSnapshots, readWal, type Skip, tryReadWal } from "../../storage/wal/wal-reader.ts";
 import type { WalSnapshot } from "../../storage/wal/wal-snapshot.ts";
@@ -65,4 +67,11 @@ export function termAt({ from, contents: { skipped, entries } }: ReadWal, index:
   if (index <= from.index) return index === from.index ? from.term : undefined;
   const position = index - from.index - 1;
   return skipped.terms.at(position) ?? entries.at(position - skipped.terms.length)?.term;
+}
+
+/** Whether the WAL lacks the last applied entry, or has an uncommitted one of an earlier term in its place. */
+export function isAheadOf(read: ReadWal, backend: Backend): boolean {
+  const index = readConsistentIndex(backend);
+  const term = termAt(read, index);
+  return term === undefined || (index > read.contents.hardState.commit && readTerm(backend) > term);
 }
