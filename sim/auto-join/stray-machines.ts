@@ -14,6 +14,7 @@ export const strayKinds = [
   "a clone after --force-new-cluster",
   "a restored copy at a member's URL",
   "a restored copy at a removed member's URL",
+  "a clone of a running member",
 ] as const;
 
 type StrayKind = (typeof strayKinds)[number];
@@ -109,6 +110,9 @@ async function prepare(fleet: Fleet, kind: StrayKind, healthy: readonly Machine[
       break;
     case "a clone of a stopped member":
       return cloneOf(first);
+    case "a clone of a running member":
+      await removeFirst();
+      return cloneOf(healthy[1]);
     case "a clone after --force-new-cluster": {
       const clone = cloneOf(healthy[0]);
       const { flags } = clone;
