@@ -4,7 +4,14 @@ import { cpSync, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 
-export const previousRelease = { version: "0.2.0", commit: "b2c089c6" } as const;
+const releases = [
+  { name: "latest", version: "0.3.0", commit: "29099ed2", hasAutoJoin: true },
+  { name: "oldest", version: "0.2.0", commit: "b2c089c6", hasAutoJoin: false },
+];
+const selected = releases.find(({ name }) => name === (process.env["QUORATE_UPGRADE_FROM"] ?? "latest"));
+if (selected === undefined) throw new Error('QUORATE_UPGRADE_FROM must be "latest" or "oldest"');
+
+export const previousRelease = selected;
 
 /** Returns the release's `bin/`. The build is cached. @throws in a shallow clone that lacks the commit. */
 export function buildPreviousRelease(): string {
