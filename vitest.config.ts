@@ -37,7 +37,10 @@ const suites = [
     ...quick,
     name: "integration",
     include: ["test/**/*.test.ts", "{src,sim}/**/*.integration.test.ts"],
-    exclude: ["test/{console,helm,interop,kubernetes,control-plane,installation,s3,upgrade}/**", "**/*.long.test.ts"],
+    exclude: [
+      "test/{console,helm,interop,kubernetes,control-plane,installation,runbooks,s3,upgrade}/**",
+      "**/*.long.test.ts",
+    ],
   },
   {
     ...common,
@@ -51,6 +54,16 @@ const suites = [
     env: { QUORATE_TEST_ETCDCTL: program("etcdctl"), QUORATE_TEST_ETCDUTL: program("etcdutl") },
   },
   { ...common, ...sampled, name: "interop", include: ["test/interop/**/*.test.ts"] },
+  {
+    ...common,
+    name: "runbooks",
+    include: ["test/runbooks/*.test.ts"],
+    globalSetup: ["test/runbooks/install-programs.ts"],
+    // The scenarios mostly wait for elections and for other processes.
+    maxConcurrency: 5,
+    testTimeout: 600_000,
+    env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
+  },
   {
     ...common,
     name: "installation",

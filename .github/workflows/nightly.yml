@@ -25,6 +25,7 @@ jobs:
           - upstream-full
           - simulator-full mutations-full
           - interop-full upgrade
+          - runbooks-full
           - long-full tests-26
           - long-oldest interop-oldest
           - kubernetes

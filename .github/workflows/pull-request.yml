@@ -27,6 +27,7 @@ jobs:
         include:
           - { node: "20", steps: tests }
           - { node: "26", steps: tests }
+          - { node: "26", steps: runbooks }
           - { node: "26", steps: checks raft-traces differential simulator mutations }
     steps:
       - uses: actions/checkout@v4

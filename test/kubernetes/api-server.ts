@@ -17,6 +17,8 @@ export const uncached = "leases.coordination.k8s.io";
 /** The number of log lines to include in an error. */
 const lastLines = 30;
 
+type EtcdAccess = Pick<Members, "endpoints" | "authority" | "client">;
+
 export class ApiServer {
   readonly access: Access;
   readonly client: ApiClient;
@@ -25,7 +27,7 @@ export class ApiServer {
   readonly #flags: readonly string[];
   #process: ServerProcess | undefined;
 
-  private constructor(folder: string, port: number, members: Members) {
+  private constructor(folder: string, port: number, members: EtcdAccess) {
     const authority = new CertificateAuthority(folder, "kubernetes-ca");
     const server = authority.sign("kube-apiserver", { usage: ["serverAuth"], names: ["IP:127.0.0.1"] });
     this.access = { port, authority: readFileSync(authority.cert, "utf8"), token };
@@ -62,7 +64,7 @@ export class ApiServer {
     ];
   }
 
-  static async start(folder: string, members: Members, flags: readonly string[] = []): Promise<ApiServer> {
+  static async start(folder: string, members: EtcdAccess, flags: readonly string[] = []): Promise<ApiServer> {
     const [port] = await freePorts(1);
     const server = new ApiServer(folder, port, members);
     try {

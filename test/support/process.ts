@@ -55,8 +55,10 @@ export function runAsync(
   command: string,
   args: readonly string[],
   env: Record<string, string> = {},
+  cwd?: string,
 ): Promise<RunResult> {
   const child = spawn(command, args, {
+    cwd,
     stdio: ["ignore", "pipe", "pipe"],
     env: { ...base, ...env },
     timeout: defaultTimeoutMs,

@@ -118,7 +118,7 @@ export function etcdctl(args: readonly string[], command: string = program("etcd
   return runSync(command, ["--command-timeout=3s", "--dial-timeout=3s", ...args]);
 }
 
-export interface HttpsOptions extends Pick<RequestOptions, "headers" | "agent"> {
+export interface HttpsOptions extends Pick<RequestOptions, "headers" | "agent" | "signal"> {
   readonly port: number;
   readonly path: string;
   readonly authority: CertificateAuthority;
