@@ -24,7 +24,7 @@ jobs:
           - differential-full
           - upstream-full
           - simulator-full mutations-full
-          - interop-full upgrade
+          - interop-full upgrade-oldest
           - runbooks-full
           - long-full tests-26
           - long-oldest interop-oldest

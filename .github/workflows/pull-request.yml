@@ -29,9 +29,12 @@ jobs:
           - { node: "26", steps: tests }
           - { node: "26", steps: runbooks }
           - { node: "26", steps: checks raft-traces differential simulator mutations }
+          - { node: "26", steps: upgrade }
     steps:
       - uses: actions/checkout@v4
         with:
+          # The upgrade suite builds the previous release from its commit.
+          fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/ci
         with:
