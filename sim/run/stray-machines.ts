@@ -7,7 +7,6 @@ import { restoreSnapshot } from "../../src/offline/restore/restore.ts";
 import { SeededRandom, VirtualClock, VirtualDisk, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { copyContents } from "../../test/support/copied-drive.ts";
-import { get } from "../../test/support/member.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
 import { World } from "../world/world.ts";
 import { flagsOf, initialClusterOf } from "./recover-machines.ts";
@@ -117,7 +116,7 @@ class StrayRun {
       void stray.boot();
       await this.#write(healthy, 3_000);
       // If the cluster has compacted its log past the stray's end, that looks like lag, and the snapshot decides.
-      if (stray.isServing) this.#requireWrites(stray);
+      if (stray.isServing) await this.#requireWrites(stray);
       else if (isReported && stray.isUp && !healthy.some(reports) && !hasRejectedSnapshot(stray)) {
         this.#violations.push("no member reports the conflict");
       }
@@ -131,12 +130,17 @@ class StrayRun {
       const member = memberOf(machine);
       if (reports(machine)) this.#violations.push(`${machine.name} still reports the conflict`);
       if (member.alarms.list().length > 0) this.#violations.push(`${machine.name} has an alarm`);
-      this.#requireWrites(machine);
+      await this.#requireWrites(machine);
     }
   }
 
-  #requireWrites(machine: Machine): void {
-    const lost = this.#acknowledged.filter((key) => get(memberOf(machine), key) !== key);
+  async #requireWrites(machine: Machine): Promise<void> {
+    const { client } = this.#world.connect([machine.clientUrl]);
+    const all = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), serializable: true };
+    const response = await this.#world.scheduler.run(client.call(methods.range, all).catch(() => undefined));
+    client.close();
+    const values = response?.kvs.map(({ value }) => Buffer.from(value).toString()) ?? [];
+    const lost = this.#acknowledged.filter((key) => !values.includes(key));
     if (lost.length > 0) this.#violations.push(`${machine.name} lacks ${lost.length} acknowledged writes`);
   }
 

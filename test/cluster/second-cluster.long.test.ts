@@ -238,7 +238,8 @@ test("a first member that bootstrapped alone again and has restarted keeps servi
   fleet.internet.healAll();
   await fleet.advance(10_000);
   expect([hasAlarm(fleet, "m1"), hasAlarm(fleet, "m2")]).toEqual([false, false]);
-  expect([isolatedCount(fleet, "m1"), isolatedCount(fleet, "m2")]).toEqual([2, 1]);
+  const leader = memberOf(fleet, "m2").raft.isLeader ? "m2" : "m3";
+  expect([isolatedCount(fleet, "m1"), isolatedCount(fleet, leader)]).toEqual([2, 1]);
 });
 
 test("the leader that a quorum reports outranks a second cluster with a higher term", async () => {
