@@ -49,8 +49,11 @@ async function start(
 
 const commandOf = ({ pid }: ServerProcess): string[] => readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0", 2);
 
-onLinux("a member that was found in PATH is listed under its short name", async () => {
-  expect(commandOf(await start("etcd", { PATH: folder }))).toEqual(["etcd", "--name=m"]);
+onLinux("a member that PATH leads to is listed under its short name and its path, with all arguments", async () => {
+  const { pid } = await start("etcd", { PATH: folder });
+  const args = readFileSync(`/proc/${pid}/cmdline`, "utf8").replace(/\0+$/, "").split("\0");
+  expect(args.slice(0, 2)).toEqual([`etcd ${join(folder, "etcd")}`, "--name=m"]);
+  expect(args).toContain(`--initial-cluster=m=${servers[0].peerUrl}`);
 });
 
 onLinux("a systemd unit's member is listed with its path, although that is in PATH", async () => {

@@ -29,8 +29,8 @@ export function showAsProgram(): void {
 }
 
 /**
- * The command as it was probably given. The kernel passes an interpreter only the script's path, so `etcd` cannot be told
- * from the full path that a search of PATH finds. The short form is assumed unless the parent is known to use the path.
+ * The first argument. The kernel passes an interpreter only the script's path, so `etcd` cannot be told from the full path that
+ * a search of PATH finds. In that case both are shown, so that `pgrep -f` matches `^etcd` as well as the path.
  */
 function commandName(script: string, name: string): string {
   if (basename(script) !== name) return name;
@@ -38,7 +38,9 @@ function commandName(script: string, name: string): string {
     ?.split(delimiter)
     .map((folder) => resolve(folder, name))
     .find((path) => existsSync(path));
-  return found === resolve(script) && !parentUsesPath(script) ? name : script;
+  // The name takes the place of the interpreter's, and the arguments have no other space to grow.
+  const fits = Buffer.byteLength(name) <= Buffer.byteLength(process.argv0);
+  return fits && found === resolve(script) && !parentUsesPath(script) ? `${name} ${script}` : script;
 }
 
 /** systemd units name full paths. `sudo`, `timeout` and `sh -c` have the command among their own arguments. */
