@@ -10,11 +10,12 @@ import { fetchWhole } from "../http1/fetch.ts";
 import { type ClusterMember, formatId } from "../membership/member.ts";
 import { fetchSpaceReport } from "../peer/space-handler.ts";
 import { peerUrlOf } from "../peer/url-picker.ts";
+import type { Logger } from "../platform/logger.ts";
 import { peerDial } from "../server/cluster/peer-dial.ts";
 import type { Member } from "../server/contract/member.ts";
 import { readHttp } from "./cluster-health.ts";
 import { caughtUpMs as usualCaughtUpMs } from "./learner-progress.ts";
-import { commonQuota, quotaInMetrics, quotaObjection } from "./promotion-quota.ts";
+import { commonQuota, quotaInMetrics, quotaObjection, quotaWarning } from "./promotion-quota.ts";
 
 const pollMs = 1_000;
 const quotaRetryMs = 10_000;
@@ -59,6 +60,7 @@ export function promoteWhenReady(member: Member, options: PromotionOptions = {})
         return fallback();
       });
       log.info("promoted this learner to a voting member", local);
+      void warnOfLowerQuota(member, log);
     } catch (error) {
       if (member.lifecycle.isStopping) return;
       const advice =
@@ -74,6 +76,12 @@ export function promoteWhenReady(member: Member, options: PromotionOptions = {})
     for: `${caughtUpMs / 1_000}s`,
   });
   void poll();
+}
+
+/** A lower quota that the database still fits may be intended, so it does not prevent the promotion. */
+async function warnOfLowerQuota(member: Member, log: Logger): Promise<void> {
+  const warning = quotaWarning(member.quota.limitBytes, await quotaOfVoters(member));
+  if (warning !== undefined) log.warn("this member's quota limits the whole cluster", { reason: warning });
 }
 
 /** A quorate voter reports its write limit on the peer port. An upstream voter has its quota only on the client port. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { commonQuota, quotaObjection } from "./promotion-quota.ts";
+import { commonQuota, quotaObjection, quotaWarning } from "./promotion-quota.ts";
 
 test.each([
   { size: 10, quota: 100, voters: [800], isHeld: false },
@@ -15,4 +15,17 @@ test.each([
   const space = { sizeBytes: size * 1e6, quotaBytes: quota * 1e6, hasSpaceAlarm };
   const reason = await quotaObjection(space, () => Promise.resolve(commonQuota(voters.map((mb) => mb * 1e6))));
   expect(reason !== undefined).toBe(isHeld);
+});
+
+test("only a quota that is known to be lower causes a warning", () => {
+  expect(quotaWarning(70e6, 280e6)).toContain("70 MB is lower");
+  expect(quotaWarning(70e6, Infinity)).toContain("70 MB is lower");
+  for (const [own, common] of [
+    [280e6, 280e6],
+    [Infinity, Infinity],
+    [70e6, undefined],
+    [undefined, 70e6],
+  ]) {
+    expect(quotaWarning(own, common)).toBeUndefined();
+  }
 });

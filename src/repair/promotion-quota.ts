@@ -40,6 +40,12 @@ export async function quotaObjection(
   return `its quota of ${humanSize(quotaBytes)} is too small for the database of ${humanSize(sizeBytes)}`;
 }
 
+/** For a member that was promoted. Small differences are ignored, because a reported limit also depends on the reserve. */
+export function quotaWarning(own: number | undefined, common: number | undefined): string | undefined {
+  if (own === undefined || common === undefined || own >= shares.compact * common) return undefined;
+  return `its quota of ${humanSize(own)} is lower than most voters', and all writes stop when the database reaches it`;
+}
+
 /** Reads the quota from the body of `/metrics`, which has it in every version of etcd and needs no user. */
 export function quotaInMetrics(body: Uint8Array): number | undefined {
   return reportedQuota(Number(/^etcd_server_quota_backend_bytes (\S+)$/m.exec(Buffer.from(body).toString())?.[1]));

@@ -19,7 +19,7 @@ import {
   withClient,
 } from "./cluster-health.ts";
 import { LearnerProgress } from "./learner-progress.ts";
-import { commonQuota, quotaInMetrics, quotaObjection, reportedQuota } from "./promotion-quota.ts";
+import { commonQuota, quotaInMetrics, quotaObjection, quotaWarning, reportedQuota } from "./promotion-quota.ts";
 import { removeThenAdd } from "./readmit.ts";
 import {
   afterStep,
@@ -362,18 +362,23 @@ async function waitUntilCaughtUp(
       members.find((member) => member.id === leaderId),
     );
     const now = access.clock.monotonic();
-    const obstacle = await quotaObstacle(learner, cluster, job);
-    if (progress.record(indexes, now) && obstacle === undefined && (await isDone())) return true;
+    const [own, common] =
+      learner.status === undefined ? [] : await Promise.all([quotaOf(access, learner), clusterQuota(cluster, job)]);
+    const obstacle = await quotaObstacle(learner, { own, common });
+    if (progress.record(indexes, now) && obstacle === undefined && (await isDone())) {
+      const warning = quotaWarning(own, common);
+      if (warning !== undefined) job.print(`Warning for ${replacement.name}: ${warning}.`);
+      return true;
+    }
     const state = indexes === undefined ? "does not respond" : progress.describe(now);
     reportProgress(`${replacement.name} ${obstacle ?? state}`);
     await pause(access.clock, pollMs);
   }
 }
 
-async function quotaObstacle(learner: MemberReport, cluster: ClusterReport, job: ReplacementJob) {
+async function quotaObstacle(learner: MemberReport, { own, common }: Record<"own" | "common", number | undefined>) {
   const { status } = learner;
   if (status === undefined) return undefined;
-  const [own, common] = await Promise.all([quotaOf(job.access, learner), clusterQuota(cluster, job)]);
   const hasSpaceAlarm = status.errors.some((error) => error.includes("NOSPACE"));
   const space = { sizeBytes: Number(status.dbSize), quotaBytes: own ?? QUOTA_BYTES_DEFAULT, hasSpaceAlarm };
   const reason = await quotaObjection(space, () => Promise.resolve(common));
