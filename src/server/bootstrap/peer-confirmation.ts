@@ -25,6 +25,7 @@ const REMINDER_MS = 30_000;
 const HASH_TIMEOUT_MS = 120_000;
 /** The largest index that the history endpoint accepts. */
 const NEWEST_INDEX = 10 ** 15 - 1;
+const LACKS_ENTRIES = "it lacks entries that the database has applied";
 
 interface WaitingMember {
   readonly config: MemberConfig;
@@ -52,23 +53,29 @@ export async function confirmWithPeers(member: WaitingMember): Promise<Confirmat
   const dial = peerDial(config, platform);
   const client = new PeerClient({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
   let term = 0;
-  const failureOf = async ({ name, peerUrls }: ClusterMember): Promise<string[]> => {
+  const failureOf = async ({ name, peerUrls }: ClusterMember): Promise<{ name: string; reason: string }[]> => {
     try {
       const reported = await Promise.any(peerUrls.map((url) => checkPeer(member, client, url, needsRead)));
       term = Math.max(term, reported);
       return [];
     } catch (error) {
-      return [`${name}: ${messageOf(error instanceof AggregateError ? error.errors[0] : error)}`];
+      const reasons = (error instanceof AggregateError ? error.errors : [error]).map(messageOf);
+      return [{ name, reason: reasons.includes(LACKS_ENTRIES) ? LACKS_ENTRIES : reasons[0] }];
     }
   };
   const deadlineMs = clock.monotonic() + WAIT_MS_MAX;
   let loggedMs = -Infinity;
   try {
     for (;;) {
-      const failures = (await Promise.all(peers.map(failureOf))).flat();
-      if (peers.length - failures.length >= needed) break;
+      const failed = (await Promise.all(peers.map(failureOf))).flat();
+      const confirmed = peers.length - failed.length;
+      if (confirmed >= needed) break;
+      const failures = failed.map(({ name, reason }) => `${name}: ${reason}`);
+      // After a linearizable read, a peer has every committed entry, so waiting cannot help.
+      const isFinal = needsRead && confirmed === 0 && failed.some(({ reason }) => reason === LACKS_ENTRIES);
       const nowMs = clock.monotonic();
-      if (nowMs >= deadlineMs) return { obstacle: `too few peers have the missing entries (${failures.join("; ")})` };
+      if (isFinal || nowMs >= deadlineMs)
+        return { obstacle: `too few peers have the missing entries (${failures.join("; ")})` };
       if (nowMs >= loggedMs + REMINDER_MS) {
         loggedMs = nowMs;
         const advice = "start the other members; if they cannot form a quorum, stop all and run `quorate recover`";
@@ -91,9 +98,16 @@ async function checkPeer(member: WaitingMember, client: PeerClient, url: string,
   if (needsRead) await client.downgradeEnabled(url, timeoutMs);
   const newest = (await client.history(url, NEWEST_INDEX, timeoutMs))?.entries.at(0);
   const includesDatabase =
-    newest === undefined ? hasRevision(member, client, url) : hasEntry(member, client, url, newest);
-  if (!(await includesDatabase)) throw new Error("it lacks entries that the database has applied");
+    newest === undefined || (!needsRead && precedesDatabase(newest, member.backend))
+      ? hasRevision(member, client, url)
+      : hasEntry(member, client, url, newest);
+  if (!(await includesDatabase)) throw new Error(LACKS_ENTRIES);
   return newest?.term ?? 0;
+}
+
+/** The commit index is not fsynced: until the next election, a restarted peer may report less than it has applied. */
+function precedesDatabase({ index, term }: EntryChecksum, backend: Backend): boolean {
+  return index < readConsistentIndex(backend) && term <= readTerm(backend);
 }
 
 async function hasEntry(
@@ -109,7 +123,7 @@ async function hasEntry(
   return entry === undefined || entry.term === term;
 }
 
-/** An upstream member does not report its log. */
+/** A weaker check, for a peer that does not report the entry. An upstream member reports none. */
 async function hasRevision({ backend, clusterId }: WaitingMember, client: PeerClient, url: string): Promise<boolean> {
   try {
     await client.hashKv(url, clusterId, backend.lastRow()?.main ?? 0, HASH_TIMEOUT_MS);
