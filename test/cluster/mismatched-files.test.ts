@@ -133,7 +133,18 @@ test("a database that is ahead of its peers too is rejected, and they keep servi
   await restart("m1", "m2");
   await write("m1", 20);
   await expect(restart("m3")).rejects.toThrow("m1: it lacks entries that the database has applied");
+  expect(fleet.machine("m3").hasLogged("waiting for healthy peers")).toBe(false);
   await write("m2", 1);
+});
+
+test("the other of two voters confirms entries that it applied beyond the commit index in its WAL", async () => {
+  const names = await bootstrap(2);
+  const restoreWal = image(names[0], walDir);
+  await write(names[0], 5);
+  for (const name of names) fleet.kill(name);
+  restoreWal();
+  await restart(...names);
+  await expectHealthy();
 });
 
 test("the only voter needs --force-new-cluster to give up the end of its WAL", async () => {
@@ -178,6 +189,18 @@ test.each(["missing", "outdated", "without members", "missing, with a corrupt da
     await expectHealthy();
   },
 );
+
+test("a running member purges nothing from a directory that has replaced its own", async () => {
+  await bootstrap(1, [...shortLog, "--max-snapshots=1"]);
+  await write("m1", 25);
+  const restore = image("m1", "/etcd/member");
+  await write("m1", 1);
+  restore();
+  const files = fleet.diskOf("m1").list(snapDir);
+  expect(files.length).toBeGreaterThan(2);
+  await fleet.advance(35_000);
+  expect(fleet.diskOf("m1").list(snapDir)).toEqual(files);
+});
 
 test("an added member with an empty WAL is restarted without --initial-cluster-state=existing", async () => {
   await bootstrap(1);

@@ -50,6 +50,7 @@ function createSnapshotter(dataBytes: number, { heldIndex = Infinity, memory = m
       saveSnapshot: (_: unknown, done: () => void) => done(),
       releaseTo: () => undefined,
       purge: () => [],
+      checkLocation: () => undefined,
     },
     membership: { toV2Store: () => emptyBytes },
     consistentIndex: { index: 0 },

@@ -194,6 +194,7 @@ export class Snapshotter {
     });
     try {
       await committed;
+      await wal.checkLocation();
       await saveSnapshot(disk, dirs.snapDir, snapshot, { clock, metrics: this.metrics });
       await failpoints.raftBeforeWALSaveSnaphot?.pass();
       await promised((done) => wal.saveSnapshot({ index, term, confState }, done));
@@ -214,6 +215,7 @@ export class Snapshotter {
     if (this.#isPurging) return;
     this.#isPurging = true;
     try {
+      await wal.checkLocation();
       if (config.maxWals > 0) {
         for (const name of await wal.purge(config.maxWals)) log.info("purged", { path: join(dirs.walDir, name) });
       }

@@ -1,4 +1,15 @@
-import { chmodSync, linkSync, mkdirSync, readdirSync, renameSync, statSync, symlinkSync, unlinkSync } from "node:fs";
+import {
+  chmodSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
 import { eventually } from "../../../test/support/eventually.ts";
@@ -88,6 +99,17 @@ test("defragmentation locks the new file, keeps the mode, and leaves the old fil
   view.release();
   const oldFile = Object.assign(Object.create(disk) as typeof disk, { open: () => waiter });
   expect(() => BoltDb.open(oldFile, path, { readOnly: true })).toThrow("both meta pages");
+  expect(readdirSync(join(path, ".."))).toEqual(["db"]);
+});
+
+test("defragmentation recreates a deleted database, but does not overwrite another one", async () => {
+  const backend = await openBackend();
+  unlinkSync(path);
+  await backend.defragment();
+  unlinkSync(path);
+  writeFileSync(path, "restored");
+  await expect(backend.defragment()).rejects.toThrow("was replaced while the member was running");
+  expect(readFileSync(path, "utf8")).toBe("restored");
   expect(readdirSync(join(path, ".."))).toEqual(["db"]);
 });
 

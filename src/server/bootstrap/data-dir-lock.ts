@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
+import { isAtPath } from "../../platform/is-at-path.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { DatabaseLock } from "../../storage/backend/database-lock.ts";
 import { invalidateMetaPages } from "../../storage/bbolt/meta-pages.ts";
@@ -21,6 +22,8 @@ const WARNING_AFTER_MS = 1_000;
 const HINT_AFTER_MS = 10_000;
 /** How long a retained file can occupy disk space after an operator has deleted it. */
 const SWEEP_MS = 5_000;
+/** Includes both meta pages, with pages of up to 64 KiB. */
+const META_PAGES = { start: 0, end: 128 << 10 };
 
 export interface LockTarget {
   /** Must exist. */
@@ -140,6 +143,7 @@ export class DataDirLock implements DatabaseLock {
     try {
       if (!(await next.tryLock())) throw new DataDirLockedError(from);
       if (previous !== undefined) await next.copyOwnerAndMode(previous, from);
+      await this.#checkLocation();
       const losesLastName = (await previous?.linkStatus(this.#path)) === "only";
       await this.#disk.renameAsync(from, this.#path);
       if (previous !== undefined && losesLastName) this.#unlinked.push(previous);
@@ -172,6 +176,14 @@ export class DataDirLock implements DatabaseLock {
     } finally {
       this.#directory.release();
     }
+  }
+
+  /** Another file at the path may be a restored database. A deleted database may be recreated, as in etcd. */
+  async #checkLocation(): Promise<void> {
+    const path = this.#path;
+    if (this.#database === undefined || (await isAtPath(this.#disk, this.#database, path, META_PAGES))) return;
+    if ((await this.#disk.statAsync(path)) === undefined) return;
+    throw new DiskError("ESTALE", path, `${path} was replaced while the member was running`);
   }
 
   async #discard(file: DiskFile): Promise<void> {

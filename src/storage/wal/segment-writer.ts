@@ -2,7 +2,8 @@
 import { join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import { type Failpoint, failpointsOff } from "../../base/failpoints.ts";
-import type { Disk, DiskFile, DurableWrite } from "../../platform/disk.ts";
+import { type Disk, DiskError, type DiskFile, type DurableWrite } from "../../platform/disk.ts";
+import { isAtPath } from "../../platform/is-at-path.ts";
 import { type SegmentName, TEMPORARY_NAME } from "./segment.ts";
 import type { WalOptions } from "./wal-options.ts";
 
@@ -10,6 +11,8 @@ import type { WalOptions } from "./wal-options.ts";
 const SLOW_SYNC_MS = 1000;
 /** Zeros written ahead of the records at a time. */
 const ZEROS_SIZE = 512 << 10;
+/** The last bytes written identify a segment. */
+const SAMPLE_SIZE = 4096;
 
 /** Records that go to the disk in one write. */
 export interface SegmentBatch {
@@ -37,7 +40,9 @@ export class SegmentWriter {
   readonly #options: WalOptions;
   readonly #segmentSize: number;
   #file: DiskFile;
-  /** The offset of the next batch. */
+  /** The final path of the segment. Undefined during a cut and after closing. */
+  #finalPath: string | undefined;
+  /** The end offset of the completed writes. */
   #offset: number;
   /** The end offset of the zeros written ahead. */
   #zeroedTo: number;
@@ -48,6 +53,7 @@ export class SegmentWriter {
     this.#options = options;
     this.#segmentSize = segmentSize;
     this.#file = file;
+    this.#finalPath = file.path;
     this.#offset = offset;
     this.#zeroedTo = offset;
   }
@@ -58,27 +64,43 @@ export class SegmentWriter {
   }
 
   close(): Promise<void> {
+    this.#finalPath = undefined;
     return this.#file.closeAsync();
+  }
+
+  /** @throws {DiskError} if the current segment is no longer in the directory. */
+  async checkLocation(): Promise<void> {
+    const path = this.#finalPath;
+    if (path === undefined) return;
+    const sample = { start: Math.max(0, this.#offset - SAMPLE_SIZE), end: this.#offset };
+    try {
+      if (await isAtPath(this.#disk, this.#file, path, sample)) return;
+      throw new DiskError("ESTALE", path, `${path} was moved, deleted or replaced while the member was running`);
+    } catch (error) {
+      // A concurrent cut closes the file, after a check of its own.
+      if (path === this.#finalPath) throw error;
+    }
   }
 
   /** Resolves when the batch is durable. */
   async write(batch: SegmentBatch): Promise<void> {
     if (batch.begins !== undefined) await this.#beginSegment();
     const position = this.#offset;
-    this.#offset += batch.length;
-    if (batch.isLast) await this.#file.truncateAsync(this.#offset);
-    const zeros = batch.isLast ? 0 : this.#extendZeros();
+    const end = position + batch.length;
+    if (batch.isLast) await this.#file.truncateAsync(end);
+    const zeros = batch.isLast ? 0 : this.#extendZeros(end);
     const write = { source: batch.bytes.subarray(0, batch.length), position, zeros };
     await (this.#options.noSync === true ? this.#writeWithoutSync(write) : this.#writeDurably(write));
+    this.#offset = end;
     if (batch.begins !== undefined) await this.#renameSegment(batch.begins);
     this.#options.observer?.written(batch.length);
   }
 
   /** @returns the number of zeros to write after the records: none until the records pass the zeros written earlier. */
-  #extendZeros(): number {
-    if (this.#offset <= this.#zeroedTo) return 0;
-    const zeros = Math.max(0, Math.min(ZEROS_SIZE, this.#segmentSize - this.#offset));
-    this.#zeroedTo = this.#offset + zeros;
+  #extendZeros(end: number): number {
+    if (end <= this.#zeroedTo) return 0;
+    const zeros = Math.max(0, Math.min(ZEROS_SIZE, this.#segmentSize - end));
+    this.#zeroedTo = end + zeros;
     return zeros;
   }
 
@@ -119,7 +141,8 @@ export class SegmentWriter {
 
   /** Opens the next segment under its temporary name. */
   async #beginSegment(): Promise<void> {
-    await this.#file.closeAsync();
+    await this.checkLocation();
+    await this.close();
     this.#file = await this.#disk.openAsync(join(this.#directory, TEMPORARY_NAME), "create");
     // A crash may have left records in the file.
     await this.#file.truncateAsync(0);
@@ -131,6 +154,7 @@ export class SegmentWriter {
   async #renameSegment(segment: SegmentName): Promise<void> {
     const path = join(this.#directory, segment.name);
     await this.#disk.renameAsync(this.#file.path, path);
+    this.#finalPath = path;
     if (this.#options.noSync !== true) await this.#disk.syncDirectory(this.#directory);
     this.#options.log.info("created a new WAL segment", { path });
   }

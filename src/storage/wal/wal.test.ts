@@ -534,3 +534,24 @@ describe("the power fails at every operation of a workload", () => {
     },
   );
 });
+
+test("a cut creates nothing in a directory that has replaced the WAL's", async () => {
+  const world = newWorld(1, 4096);
+  const wal = await create(world);
+  world.disk.rename("/m/wal", "/m/old");
+  await world.scheduler.run((await create(world)).close());
+  const names = world.disk.list("/m/wal");
+  await world.scheduler.run(save(wal, state(1), [entry(1, 5000)]));
+  await expect(world.scheduler.run(save(wal, state(2), [entry(2)]))).rejects.toThrow("moved, deleted or replaced");
+  expect(world.disk.list("/m/wal")).toEqual(names);
+});
+
+test("a cut succeeds if inode numbers are unstable", async () => {
+  const world = newWorld(1, 4096);
+  const openFile = world.disk.open.bind(world.disk);
+  world.disk.open = (...args) => Object.assign(openFile(...args), { linkStatus: () => Promise.resolve("none") });
+  const wal = await create(world);
+  for (const index of [1, 2, 3]) await world.scheduler.run(save(wal, state(index), [entry(index, 5000)]));
+  await world.scheduler.run(wal.close());
+  expect((await open(world)).entries).toHaveLength(3);
+});

@@ -239,6 +239,15 @@ export class Wal {
     if (keepFrom > 0) this.#held = this.#held.slice(keepFrom);
   }
 
+  /**
+   * Call before creating or deleting the member's files by path: the directory may hold a restored member by now.
+   *
+   * @throws {DiskError} if the open segment was moved, deleted or replaced.
+   */
+  checkLocation(): Promise<void> {
+    return this.#writer.checkLocation();
+  }
+
   /** Deletes the oldest released segments while there are more than `keepCount`. @returns their names. */
   purge(keepCount: number): Promise<string[]> {
     const keep = { count: keepCount, fromSequence: this.#held[0].sequence };
