@@ -43,6 +43,7 @@ const notes: readonly (readonly [pattern: RegExp, note: string])[] = [
 /** Label names that reading the placeholder does not reveal. */
 const declaredLabels: readonly (readonly [pattern: RegExp, labels: readonly string[]])[] = [
   [/^etcd_server_request_duration_seconds$/, ["success", "type"]],
+  [/^quorate_network_duplicate_peers$/, ["Local", "Remote", "urls"]],
   [/^quorate_usage_prefix_/, ["prefix"]],
   [/^quorate_(memory_anonymous|space_wal_volume_free)_bytes$/, []],
   [/^quorate_certificate_expiry_/, ["source", "use"]],

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { formatId } from "../../src/membership/member.ts";
 import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
+import { FencedError } from "../../src/server/contract/start-error.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
 import { isWaitingFor, publish, replaceCluster, type Scenario, serve, setAutoJoin } from "./revivals.ts";
@@ -266,3 +267,22 @@ describe("a cluster that serves", { timeout: 60_000 }, () => {
     expect(await fleet.finish()).toEqual([]);
   });
 });
+
+test("a majority keeps its writes beside a lagging member that was forced, and serves once that stops", async () => {
+  const fleet = new Fleet({ seed: 1, size: 3 });
+  const [forced, ...majority] = fleet.machines;
+  fleet.expectedErrors.push(FencedError);
+  await serve(fleet, fleet.machines);
+  fleet.halt(forced);
+  await fleet.runFor(8_000);
+  for (const machine of majority) fleet.halt(machine);
+  for (const host of fleet.world.clientHosts) fleet.world.internet.cut(host, forced.host);
+  forced.flags = [...forced.flags, "--quorate-auto-join=false", "--force-new-cluster"];
+  await serve(fleet, [forced]);
+  fleet.start(...majority);
+  await fleet.runFor(10_000);
+  expect(majority.map(({ isServing }) => isServing)).toEqual([false, false]);
+  fleet.halt(forced);
+  await serve(fleet, majority);
+  expect(await fleet.finish()).toEqual([]);
+}, 60_000);

@@ -77,8 +77,8 @@ class StrayRun {
     this.#healthy = healthy;
     await this.#boot(healthy);
     await this.#write(healthy);
-    // The transport rejects a clone before the history check sees it, and a restored member isolates its peers first.
-    await this.#disturb(stray, { isReported: kind !== "clone" && kind !== "member restored alone" });
+    // A member that was restored alone looks like one that lags, and reports the conflict itself.
+    await this.#disturb(stray, { isReported: kind !== "member restored alone" });
     for (const machine of this.#world.machines) machine.kill();
     return this.#violations.map((violation) => `${replacement}, ${kind}: ${violation}`);
   }
@@ -110,7 +110,7 @@ class StrayRun {
   async #disturb(stray: Machine, { isReported }: { isReported: boolean }): Promise<void> {
     const { scheduler } = this.#world;
     const healthy = this.#healthy;
-    const reports = ({ member }: Machine): boolean => (member?.integrity.isolatedMemberIds.length ?? 0) > 0;
+    const reports = ({ member }: Machine): boolean => member !== undefined && reportsConflict(member);
     // The clone's original keeps running: without it, the clone is a member that has moved.
     for (const restarted of healthy.slice(0, 2)) {
       void stray.boot();
@@ -216,4 +216,10 @@ function memberOf({ name, member }: Machine): Member {
 
 function hasRejectedSnapshot({ log }: Machine): boolean {
   return log.lines().some((line) => line.includes("contradicts the newest revisions"));
+}
+
+function reportsConflict({ integrity, peerMetrics, platform }: Member): boolean {
+  const nowMs = platform.clock.monotonic();
+  const hasDuplicate = [...peerMetrics.peers.values()].some(({ duplicate }) => (duplicate?.untilMs ?? 0) > nowMs);
+  return hasDuplicate || integrity.isolatedMemberIds.length > 0;
 }

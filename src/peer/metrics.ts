@@ -23,6 +23,8 @@ export class PeerCounters {
   readonly roundTripSeconds = new Histogram(exponentialBounds(0.0001, 2, 16));
   /** Round-trip times of the last few probes, oldest first. */
   recentRoundTripsMs: number[] = [];
+  /** Another process with this peer's ID, which counts as running until a monotonic time. */
+  duplicate: { readonly peerUrls: readonly string[]; readonly untilMs: number } | undefined = undefined;
 }
 
 /** An unknown sender can claim any ID, so IDs beyond this number share one set of counters. */

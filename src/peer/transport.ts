@@ -35,6 +35,8 @@ const removedText = "cannot process message from removed member";
 
 /** Maximum number of senders that are not known members yet and still get responses. */
 const remotesMax = 64;
+/** How long a rejected duplicate is reported. While it runs, it dials several times a second. */
+const duplicateReportMs = 5_000;
 
 export class PeerTransport {
   readonly metrics = new PeerMetrics();
@@ -450,6 +452,7 @@ export class PeerTransport {
   #duplication(exchange: Exchange): string | undefined {
     const { from, peerUrls } = peerIdentityOf(exchange);
     if (from === undefined || this.#peers.get(from)?.isDuplicate(peerUrls) !== true) return undefined;
+    this.metrics.of(from).duplicate = { peerUrls, untilMs: this.#platform.clock.monotonic() + duplicateReportMs };
     if (this.#logLimiter.shouldLog(`duplicate ${from}`)) {
       const urls = { "remote-peer-urls": this.urlsOf(from), "duplicate-peer-urls": peerUrls };
       this.#log.error("rejected a second process with the ID of a connected peer", this.#ids(from, urls));

@@ -296,7 +296,34 @@ test("--force-new-cluster on one member stops the members that it leaves out", a
   fleet.kill("m1");
   await startAll(fleet, ["m1"], ["--force-new-cluster"]);
   await fleet.advance(1_000);
-  for (const name of ["m2", "m3"]) expect(fleet.machine(name).failure?.message).toBe("removed from the cluster");
+  for (const name of ["m2", "m3"]) expect(fleet.machine(name).failure?.message).toContain("removed");
+});
+
+test("a forced cluster that is adding a voter keeps the members that it left out from starting", async () => {
+  fleet = await VirtualFleet.bootstrap(3);
+  await write(fleet, "m1", "first");
+  for (const name of all) fleet.kill(name);
+  await startAll(fleet, ["m1"], ["--force-new-cluster"]);
+  await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine("m4").peerUrl], false));
+  for (const name of ["m2", "m3"]) launch(fleet, name);
+  await fleet.advance(1_000);
+  for (const name of ["m2", "m3"]) expect(fleet.machine(name).failure?.message).toContain("removed");
+});
+
+test("an old machine at the URL of an unstarted member causes no alarm", async () => {
+  fleet = await grownCluster(["--corrupt-check-time=1s", "--strict-reconfig-check=false"]);
+  await write(fleet, "m1", "first", 5);
+  fleet.kill("m3");
+  for (const name of ["m1", "m2"]) fleet.wipe(name);
+  await startAll(fleet, ["m1"]);
+  await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine("m2").peerUrl], false));
+  await fleet.run(fleet.start("m2", ["--join=http://10.0.0.1:2380"]));
+  await fleet.run(memberOf(fleet, "m1").changes.add([fleet.machine("m3").peerUrl], false));
+  await write(fleet, "m1", "second");
+  withoutHistoryEndpoint();
+  launch(fleet, "m3", [`--initial-cluster=m3=${fleet.machine("m3").peerUrl}`]);
+  await fleet.advance(5_000);
+  expect([isolatedCount(fleet, "m1"), hasAlarm(fleet, "m1")]).toEqual([1, false]);
 });
 
 describe("members restored under the same IDs", () => {

@@ -141,6 +141,20 @@ describe("a member with an empty volume is rejected", () => {
     expect(await read(fleet, "m3")).toBe("later");
   });
 
+  test("for that member when a quorum boots a minute later, although it has taken writes", async () => {
+    fleet = await grownCluster();
+    for (const name of ["m2", "m3"]) fleet.kill(name);
+    fleet.wipe("m1");
+    await startAll(fleet, ["m1"]);
+    await write(fleet, "m1", "second");
+    for (const name of ["m2", "m3"]) {
+      await fleet.advance(30_000);
+      launch(fleet, name, [`--initial-cluster=${name}=${fleet.machine(name).peerUrl}`]);
+    }
+    await fleet.advance(5_000);
+    expect(fleet.machine("m1").failure).toBeInstanceOf(UsedIdError);
+  });
+
   test("for that member after it was replaced in place", async () => {
     fleet = await grownCluster();
     fleet.wipe("m1");
@@ -258,7 +272,7 @@ describe("a refusal ends with its cause", () => {
 
   test.each([
     { what: "one former peer, immediately", peers: ["m2"], afterMs: 0 },
-    { what: "a former quorum, later", peers: ["m2", "m3"], afterMs: 11_000 },
+    { what: "a former quorum, later", peers: ["m2", "m3"], afterMs: 301_000 },
   ])("the only member keeps serving its writes beside $what", async ({ peers, afterMs }) => {
     fleet = await grownCluster();
     for (const name of ["m2", "m3"]) fleet.kill(name);

@@ -170,6 +170,7 @@ export const alertCases: readonly AlertCase[] = [
       [alarm]: steady(5),
     },
   ),
+  alertCase("DifferentHistory", 'quorate_network_duplicate_peers{Remote="b",urls="c"}', [1, 0]),
   alertCase("DifferentHistory", 'quorate_network_isolated_peers{Remote="b"}', [1, 0]),
   alertCase(
     "SecondCluster",

@@ -1,4 +1,5 @@
 /** Lost volumes and second clusters on real processes with mutual TLS between the peers, some of them upstream etcd. */
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
@@ -12,6 +13,7 @@ import { TlsMember } from "../support/tls-member.ts";
 import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 const all = [0, 1, 2];
+const spare = 3;
 let folder: string;
 let ports: number[];
 let tlsFlags: string[];
@@ -20,7 +22,7 @@ let members: (TlsMember | undefined)[];
 
 beforeEach(async () => {
   folder = temporaryFolder();
-  ports = await freePorts(6);
+  ports = await freePorts(8);
   members = [];
   const authority = new CertificateAuthority(folder);
   const { cert, key } = authority.sign("peer", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
@@ -33,7 +35,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  await stop(...all);
+  await stop(...all, spare);
   removeFolder(folder);
 });
 
@@ -112,6 +114,38 @@ test("doctor reports a second cluster, and its remedy recovers the survivor's da
   expect(await runAsync(program("quorate"), args)).toMatchObject({ code: 0 });
   await Promise.all(all.map(async (index) => (await launch(index, `--data-dir=${join(to, `m${index}`)}`)).ready()));
   for (const index of all) expect(await read(index)).toBe("first");
+});
+
+test("doctor names a copy of a member that runs at another URL", async () => {
+  commands = [...all, spare].map(() => program("etcd"));
+  await start(...all);
+  await stop(2);
+  cpSync(dataDir(2), dataDir(spare), { recursive: true });
+  await start(2);
+  await launch(spare);
+  const evidence: unknown = expect.arrayContaining([`m0 rejects a copy of m2 at ${peerUrl(spare)}`]);
+  await expectFindings("different-history", [{ severity: "critical", members: ["m2"], evidence }], endpoint(0));
+  await write("later", 1, all);
+});
+
+test("doctor names a machine that was added before the cluster was rebuilt", async () => {
+  commands = [...all, spare].map(() => program("etcd"));
+  await start(...all);
+  const { member } = await eventually("the learner is added", () =>
+    withClient(endpoint(0), (client) =>
+      client.call(methods.memberAdd, { peerURLs: [peerUrl(spare)], isLearner: true }),
+    ),
+  );
+  await write("first", 1, all);
+  const flags = ["--initial-cluster-state=existing", `--initial-cluster=${initialCluster()},m3=${peerUrl(spare)}`];
+  await (await launch(spare, ...flags)).ready();
+  await wipe(...all);
+  await start(...all);
+  const advice: unknown = expect.stringContaining(
+    `outside the membership runs with this cluster ID: ${member?.ID.toString(16)}`,
+  );
+  await expectFindings("different-history", [{ severity: "critical", advice }], endpoint(0));
+  await write("second", 1, all);
 });
 
 for (const release of releasesOr("3.6")) {

@@ -26,6 +26,7 @@ const speedAlerts = [
 /** They have samples only with a diverged peer, a second cluster, a connected TLS client, a limits file or an audit log, so only their registration is checked. */
 const conditionalMetrics = [
   "quorate_network_isolated_peers",
+  "quorate_network_duplicate_peers",
   "quorate_network_second_cluster_peers",
   "quorate_certificate_presented_expiry_timestamp_seconds",
   "quorate_audit_failing",

@@ -9,6 +9,7 @@ import {
   MismatchedDataError,
   StartError,
   UsedIdError,
+  FencedError,
 } from "../../server/contract/start-error.ts";
 import { adviceOnStart } from "./start-advice.ts";
 
@@ -66,13 +67,14 @@ function reasonOf(error: Error): string | undefined {
   if (error instanceof LogMismatchError) return "the Raft log lacks entries that this member acknowledged";
   if (error instanceof CorruptionError) return "its data is corrupt";
   if (error instanceof DifferentDataError) return "its data differs from that of its peers";
+  if (error instanceof FencedError) return "the member has been permanently removed from the cluster";
   if (error instanceof UsedIdError) return "its ID was already used with another data directory";
   if (findDiskError(error) !== undefined) return "failed to persist data";
   return error instanceof StartError ? "it cannot apply a committed entry" : undefined;
 }
 
 function adviceFor(error: Error): string | undefined {
-  if (error instanceof UsedIdError) return error.advice;
+  if (error instanceof UsedIdError || error instanceof FencedError) return error.advice;
   if (error instanceof LogMismatchError) {
     return (
       "its data directory is an older copy or belongs to another cluster: remove the member from the cluster, " +

@@ -35,6 +35,17 @@ export function registerNetworkMetrics(
     "1 for each running peer that is isolated because its history differs, whether or not it is a member.",
     () => member.integrity.isolatedMemberIds.map((id) => ({ labels: link(id), value: 1 })),
   );
+  registry.gauge(
+    "quorate_network_duplicate_peers",
+    "1 for each peer whose ID a second process uses, with the peer URLs that this process advertises.",
+    () =>
+      peers()
+        .filter(([, { duplicate }]) => duplicate !== undefined && duplicate.untilMs > member.platform.clock.monotonic())
+        .map(([id, { duplicate }]) => ({
+          labels: { ...link(id), urls: duplicate?.peerUrls.join(",") ?? "" },
+          value: 1,
+        })),
+  );
   registry.counter("etcd_network_disconnected_peers_total", "The total number of disconnected peers.", () =>
     peers()
       .filter(([, { disconnects }]) => disconnects > 0)

@@ -3,6 +3,7 @@
  * snapshots and version agreement.
  */
 import { failpointsOff } from "../../base/failpoints.ts";
+import { isPublished } from "../../membership/member.ts";
 import { PeerClient } from "../../peer/client.ts";
 import { registerHandlers } from "../../peer/handlers.ts";
 import { registerHistoryHandler } from "../../peer/history-handler.ts";
@@ -95,7 +96,7 @@ export class ClusterComponents {
         isRemoved: (id) => membership.isRemoved(id),
         reportUnreachable: (id) => consensus.report(() => node.reportUnreachable(id)),
         reportSnapshot: (id, ok) => consensus.report(() => node.reportSnapshot(id, ok)),
-        removedFromCluster: (id) => void this.history.removalReported(id),
+        removedFromCluster: (id) => void this.history.removal.reportedBy(id),
         isUnstarted: (id) => this.history.isUnstarted(id),
         posted: (id, statesUnstarted) => this.history.usedId.posted(id, statesUnstarted),
       },
@@ -137,7 +138,8 @@ export class ClusterComponents {
       log,
       requestTimeoutMs: timeoutMs,
       isVerified,
-      isIsolated,
+      // An old machine may respond at the URL of a member that has not started yet.
+      mayHaveOtherHistory: (id: bigint) => isIsolated(id) || !isPublished(membership.member(id)),
     };
     this.corruption = new CorruptionCheck({ ...checkParts, sharesHistory: () => this.history.sharesHistory() });
     this.integrity = new MemberIntegrity({

@@ -14,6 +14,7 @@ import { IsolatedPeers } from "./isolated-peers.ts";
 import { LogHistory } from "./log-history.ts";
 import { type Admission, type GateCheck, PeerGate, type PeerGateParts } from "./peer-gate.ts";
 import { listsAsStarted, type PeerReport, PeerReports } from "./peer-reports.ts";
+import { RemovalCheck } from "./removal-check.ts";
 import { type Difference, StateComparison, type StateComparisonParts } from "./state-comparison.ts";
 import { UsedIdCheck } from "./used-id-check.ts";
 
@@ -39,6 +40,7 @@ export class HistoryCheck {
   readonly log: LogHistory;
   readonly comparison: StateComparison;
   readonly usedId: UsedIdCheck;
+  readonly removal: RemovalCheck;
   readonly isolated: IsolatedPeers;
   readonly #parts: HistoryCheckParts;
   readonly #logger: Logger;
@@ -49,8 +51,6 @@ export class HistoryCheck {
   readonly #pending = new Map<bigint, PendingComparison>();
   /** The highest term for which each peer was checked, where every term needs another check. */
   readonly #checkedTerms = new Map<bigint, number>();
-  /** The peers whose report of this member's removal is being checked. */
-  readonly #removalReporters = new Set<bigint>();
 
   constructor(parts: HistoryCheckParts) {
     const { bootstrapped, applied, platform, log, lifecycle } = parts.base;
@@ -72,6 +72,7 @@ export class HistoryCheck {
     this.#identity = new DirectoryIdentity(parts.base);
     this.isolated = new IsolatedPeers({ ...parts, reports });
     this.usedId = new UsedIdCheck({ ...parts, log: this.log, identity: this.#identity, reports });
+    this.removal = new RemovalCheck({ ...parts, log: this.log, reports, isolate: (id, why) => this.isolate(id, why) });
     this.#recorder = new DirectoryRecorder({
       base: parts.base,
       identity: this.#identity,
@@ -140,18 +141,6 @@ export class HistoryCheck {
     this.gate.checkIfDue(peerId);
   }
 
-  /**
-   * A peer has rejected this member as removed. If that peer has a quorum, the member stops, as in etcd; this also fences the
-   * members that `--force-new-cluster` has left out. A peer without a quorum may be a forgotten machine with another history.
-   */
-  async removalReported(peerId: bigint): Promise<void> {
-    const { lifecycle, config } = this.#parts.base;
-    if (this.#removalReporters.has(peerId)) return;
-    this.#removalReporters.add(peerId);
-    if (await this.#reports.hasQuorum(peerId)) return lifecycle.removed(0);
-    if (!lifecycle.isStopping) lifecycle.after(config.electionTimeoutMs, () => this.#removalReporters.delete(peerId));
-  }
-
   async check(request: GateCheck): Promise<Admission> {
     const { peerId, wasIsolated } = request;
     const report = await this.#reports.fetch(peerId);
@@ -180,7 +169,7 @@ export class HistoryCheck {
    */
   async sharesHistory(): Promise<boolean> {
     const peers = this.#parts.state.membership.members().filter(({ id }) => id !== this.#memberId);
-    const responses = await Promise.all(peers.map(({ id, peerUrls }) => this.#reports.fetch(id, peerUrls)));
+    const responses = await Promise.all(peers.map(({ id, peerUrls }) => this.#reports.fetch(id, { urls: peerUrls })));
     return (
       responses.some((report) => report !== undefined && listsAsStarted(report, this.#memberId)) &&
       responses.every((report, at) => this.#compareHistory(peers[at].id, report?.history)?.difference === undefined)

@@ -73,12 +73,23 @@ export class LogHistory {
       if (newest !== undefined && (index - newest.index) * (term - newest.term) < 0) return "different";
       const local = this.#checksumAt(index);
       if (local === undefined) continue;
-      if (local.term !== term) return "different";
-      if (local.checksum === undefined || checksum === undefined) continue;
-      if (local.checksum !== checksum) return "different";
-      isSame = true;
+      if (areDifferent(local, { index, term, checksum })) return "different";
+      isSame ||= local.checksum !== undefined && checksum !== undefined;
     }
     return isSame ? "same" : "unknown";
+  }
+
+  get lastIndex(): number {
+    return this.#storage.lastIndex();
+  }
+
+  /** Whether a report for {@link lastIndex} shows that the peer has not committed the last local entry. */
+  endsOutside(remote: readonly EntryChecksum[]): boolean {
+    const { lastIndex } = this;
+    const other = remote.find(({ index }) => index === lastIndex);
+    if (other === undefined) return remote.length > 0 && remote.every(({ index }) => index < lastIndex);
+    const local = this.#checksumAt(lastIndex, lastIndex);
+    return local !== undefined && areDifferent(local, other);
   }
 
   /** Whether an append shows that a current leader lacks a committed entry, which Raft rules out within one history. */
@@ -98,8 +109,8 @@ export class LogHistory {
     return (this.#storage.term(index) ?? this.#skippedAt(index)?.term ?? term) === term;
   }
 
-  #checksumAt(index: number): EntryChecksum | undefined {
-    if (index <= 0 || index > this.committed) return undefined;
+  #checksumAt(index: number, limit = this.committed): EntryChecksum | undefined {
+    if (index <= 0 || index > limit) return undefined;
     const term = this.#storage.term(index);
     const entry = term === undefined ? undefined : this.#storage.entries(index, index + 1, Infinity)?.[0];
     if (entry !== undefined) return entryChecksum(index, entry.term, checksumOf(entry));
@@ -123,6 +134,10 @@ export class LogHistory {
     const entries = start < end ? this.#storage.entries(start, end, UNAPPLIED_BYTES_MAX) : undefined;
     return entries?.flatMap(publisherOf) ?? [];
   }
+}
+
+function areDifferent(a: EntryChecksum, b: EntryChecksum): boolean {
+  return a.term !== b.term || (a.checksum !== undefined && b.checksum !== undefined && a.checksum !== b.checksum);
 }
 
 function entryChecksum(index: number, term: number, checksum: number | undefined): EntryChecksum {

@@ -35,7 +35,7 @@ export interface PeerHashesParts {
   readonly log: Logger;
   readonly requestTimeoutMs: number;
   /** The hash of a peer with another history is no evidence of corruption. */
-  readonly isIsolated?: (peerId: bigint) => boolean;
+  readonly mayHaveOtherHistory?: (peerId: bigint) => boolean;
 }
 
 export interface LocalHash extends KeyValueHash {
@@ -83,7 +83,7 @@ export async function requestHash(parts: PeerHashesParts, peer: ClusterMember, r
     try {
       const hash = await client.hashKv(url, clusterId, revision, requestTimeoutMs);
       // Checked last, because a peer that has just started may be isolated while it computes the hash.
-      return { id, urls, hash: parts.isIsolated?.(id) === true ? undefined : hash };
+      return { id, urls, hash: parts.mayHaveOtherHistory?.(id) === true ? undefined : hash };
     } catch (error) {
       lastError = error;
       log.warn("failed hash kv request", {

@@ -34,10 +34,13 @@ export class PeerReports {
   }
 
   /** Undefined if no URL of the peer responds for this cluster. */
-  async fetch(peerId: bigint, urls = this.#parts.urlsOf(peerId)): Promise<PeerReport | undefined> {
+  async fetch(
+    peerId: bigint,
+    { urls = this.#parts.urlsOf(peerId), upTo = this.#parts.log.committed } = {},
+  ): Promise<PeerReport | undefined> {
     const timeoutMs = requestTimeoutMs(this.#parts.base.config);
     try {
-      return await Promise.any(urls.map((url) => this.#fetchFrom(url, timeoutMs)));
+      return await Promise.any(urls.map((url) => this.#fetchFrom(url, upTo, timeoutMs)));
     } catch (error) {
       const fields = { "remote-peer-id": formatId(peerId), error: asError(error) };
       this.#parts.base.log.debug("cannot fetch the history of a peer", fields);
@@ -54,10 +57,10 @@ export class PeerReports {
     );
   }
 
-  async #fetchFrom(url: string, timeoutMs: number): Promise<PeerReport> {
-    const { base, client, log } = this.#parts;
+  async #fetchFrom(url: string, upTo: number, timeoutMs: number): Promise<PeerReport> {
+    const { base, client } = this.#parts;
     // In this order, a publication that the peer applies meanwhile appears in one of the responses.
-    const history = await client.history(url, log.committed, timeoutMs);
+    const history = await client.history(url, upTo, timeoutMs);
     const { clusterId, members } = await client.members(url, timeoutMs);
     if (clusterId !== base.bootstrapped.clusterId) throw new Error("cluster ID mismatch");
     return { url, members, history };

@@ -17,8 +17,8 @@ import { listsAsStarted, type PeerReport, type PeerReports } from "./peer-report
 
 /** Former peers that run dial a member within a second. The only member has no other way to learn of them. */
 const FORMER_PEER_DIAL_MS = 3_000;
-/** How long after its start the only member counts as just bootstrapped. */
-const FIRST_START_MS = 10_000;
+/** How long after its start the only member counts as just bootstrapped. After a power failure, its peers boot meanwhile. */
+const FIRST_START_MS = 300_000;
 
 export interface UsedIdCheckParts {
   readonly base: MemberContext;

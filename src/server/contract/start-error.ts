@@ -55,3 +55,15 @@ export class UsedIdError extends StartError {
       "directory and --join. If the other members have no quorum, run `quorate recover` with their disks";
   }
 }
+
+/** A cluster with another history has removed this member, so its data directory may hold the only copy of some writes. */
+export class FencedError extends StartError {
+  override readonly name = "FencedError";
+  readonly advice =
+    "if --force-new-cluster was used on that peer by mistake, stop it and restart this member; otherwise move this " +
+    "member's data away and add it again";
+
+  constructor(peerId: string) {
+    super(`peer ${peerId} has removed this member, but lacks some of its entries`);
+  }
+}

@@ -5,7 +5,7 @@ import { type CertificateOptions, checkCertificateFiles, checkCertificates } fro
 import { checkHeavyClients, checkSlowWatchers } from "./checks/clients.ts";
 import { checkClocks } from "./checks/clocks.ts";
 import { checkCommits } from "./checks/commits.ts";
-import { checkConsistency, checkHistories, type ConsistencyOptions } from "./checks/consistency.ts";
+import { checkConsistency, checkDuplicates, checkHistories, type ConsistencyOptions } from "./checks/consistency.ts";
 import { checkCpu } from "./checks/cpu.ts";
 import { checkAuditLog } from "./checks/audit-log.ts";
 import { checkDisks } from "./checks/disks.ts";
@@ -34,6 +34,7 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkClusterIds,
   checkSecondCluster,
   checkHistories,
+  checkDuplicates,
   checkConsistency,
   checkCertificateFiles,
   checkCertificates,

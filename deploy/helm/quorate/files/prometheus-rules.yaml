@@ -188,7 +188,7 @@ groups:
 
       - alert: QuorateDifferentHistory
         expr: |
-          max by (cluster, namespace, job, instance) (quorate_network_isolated_peers) > 0
+          max by (cluster, namespace, job, instance) (quorate_network_isolated_peers or quorate_network_duplicate_peers) > 0
         for: 1m
         labels:
           severity: critical

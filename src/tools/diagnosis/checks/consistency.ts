@@ -78,6 +78,30 @@ export function checkHistories(observation: Observation, { consistency }: Consis
   ];
 }
 
+/** Copies of a member's data directory that run beside it. */
+export function checkDuplicates(observation: Observation): Draft[] {
+  const rejections = observation.members.flatMap(({ name, metrics }) =>
+    (metrics?.samples("quorate_network_duplicate_peers") ?? []).map(({ labels }) => ({
+      name,
+      original: nameOf(labels["Remote"] ?? "", observation),
+      urls: labels["urls"] ?? "",
+    })),
+  );
+  if (rejections.length === 0) return [];
+  const members = [...new Set(rejections.map(({ original }) => original))].sort();
+  return [
+    {
+      check: "different-history",
+      severity: "critical",
+      summary: `A second process uses the ID of ${listNames(members)}`,
+      members,
+      evidence: rejections.map(({ name, original, urls }) => `${name} rejects a copy of ${original} at ${urls}`),
+      advice: "Stop the copy and move its data directory away. It would take the member's place when that stops.",
+      steps: [statusStep(observation, "Check that the original is healthy.")],
+    },
+  ];
+}
+
 export function checkConsistency(observation: Observation, { consistency }: ConsistencyOptions): Draft[] {
   const { newest, behind = [], differing = [] } = consistency ?? {};
   const lacking = newest === undefined || behind.length === 0 ? [] : [newest, ...behind];
