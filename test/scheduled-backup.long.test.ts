@@ -162,6 +162,18 @@ test("with a recipients file, backups are encrypted and no plaintext remains", a
   expect(verified.stdout).toContain("as recorded");
 });
 
+test("an aborted step ends only after its child has exited, so that the child leaves no files", async () => {
+  const pidFile = join(folder, "pid");
+  const script = `fs.writeFileSync(${JSON.stringify(pidFile)}, String(process.pid)); setTimeout(() => {}, 30_000);`;
+  const tool = createBackupTool({ file: process.execPath, args: ["--eval", script] });
+  const stopping = new AbortController();
+  const verifying = tool.verify("snapshot.db", folder, stopping.signal);
+  const pid = await eventually("the child runs", () => Number(readFileSync(pidFile, "utf8")) || false);
+  stopping.abort();
+  await expect(verifying).rejects.toThrow("aborted");
+  expect(() => process.kill(pid, 0)).toThrow("ESRCH");
+});
+
 test("a backup is retried after a concurrent compaction", async () => {
   let calls = 0;
   const tool: BackupTool = {

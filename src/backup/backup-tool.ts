@@ -82,8 +82,11 @@ function run<Output>(
     };
     const command = [...program.args, "backup", ...args, "--write-out=json"];
     const child = execFile(program.file, command, options, (error, stdout, stderr) => {
-      if (error === null) resolve(JSON.parse(stdout) as Output);
-      else reject(new Error(/^Error: (.*)$/m.exec(stderr)?.[1] ?? error.message, { cause: error }));
+      if (error === null) return resolve(JSON.parse(stdout) as Output);
+      const fail = (): void => reject(new Error(/^Error: (.*)$/m.exec(stderr)?.[1] ?? error.message, { cause: error }));
+      // An abort is reported while the child still runs, and it could recreate the files that the caller removes next.
+      if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return fail();
+      child.once("exit", fail).kill("SIGKILL");
     });
     lowerPriority(child.pid);
   });
