@@ -346,6 +346,15 @@ describe("members restored under the same IDs", () => {
     for (const name of all) expect([await read(fleet, name), hasAlarm(fleet, name)]).toEqual(["old", false]);
   });
 
+  test("fail the initial corruption check with other data than their running peers", async () => {
+    const backups = await twoBackups();
+    for (const name of all) await restore(fleet, name, backups[name === "m3" ? "new" : "old"]);
+    await startAll(fleet, ["m1", "m2"]);
+    await write(fleet, "m1", "other");
+    const start = fleet.restart("m3", ["--feature-gates=InitialCorruptCheck=true"]);
+    await expect(fleet.run(start)).rejects.toThrow("found data inconsistency with peers");
+  });
+
   test("admit an isolated peer that was restored too, although the first checks fail", async () => {
     const { old } = await twoBackups();
     fleet.kill("m3");

@@ -271,18 +271,22 @@ describe("a refusal ends with its cause", () => {
   });
 
   test.each([
-    { what: "one former peer, immediately", peers: ["m2"], afterMs: 0 },
-    { what: "a former quorum, later", peers: ["m2", "m3"], afterMs: 301_000 },
-  ])("the only member keeps serving its writes beside $what", async ({ peers, afterMs }) => {
+    { what: "one former peer, immediately", peers: ["m2"], afterMs: 0, writes: 1 },
+    { what: "one former peer, later", peers: ["m2"], afterMs: 11_000, writes: 0 },
+    { what: "a former quorum, later", peers: ["m2", "m3"], afterMs: 301_000, writes: 1 },
+  ])("the only member keeps serving beside $what", async ({ peers, afterMs, writes }) => {
     fleet = await grownCluster();
     for (const name of ["m2", "m3"]) fleet.kill(name);
     fleet.wipe("m1");
     await startAll(fleet, ["m1"]);
-    await write(fleet, "m1", "second");
+    await write(fleet, "m1", "second", writes);
     await fleet.advance(afterMs);
     for (const name of peers) launch(fleet, name, [`--initial-cluster=${name}=${fleet.machine(name).peerUrl}`]);
     await fleet.advance(12_000);
-    expect([await read(fleet, "m1"), isolatedCount(fleet, "m1")]).toEqual(["second", peers.length]);
+    expect([await read(fleet, "m1"), isolatedCount(fleet, "m1")]).toEqual([
+      writes > 0 ? "second" : undefined,
+      peers.length,
+    ]);
   });
 });
 

@@ -138,8 +138,9 @@ export class ClusterComponents {
       log,
       requestTimeoutMs: timeoutMs,
       isVerified,
-      // An old machine may respond at the URL of a member that has not started yet.
-      mayHaveOtherHistory: (id: bigint) => isIsolated(id) || !isPublished(membership.member(id)),
+      // An old machine may respond at the URL of a member that has not started yet. After a restore, none has.
+      mayHaveOtherHistory: (id: bigint) =>
+        isIsolated(id) || (isPublished(membership.member(memberId)) && !isPublished(membership.member(id))),
     };
     this.corruption = new CorruptionCheck({ ...checkParts, sharesHistory: () => this.history.sharesHistory() });
     this.integrity = new MemberIntegrity({

@@ -19,6 +19,8 @@ import { listsAsStarted, type PeerReport, type PeerReports } from "./peer-report
 const FORMER_PEER_DIAL_MS = 3_000;
 /** How long after its start the only member counts as just bootstrapped. After a power failure, its peers boot meanwhile. */
 const FIRST_START_MS = 300_000;
+/** The same for a peer without a quorum, which counts only if it was already running. */
+const RUNNING_PEER_MS = 10_000;
 
 export interface UsedIdCheckParts {
   readonly base: MemberContext;
@@ -40,7 +42,7 @@ export class UsedIdCheck {
   readonly #wasRefused: boolean;
   /** The peers whose latest posted message stated that they know no publication of this member. */
   readonly #statesUnstarted = new Set<bigint>();
-  #hasJustStarted = true;
+  #startedAtMs = 0;
 
   /** Call at startup. */
   constructor(parts: UsedIdCheckParts) {
@@ -60,7 +62,7 @@ export class UsedIdCheck {
   }
 
   start(): void {
-    this.#parts.base.lifecycle.after(FIRST_START_MS, () => (this.#hasJustStarted = false));
+    this.#startedAtMs = this.#parts.base.platform.clock.monotonic();
   }
 
   /** No peer can know a publication from this directory: a member publishes only after its WAL has an entry of a leader. */
@@ -95,8 +97,8 @@ export class UsedIdCheck {
     if (!isAlone && !(this.isNew && report !== undefined && this.#knowsPublication(report))) return false;
     if (this.#isDeliberate) return true;
     const { base, state, reports } = this.#parts;
-    const hasNoWrites = state.store.currentRevision === 1;
-    if (isAlone ? hasNoWrites : this.#isKnownPeer(peerId)) {
+    const isUnused = state.store.currentRevision === 1 && this.#uptimeMs < RUNNING_PEER_MS;
+    if (isAlone ? isUnused : this.#isKnownPeer(peerId)) {
       this.#exit();
     } else {
       // Without a quorum, the peer may be a forgotten machine of a cluster that was rebuilt on purpose.
@@ -137,8 +139,13 @@ export class UsedIdCheck {
   /** This member has only just bootstrapped a cluster of its own. */
   get #hasBootstrappedAlone(): boolean {
     const { base } = this.#parts;
-    const isFirstStart = this.#hasJustStarted && (this.#startedNew || this.#wasRefused) && !this.#isDeliberate;
+    const isFirstStart =
+      this.#uptimeMs < FIRST_START_MS && (this.#startedNew || this.#wasRefused) && !this.#isDeliberate;
     return isFirstStart && isOnlyMember(base.bootstrapped);
+  }
+
+  get #uptimeMs(): number {
+    return this.#parts.base.platform.clock.monotonic() - this.#startedAtMs;
   }
 
   #isKnownPeer(peerId: bigint): boolean {

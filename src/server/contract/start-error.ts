@@ -56,14 +56,14 @@ export class UsedIdError extends StartError {
   }
 }
 
-/** A cluster with another history has removed this member, so its data directory may hold the only copy of some writes. */
+/** The cluster that has removed this member lacks some of its entries, so its data directory may hold the only copy of some writes. */
 export class FencedError extends StartError {
   override readonly name = "FencedError";
   readonly advice =
-    "if --force-new-cluster was used on that peer by mistake, stop it and restart this member; otherwise move this " +
-    "member's data away and add it again";
+    "if the removal was intended, move this member's data away and add it again. If --force-new-cluster was used on " +
+    "that peer by mistake, stop it and restart this member";
 
   constructor(peerId: string) {
-    super(`peer ${peerId} has removed this member, but lacks some of its entries`);
+    super(`peer ${peerId} has removed this member, but lacks some of its entries, which may have been acknowledged`);
   }
 }
