@@ -1,22 +1,14 @@
 import { afterEach, expect, test, vi } from "vitest";
-import { type AuditRecord, MemorySink } from "../../test/support/audit-records.ts";
-import { connectionPair } from "../../test/support/memory-connection.ts";
-import { OverwritingServer } from "../../test/support/overwriting-server.ts";
+import type { AuditRecord } from "../../test/support/audit-records.ts";
+import { startAudited as start } from "../../test/support/audited-member.ts";
 import { call, put, TypedStream } from "../../test/support/service-member.ts";
-import { type Method, methods } from "../client/methods.ts";
-import { GrpcClient } from "../grpc/client.ts";
-import { registerServices } from "../server/services/register.ts";
-import { startMember } from "../server/start-member.ts";
-import { memberConfig, type MemberConfig } from "../server/contract/config.ts";
-import { createStderrLogger } from "../platform/node/stderr-logger.ts";
-import { createVirtualPlatform, Scheduler, VirtualDrive, VirtualInternet } from "../platform/virtual/index.ts";
+import { methods } from "../client/methods.ts";
 import { auditRefusalMessage } from "../wire/audit-refusal.ts";
 import { EtcdError } from "../wire/errors.ts";
 import { methodTypes } from "../wire/gen/schema.ts";
 import * as election from "../wire/gen/v3electionpb/v3election.ts";
 import { LockRequest, LockResponse } from "../wire/gen/v3lockpb/v3lock.ts";
-import { AuditLog } from "./audit-log.ts";
-import { type AuditRule, keyPrefix } from "./rules.ts";
+import { keyPrefix } from "./rules.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const everything = [{ record: true }];
@@ -36,67 +28,6 @@ const resign = {
 const putOp = (key: string, value = "v") => ({ requestPut: { key: bytes(key), value: bytes(value) } });
 
 afterEach(() => void vi.restoreAllMocks());
-
-async function start(rules: readonly AuditRule[] = [], changes: Partial<MemberConfig> = {}, isStrict = false) {
-  const scheduler = new Scheduler();
-  const log = createStderrLogger("fatal");
-  const machine = { drive: new VirtualDrive({ seed: 1 }), internet: new VirtualInternet(), host: "10.0.0.1" };
-  const platform = createVirtualPlatform({ scheduler, ...machine, seed: 1, log });
-  const { clock } = platform;
-  const member = await scheduler.run(
-    startMember(memberConfig({ dataDir: "/data", bcryptCost: 4, ...changes }), platform),
-  );
-  const sink = new MemorySink();
-  const audit = new AuditLog({ sink, clock, log, memberName: "m", isStrict, rules });
-  const server = new OverwritingServer({
-    clock,
-    onHandled: (each, code, _, message) => audit.onHandled(each, code, message),
-  });
-  registerServices(server, member, { audit: audit.attach(member) });
-  await scheduler.run(member.whenReady());
-  const [near, far] = connectionPair(clock);
-  server.handleConnection(far);
-  const client = new GrpcClient(near, { clock, authority: "test" });
-  let seen = 0;
-  /** The records of requests since the last call. */
-  const records = async (): Promise<AuditRecord[]> => {
-    await scheduler.runFor(200);
-    const all = sink.records.filter((record) => "method" in record);
-    return all.slice(seen, (seen = all.length));
-  };
-  const send = <Request extends object, Response>(method: Method<Request, Response>, fields: object, options = {}) =>
-    scheduler.run(call(client, method, fields, options));
-  /** Sends a request, which may fail, and returns its only record with a final outcome. */
-  const recordOf = async <Request extends object, Response>(
-    method: Method<Request, Response>,
-    fields: object,
-    options = {},
-  ) => {
-    await records();
-    await send(method, fields, options).catch(() => undefined);
-    const [record, ...others] = (await records()).filter(({ outcome }) => outcome !== "started");
-    expect(others).toEqual([]);
-    return record;
-  };
-  const watch = async (createRequest: object, options = {}): Promise<AuditRecord[]> => {
-    await records();
-    const stream = new TypedStream(client, methods.watch, options);
-    stream.send({ createRequest });
-    await scheduler.run(stream.next()).catch(() => undefined);
-    return records();
-  };
-  /** Adds users without hashing, which runs on a thread and so outside virtual time. */
-  const enableAuth = async (): Promise<(name: string) => { metadata: { token: string } }> => {
-    for (const name of ["root", "al"]) await send(methods.userAdd, { name, options: { noPassword: true } });
-    await send(methods.userGrantRole, { user: "root", role: "root" });
-    await send(methods.authEnable, {});
-    return (username) => {
-      const token = member.auth.tokens.assign({ username, prefix: username, index: 1, revision: 1, isProposer: true });
-      return { metadata: { token } };
-    };
-  };
-  return { scheduler, member, sink, audit, client, records, send, recordOf, watch, enableAuth };
-}
 
 test("by default, writes and administration are recorded without values, and reads are not", async () => {
   const { sink, recordOf, watch } = await start();
@@ -434,3 +365,45 @@ test.each([true, false])(
     ]);
   },
 );
+
+test("strict mode serves health checks while the file fails, but no read of data that resembles one", async () => {
+  const { scheduler, sink, records, send } = await start(everything, {}, true);
+  for (const key of ["health", "/secrets/health", "/deleted/health"]) await send(methods.put, { key: bytes(key) });
+  sink.state = "failing";
+  await send(methods.deleteRange, { key: bytes("/deleted/health") });
+  await records();
+  const probes = ["health", "/registry/health", "a"];
+  for (const key of probes) await send(methods.range, { key: bytes(key) });
+  await send(methods.alarm, {});
+  for (const request of [
+    { key: bytes("/secrets/health") },
+    { key: bytes("/deleted/health"), revision: 4n },
+    { key: bytes("health"), rangeEnd: bytes("z") },
+    { key: bytes("healthy") },
+  ]) {
+    await expect(send(methods.range, request)).rejects.toThrow(auditRefusalMessage);
+  }
+  await expect(send(methods.put, { key: bytes("health") })).rejects.toThrow(auditRefusalMessage);
+  sink.state = "working";
+  await scheduler.runFor(1500);
+  const served = (await records()).filter(({ method, outcome }) => method === "Range" && outcome === "success");
+  expect(served).toMatchObject(probes.map((key) => ({ keys: [{ key }] })));
+});
+
+test("strict mode serves Authenticate while the file fails, until its record could be lost", async () => {
+  const { scheduler, sink, audit, records, send } = await start([], {}, true);
+  const name = "\u00ff".repeat(256);
+  await send(methods.userAdd, { name, options: { noPassword: true } });
+  sink.state = "failing";
+  await send(methods.put, { key: bytes("k") });
+  await records();
+  const isRefused = async (): Promise<boolean> =>
+    (await send(methods.authenticate, { name }).then(() => "", String)).includes(auditRefusalMessage);
+  let served = 0;
+  while (served < 1000 && !(await isRefused())) served++;
+  expect(served).toBeGreaterThan(100);
+  expect(audit.counters).toMatchObject({ refused: 1, lost: 0 });
+  sink.state = "working";
+  await scheduler.runFor(1500);
+  expect((await records()).filter(({ method }) => method === "Authenticate")).toHaveLength(served + 1);
+});

@@ -94,9 +94,13 @@ export class AuditQueue implements AuditCounters {
     return this.#filling.length + this.#batch.length - this.#batchOffset;
   }
 
-  /** Whether the file can be written, and every pool has space for a record of this identity. */
+  /** Whether the file can be written, and a record of this identity can be queued. */
   accepts(share: number): boolean {
-    if (this.isFailing) return false;
+    return !this.isFailing && this.hasSpace(share);
+  }
+
+  /** Whether every pool has space for a record of this identity. */
+  hasSpace(share: number): boolean {
     for (let pool = 0; pool < poolBytesMax.length; pool++) if (!this.#fits(pool, share, recordBytesMax)) return false;
     return true;
   }

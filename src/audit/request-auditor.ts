@@ -15,6 +15,7 @@ import { methodTypes } from "../wire/gen/schema.ts";
 import { WireReader } from "../wire/hot/wire-reader.ts";
 import { messageType } from "../wire/message-type.ts";
 import { type AuditClient, AuditClients } from "./clients.ts";
+import { isHealthRead } from "./health-reads.ts";
 import { fieldsJson, type MessageFields, readFields } from "./message-fields.ts";
 import { type AuditedMethod, auditedMethod } from "./methods.ts";
 import { isDenial, type Outcome, outcomeOfChange } from "./outcome.ts";
@@ -152,7 +153,17 @@ export class RequestAuditor implements RequestAudit {
 
   #mustRefuse(client: AuditClient, route: Route, bytes: Uint8Array): boolean {
     if (!this.#isStrict || this.#queue.accepts(client.share)) return false;
-    return isPromised(client, route.name, subjectOf(route, bytes));
+    // A health check with a password authenticates first. The token permits no recorded request during the failure.
+    if (route.auditClass === "auth" && this.#queue.hasSpace(client.share)) return false;
+    return this.#isPromised(client, route.name, subjectOf(route, bytes));
+  }
+
+  /** Whether strict mode either records or refuses the request. Status requests and health checks must work during an incident. */
+  #isPromised({ selector }: AuditClient, method: string, subject: Subject): boolean {
+    const { auditClass, keys, fields } = subject;
+    if (auditClass === "status" || !isSelected(selector, method, subject, false)) return false;
+    if (method !== "Range" || keys.length === 0) return true;
+    return !isHealthRead({ revision: Number(fields?.get("revision") ?? 0), ...keys[0] }, this.#member);
   }
 
   #refuse(call: AnyCall): void {
@@ -171,7 +182,8 @@ export class RequestAuditor implements RequestAudit {
     format.writeOnlyKey(buffer, route.successFragment, range);
     format.writeRevision(buffer, call.revision);
     writeCount(buffer, route, call);
-    this.#queue.end(Pool.routine, client.share, this.#isStrict);
+    const isAdmitted = this.#isStrict && !(route.name === "Range" && isHealthRead(range, this.#member));
+    this.#queue.end(Pool.routine, client.share, isAdmitted);
   }
 
   #recordEnd(call: HandledCall, route: Route, client: AuditClient, code: number, message: string): void {
@@ -254,14 +266,9 @@ export class RequestAuditor implements RequestAudit {
   }
 
   #end(client: AuditClient, method: string, subject: Subject, outcome: Outcome, error: string | undefined): void {
-    const isAdmitted = this.#isStrict && error !== auditRefusalMessage && isPromised(client, method, subject);
+    const isAdmitted = this.#isStrict && error !== auditRefusalMessage && this.#isPromised(client, method, subject);
     this.#queue.end(format.poolOf(subject.auditClass, outcome), client.share, isAdmitted);
   }
-}
-
-/** Whether strict mode either records or refuses the request. Status requests must work during an incident. */
-function isPromised({ selector }: AuditClient, method: string, subject: Subject): boolean {
-  return subject.auditClass !== "status" && isSelected(selector, method, subject, false);
 }
 
 function writeCount(buffer: RecordBuffer, { counted }: Route, { response }: HandledCall): void {

@@ -176,6 +176,8 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("the audit log"), { t
     ]);
     expect(stdout).toContain("cannot write its audit log");
     expect(stdout).not.toMatch(/no quorum|cut off|quorate recover/);
+    const health = runSync(program("etcdctl"), ["endpoint", "health", `--endpoints=${server.endpoint}`]);
+    expect(health.stdout + health.stderr).toContain("is healthy");
     await server.stop();
     expect(server.lines.join("\n")).toMatch(/unwritten audit record.*Put/);
   });
