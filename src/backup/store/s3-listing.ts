@@ -36,11 +36,13 @@ export function compareKeys(a: string, b: string): number {
 
 export async function* currentPages(connection: S3Connection, request: ListRequest): AsyncIterable<Page> {
   const root = connection.options.prefix;
-  const input = { ...inputOf(connection, request), StartAfter: request.after ? root + request.after : undefined };
+  const StartAfter = request.after ? root + request.after : undefined;
   let ContinuationToken: string | undefined;
   do {
     const page = await connection.request("list", request.prefix, async (client) => {
-      const command = new ListObjectsV2Command({ ...input, ContinuationToken });
+      // Amazon S3 ignores `StartAfter` in a request with a token, and other servers reject it.
+      const start = ContinuationToken === undefined ? { StartAfter } : { ContinuationToken };
+      const command = new ListObjectsV2Command({ ...inputOf(connection, request), ...start });
       const output = await client.send(command, abortOptions(request.signal));
       checkPage(output, output.Contents, output.NextContinuationToken);
       return output;

@@ -53,6 +53,21 @@ test.each(["", "<html>Log in</html>", "<ListBucketResult><IsTruncated>true</IsTr
   },
 );
 
+test("only the first page of a listing is requested with start-after", async () => {
+  const mock = await startMockS3((response, request) => {
+    const query = new URL(request.url, "http://s3").searchParams;
+    const isFirst = !query.has("continuation-token");
+    if (query.has("start-after") !== isFirst) return s3Error(400, "InvalidArgument")(response, request);
+    const next = isFirst ? "<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>" : "";
+    return response.end(
+      `<ListBucketResult>${next}<Contents><Key>p/${isFirst ? "b" : "c"}</Key></Contents></ListBucketResult>`,
+    );
+  });
+  const keys: string[] = [];
+  for await (const { key } of (await openBucket(mock.endpoint)).list("", { after: "a" })) keys.push(key);
+  expect(keys).toEqual(["b", "c"]);
+});
+
 test.each([true, false])("a download that is cut short resumes; the server supports ranges: %s", async (hasRanges) => {
   const bytes = randomBytes(400_000);
   const mock = await startMockS3((response, { headers: { range } }) => {
