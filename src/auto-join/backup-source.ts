@@ -15,6 +15,8 @@ import { Wait } from "./wait.ts";
 export interface BackupSourceOptions {
   /** Each opens a repository, which the caller closes. The continuous one comes first. */
   readonly repositories: readonly (() => Promise<ObjectStore>)[];
+  /** Opens `--quorate-auto-join-restore-url`, which is then the only repository that is restored. */
+  readonly source: (() => Promise<ObjectStore>) | undefined;
   /** `--quorate-auto-join-timeline`. */
   readonly timeline: string | undefined;
   /** Reads `--quorate-auto-join-identity-file`. */
@@ -34,17 +36,19 @@ export class BackupSource {
 
   /** @returns the URLs of the repositories that hold data. Rejects if one cannot be read. */
   async findData(): Promise<string[]> {
-    const urls = new Set<string>();
-    for (const open of this.#options.repositories) {
-      const store = await open();
-      try {
-        const { summaries } = await summarizeTimelines(store);
-        if (summaries.length > 0 || (await listSavedSnapshots(store)).length > 0) urls.add(store.url);
-      } finally {
-        store.close();
-      }
+    const { repositories, source } = this.#options;
+    const own = await urlsWithData(repositories);
+    if (source === undefined) return own;
+    // The flag may be left from the restore with which this deployment began.
+    if (own.length > 0) {
+      throw new Wait(
+        `--quorate-auto-join-restore-url is set, but this cluster's own repository ${own[0]} holds data`,
+        "to restore that data, remove the flag and any --quorate-auto-join-timeline; otherwise give the members an empty backup repository",
+      );
     }
-    return [...urls];
+    const urls = await urlsWithData([source]);
+    if (urls.length > 0) return urls;
+    throw new Wait("--quorate-auto-join-restore-url holds no backup", "correct the URL, or mount the directory");
   }
 
   /** Call if a restore was requested and no repository holds data. @throws {Wait} if a timeline was named. */
@@ -75,9 +79,11 @@ export class BackupSource {
     const highestRevision = Math.max(...plans.map((plan) => plan.highestRevision));
     const position = timeline === undefined ? end.revision : end.index;
     const bumpRevision = defaultBump(end.revision, highestRevision);
+    // Another cluster's repository may grow, so that no two members find the same end. All restore the first member's.
+    const extent = this.#options.source === undefined ? ` up to index ${position}` : "";
     return {
       pinned: { url, sourceClusterId: clusterId, timeline: timeline?.id, position, bumpRevision },
-      description: `${url}/${timeline === undefined ? base.key : `timelines/${timeline.id} up to index ${position}`}`,
+      description: `${url}/${timeline === undefined ? base.key : `timelines/${timeline.id}${extent}`}`,
     };
   }
 
@@ -120,7 +126,8 @@ export class BackupSource {
   }
 
   async #withStore<T>(url: string, use: (store: ObjectStore) => Promise<T>): Promise<T> {
-    for (const open of this.#options.repositories) {
+    const { source, repositories } = this.#options;
+    for (const open of source === undefined ? repositories : [source]) {
       const store = await open();
       try {
         if (store.url === url) return await use(store);
@@ -130,6 +137,20 @@ export class BackupSource {
     }
     throw new Wait(`the cluster is restored from ${url}, which is not a backup repository of this member`);
   }
+}
+
+async function urlsWithData(repositories: BackupSourceOptions["repositories"]): Promise<string[]> {
+  const urls = new Set<string>();
+  for (const open of repositories) {
+    const store = await open();
+    try {
+      const { summaries } = await summarizeTimelines(store);
+      if (summaries.length > 0 || (await listSavedSnapshots(store)).length > 0) urls.add(store.url);
+    } finally {
+      store.close();
+    }
+  }
+  return [...urls];
 }
 
 /** A flag that was left in place after one restore must not discard everything written since at the next. */

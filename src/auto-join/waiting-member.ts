@@ -269,6 +269,7 @@ export class WaitingMember {
     if (dnsName !== undefined)
       await requireOnlyListedAddresses({ config, platform, dnsName, processId: this.#processId });
     const urls = await backups.findData().catch((error: unknown) => {
+      if (error instanceof Wait) throw error;
       const advice = "make the repository readable; it may hold the only copy of the data";
       throw new Wait(`all members are empty, and the backup repository cannot be read: ${messageOf(error)}`, advice);
     });

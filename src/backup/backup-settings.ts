@@ -26,6 +26,7 @@ export interface ContinuousSettings extends Pick<BackupSettings, "retention" | "
 /** The raw flag values; a subset of the member's settings. */
 export interface BackupFlags {
   readonly "data-dir": string;
+  readonly "quorate-auto-join-restore-url": string;
   readonly "quorate-backup-schedule": string;
   readonly "quorate-backup-dir": string;
   readonly "quorate-backup-url": string;
@@ -42,6 +43,7 @@ export interface BackupFlags {
   readonly "quorate-backup-age-recipients": readonly string[];
 }
 
+const locationFlags = ["backup-url", "backup-dir", "auto-join-restore-url"] as const;
 const s3FlagNames = ["endpoint", "region", "ca-file", "addressing", "sse", "sse-kms-key-id", "storage-class"] as const;
 const dayMs = 86_400_000;
 
@@ -69,9 +71,9 @@ export function backupSettings(values: BackupFlags): BackupSettings | undefined 
     throw new Error(
       "--quorate-backup-schedule needs --quorate-backup-dir: a directory or s3://bucket/prefix to write to",
     );
-  const location = locationOf(values, flag);
+  const location = locationOf(values, `backup-${flag}`);
   return {
-    schedule: parseFlag("schedule", () => parseSchedule(expression)),
+    schedule: parseFlag("backup-schedule", () => parseSchedule(expression)),
     directory: formatLocation(location),
     bucket: location.kind === "s3" ? location : undefined,
     ...sharedSettings(values),
@@ -82,8 +84,8 @@ export function backupSettings(values: BackupFlags): BackupSettings | undefined 
 export function continuousSettings(values: BackupFlags): ContinuousSettings | undefined {
   const intervalMs = values["quorate-backup-interval"];
   const baseIntervalMs = values["quorate-backup-base-interval"];
-  const location = values["quorate-backup-url"] === "" ? undefined : locationOf(values, "url");
-  if (location?.kind !== "s3" && !/^s3:/i.test(values["quorate-backup-dir"])) {
+  const location = values["quorate-backup-url"] === "" ? undefined : locationOf(values, "backup-url");
+  if (!locationFlags.some((flag) => /^s3:/i.test(values[`quorate-${flag}`]))) {
     const ineffective = s3FlagNames.find(
       (name) => values[`quorate-backup-s3-${name}`] !== (name === "addressing" ? "auto" : ""),
     );
@@ -100,16 +102,32 @@ export function continuousSettings(values: BackupFlags): ContinuousSettings | un
   return { location, intervalMs, baseIntervalMs, ...sharedSettings(values) };
 }
 
+/** Undefined without `--quorate-auto-join-restore-url`. @throws {Error} that names the flag. */
+export function restoreSourceOf(values: BackupFlags): RepositoryLocation | undefined {
+  if (values["quorate-auto-join-restore-url"] === "") return undefined;
+  const source = locationOf(values, "auto-join-restore-url");
+  const canonical = (location: RepositoryLocation): string =>
+    location.kind === "directory" ? resolve(location.path) : formatLocation(location);
+  for (const flag of ["backup-url", "backup-dir"] as const) {
+    if (values[`quorate-${flag}`] === "" || canonical(locationOf(values, flag)) !== canonical(source)) continue;
+    throw new Error(
+      `--quorate-${flag} would write to the repository of --quorate-auto-join-restore-url: give this cluster ` +
+        "another repository, or omit --quorate-auto-join-restore-url to restore its own backup",
+    );
+  }
+  return source;
+}
+
 function sharedSettings(values: BackupFlags): Pick<BackupSettings, "retention" | "recipientSources"> {
   return {
-    retention: parseFlag("retention", () => parseRetention(values["quorate-backup-retention"])),
+    retention: parseFlag("backup-retention", () => parseRetention(values["quorate-backup-retention"])),
     recipientSources: values["quorate-backup-age-recipients"],
   };
 }
 
-function locationOf(values: BackupFlags, flag: "dir" | "url"): RepositoryLocation {
+function locationOf(values: BackupFlags, flag: (typeof locationFlags)[number]): RepositoryLocation {
   const location = parseFlag(flag, () =>
-    parseLocation(values[`quorate-backup-${flag}`], {
+    parseLocation(values[`quorate-${flag}`], {
       endpoint: values["quorate-backup-s3-endpoint"],
       region: values["quorate-backup-s3-region"],
       addressing: values["quorate-backup-s3-addressing"],
@@ -120,7 +138,7 @@ function locationOf(values: BackupFlags, flag: "dir" | "url"): RepositoryLocatio
     }),
   );
   if (location.kind === "directory" && isInside(location.path, values["data-dir"]))
-    throw new Error(`--quorate-backup-${flag} is in the data directory: losing the data would lose the backups too`);
+    throw new Error(`--quorate-${flag} is in the data directory: losing the data would lose the backups too`);
   return location;
 }
 
@@ -169,6 +187,6 @@ function parseFlag<Value>(flag: string, parse: () => Value): Value {
   try {
     return parse();
   } catch (cause) {
-    throw new Error(`--quorate-backup-${flag}: ${messageOf(cause)}`, { cause });
+    throw new Error(`--quorate-${flag}: ${messageOf(cause)}`, { cause });
   }
 }

@@ -20,7 +20,7 @@ export interface AutoJoinHost extends Pick<AutoJoinOptions, "config" | "platform
 
 export function createAutoJoin({ settings, backupHost, ...options }: AutoJoinHost): AutoJoin {
   const { platform } = options;
-  const { values } = settings;
+  const { values, restoreSource } = settings;
   return new AutoJoin({
     ...options,
     mayRestore: values["quorate-auto-join-restore"],
@@ -28,6 +28,7 @@ export function createAutoJoin({ settings, backupHost, ...options }: AutoJoinHos
     connect: connector(values, platform, platform.log.withCaller("embed/auto-join-host.ts")),
     backups: {
       repositories: locationsOf(settings).map((location) => () => open(platform, location, backupHost)),
+      source: restoreSource && (() => open(platform, restoreSource, backupHost)),
       timeline: values["quorate-auto-join-timeline"] || undefined,
       identities: () => loadIdentities(values["quorate-auto-join-identity-file"]),
     },

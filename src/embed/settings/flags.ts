@@ -259,11 +259,17 @@ export const flags = {
     false,
     "If all members are empty and the backup repository holds data, restore its latest state instead of waiting.",
   ),
+  "quorate-auto-join-restore-url": flag(
+    "Clustering",
+    text,
+    "",
+    "Directory or s3://bucket/prefix that --quorate-auto-join-restore reads instead of this cluster's own backup repository. It is never written to. The --quorate-backup-s3-* flags and the AWS credentials apply to both.",
+  ),
   "quorate-auto-join-timeline": flag(
     "Clustering",
     text,
     "",
-    "Timeline for --quorate-auto-join-restore, by ID or number, if the latest state is ambiguous.",
+    "Timeline for --quorate-auto-join-restore, by ID or number, if the latest state is ambiguous or the repository holds several deployments.",
   ),
   "quorate-auto-join-identity-file": flag(
     "Clustering",
@@ -794,7 +800,7 @@ export const flags = {
     "Backups (quorate only)",
     text,
     "",
-    "Backups to retain: a count, an age (30d, 72h), or both separated by a comma. Empty retains all.",
+    "Backups to retain: a count, an age (30d, 72h), or both separated by a comma. With both, continuous backup keeps what either limit keeps (1,30d: 30 days), and scheduled backup deletes what either limit expires (1,30d: one snapshot). Empty retains all.",
   ),
   "quorate-backup-age-recipients": flag(
     "Backups (quorate only)",

@@ -19,7 +19,9 @@ import {
   type BackupSettings,
   type ContinuousSettings,
   continuousSettings,
+  restoreSourceOf,
 } from "../../backup/backup-settings.ts";
+import type { RepositoryLocation } from "../../backup/store/location.ts";
 import { parseConfigFile } from "./config-file.ts";
 import { addEnvironment, variableOf } from "./environment.ts";
 import { resolveGates, formatGates, type GateValues } from "./feature-gates.ts";
@@ -39,6 +41,8 @@ export interface Settings {
   /** Undefined: no scheduled backups. */
   readonly backup: BackupSettings | undefined;
   readonly continuousBackup: ContinuousSettings | undefined;
+  /** `--quorate-auto-join-restore-url`. */
+  readonly restoreSource: RepositoryLocation | undefined;
   /** Warnings about deprecated names and ignored lines of the file, to be logged once logging is set up. */
   readonly warnings: readonly string[];
   /** The file that the settings came from. */
@@ -78,6 +82,7 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   const gates = resolveGates(values["feature-gates"], given);
   const unsupportedReason = unsupportedFlagError(values, process.versions.node);
   if (unsupportedReason !== undefined) throw new Error(unsupportedReason);
+  const restoreSource = restoreSourceOf(values);
   const backup = backupSettings(values);
   const continuousBackup = continuousSettings(values);
   const warnings = [...(fromFile?.warnings ?? []), ...warningsFor(values, gates, given)];
@@ -88,7 +93,7 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
     sources.cgroupBytes,
   );
   const member = toMemberConfig(values, gates, memoryLimit);
-  return { values, gates, gatesText, member, memoryLimit, backup, continuousBackup, warnings, file };
+  return { values, gates, gatesText, member, memoryLimit, backup, continuousBackup, restoreSource, warnings, file };
 }
 
 /** A copy of the settings with some flags changed. */

@@ -11,14 +11,16 @@ const flag = "--quorate-auto-join";
 /** @throws {Error} that names the flags. */
 export function checkAutoJoin(values: FlagValues, given: ReadonlyMap<FlagName, unknown>): void {
   const restores = values["quorate-auto-join-restore"];
-  for (const name of ["quorate-auto-join-timeline", "quorate-auto-join-identity-file"] as const) {
-    if (values[name] !== "" && !restores) throw new Error(`--${name} has no effect without ${flag}-restore`);
+  for (const name of ["restore-url", "timeline", "identity-file"] as const) {
+    if (values[`quorate-auto-join-${name}`] !== "" && !restores)
+      throw new Error(`${flag}-${name} has no effect without ${flag}-restore`);
   }
   if (restores && !values["quorate-auto-join"]) throw new Error(`${flag}-restore has no effect without ${flag}`);
   checkDnsName(values);
   if (!values["quorate-auto-join"]) return;
-  if (restores && values["quorate-backup-url"] === "" && values["quorate-backup-dir"] === "") {
-    throw new Error(`${flag}-restore needs a repository: set --quorate-backup-url`);
+  const repositories = ["quorate-backup-url", "quorate-backup-dir", "quorate-auto-join-restore-url"] as const;
+  if (restores && repositories.every((name) => values[name] === "")) {
+    throw new Error(`${flag}-restore needs a repository: set --quorate-backup-url or ${flag}-restore-url`);
   }
   if (!given.has("initial-cluster") || values["initial-cluster"] === "") {
     throw new Error(
