@@ -40,10 +40,12 @@ export function shareOf(identity: string): number {
 }
 
 export interface AuditSink {
+  /** Why records that were written may be missing. */
+  readonly warning?: string | undefined;
   /**
    * Appends some or all of `lines`, which are borrowed until it settles.
    *
-   * @returns the bytes written: one or more whole lines. If it rejects, no whole line was written.
+   * @returns the bytes that need not be written again: zero or more whole lines. If it rejects, that is zero.
    */
   write(lines: Uint8Array): Promise<number>;
   /** Makes the written lines durable. */

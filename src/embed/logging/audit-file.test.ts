@@ -1,4 +1,13 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
@@ -124,6 +133,54 @@ test("opens on a full volume, and leaves no partial line when the volume fills",
   await append(file, "two\n");
   await file.close();
   expect(readFileSync(path, "utf8")).toBe("one\ntwo\n");
+});
+
+test.each([true, false])("a write into a file that was just archived is repeated (new file: %s)", async (creates) => {
+  const path = join(folder, "a.log");
+  let archive: string | undefined;
+  const openAndRotate: typeof open = async (...args) => {
+    const handle = await open(...args);
+    const write = handle.write.bind(handle) as (bytes: Uint8Array) => Promise<unknown>;
+    return Object.assign(handle, {
+      write(bytes: Uint8Array) {
+        if (archive === undefined && statSync(path).size > 0) {
+          renameSync(path, `${path}.1`);
+          if (creates) writeFileSync(path, "");
+          archive = readFileSync(`${path}.1`, "utf8");
+        }
+        return write(bytes);
+      },
+    });
+  };
+  const file = await openFile(path, { open: openAndRotate });
+  for (const line of ["a\n", "b\n", "c\n"]) await append(file, line);
+  await file.close();
+  expect([archive, readFileSync(path, "utf8"), file.warning]).toEqual(["a\n", "b\nc\n", undefined]);
+});
+
+test("lines are written once on a file system whose inode numbers change", async () => {
+  const path = join(folder, "a.log");
+  const openWithOtherInode: typeof open = async (...args) =>
+    Object.assign(await open(...args), {
+      stat: async () => Object.assign(statSync(path, { bigint: true }), { ino: 0n }),
+    });
+  const file = await openFile(path, { open: openWithOtherInode });
+  for (const line of ["a\n", "b\n"]) expect(await file.write(Buffer.from(line))).toBe(2);
+  await file.close();
+  expect(readFileSync(path, "utf8")).toBe("a\nb\n");
+});
+
+test("warns about copytruncate, and not about its own rotation", async () => {
+  const path = join(folder, "a.log");
+  const file = await openFile(path);
+  await append(file, "one\ntwo\nthree\n");
+  expect(file.warning).toBeUndefined();
+  writeFileSync(path, "");
+  await append(file, "four\n");
+  await file.close();
+  expect(readFileSync(path, "utf8")).toBe("four\n");
+  expect(file.warning).toContain("copytruncate");
+  expect(lines.filter((line) => line.includes("copytruncate"))).toHaveLength(1);
 });
 
 test("invalid flags are errors that create nothing", async () => {

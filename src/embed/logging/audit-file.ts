@@ -11,6 +11,8 @@ import { fsyncParent, RotatingFile } from "./rotating-file.ts";
 const newline = 0x0a;
 const linksMax = 40;
 const rotationRetryMs = 60_000;
+const truncationReportedMs = 86_400_000;
+const truncationAdvice = "remove copytruncate from the logrotate configuration, and rotate by renaming";
 /** These are states of the volume that can end. Any other error at startup is a mistake in the configuration. */
 const fullVolumeCodes = new Set(["ENOSPC", "EDQUOT"]);
 
@@ -35,6 +37,7 @@ export class AuditFile implements AuditSink {
   readonly #rotating: RotatingFile;
   #file: OpenFile | undefined;
   #nextRotationMs = -Infinity;
+  #truncatedMs = -Infinity;
 
   private constructor(options: AuditFileOptions) {
     const { path, rotation, clock, log } = options;
@@ -58,6 +61,11 @@ export class AuditFile implements AuditSink {
     return file;
   }
 
+  get warning(): string | undefined {
+    if (this.#options.clock.monotonic() - this.#truncatedMs > truncationReportedMs) return undefined;
+    return `another program truncated --quorate-audit-log in the last 24 hours, which can lose records uncounted: ${truncationAdvice}`;
+  }
+
   async write(lines: Uint8Array): Promise<number> {
     let file = await this.#current();
     const { maxBytes } = this.#options.rotation;
@@ -68,11 +76,15 @@ export class AuditFile implements AuditSink {
     const batch = space < firstLineBytes ? lines : wholeLines(lines.subarray(0, space));
     const { bytesWritten } = await file.handle.write(batch);
     const { length } = wholeLines(batch.subarray(0, bytesWritten));
-    if (length === bytesWritten && length > 0) return length;
+    const end = (file.size += length);
     // The volume is full. If the partial line cannot be removed, reopening the file ends it.
-    await file.handle.truncate(file.size + length).catch(() => this.#closeFile());
+    if (length < bytesWritten) await file.handle.truncate(end).catch(() => this.#closeFile());
     if (length === 0) throw new Error(`no space for a record in ${this.#options.path}`);
-    return length;
+    if (this.#file === undefined) return length;
+    // If the file was renamed meanwhile, it may have been archived without these lines, so they are written again.
+    // The size identifies the file on a file system whose inode numbers change.
+    const current = await this.#current();
+    return current === file || current.size >= end ? length : 0;
   }
 
   async sync(): Promise<void> {
@@ -90,10 +102,14 @@ export class AuditFile implements AuditSink {
 
   /** Follows the path, so that the file may be removed, renamed or truncated at any time. */
   async #current(): Promise<OpenFile> {
-    const { path } = this.#options;
+    const { path, clock, log } = this.#options;
     const file = this.#file;
     const status = await stat(path, { bigint: true }).catch(() => undefined);
     if (file !== undefined && status?.ino === file.inode && status.dev === file.device) {
+      if (status.size < file.size) {
+        this.#truncatedMs = clock.monotonic();
+        log.warn("another program truncated the audit log; records may be lost", { path, advice: truncationAdvice });
+      }
       file.size = Number(status.size);
       return file;
     }
