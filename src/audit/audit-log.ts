@@ -15,6 +15,8 @@ export interface AuditLogOptions extends QueueOptions {
   readonly rules: readonly AuditRule[];
   /** SHA-256 of the rules' text, so that the log shows when they changed. Undefined without a rules file. */
   readonly rulesDigest?: string | undefined;
+  /** About rules that probably do not mean what was intended. */
+  readonly ruleWarnings?: readonly string[];
 }
 
 export class AuditLog {
@@ -33,6 +35,16 @@ export class AuditLog {
 
   get counters(): AuditCounters {
     return this.#queue;
+  }
+
+  get rules(): readonly AuditRule[] {
+    return this.#options.rules;
+  }
+
+  /** Why the log may lack records that no counter shows. */
+  get warnings(): readonly string[] {
+    const { ruleWarnings = [], sink } = this.#options;
+    return sink.warning === undefined ? ruleWarnings : [...ruleWarnings, sink.warning];
   }
 
   /** Writes the queued records. Resolves when that is done or has failed. */

@@ -2,6 +2,7 @@
  * Parses a command line and runs its command. The output follows cobra: `Error: ...` on stderr, and the usage on stdout
  * or stderr depending on the program's style.
  */
+import { editDistance } from "../../base/edit-distance.ts";
 import { oddCharacterHint } from "../../base/odd-characters.ts";
 import { findCommand, flagsOf, pathName, withoutFlags, type Command, type Program } from "./command.ts";
 import { ExitCode } from "./failure.ts";
@@ -81,18 +82,4 @@ export function suggestionText(command: Command, word: string): string {
     .map((child) => child.name)
     .filter((name) => editDistance(word.toLowerCase(), name.toLowerCase()) <= 2 || name.startsWith(word.toLowerCase()));
   return names.length === 0 ? "" : `\n\nDid you mean this?\n${names.map((name) => `\t${name}\n`).join("")}`;
-}
-
-/** Levenshtein distance. */
-function editDistance(a: string, b: string): number {
-  let previous = Array.from({ length: b.length + 1 }, (_, index) => index);
-  for (let row = 1; row <= a.length; row++) {
-    const current = [row];
-    for (let column = 1; column <= b.length; column++) {
-      const substitution = previous[column - 1] + (a[row - 1] === b[column - 1] ? 0 : 1);
-      current.push(Math.min(previous[column] + 1, current[column - 1] + 1, substitution));
-    }
-    previous = current;
-  }
-  return previous[b.length];
 }

@@ -10,6 +10,7 @@ import { clusterSettings } from "../settings/cluster-flags.ts";
 import type { FlagValues } from "../settings/flags.ts";
 import type { FileSet, RevocationFile } from "./configured-certificates.ts";
 import { PresentedCertificates } from "./presented-certificates.ts";
+import type { SettingsReport } from "./settings-report.ts";
 import { detectSupervisor } from "./supervisor.ts";
 
 export type CertificateUse = "cert-file" | "client-cert-file" | "peer-cert-file" | "peer-client-cert-file";
@@ -19,6 +20,7 @@ const backgroundIntervalMinMs = 1_000;
 export class Host implements HostSource {
   /** This member's peer URLs. Undefined until the membership is known; the flag may be outdated. */
   peerUrls: () => readonly string[] | undefined = () => undefined;
+  settingsReport: () => SettingsReport = () => ({ compared: [], mistakes: [] });
   readonly #values: FlagValues;
   readonly #initial = new Map<CertificateUse, Certificate | undefined>();
   readonly #clock: Clock;
@@ -54,7 +56,13 @@ export class Host implements HostSource {
     await this.readFiles();
     this.#supervisor ??= detectSupervisor(this.#values["peer-cert-file"]);
     const settings = clusterSettings(new Map(Object.entries(this.#values)));
-    return { ...(await this.#supervisor), dataDir: resolve(this.#values["data-dir"]), settings, ...this.#report() };
+    return {
+      ...(await this.#supervisor),
+      dataDir: resolve(this.#values["data-dir"]),
+      settings,
+      ...this.settingsReport(),
+      ...this.#report(),
+    };
   }
 
   certificates(): CertificateReport {

@@ -3,6 +3,7 @@
  * file and the symbolic link that Kubernetes swaps in a ConfigMap volume.
  */
 import { messageOf } from "../../base/errors.ts";
+import { quotaPrefixWarning } from "../../base/prefix-mistakes.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { loadUserText } from "../../platform/node/user-file.ts";
 import type { MemberLifecycle } from "../../server/contract/lifecycle.ts";
@@ -86,6 +87,12 @@ export class LimitsFile {
     quotas.configure(limits);
     const { fingerprint } = limits;
     this.#log.info("loaded the limits file", { path: this.#path, quotas: limits.quotas.length, fingerprint });
+    // The prefix stays as written: another one could reject writes that succeed today, and differ between releases.
+    for (const { name, prefix, isPerChild } of limits.quotas) {
+      const problem = quotaPrefixWarning(prefix, isPerChild);
+      if (problem === undefined) continue;
+      this.#log.warn("a prefix in the limits file is probably mistyped", { path: this.#path, quota: name, problem });
+    }
   }
 
   #keep(quotas: Target, error: string | undefined): void {

@@ -30,7 +30,8 @@ export function parseLimits(path: string, text: string): Limits {
 }
 
 function quotasOf(text: string): QuotaRule[] {
-  const { root, secondDocumentLine, duplicateKey } = parseYaml(text);
+  const { root, secondDocumentLine, duplicateKeys } = parseYaml(text);
+  const duplicateKey = duplicateKeys.at(0);
   if (secondDocumentLine !== undefined) fail({ line: secondDocumentLine }, "the file must have only one document");
   if (duplicateKey !== undefined) fail(duplicateKey, `duplicate key ${shown(duplicateKey.name)}`);
   const list = root.kind === "section" ? withKeys(root, ["quotas"]).get("quotas") : undefined;

@@ -28,12 +28,14 @@ export async function openAuditLog(values: FlagValues, platform: Platform): Prom
   }
   const rotation = parseAuditRotation(values["quorate-audit-rotation"]);
   const text = rulesPath === "" ? undefined : await loadUserText(rulesPath);
-  const rules = text === undefined ? [] : parseAuditRules(text, rulesPath);
+  const { rules, warnings: ruleWarnings } =
+    text === undefined ? { rules: [], warnings: [] } : parseAuditRules(text, rulesPath);
   const rulesDigest = text === undefined ? undefined : createHash("sha256").update(text).digest("hex");
   const { clock } = platform;
   const log = platform.log.withCaller("audit/audit-log.ts");
+  for (const warning of ruleWarnings) log.warn(warning);
   const sink = await AuditFile.open({ path, rotation, clock, log });
-  const audit = new AuditLog({ sink, clock, log, memberName: values.name, isStrict, rules, rulesDigest });
+  const audit = new AuditLog({ sink, clock, log, memberName: values.name, isStrict, rules, rulesDigest, ruleWarnings });
   // Strict mode must know before the first request whether the file can be written.
   if (isStrict) await audit.flush();
   return audit;

@@ -1,9 +1,11 @@
-/** Parses the file of `--quorate-audit-rules`. A mistake could silently exclude requests, so anything doubtful is an error. */
+/** Parses the file of `--quorate-audit-rules`. A mistake could silently exclude requests, so anything doubtful is an error or a warning. */
 import { isScalar, LineCounter, type Node, parseDocument, visit } from "yaml";
 import { isMethodName } from "../../audit/methods.ts";
 import { type AuditClass, auditClasses, type AuditRule, keyPrefix, prefixBytesMax } from "../../audit/rules.ts";
 import { oddCharacterHint, oddCharacterProblem } from "../../base/odd-characters.ts";
+import { type Mistake, prefixMistake } from "../../base/prefix-mistakes.ts";
 import { printableText } from "../../base/printable-text.ts";
+import { ineffectiveReason, nameMistake } from "./audit-rule-mistakes.ts";
 import { YamlSyntaxError } from "./yaml-syntax-error.ts";
 import { parseYaml, type YamlNode } from "./yaml-tree.ts";
 
@@ -12,14 +14,19 @@ const rulesMax = 100;
 const listItemsMax = 100;
 const ruleKeys = ["record", "users", "certificates", "classes", "methods", "prefixes"];
 
+type Warn = (node: YamlNode, problem: string) => void;
+
 /** @throws {Error} that names the file and the line. */
-export function parseAuditRules(text: string, path: string): AuditRule[] {
+export function parseAuditRules(text: string, path: string): { rules: AuditRule[]; warnings: string[] } {
+  const warnings: string[] = [];
+  const warn: Warn = ({ line }, problem) =>
+    void warnings.push(`--quorate-audit-rules: ${path}: line ${line}: ${problem}`);
   try {
     const { root, secondDocumentLine } = parseYaml(text);
     if (secondDocumentLine !== undefined) throw new YamlSyntaxError(secondDocumentLine, "only one document is allowed");
     rejectIndirectSyntax(text);
     const nodes = itemsOf("rules", entriesOf(root, ["rules"]).get("rules") ?? root, rulesMax);
-    const rules = nodes.map(ruleOf);
+    const rules = nodes.map((node) => ruleOf(node, warn));
     const last = nodes.findIndex((node) => node.kind === "section" && node.entries.size === 1);
     if (last >= 0 && last < nodes.length - 1) {
       throw new YamlSyntaxError(
@@ -27,7 +34,11 @@ export function parseAuditRules(text: string, path: string): AuditRule[] {
         "this rule has no effect, because the previous rule matches everything",
       );
     }
-    return rules;
+    for (const [index, rule] of rules.entries()) {
+      const reason = ineffectiveReason(rule, rules.slice(0, index));
+      if (reason !== undefined) warn(nodes[index], `this rule has no effect, because ${reason}`);
+    }
+    return { rules, warnings };
   } catch (cause) {
     if (!(cause instanceof YamlSyntaxError)) throw cause;
     throw new Error(`--quorate-audit-rules: ${path}: line ${cause.line}: ${cause.message}`, { cause });
@@ -60,7 +71,7 @@ function rejectIndirectSyntax(text: string): void {
   });
 }
 
-function ruleOf(node: YamlNode): AuditRule {
+function ruleOf(node: YamlNode, warn: Warn): AuditRule {
   const entries = entriesOf(node, ruleKeys);
   const record = entries.get("record");
   if (record?.kind !== "scalar" || typeof record.value !== "boolean") {
@@ -70,19 +81,33 @@ function ruleOf(node: YamlNode): AuditRule {
     const list = entries.get(key);
     return list && itemsOf(key, list, listItemsMax).map((item) => textOf(key, item, problemOf));
   };
+  /** A guess may add records, but never removes one. */
+  const withMeant = (
+    key: string,
+    mistakeOf: (text: string) => Mistake | undefined,
+    problemOf?: typeof prefixProblem,
+  ): string[] | undefined =>
+    texts(key, problemOf)?.flatMap((text) => {
+      const found = mistakeOf(text);
+      if (found === undefined) return [text];
+      const added = record.value === true ? found.meant : [];
+      const reading = added.length > 0 ? "both spellings are recorded" : "it is used as written";
+      warn(entries.get(key) ?? node, `${show(text)} in ${key} ${found.problem}; ${reading}`);
+      return [text, ...added];
+    });
   const isClass = (name: string): boolean => auditClasses.includes(name as AuditClass);
   const classes = texts("classes", (name) =>
     isClass(name) ? undefined : `the classes are ${auditClasses.join(", ")}`,
   );
   return {
     record: record.value,
-    users: texts("users"),
-    certificates: texts("certificates"),
+    users: withMeant("users", nameMistake),
+    certificates: withMeant("certificates", nameMistake),
     classes: classes as AuditClass[] | undefined,
     methods: texts("methods", (name) =>
       isMethodName(name) ? undefined : "it is not a method, such as Put or Compact",
     ),
-    prefixes: texts("prefixes", prefixProblem)?.map(keyPrefix),
+    prefixes: withMeant("prefixes", prefixMistake, prefixProblem)?.map(keyPrefix),
   };
 }
 

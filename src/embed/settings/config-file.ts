@@ -7,6 +7,7 @@
 import { oddCharacterProblem } from "../../base/odd-characters.ts";
 import { decodeSetting } from "./config-value.ts";
 import { flagNames, flags, type Flag, type FlagName } from "./flags.ts";
+import { resembledFlag } from "./ignored-settings.ts";
 import { YamlSyntaxError } from "./yaml-syntax-error.ts";
 import { parseYaml, type YamlFile, type YamlNode } from "./yaml-tree.ts";
 
@@ -15,6 +16,8 @@ export interface ConfigFile {
   readonly given: Map<FlagName, unknown>;
   /** Warnings about keys that have no effect or a surprising meaning. Each names the file, line and key. */
   readonly warnings: readonly string[];
+  /** The warnings that `doctor` shows. Other unknown keys are usual in a file that was written for an older etcd. */
+  readonly mistakes: readonly string[];
 }
 
 /** Upstream etcd accepts two spellings of this setting. */
@@ -42,6 +45,7 @@ for (const name of flagNames) {
 export function parseConfigFile(source: string | YamlFile, path: string): ConfigFile {
   const given = new Map<FlagName, unknown>();
   const warnings: string[] = [];
+  const mistakes: string[] = [];
   let anchorLines: ReadonlySet<number> = new Set();
   try {
     const { root, secondDocumentLine, ...tree } = typeof source === "string" ? parseYaml(source) : source;
@@ -50,15 +54,24 @@ export function parseConfigFile(source: string | YamlFile, path: string): Config
       warnings.push(`${path} sets nothing: every setting has its default`);
     }
     readSection(root, "");
+    for (const { name, line } of tree.duplicateKeys) {
+      if (/^quorate-/i.test(name))
+        addMistake(`${path}, line ${line}: ${name} is repeated, and only its last value is used: write it once`);
+    }
     if (secondDocumentLine !== undefined) {
-      warnings.push(`${path}, line ${secondDocumentLine}: a second document begins here: only the first one is used`);
+      addMistake(`${path}, line ${secondDocumentLine}: a second document begins here: only the first one is used`);
     }
   } catch (error) {
     if (!(error instanceof YamlSyntaxError)) throw error;
     const reason = `yaml: line ${error.line}: ${error.message}`;
     throw new Error(`${path}: error converting YAML to JSON: ${reason}`, { cause: error });
   }
-  return { given, warnings };
+  return { given, warnings, mistakes };
+
+  function addMistake(warning: string): void {
+    warnings.push(warning);
+    mistakes.push(warning);
+  }
 
   function readSection(node: YamlNode, prefix: string): void {
     if (node.kind === "scalar" && node.value === null) return;
@@ -85,13 +98,17 @@ export function parseConfigFile(source: string | YamlFile, path: string): Config
     const name = key.includes(".") ? undefined : settings.get(dotted);
     if (name === undefined) {
       // An unknown key that defines an anchor is intentional.
-      if (!anchorLines.has(value.line))
-        warnings.push(`${position}: ${prefix}${key} has no effect${adviceFor(key.toLowerCase(), prefix)}`);
+      if (anchorLines.has(value.line)) return;
+      const meant = resembledFlag(key) ?? resembledFlag(`quorate-${key}`);
+      const advice = meant === undefined || meant === key ? adviceFor(key.toLowerCase(), prefix) : `: write ${meant}`;
+      const warning = `${position}: ${prefix}${key} has no effect${advice}`;
+      if (meant !== undefined || /quorate/i.test(key)) addMistake(warning);
+      else warnings.push(warning);
       return;
     }
     const { setting, warning } = decodeSetting(name, value, { position, key: dotted });
     if (setting !== undefined) given.set(name, setting);
-    if (warning !== undefined) warnings.push(`${position}: ${dotted}: ${warning}`);
+    if (warning !== undefined) addMistake(`${position}: ${dotted}: ${warning}`);
   }
 }
 

@@ -4,7 +4,7 @@
  * of a comma-separated string. Ambiguous values are rejected.
  */
 import { messageOf } from "../../base/errors.ts";
-import { parseDuration } from "../../base/duration.ts";
+import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { oddCharacterProblem, oddCharacterHint } from "../../base/odd-characters.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
 import { flags, type FlagName } from "./flags.ts";
@@ -66,15 +66,19 @@ const verbatimSettings = new Set<FlagName>(["initial-cluster-token", "data-dir",
  * @throws {Error} with the location, the key and the problem.
  */
 export function decodeSetting(name: FlagName, node: YamlNode, { position, key }: ValueLocation): Decoded {
-  if (node.kind === "scalar" && node.value === null) return { setting: undefined };
   const { fileType } = flags[name].kind;
+  if (node.kind === "scalar" && node.value === null) {
+    // On the command line, the name alone means true.
+    const isSwitch = name.startsWith("quorate-") && flags[name].default === false && node.written === "";
+    return { setting: undefined, ...(isSwitch && { warning: "without a value it stays off: write true or false" }) };
+  }
   try {
     if (fileType === "string" || commaSeparated.has(name))
       return { setting: decodeText(name, textOf(name, node), position) };
     if (fileType === "[]string") return { setting: listOf(name, node) };
     if (node.kind !== "scalar") throw new Error(`expected a single value, not ${describe(node)}`);
     if (fileType === "bool") return { setting: booleanOf(node) };
-    if (fileType === "time.Duration") return durationOf(node);
+    if (fileType === "time.Duration") return durationOf(name, node);
     return numberOf(name, node);
   } catch (cause) {
     if (cause instanceof FileUrlError) throw cause;
@@ -171,16 +175,27 @@ function booleanOf({ value, written }: YamlScalar): boolean {
   throw new Error(`${JSON.stringify(written)} is neither true nor false${oddCharacterHint(written)}`);
 }
 
-/** As in upstream etcd, a number without a unit means nanoseconds. */
-function durationOf({ value, written }: YamlScalar): Decoded {
+/** As in upstream etcd, a number without a unit means nanoseconds, unless that would discard the history. */
+function unitlessDuration(name: FlagName, written: string, number: number): Decoded {
+  const setting = number / 1e6;
+  if (number <= 0 || setting >= 1000) return { setting };
+  const advice = `write ${number}s for seconds`;
+  if (name === "quorate-space-history") {
+    const safeMs = Math.max(number * 1000, flags[name].default);
+    return { setting: safeMs, warning: `${written} has no unit, so ${formatDuration(safeMs)} is used: ${advice}` };
+  }
+  if (Number.isInteger(setting)) return { setting };
+  const warning = `${written} means ${number} nanoseconds: ${advice}`;
+  // It is below the minimum, whose error would not explain why.
+  if (name.startsWith("quorate-backup-") && setting < 1) throw new Error(warning);
+  return { setting, warning };
+}
+
+function durationOf(name: FlagName, { value, written }: YamlScalar): Decoded {
   const nanoseconds = wholeNumber(value);
   if (nanoseconds !== undefined) {
     if (BigInt.asIntN(64, nanoseconds) !== nanoseconds) throw new Error(`${written} is out of range`);
-    const isTiny = nanoseconds > 0n && nanoseconds < 1000n;
-    const warning = isTiny
-      ? `${written} means ${nanoseconds} nanoseconds: write ${nanoseconds}s for seconds`
-      : undefined;
-    return { setting: Number(nanoseconds) / 1e6, ...(warning === undefined ? {} : { warning }) };
+    return unitlessDuration(name, written, Number(nanoseconds));
   }
   const text = written.trim();
   try {

@@ -11,6 +11,8 @@ import { parseFeatureGates } from "./feature-gates.ts";
 export interface ParsedArguments {
   /** Only the flags that were set, by name. */
   readonly given: Map<FlagName, unknown>;
+  /** The flags that were repeated with another value. */
+  readonly overridden: ReadonlySet<FlagName>;
   /** The obsolete flags that were set, which are accepted and ignored. */
   readonly ignored: readonly string[];
   /** The positional arguments after the flags. */
@@ -26,6 +28,7 @@ export class UsageError extends Error {
 /** @throws {UsageError} with the text of Go's `flag` package. */
 export function parseArguments(args: readonly string[]): ParsedArguments {
   const given = new Map<FlagName, unknown>();
+  const overridden = new Set<FlagName>();
   const ignored: string[] = [];
   let index = 0;
   while (index < args.length) {
@@ -42,7 +45,7 @@ export function parseArguments(args: readonly string[]): ParsedArguments {
     const equals = body.indexOf("=");
     const name = equals < 0 ? body : body.slice(0, equals);
     let value = equals < 0 ? undefined : body.slice(equals + 1);
-    if (name === "help" || name === "h") return { given, ignored, rest: [], help: true };
+    if (name === "help" || name === "h") return { given, overridden, ignored, rest: [], help: true };
     const isIgnored = ignoredFlags.includes(name);
     if (!isFlagName(name) && !isIgnored) throw new UsageError(`flag provided but not defined: -${name}`);
     const isSwitch = isIgnored || (isFlagName(name) && flags[name].kind.isBoolean);
@@ -52,13 +55,14 @@ export function parseArguments(args: readonly string[]): ParsedArguments {
     }
     if (isFlagName(name)) {
       const parsed = parseFlag(name, value ?? "true", value === undefined ? "switch" : "flag");
+      if (given.has(name) && String(given.get(name)) !== String(parsed)) overridden.add(name);
       const earlier = name === "feature-gates" ? given.get(name) : undefined;
       given.set(name, earlier === undefined ? parsed : `${earlier as string},${parsed as string}`);
     } else {
       ignored.push(name);
     }
   }
-  return { given, ignored, rest: args.slice(index), help: false };
+  return { given, overridden, ignored, rest: args.slice(index), help: false };
 }
 
 function parseFlag(name: FlagName, value: string, form: "switch" | "flag"): unknown {

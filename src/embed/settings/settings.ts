@@ -26,10 +26,12 @@ import { parseConfigFile } from "./config-file.ts";
 import { addEnvironment, variableOf } from "./environment.ts";
 import { resolveGates, formatGates, type GateValues } from "./feature-gates.ts";
 import { defaultValues, flags, formerNames, type Flag, type FlagName, type FlagValues } from "./flags.ts";
+import { ignoredSettings, overriddenByFile } from "./ignored-settings.ts";
 import { chooseMemoryLimit, type MemoryLimit } from "./memory-limit.ts";
 import { unsupportedFlagError } from "./unsupported-flags.ts";
 import type { ParsedArguments } from "./parse.ts";
 import { rejectBothNames, validate } from "./validate.ts";
+import { valueMistakes } from "./value-mistakes.ts";
 
 export interface Settings {
   readonly values: FlagValues;
@@ -45,6 +47,8 @@ export interface Settings {
   readonly restoreSource: RepositoryLocation | undefined;
   /** Warnings about deprecated names and ignored lines of the file, to be logged once logging is set up. */
   readonly warnings: readonly string[];
+  /** The warnings about settings that were probably meant differently. `doctor` shows them. */
+  readonly mistakes: readonly string[];
   /** The file that the settings came from. */
   readonly file: string | undefined;
 }
@@ -85,7 +89,14 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
   const restoreSource = restoreSourceOf(values);
   const backup = backupSettings(values);
   const continuousBackup = continuousSettings(values);
-  const warnings = [...(fromFile?.warnings ?? []), ...warningsFor(values, gates, given)];
+  const ignored =
+    file === undefined
+      ? ignoredSettings(parsed, sources.environment, given)
+      : overriddenByFile(parsed, sources.environment, values);
+  const { warnings: misread, corrections } = valueMistakes(values);
+  Object.assign(values, corrections);
+  const mistakes = [...(fromFile?.mistakes ?? []), ...ignored, ...misread];
+  const warnings = [...(fromFile?.warnings ?? []), ...ignored, ...misread, ...warningsFor(values, gates, given)];
   const gatesText = formatGates(gates, values["feature-gates"], given);
   const memoryLimit = chooseMemoryLimit(
     values["quorate-memory-limit"],
@@ -93,7 +104,19 @@ export function resolveSettings(parsed: ParsedArguments, sources: SettingsSource
     sources.cgroupBytes,
   );
   const member = toMemberConfig(values, gates, memoryLimit);
-  return { values, gates, gatesText, member, memoryLimit, backup, continuousBackup, restoreSource, warnings, file };
+  return {
+    values,
+    gates,
+    gatesText,
+    member,
+    memoryLimit,
+    backup,
+    continuousBackup,
+    restoreSource,
+    warnings,
+    mistakes,
+    file,
+  };
 }
 
 /** A copy of the settings with some flags changed. */

@@ -51,8 +51,8 @@ export interface YamlFile {
   readonly anchorLines: ReadonlySet<number>;
   /** Line of a second document, which has no effect. */
   readonly secondDocumentLine: number | undefined;
-  /** The first key that its section has twice. */
-  readonly duplicateKey: { readonly name: string; readonly line: number } | undefined;
+  /** The keys that their section already has. */
+  readonly duplicateKeys: readonly { readonly name: string; readonly line: number }[];
 }
 
 /** Reads only the first document, as etcd does. @throws {YamlSyntaxError} */
@@ -74,7 +74,12 @@ export function parseYamlDocuments(file: string): YamlFile[] {
 function treeOf(document: Document.Parsed, lines: LineCounter): YamlFile {
   const builder = new TreeBuilder(document, lines);
   const root = builder.build(document.contents);
-  return { root, anchorLines: builder.anchorLines, secondDocumentLine: undefined, duplicateKey: builder.duplicateKey };
+  return {
+    root,
+    anchorLines: builder.anchorLines,
+    secondDocumentLine: undefined,
+    duplicateKeys: builder.duplicateKeys,
+  };
 }
 
 interface Composed {
@@ -155,7 +160,7 @@ class TreeBuilder {
   readonly #document: Document.Parsed;
   readonly #lines: LineCounter;
   readonly anchorLines = new Set<number>();
-  duplicateKey: YamlFile["duplicateKey"];
+  readonly duplicateKeys: YamlFile["duplicateKeys"][number][] = [];
   /** Undefined while a node is being built. Each node is built once, so aliases cannot expand exponentially. */
   readonly #built = new Map<unknown, YamlNode | undefined>();
 
@@ -199,7 +204,7 @@ class TreeBuilder {
       const name = this.build(key, keyLine);
       if (name.kind !== "scalar") throw new YamlSyntaxError(keyLine, "a list or a section cannot be a key");
       const text = typeof name.value === "string" ? name.value : name.written;
-      if (written.has(text)) this.duplicateKey ??= { name: text, line: keyLine };
+      if (written.has(text)) this.duplicateKeys.push({ name: text, line: keyLine });
       written.add(text);
       entries.set(text, atLine(built, keyLine));
     }

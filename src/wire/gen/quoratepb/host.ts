@@ -29,7 +29,20 @@ export interface DescribeResponse {
   /** Earliest expiry first. */
   presented: PresentedCertificate[];
   /** Absent in earlier releases. */
-  settings: ClusterSettings | undefined;
+  settings:
+    | ClusterSettings
+    | undefined;
+  /** The settings in which members should agree, except those of a disabled feature. Empty in earlier releases. */
+  compared: ComparedSetting[];
+  /** Settings that were probably meant differently, each with its right spelling. */
+  mistakes: string[];
+}
+
+export interface ComparedSetting {
+  /** The name of the flag. */
+  name: string;
+  /** The value in effect. Equal for all spellings of one value, and in all releases. */
+  value: string;
 }
 
 /** The settings that a new member should share with this one, unless they have their default values. */
@@ -138,7 +151,16 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
 };
 
 function createBaseDescribeResponse(): DescribeResponse {
-  return { supervisor: "", unit: "", dataDir: "", certificates: [], presented: [], settings: undefined };
+  return {
+    supervisor: "",
+    unit: "",
+    dataDir: "",
+    certificates: [],
+    presented: [],
+    settings: undefined,
+    compared: [],
+    mistakes: [],
+  };
 }
 
 export const DescribeResponse: MessageFns<DescribeResponse> = {
@@ -160,6 +182,12 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     }
     if (message.settings !== undefined) {
       ClusterSettings.encode(message.settings, writer.uint32(50).fork()).join();
+    }
+    for (const v of message.compared) {
+      ComparedSetting.encode(v!, writer.uint32(58).fork()).join();
+    }
+    for (const v of message.mistakes) {
+      writer.uint32(66).string(v!);
     }
     return writer;
   },
@@ -225,6 +253,22 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
             message.settings = ClusterSettings.decode(reader, reader.uint32());
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.compared.push(ComparedSetting.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.mistakes.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -249,6 +293,10 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
         ? object.presented.map((e: any) => PresentedCertificate.fromJSON(e))
         : [],
       settings: isSet(object.settings) ? ClusterSettings.fromJSON(object.settings) : undefined,
+      compared: globalThis.Array.isArray(object?.compared)
+        ? object.compared.map((e: any) => ComparedSetting.fromJSON(e))
+        : [],
+      mistakes: globalThis.Array.isArray(object?.mistakes) ? object.mistakes.map((e: any) => globalThis.String(e)) : [],
     };
   },
 
@@ -272,6 +320,12 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     if (message.settings !== undefined) {
       obj.settings = ClusterSettings.toJSON(message.settings);
     }
+    if (message.compared?.length) {
+      obj.compared = message.compared.map((e) => ComparedSetting.toJSON(e));
+    }
+    if (message.mistakes?.length) {
+      obj.mistakes = message.mistakes;
+    }
     return obj;
   },
 
@@ -288,6 +342,93 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     message.settings = (object.settings !== undefined && object.settings !== null)
       ? ClusterSettings.fromPartial(object.settings)
       : undefined;
+    message.compared = object.compared?.map((e) => ComparedSetting.fromPartial(e)) || [];
+    message.mistakes = object.mistakes?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseComparedSetting(): ComparedSetting {
+  return { name: "", value: "" };
+}
+
+export const ComparedSetting: MessageFns<ComparedSetting> = {
+  encode(message: ComparedSetting, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ComparedSetting {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseComparedSetting();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ComparedSetting {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: ComparedSetting): unknown {
+    const obj: any = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<ComparedSetting>, I>>(base?: I): ComparedSetting {
+    return ComparedSetting.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ComparedSetting>, I>>(object: I): ComparedSetting {
+    const message = createBaseComparedSetting();
+    message.name = object.name ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
