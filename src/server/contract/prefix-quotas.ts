@@ -32,6 +32,14 @@ export interface QuotaUsage {
   readonly prefixes: readonly (PrefixTotals & { readonly prefix: Uint8Array })[];
 }
 
+export interface QuotaRejection {
+  /** The rule's prefix, or a child. */
+  readonly prefix: Uint8Array;
+  /** As in the limits file. */
+  readonly limit: "bytes" | "keys" | "history";
+  readonly ageMs: number;
+}
+
 /**
  * Gives back the quota that a write has reserved. Call it exactly once, when the write's proposal has settled.
  *
@@ -49,6 +57,8 @@ export interface PrefixQuotas {
   /** The last periodic measurement. */
   readonly latest: readonly QuotaUsage[];
   configure(limits: Limits): void;
+  /** Undefined if the rule has rejected no write since it last changed. */
+  lastRejectionOf(rule: QuotaRule): QuotaRejection | undefined;
   /**
    * Reserves quota for a write that fits by this member's state, which may be stale.
    *

@@ -3,7 +3,8 @@ import type { Limits } from "../../wire/gen/quoratepb/space.ts";
 import type { PrefixQuotas, QuotaUsage } from "../contract/prefix-quotas.ts";
 
 /** @returns undefined without a limits file. */
-export function limitsMessage({ limits, fileError }: PrefixQuotas, usages: readonly QuotaUsage[]): Limits | undefined {
+export function limitsMessage(quotas: PrefixQuotas, usages: readonly QuotaUsage[]): Limits | undefined {
+  const { limits, fileError } = quotas;
   if (limits === undefined) return undefined;
   return {
     fingerprint: limits.fingerprint,
@@ -18,6 +19,7 @@ export function limitsMessage({ limits, fileError }: PrefixQuotas, usages: reado
       keysLimit: finite(rule.limits.keys),
       historyLimit: finite(rule.limits.historyBytes),
       exceededWrites,
+      lastRejection: quotas.lastRejectionOf(rule),
       children,
       prefixes: [...prefixes],
     })),

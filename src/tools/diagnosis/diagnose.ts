@@ -15,10 +15,11 @@ import { checkCompaction } from "./checks/history.ts";
 import { checkLearners } from "./checks/learners.ts";
 import { checkLinks } from "./checks/links.ts";
 import { checkLag, checkVersions } from "./checks/members.ts";
-import { checkLimitsFiles, checkPrefixQuotas } from "./checks/prefix-quotas.ts";
+import { checkLimitsFiles, checkPrefixQuotas, checkQuotaPrefixes } from "./checks/prefix-quotas.ts";
 import { checkQuorum, checkReachability, hasQuorum } from "./checks/quorum.ts";
 import { type Draft, finish } from "./checks/remedies.ts";
 import { checkSecondCluster } from "./checks/second-cluster.ts";
+import { checkDifferentSettings, checkMistakenSettings, settingsLimitations } from "./checks/settings.ts";
 import { checkAlarms, checkSpace } from "./checks/space.ts";
 import { checkErrors, checkLatency, checkReadTraffic } from "./checks/symptoms.ts";
 import { checkWalVolumes } from "./checks/wal-volume.ts";
@@ -51,7 +52,10 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkElections,
   checkClocks,
   checkSpace,
+  checkMistakenSettings,
+  checkDifferentSettings,
   checkLimitsFiles,
+  checkQuotaPrefixes,
   checkAuditLog,
   checkPrefixQuotas,
   checkWalVolumes,
@@ -79,7 +83,7 @@ export function diagnose(observation: Observation, options: CheckOptions = {}): 
     hasQuorum: hasQuorum(observation),
     members: observation.members.map((member) => summarize(member, observation)),
     findings: findings.sort((one, other) => ranks[one.severity] - ranks[other.severity]),
-    limitations: [...limitationsOf(observation), ...uncomparedHashes(options)],
+    limitations: [...limitationsOf(observation), ...settingsLimitations(observation), ...uncomparedHashes(options)],
   };
 }
 

@@ -1,5 +1,6 @@
 /** Reports a member's prefix quotas, and compares the limits of members. */
 import { asBuffer } from "../../base/bytes.ts";
+import { quotaPrefixWarning } from "../../base/prefix-mistakes.ts";
 import { printableKey } from "../../base/printable-key.ts";
 import { printableText } from "../../base/printable-text.ts";
 import { quotaShare } from "../../server/contract/prefix-quotas.ts";
@@ -17,7 +18,7 @@ export function limitsReport({ fingerprint, fileError, quotas }: Limits): Limits
 }
 
 function quotaReport(quota: PrefixQuota): QuotaReport {
-  const { bytesLimit, keysLimit, historyLimit } = quota;
+  const { bytesLimit, keysLimit, historyLimit, lastRejection } = quota;
   const limits = {
     liveBytes: bytesLimit ?? Infinity,
     keys: keysLimit ?? Infinity,
@@ -29,6 +30,13 @@ function quotaReport(quota: PrefixQuota): QuotaReport {
     mode: quota.isEnforced ? "enforce" : "report",
     children: quota.isPerChild ? quota.children : undefined,
     exceededWrites: quota.exceededWrites,
+    lastRejection: lastRejection && {
+      prefix: printableKey(lastRejection.prefix),
+      prefixBase64: asBuffer(lastRejection.prefix).toString("base64"),
+      limit: printableText(lastRejection.limit),
+      ageMs: Math.round(lastRejection.ageMs),
+    },
+    warning: isConfirmedByKeys(quota) ? undefined : quotaPrefixWarning(quota.prefix, quota.isPerChild),
     usage: quota.prefixes.map((used) => ({
       prefix: printableKey(used.prefix),
       prefixBase64: asBuffer(used.prefix).toString("base64"),
@@ -38,6 +46,11 @@ function quotaReport(quota: PrefixQuota): QuotaReport {
       history: { used: used.historyBytes, limit: historyLimit },
     })),
   };
+}
+
+/** Keys below an unusual prefix show that it is meant literally, unless they are in a child without a name. */
+function isConfirmedByKeys({ prefix, prefixes }: PrefixQuota): boolean {
+  return prefixes.some(({ keys }) => keys > 0) && prefixes.every((used) => used.prefix.length !== prefix.length + 1);
 }
 
 /** Such as `3 MB of 200 MB`. */

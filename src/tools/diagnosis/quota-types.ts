@@ -17,6 +17,12 @@ export interface QuotaPrefixReport {
   readonly history: QuotaAmount;
 }
 
+export interface QuotaRejectionReport extends Pick<QuotaPrefixReport, "prefix" | "prefixBase64"> {
+  /** `bytes`, `keys` or `history`. */
+  readonly limit: string;
+  readonly ageMs: number;
+}
+
 export interface QuotaReport {
   readonly name: string;
   /** Printable. */
@@ -26,6 +32,10 @@ export interface QuotaReport {
   readonly children?: number | undefined;
   /** Writes beyond the quota on this member since it started. */
   readonly exceededWrites: number;
+  /** The last write that this member rejected since the quota changed. */
+  readonly lastRejection?: QuotaRejectionReport | undefined;
+  /** Why the prefix is probably mistyped. */
+  readonly warning?: string | undefined;
   /** The quota's prefix, or its fullest children. */
   readonly usage: readonly QuotaPrefixReport[];
 }

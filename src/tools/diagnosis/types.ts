@@ -24,6 +24,7 @@ export type CheckName =
   | "prefix-quota"
   | "limits-file"
   | "audit-log"
+  | "settings"
   | "missing-compaction"
   | "alarm"
   | "expiring-certificate"

@@ -8,6 +8,7 @@ import type { MemberConfig } from "../../contract/config.ts";
 import {
   type Limits,
   type PrefixQuotas,
+  type QuotaRejection,
   type QuotaRule,
   quotaShare,
   type QuotaUsage,
@@ -94,6 +95,10 @@ export class MemberPrefixQuotas implements PrefixQuotas {
     for (const violation of violations) this.#violations.record(violation);
     if (release === undefined) throw new EtcdError("noSpace");
     return this.#asNewest(release);
+  }
+
+  lastRejectionOf(rule: QuotaRule): QuotaRejection | undefined {
+    return this.#violations.lastRejectionOf(rule);
   }
 
   *measure(childrenMax: number): Steps<QuotaUsage[]> {

@@ -1,9 +1,10 @@
 /** Counts and logs the writes beyond each quota. The client gets only etcd's error, so the details are here. */
+import { compareBytes } from "../../../base/bytes.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import type { Logger } from "../../../platform/logger.ts";
-import type { QuotaRule } from "../../contract/prefix-quotas.ts";
+import type { QuotaRejection, QuotaRule } from "../../contract/prefix-quotas.ts";
 import type { Violation } from "./admission.ts";
 import { prefixBytes } from "./rule-table.ts";
 
@@ -11,10 +12,16 @@ const LOG_INTERVAL_MS = 60_000;
 /** As in the limits file. */
 const limitNames = { liveBytes: "bytes", keys: "keys", historyBytes: "history" } as const;
 
+interface Entry {
+  writes: number;
+  loggedMs: number;
+  rejected?: Pick<Violation, "rule" | "prefix" | "resource"> & { readonly atMs: number };
+}
+
 export class ViolationLog {
   readonly #clock: Clock;
   readonly #log: Logger;
-  readonly #byName = new Map<string, { writes: number; loggedMs: number }>();
+  readonly #byName = new Map<string, Entry>();
 
   constructor(clock: Clock, log: Logger) {
     this.#clock = clock;
@@ -23,6 +30,15 @@ export class ViolationLog {
 
   writesOf({ name }: QuotaRule): number {
     return this.#byName.get(name)?.writes ?? 0;
+  }
+
+  lastRejectionOf(current: QuotaRule): QuotaRejection | undefined {
+    const rejected = this.#byName.get(current.name)?.rejected;
+    if (rejected === undefined || !current.isEnforced) return undefined;
+    const { rule, prefix, resource, atMs } = rejected;
+    const hasSameScope = compareBytes(rule.prefix, current.prefix) === 0 && rule.isPerChild === current.isPerChild;
+    if (!hasSameScope || rule.limits[resource] !== current.limits[resource]) return undefined;
+    return { prefix: prefixBytes(prefix), limit: limitNames[resource], ageMs: this.#clock.monotonic() - atMs };
   }
 
   /** Forgets the counts of all other rules. */
@@ -36,6 +52,7 @@ export class ViolationLog {
     this.#byName.set(rule.name, entry);
     entry.writes++;
     const nowMs = this.#clock.monotonic();
+    if (rule.isEnforced) entry.rejected = { rule, prefix, resource, atMs: nowMs };
     if (nowMs - entry.loggedMs < LOG_INTERVAL_MS) return;
     entry.loggedMs = nowMs;
     const format = resource === "keys" ? String : humanSize;

@@ -1,10 +1,10 @@
-/** Prefixes near their quota, and limits files that are invalid or differ between members. */
+/** Prefixes near their quota, and limits files that are invalid, mistyped or differ between members. */
 import { printableText } from "../../../base/printable-text.ts";
 import type { Observation } from "../observation.ts";
 import { amountText, limitsDifferences, limitsReport } from "../prefix-quotas.ts";
-import type { QuotaPrefixReport } from "../quota-types.ts";
+import type { QuotaPrefixReport, QuotaReport } from "../quota-types.ts";
 import { connected } from "../shell.ts";
-import { percent, size } from "../text.ts";
+import { duration, percent, size } from "../text.ts";
 import type { Step } from "../types.ts";
 import { change, type Draft, hostOf, inspect, thisMachine } from "./remedies.ts";
 
@@ -46,31 +46,80 @@ export function checkLimitsFiles(observation: Observation): Draft[] {
   ];
 }
 
-export function checkPrefixQuotas(observation: Observation): Draft[] {
-  const rows = observation.members
-    .flatMap(({ health }) => (health?.limits === undefined ? [] : limitsReport(health.limits).quotas))
-    .flatMap(({ mode, usage }) => usage.filter(({ share }) => share >= shareMax).map((used) => ({ mode, used })))
-    .sort((a, b) => a.mode.localeCompare(b.mode, "en") || b.used.share - a.used.share);
-  const fullest = new Map<string, (typeof rows)[number]>();
-  for (const row of rows) if (!fullest.has(row.used.prefixBase64)) fullest.set(row.used.prefixBase64, row);
-  return [...fullest.values()].slice(0, findingsMax).map(({ mode, used }) => ({
-    check: "prefix-quota",
-    severity: mode === "enforce" ? "warning" : "info",
-    summary: `The prefix ${used.prefix} uses ${percent(used.share)} of its quota`,
-    members: [],
-    evidence: [
-      `live data: ${amountText(used.bytes, size)}; keys: ${amountText(used.keys, String)}; history: ${amountText(used.history, size)}`,
-      mode === "enforce" ? "writes beyond the quota are rejected" : "the quota only reports, and rejects no write",
-    ],
-    advice: adviceFor(used),
-    steps: [usageStep(observation), change("low", "every member", "Raise the quota in the limits file.", reloaded)],
-  }));
+export function checkQuotaPrefixes(observation: Observation): Draft[] {
+  const mistyped = quotasOf(observation).filter(({ warning }) => warning !== undefined);
+  if (mistyped.length === 0) return [];
+  return [
+    {
+      check: "limits-file",
+      severity: "warning",
+      summary: "A prefix in the limits file is probably mistyped",
+      members: [...new Set(mistyped.map(({ member }) => member))],
+      evidence: [...new Set(mistyped.map(({ name, warning }) => `quota ${name}: ${warning}`))].slice(0, findingsMax),
+      advice:
+        "The prefix is used as written. Its keys may already exceed the quota, so try the correction with mode: report.",
+      steps: [usageStep(observation), change("low", "every member", "Correct the limits file.", reloaded)],
+    },
+  ];
 }
 
-function adviceFor({ history, share }: QuotaPrefixReport): string {
-  return history.used / (history.limit ?? Infinity) < share
-    ? "Delete keys below the prefix, or raise its quota."
-    : "Only a compaction frees history. Find the client that rewrites these keys, or raise the history limit.";
+/** A large write is rejected at any usage, and the rejected child need not be among the fullest. */
+export function checkPrefixQuotas(observation: Observation): Draft[] {
+  const quotas = quotasOf(observation);
+  const rejections = quotas.flatMap(({ member, name, lastRejection: last }) =>
+    last === undefined || last.ageMs > observation.windowSeconds * 1000 ? [] : [{ member, name, ...last }],
+  );
+  const rows = quotas
+    .flatMap(({ mode, usage }) => usage.map((used) => ({ mode, ...used })))
+    .filter(
+      ({ mode, share, prefixBase64: id }) =>
+        share >= shareMax || (mode === "enforce" && rejections.some((each) => each.prefixBase64 === id)),
+    )
+    .sort((a, b) => a.mode.localeCompare(b.mode, "en") || b.share - a.share);
+  const prefixes = new Map([...rejections, ...rows].map(({ prefixBase64, prefix }) => [prefixBase64, prefix]));
+  return [...prefixes].slice(0, findingsMax).map(([id, prefix]) => {
+    const used = rows.find((row) => row.prefixBase64 === id);
+    const rejected = rejections.filter((each) => each.prefixBase64 === id);
+    const isEnforced = rejected.length > 0 || used?.mode === "enforce";
+    const states = [
+      ...(used === undefined ? [] : [`uses ${percent(used.share)} of its quota`]),
+      ...(rejected.length === 0 ? [] : ["is rejecting writes"]),
+    ];
+    const isHistory =
+      rejected.length > 0 ? rejected[0].limit === "history" : used !== undefined && isHistoryFullest(used);
+    return {
+      check: "prefix-quota",
+      severity: isEnforced ? "warning" : "info",
+      summary: `The prefix ${prefix} ${states.join(" and ")}`,
+      members: [],
+      evidence: [
+        ...(used === undefined ? [] : [usageText(used)]),
+        isEnforced ? "writes beyond the quota are rejected" : "the quota only reports, and rejects no write",
+        ...rejected.map(
+          ({ member, name, limit, ageMs }) =>
+            `${member} rejected a write ${duration(ageMs)} ago for the ${limit} limit of quota ${name}`,
+        ),
+      ],
+      advice: isHistory
+        ? "Only a compaction frees history. Find the client that rewrites these keys, or raise the history limit."
+        : "Delete keys below the prefix, or raise its quota.",
+      steps: [usageStep(observation), change("low", "every member", "Raise the quota in the limits file.", reloaded)],
+    };
+  });
+}
+
+function quotasOf({ members }: Observation): (QuotaReport & { readonly member: string })[] {
+  return members.flatMap(({ name, health }) =>
+    health?.limits === undefined ? [] : limitsReport(health.limits).quotas.map((quota) => ({ ...quota, member: name })),
+  );
+}
+
+function usageText({ bytes, keys, history }: QuotaPrefixReport): string {
+  return `live data: ${amountText(bytes, size)}; keys: ${amountText(keys, String)}; history: ${amountText(history, size)}`;
+}
+
+function isHistoryFullest({ history, share }: QuotaPrefixReport): boolean {
+  return history.used / (history.limit ?? Infinity) >= share;
 }
 
 function usageStep(observation: Observation): Step {

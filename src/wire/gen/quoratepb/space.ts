@@ -79,6 +79,16 @@ export interface PrefixQuota {
   children: number;
   /** The quota's prefix, or its fullest children in descending order. */
   prefixes: QuotaUsage[];
+  /** Absent if this member has rejected no write since the quota last changed, and in earlier releases. */
+  lastRejection: QuotaRejection | undefined;
+}
+
+export interface QuotaRejection {
+  /** The quota's prefix, or a child. */
+  prefix: Uint8Array;
+  /** bytes, keys or history. */
+  limit: string;
+  ageMs: number;
 }
 
 export interface QuotaUsage {
@@ -612,6 +622,7 @@ function createBasePrefixQuota(): PrefixQuota {
     exceededWrites: 0,
     children: 0,
     prefixes: [],
+    lastRejection: undefined,
   };
 }
 
@@ -646,6 +657,9 @@ export const PrefixQuota: MessageFns<PrefixQuota> = {
     }
     for (const v of message.prefixes) {
       QuotaUsage.encode(v!, writer.uint32(82).fork()).join();
+    }
+    if (message.lastRejection !== undefined) {
+      QuotaRejection.encode(message.lastRejection, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -743,6 +757,14 @@ export const PrefixQuota: MessageFns<PrefixQuota> = {
             message.prefixes.push(QuotaUsage.decode(reader, reader.uint32()));
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.lastRejection = QuotaRejection.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -769,6 +791,7 @@ export const PrefixQuota: MessageFns<PrefixQuota> = {
       prefixes: globalThis.Array.isArray(object?.prefixes)
         ? object.prefixes.map((e: any) => QuotaUsage.fromJSON(e))
         : [],
+      lastRejection: isSet(object.last_rejection) ? QuotaRejection.fromJSON(object.last_rejection) : undefined,
     };
   },
 
@@ -804,6 +827,9 @@ export const PrefixQuota: MessageFns<PrefixQuota> = {
     if (message.prefixes?.length) {
       obj.prefixes = message.prefixes.map((e) => QuotaUsage.toJSON(e));
     }
+    if (message.lastRejection !== undefined) {
+      obj.last_rejection = QuotaRejection.toJSON(message.lastRejection);
+    }
     return obj;
   },
 
@@ -822,6 +848,110 @@ export const PrefixQuota: MessageFns<PrefixQuota> = {
     message.exceededWrites = object.exceededWrites ?? 0;
     message.children = object.children ?? 0;
     message.prefixes = object.prefixes?.map((e) => QuotaUsage.fromPartial(e)) || [];
+    message.lastRejection = (object.lastRejection !== undefined && object.lastRejection !== null)
+      ? QuotaRejection.fromPartial(object.lastRejection)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseQuotaRejection(): QuotaRejection {
+  return { prefix: new Uint8Array(0), limit: "", ageMs: 0 };
+}
+
+export const QuotaRejection: MessageFns<QuotaRejection> = {
+  encode(message: QuotaRejection, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.limit !== "") {
+      writer.uint32(18).string(message.limit);
+    }
+    if (message.ageMs !== 0) {
+      writer.uint32(25).double(message.ageMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QuotaRejection {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuotaRejection();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.limit = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.ageMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): QuotaRejection {
+    return {
+      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : new Uint8Array(0),
+      limit: isSet(object.limit) ? globalThis.String(object.limit) : "",
+      ageMs: isSet(object.age_ms) ? globalThis.Number(object.age_ms) : 0,
+    };
+  },
+
+  toJSON(message: QuotaRejection): unknown {
+    const obj: any = {};
+    if (message.prefix.length !== 0) {
+      obj.prefix = base64FromBytes(message.prefix);
+    }
+    if (message.limit !== "") {
+      obj.limit = message.limit;
+    }
+    if (message.ageMs !== 0) {
+      obj.age_ms = floatToJson(message.ageMs);
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<QuotaRejection>, I>>(base?: I): QuotaRejection {
+    return QuotaRejection.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<QuotaRejection>, I>>(object: I): QuotaRejection {
+    const message = createBaseQuotaRejection();
+    message.prefix = object.prefix ?? new Uint8Array(0);
+    message.limit = object.limit ?? "";
+    message.ageMs = object.ageMs ?? 0;
     return message;
   },
 };

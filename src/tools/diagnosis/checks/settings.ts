@@ -1,0 +1,102 @@
+/** Settings that differ between members, and settings that a member reports as probably mistaken. */
+import { printableText } from "../../../base/printable-text.ts";
+import type { Observation, ObservedMember } from "../observation.ts";
+import { listNames } from "../text.ts";
+import { change, type Draft, hostOf, reconfigureStep } from "./remedies.ts";
+
+const consequences: readonly (readonly [flags: RegExp, consequence: string])[] = [
+  [/^quota-/, "the member with the smallest quota runs out of space first, and a voter's alarm stops all writes"],
+  [/^quorate-audit-/, "each member records only the requests that it receives, by its own settings"],
+  [/^quorate-backup-schedule/, "scheduled backups stop while the members with a schedule are down"],
+  [/^quorate-backup-/, "the backup depends on which member takes it"],
+  [/^heartbeat-|^election-/, "a member with shorter timeouts can start needless elections"],
+  [/^max-/, "a request that one member accepts can be rejected by another"],
+  [/^auto-compaction-|^quorate-space-/, "the retained history and the free space depend on which member acts"],
+];
+const restartConsequence = "The clients of a restarting member must reconnect.";
+
+export function checkDifferentSettings(observation: Observation): Draft[] {
+  const members = observation.members
+    .filter(({ isProxy }) => isProxy !== true)
+    .map((member) => ({ ...member, settings: knownSettings(member) }));
+  const flags = new Set(members.flatMap(({ settings }) => [...settings.keys()]));
+  return [...flags].flatMap((flag): Draft[] => {
+    const groups = new Map<string, ObservedMember[]>();
+    for (const member of members) {
+      const value = member.settings.get(flag);
+      if (value !== undefined) groups.set(value, [...(groups.get(value) ?? []), member]);
+    }
+    if (!differ([...groups.keys()])) return [];
+    const ofVoters = [...groups].filter(([, group]) => group.some(({ isLearner }) => !isLearner));
+    // A learner changes only itself, and one member may take the scheduled backups for all.
+    const isHarmful = differ(ofVoters.map(([value]) => value)) && flag !== "quorate-backup-schedule";
+    const consequence = consequences.find(([pattern]) => pattern.test(flag))?.[1];
+    return [
+      {
+        check: "settings",
+        severity: isHarmful ? "warning" : "info",
+        summary: `The members differ in --${flag}`,
+        members: [],
+        evidence: [
+          ...[...groups].map(([value, group]) => `${group.map(({ name }) => name).join(", ")}: ${value}`),
+          ...(consequence === undefined ? [] : [consequence]),
+        ],
+        advice: "Unless a change is being rolled out, choose one value for all members.",
+        steps: [reconfigureStep(observation, `the same --${flag}`, restartConsequence)],
+      },
+    ];
+  });
+}
+
+export function checkMistakenSettings({ members }: Observation): Draft[] {
+  return members.flatMap((member): Draft[] => {
+    const mistakes = member.host?.mistakes ?? [];
+    if (mistakes.length === 0 || member.isProxy === true) return [];
+    const action = "Correct the configuration. If it is the member's own, restart one member at a time.";
+    return [
+      {
+        check: "settings",
+        severity: "warning",
+        summary: `The configuration of ${member.name} probably has a mistake`,
+        members: [member.name],
+        evidence: mistakes.map((text) => printableText(text)),
+        advice: "Each line states the correction.",
+        steps: [change("disruptive", hostOf(member), action, restartConsequence)],
+      },
+    ];
+  });
+}
+
+export function settingsLimitations({ members }: Observation): string[] {
+  const names = (wanted: (member: ObservedMember) => boolean): string =>
+    listNames(members.filter((member) => member.isProxy !== true && wanted(member)).map(({ name }) => name));
+  const earlier = members.length > 1 ? names(({ host }) => host?.compared.length === 0) : "";
+  const isAudited = members.some((member) => knownSettings(member).get("quorate-audit-log") === "set");
+  const upstream = isAudited ? names(({ access }) => access === "unsupported") : "";
+  return [
+    ...(earlier === "" ? [] : [`Most settings of ${earlier} were not compared: this needs a later release.`]),
+    ...(upstream === "" ? [] : [`Requests to ${upstream} are not audited: upstream etcd has no audit log.`]),
+  ];
+}
+
+/** `set` stands for any value. */
+function differ(values: readonly string[]): boolean {
+  return values.filter((value) => value !== "set" || values.includes("not set")).length > 1;
+}
+
+/** Printable values by flag. A value that the member does not report is unknown, not the default. */
+function knownSettings({ status, metrics, health, host }: ObservedMember): Map<string, string> {
+  const settings = new Map<string, string>();
+  // Before 3.6 only the metrics have the quota.
+  const quota = Number(status?.dbSizeQuota ?? 0n) || (metrics?.value("etcd_server_quota_backend_bytes") ?? 0);
+  if (quota !== 0)
+    settings.set("quota-backend-bytes", quota < 0 || quota >= Number.MAX_SAFE_INTEGER ? "unlimited" : String(quota));
+  if (health !== undefined && metrics?.value("quorate_build_info") !== undefined) {
+    // An earlier release shows only whether these are enabled.
+    const presence = (metric: string): string => (metrics.value(metric) === undefined ? "not set" : "set");
+    settings.set("quorate-audit-log", presence("quorate_audit_failing"));
+    settings.set("quorate-backup-url", presence("quorate_backup_uploader"));
+  }
+  for (const { name, value } of host?.compared ?? []) settings.set(printableText(name), printableText(value));
+  return settings;
+}
