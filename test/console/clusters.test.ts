@@ -62,7 +62,10 @@ test("Space shows the usage of prefix quotas, and members whose limits differ", 
   const [cluster, client] = await startCluster([undefined, undefined]);
   const [member] = cluster.members;
   const path = join(cluster.folder, "limits.yaml");
-  writeFileSync(path, "quotas: [{ prefix: /team/, each-child: true, keys: 40 }]");
+  writeFileSync(
+    path,
+    "quotas: [{ prefix: /team/, each-child: true, keys: 40 }, { prefix: /team/, keys: 1 }, { prefix: /x/*, keys: 1 }]",
+  );
   await member.stop();
   await cluster.start(member, undefined, [`--quorate-limits-file=${path}`]);
   const [page] = await openConsole(client);
@@ -70,6 +73,10 @@ test("Space shows the usage of prefix quotas, and members whose limits differ", 
   await shows(page, "The members enforce different prefix quotas");
   await page.getByLabel("Member", { exact: true }).selectOption(member.endpoint);
   await shows(region(page, "Prefix quotas"), "30 of 40");
+  const rows = region(page, "Prefix quotas").getByRole("row");
+  await shows(rows.filter({ hasText: "30 of 40" }), "OK");
+  await rows.filter({ hasText: "Over quota" }).locator(".bar > .critical").waitFor();
+  await shows(page, 'write "/x/"');
   await expectAccessible(page);
 });
 

@@ -4,6 +4,9 @@ import { useState } from "preact/hooks";
 import { pause } from "../query.ts";
 import { Icon, type IconName } from "./icon.tsx";
 
+/** Where `quorate doctor` starts to report a quota. */
+export const nearlyFullShare = 0.8;
+
 export type Tone = "neutral" | "good" | "info" | "warning" | "critical";
 
 export function Badge({ tone = "neutral", children }: { tone?: Tone; children: ComponentChildren }) {
@@ -112,6 +115,11 @@ export function Bar({ parts }: { parts: readonly (readonly [share: number, colou
       ))}
     </span>
   );
+}
+
+/** The used part of a quota. A bar ends at 100 %, so its colour shows the state. */
+export function QuotaBar({ share, colour }: { share: number; colour: string }) {
+  return <Bar parts={[[share, share >= 1 ? "critical" : share >= nearlyFullShare ? "warning" : colour]]} />;
 }
 
 export function Legend({ items }: { items: readonly (readonly [colour: string, label: string])[] }) {

@@ -1,7 +1,7 @@
 /** The Overview screen: findings first, then members, the timeline, charts and backups. */
 import type { Diagnosis, MemberSummary } from "../../../diagnosis/types.ts";
 import { call } from "../client.ts";
-import { Badge, Bar, Card } from "../components/controls.tsx";
+import { Badge, Card, QuotaBar } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Limitations, Loaded, toneIcons } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
@@ -144,7 +144,7 @@ function Database({ dbBytes, quotaBytes }: MemberSummary) {
       <span>
         {size(dbBytes)} <span class="muted">of {size(quotaBytes)}</span>
       </span>
-      <Bar parts={[[dbBytes / quotaBytes, "series-1"]]} />
+      <QuotaBar share={dbBytes / quotaBytes} colour="series-1" />
     </span>
   );
 }

@@ -1,10 +1,12 @@
 /** The prefix quotas on the Space screen. */
 import type { QuotaAmount, QuotaPrefixReport, QuotaReport } from "../../../diagnosis/quota-types.ts";
 import type { Space } from "../../api.ts";
-import { Bar, Card } from "../components/controls.tsx";
+import { Badge, Card, nearlyFullShare, QuotaBar } from "../components/controls.tsx";
 import { Notice } from "../components/states.tsx";
 import { type Column, Table } from "../components/table.tsx";
 import { count, percent, size } from "../format.ts";
+
+const recentMs = 300_000;
 
 type Row = QuotaPrefixReport & { readonly quota: QuotaReport };
 
@@ -27,6 +29,13 @@ export function Quotas({ limits }: Pick<Space, "limits">) {
       {limits.fileError !== undefined && (
         <Notice tone="warning">This member keeps its previous limits: {limits.fileError}</Notice>
       )}
+      {limits.quotas
+        .filter(({ warning }) => warning !== undefined)
+        .map(({ name, warning }) => (
+          <Notice key={name} tone="warning">
+            Quota {name}: {warning}
+          </Notice>
+        ))}
       <Card title="Prefix quotas">
         <Table
           label="Prefix quotas"
@@ -42,13 +51,14 @@ export function Quotas({ limits }: Pick<Space, "limits">) {
 const columns: Column<Row>[] = [
   { title: "Prefix", kind: "wide", cell: ({ prefix }) => <span class="mono">{prefix}</span> },
   { title: "Quota", cell: ({ quota }) => `${quota.name}${quota.mode === "report" ? " (report only)" : ""}` },
+  { title: "State", cell: state },
   {
     title: "Used",
     kind: "number",
     cell: ({ share }) => (
       <span class="with-bar">
         {percent(share)}
-        <Bar parts={[[share, "live"]]} />
+        <QuotaBar share={share} colour="live" />
       </span>
     ),
   },
@@ -56,6 +66,15 @@ const columns: Column<Row>[] = [
   { title: "Keys", kind: "number", cell: ({ keys }) => amount(keys, count) },
   { title: "History", kind: "number", cell: ({ history }) => amount(history, size) },
 ];
+
+function state({ prefixBase64, share, quota: { mode, lastRejection, warning } }: Row) {
+  const tone = mode === "enforce" ? "critical" : "warning";
+  if (lastRejection?.prefixBase64 === prefixBase64 && lastRejection.ageMs <= recentMs)
+    return <Badge tone={tone}>Rejecting writes</Badge>;
+  if (share >= 1) return <Badge tone={tone}>{share > 1 ? "Over quota" : "Full"}</Badge>;
+  if (share >= nearlyFullShare) return <Badge tone="warning">Nearly full</Badge>;
+  return warning === undefined ? <Badge tone="good">OK</Badge> : <Badge tone="warning">Check prefix</Badge>;
+}
 
 function amount({ used, limit }: QuotaAmount, format: (value: number) => string): string {
   return limit === undefined ? format(used) : `${format(used)} of ${format(limit)}`;
