@@ -6,6 +6,7 @@ import { openContext, request } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments } from "../../shared/failure.ts";
 import { wantsJson } from "../output-format.ts";
+import { remainingDifferences } from "./remaining-differences.ts";
 
 const alarmTypes = new Map([
   ["NOSPACE", AlarmType.NOSPACE],
@@ -17,8 +18,8 @@ export const disarmCommand: Command = {
   synopsis: "<NOSPACE or CORRUPT>",
   summary: "Disarms one type of alarm and leaves the other raised",
   description:
-    "Unlike etcdctl alarm disarm, it disarms only the named alarm. It does not check that the cause is gone: run " +
-    "quorate doctor first.",
+    "Unlike etcdctl alarm disarm, it disarms only the named alarm. It does so even if the cause remains: run " +
+    "quorate doctor first. After disarming CORRUPT it compares the members' data, and warns on stderr if they still differ.",
   example: "quorate disarm NOSPACE\nquorate disarm CORRUPT --member 8e9e05c52164694d",
   exitCodes: { 1: "The cluster did not respond, or rejected the request.", 2: "Authentication failed." },
   flags: [
@@ -36,7 +37,8 @@ async function run(invocation: Invocation): Promise<void> {
   if ((flags.changed("member") && ids.length === 0) || ids.some((id) => !/^[\da-f]{1,16}$/i.test(id))) {
     throw badArguments("--member takes hexadecimal member IDs, as etcdctl member list prints them");
   }
-  const { connect, timeoutMs } = await openContext(invocation);
+  const context = await openContext(invocation);
+  const { connect, timeoutMs } = context;
   const client = await connect();
   const { alarms } = await request(client.call(methods.alarm, { action: AlarmAction.GET }, { timeoutMs }));
   const selected = alarms.filter(
@@ -50,4 +52,7 @@ async function run(invocation: Invocation): Promise<void> {
   const disarmed = selected.map(({ memberID }) => ({ memberId: formatId(memberID), type }));
   if (isJson) terminal.output.write(`${JSON.stringify({ disarmed })}\n`);
   else if (selected.length === 0) terminal.output.write(`No matching ${type} alarm is raised.\n`);
+  if (alarm !== AlarmType.CORRUPT || selected.length === 0) return;
+  // The comparison needs linearizable reads, which the alarm rejects.
+  for (const line of await remainingDifferences(context)) terminal.error.write(`${line}\n`);
 }
