@@ -52,7 +52,7 @@ class Call {
   readonly totalSentBytes = 30;
   readonly isSending = false;
   readonly remote = { host: "10.0.0.1", port: 1 };
-  readonly connectionNotes = { client: undefined };
+  readonly connection = { identity: undefined };
   profile: unknown = undefined;
   readonly method: MethodStats;
   readonly #userAgent: string;

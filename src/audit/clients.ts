@@ -1,8 +1,7 @@
-/** Identifies the client of a call. The result, with its encoded fields, is cached on the connection. */
-import type { AuthStore } from "../auth/auth-store.ts";
-import { bareToken } from "../auth/tokens.ts";
+/** The encoded fields and the rules of a client. */
 import type { CallOrigin, MeteredCall } from "../grpc/calls.ts";
 import { type Address, addressText } from "../platform/address.ts";
+import type { ClientIdentity } from "../server/contract/client-identity.ts";
 import { encodeName } from "../wire/exact-names.ts";
 import { shareOf } from "./queue.ts";
 import { ascii, quoted } from "./record-buffer.ts";
@@ -17,14 +16,6 @@ export interface AuditClient {
   readonly selector: Selector;
   /** See {@link shareOf}. */
   readonly share: number;
-}
-
-interface CallClient extends AuditClient {
-  readonly token: string | undefined;
-  readonly userAgent: string | undefined;
-  readonly isAuthEnabled: boolean;
-  /** The token may become valid when this member applies the entry that assigns it. */
-  readonly hasUnknownToken: boolean;
 }
 
 export function auditClient(
@@ -56,39 +47,23 @@ export function auditClient(
 }
 
 export class AuditClients {
-  readonly #auth: Pick<AuthStore, "isEnabled" | "tokens">;
   readonly #rules: readonly AuditRule[];
   readonly #certificatesNameUsers: boolean;
+  readonly #clients = new WeakMap<ClientIdentity, AuditClient>();
 
-  constructor(auth: Pick<AuthStore, "isEnabled" | "tokens">, rules: readonly AuditRule[], clientCertAuth: boolean) {
-    this.#auth = auth;
+  constructor(rules: readonly AuditRule[], clientCertAuth: boolean) {
     this.#rules = rules;
     this.#certificatesNameUsers = clientCertAuth;
   }
 
-  /** Call when the request arrives, because it may invalidate its own token. */
-  of(call: MeteredCall): AuditClient {
-    const isAuthEnabled = this.#auth.isEnabled;
-    const token = isAuthEnabled ? (call.metadata("token") ?? call.metadata("authorization")) : undefined;
-    const userAgent = call.origin === undefined ? call.metadata("user-agent") : call.origin.userAgent;
-    const known = call.connectionNotes?.audit as CallClient | undefined;
-    const isSame = known?.isAuthEnabled === isAuthEnabled && known.token === token && known.userAgent === userAgent;
-    if (isSame && !known.hasUnknownToken) return known;
-    const user = token === undefined ? this.#certificateUser(call) : this.#auth.tokens.userOf(bareToken(token));
-    const hasUnknownToken = token !== undefined && user === undefined;
-    const origin = call.origin ?? { protocol: "grpc", tls: call.tls, userAgent };
-    const { fragment, selector, share } = auditClient(this.#rules, call.remote, origin, user);
-    const client: CallClient = { fragment, user, selector, share, token, userAgent, isAuthEnabled, hasUnknownToken };
-    if (call.connectionNotes !== undefined) call.connectionNotes.audit = client;
+  of({ remote, tls }: MeteredCall, identity: ClientIdentity): AuditClient {
+    let client = this.#clients.get(identity);
+    if (client !== undefined) return client;
+    const { isAuthEnabled, token, tokenUser } = identity;
+    const usesCertificate =
+      isAuthEnabled && token === undefined && this.#certificatesNameUsers && tls?.verified === true;
+    client = auditClient(this.#rules, remote, identity, usesCertificate ? tls.commonName : tokenUser);
+    this.#clients.set(identity, client);
     return client;
-  }
-
-  /** The client at the end of a call. @param arrived - from {@link of}. */
-  atEnd(call: MeteredCall, arrived: AuditClient): AuditClient {
-    return (arrived as CallClient).hasUnknownToken ? this.of(call) : arrived;
-  }
-
-  #certificateUser({ tls }: MeteredCall): string | undefined {
-    return this.#auth.isEnabled && this.#certificatesNameUsers && tls?.verified === true ? tls.commonName : undefined;
   }
 }

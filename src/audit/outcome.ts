@@ -74,12 +74,12 @@ export function isDenial(message: string): boolean {
  * The outcome of a change that ended with an error other than a denial.
  *
  * @param proposesOnce - see `AuditedMethod`.
- * @param isApplied - the error is the result of applying an entry.
+ * @param wasProposed - an entry of the request may be in the Raft log.
  */
-export function outcomeOfChange(message: string, proposesOnce: boolean, isApplied: boolean): "failure" | "unknown" {
+export function outcomeOfChange(message: string, proposesOnce: boolean, wasProposed: boolean): "failure" | "unknown" {
   if (rejections.has(message)) return "failure";
   if (!proposesOnce) return "unknown";
   // As in etcd, an entry that exceeds the quota is applied and then answered with this error.
-  if (message === reasons.noSpace.message) return isApplied ? "unknown" : "failure";
+  if (message === reasons.noSpace.message) return wasProposed ? "unknown" : "failure";
   return admissionErrors.has(message) ? "failure" : "unknown";
 }

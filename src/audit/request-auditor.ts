@@ -2,10 +2,11 @@
  * Records the requests of clients. A call is identified when its request arrives, and recorded when it settles.
  *
  * The handlers of Put, Range, DeleteRange and small transactions already keep their request in `call.request`, so these
- * need no copy, and a successful Put allocates nothing here. Any other request is reduced to a {@link Subject}.
+ * need no copy. Any other request is reduced to a {@link Subject}.
  */
-import type { BidiHandler, HandledCall, StreamCall, UnaryCall } from "../grpc/calls.ts";
+import type { BidiHandler, CallObserver, HandledCall, StreamCall, UnaryCall } from "../grpc/calls.ts";
 import type { AuditedRegistry, RequestAudit, WatchAttempt } from "../server/contract/audit.ts";
+import { currentIdentityOf, identityOf } from "../server/contract/client-identity.ts";
 import type { Member } from "../server/contract/member.ts";
 import { auditRefusalMessage } from "../wire/audit-refusal.ts";
 import { Code, reasons } from "../wire/errors.ts";
@@ -42,6 +43,20 @@ interface Route extends AuditedMethod {
 
 type AnyCall = UnaryCall | StreamCall;
 
+/** What is kept of a call until it settles. */
+class Observed implements CallObserver {
+  subject: Subject | undefined;
+  response: Uint8Array | undefined;
+
+  constructor(subject?: Subject) {
+    this.subject = subject;
+  }
+
+  onResponse(message: Uint8Array): void {
+    this.response = message;
+  }
+}
+
 export class RequestAuditor implements RequestAudit {
   readonly #member: Member;
   readonly #queue: AuditQueue;
@@ -55,7 +70,7 @@ export class RequestAuditor implements RequestAudit {
   constructor(member: Member, queue: AuditQueue, rules: readonly AuditRule[], isStrict: boolean) {
     this.#member = member;
     this.#queue = queue;
-    this.#clients = new AuditClients(member.auth, rules, member.config.clientCertAuth);
+    this.#clients = new AuditClients(rules, member.config.clientCertAuth);
     this.#isStrict = isStrict;
   }
 
@@ -72,24 +87,24 @@ export class RequestAuditor implements RequestAudit {
 
   /** For `GrpcServerOptions.onHandled`. */
   onHandled(call: HandledCall, code: number, message: string): void {
-    if (call.auditClient === undefined) return;
-    const client = this.#clients.atEnd(call, call.auditClient as AuditClient);
+    if (call.observer === undefined) return;
+    const client = this.#clients.of(call, identityOf(call, this.#member.auth));
     const route = this.#routes.get(call.method.path) as Route;
     if (code === Code.OK && route.kept === "range") this.#recordKeySuccess(call, route, client);
     else this.#recordEnd(call, route, client, code, message);
-    call.auditClient = call.auditSubject = call.responseMessage = undefined;
+    call.observer = undefined;
   }
 
   refusalOfWatch(call: StreamCall, range: KeyRange): string | undefined {
     if (!this.#isStrict) return undefined;
-    const client = this.#clients.of(call);
+    const client = this.#clientOf(call);
     if (this.#queue.accepts(client.share) || !client.selector.selects("watch", "Watch", range)) return undefined;
     this.#queue.refused++;
     return auditRefusalMessage;
   }
 
   watched(call: StreamCall, { key, rangeEnd, startRevision, error }: WatchAttempt): void {
-    const client = this.#clients.of(call);
+    const client = this.#clientOf(call);
     const isDenied = error !== undefined && (isDenial(error) || this.#isUnknownCaller(client, error));
     const outcome = error === undefined ? "success" : isDenied ? "denied" : "failure";
     const keys = [{ operation: "watch", key, ...(rangeEnd === undefined ? {} : { rangeEnd }) } as const];
@@ -100,6 +115,10 @@ export class RequestAuditor implements RequestAudit {
     if (error === undefined) format.writeRevision(buffer, this.#member.store.currentRevision);
     else buffer.text(`,"error":${quoted(error)}`);
     this.#end(client, "Watch", subject, outcome, error);
+  }
+
+  #clientOf(call: AnyCall): AuditClient {
+    return this.#clients.of(call, currentIdentityOf(call, this.#member.auth));
   }
 
   #addRoute(path: string): Route {
@@ -120,10 +139,10 @@ export class RequestAuditor implements RequestAudit {
     // These can last for hours, so their start is recorded too. A waiting Lock or Campaign has already written its key.
     const isLong = ["Snapshot", "Observe", "Lock", "Campaign"].includes(route.name);
     return (call, bytes) => {
-      const client = this.#clients.of(call);
+      const client = this.#clientOf(call);
       const outer = this.#arriving;
       const outerBytes = this.#arrivingBytes;
-      call.auditClient = client;
+      const observed = (call.observer = new Observed());
       this.#arriving = call;
       this.#arrivingBytes = bytes;
       const early = route.kept === undefined ? subjectOf(route, bytes) : undefined;
@@ -133,9 +152,9 @@ export class RequestAuditor implements RequestAudit {
       else handle(call, bytes);
       this.#arriving = outer;
       this.#arrivingBytes = outerBytes;
-      const hasSettled = call.auditClient === undefined;
+      const hasSettled = call.observer === undefined;
       if (hasSettled || (route.kept !== undefined && call.request !== undefined)) return;
-      const subject = (call.auditSubject = early ?? subjectOf(route, bytes));
+      const subject = (observed.subject = early ?? subjectOf(route, bytes));
       if (!isLong || !isSelected(client.selector, route.name, subject, false)) return;
       const buffer = this.#begin(client, route.name, subject, "started");
       if (subject.fields !== undefined) buffer.text(fieldsJson("request", subject.fields));
@@ -145,8 +164,9 @@ export class RequestAuditor implements RequestAudit {
 
   #observeStream(handle: BidiHandler): BidiHandler {
     return (call) => {
-      call.auditClient = this.#clients.of(call);
-      call.auditSubject = noSubject;
+      // The stream may outlive its token.
+      identityOf(call, this.#member.auth);
+      call.observer = new Observed(noSubject);
       handle(call);
     };
   }
@@ -188,12 +208,13 @@ export class RequestAuditor implements RequestAudit {
 
   #recordEnd(call: HandledCall, route: Route, client: AuditClient, code: number, message: string): void {
     const { selector } = client;
+    const observed = call.observer as Observed;
     const isDenied = code !== Code.OK && (isDenial(message) || this.#isUnknownCaller(client, message));
-    if (!isDenied && call.auditSubject === noSubject) return;
+    if (!isDenied && observed.subject === noSubject) return;
     const isExcludedTxn =
       route.kept === "txn" && !selector.maySelect("write", "Txn") && !selector.maySelect("read", "Txn");
     if (isExcludedTxn && !isDenied) return;
-    const subject = this.#subjectAtEnd(call, route);
+    const subject = observed.subject ?? this.#subjectAtEnd(call, route);
     if (!isSelected(selector, route.name, subject, isDenied)) return;
     const outcome = isDenied
       ? "denied"
@@ -207,7 +228,7 @@ export class RequestAuditor implements RequestAudit {
       if (outcome !== "success") this.#hideUnknownUser(route, subject.fields);
       buffer.text(fieldsJson("request", subject.fields));
     }
-    const response = code === Code.OK ? call.responseMessage : undefined;
+    const response = code === Code.OK ? observed.response : undefined;
     if (route.creates && response !== undefined) {
       buffer.text(fieldsJson("response", readFields(messageType(methodTypes[route.path][1]), response)));
     }
@@ -225,7 +246,6 @@ export class RequestAuditor implements RequestAudit {
   }
 
   #subjectAtEnd(call: HandledCall, route: Route): Subject {
-    if (call.auditSubject !== undefined) return call.auditSubject as Subject;
     if (call === this.#arriving) return subjectOf(route, this.#arrivingBytes as Uint8Array);
     if (route.kept === "txn") return txnSubject(call.request as Uint8Array, false);
     const keys = [{ ...(call.request as KeyDetails), operation: route.operation ?? "range" }];
@@ -241,7 +261,7 @@ export class RequestAuditor implements RequestAudit {
     if (call.cancelled) return "unknown";
     // A handler that fails its call before it returns has proposed nothing.
     if (call === this.#arriving) return "failure";
-    return outcomeOfChange(message, route.proposesOnce, this.#member.writeTimeline.isApplying);
+    return outcomeOfChange(message, route.proposesOnce, call.wasProposed);
   }
 
   /** A name that belongs to no user may be a password, or `user:password`. */

@@ -17,17 +17,29 @@ export interface CallOrigin {
   readonly userAgent: string | undefined;
 }
 
-/** The state of a call that the audit log reads and keeps. */
-interface AuditedCall {
+/** What the calls of one connection share. */
+export interface ClientConnection {
+  /** The `identity` of its last call. */
+  identity: unknown;
+  /** Flow control: the connection's window is not replenished while any holder holds it. */
+  holdWindow(holder: object, holds: boolean): void;
+}
+
+/** Follows one call. It may keep its own state until the {@link HandledListener} is called. */
+export interface CallObserver {
+  /** Receives the argument of `respond`, before the call settles. */
+  onResponse(message: Uint8Array): void;
+}
+
+/** How far a call has come. */
+interface CallProgress {
   /** True once the client cancelled, the deadline passed or the connection was lost. */
   readonly cancelled: boolean;
   /** The revision that the request wrote or read, which the handler may set; otherwise 0. */
   revision: number;
-  /** Opaque state owned by the audit log. */
-  auditClient: unknown;
-  auditSubject: unknown;
-  /** The argument of `respond`, kept only while `auditClient` is set. */
-  responseMessage: Uint8Array | undefined;
+  /** Set by the handler once the request may be in the Raft log. */
+  wasProposed: boolean;
+  observer: CallObserver | undefined;
 }
 
 /** The properties of a call that the request statistics read. */
@@ -41,15 +53,17 @@ export interface MeteredCall {
   readonly totalSentBytes: number;
   /** Opaque state owned by the request statistics. */
   profile: unknown;
-  /** Shared by the calls of one connection; undefined for an in-process call. */
-  readonly connectionNotes: { client: unknown; audit?: unknown } | undefined;
+  /** Who sent it, as the application has resolved it. */
+  identity: unknown;
+  /** Undefined for an in-process call. */
+  readonly connection: ClientConnection | undefined;
   /** Set for an in-process call, whose HTTP client's certificate grants no permissions and so is not in `tls`. */
   readonly origin?: CallOrigin;
   metadata(name: string): string | undefined;
 }
 
 /** What unary and streaming calls have in common. */
-interface CallContext extends MeteredCall, AuditedCall {
+interface CallContext extends MeteredCall, CallProgress {
   /** Full method path, such as `/etcdserverpb.KV/Range`. */
   readonly path: string;
   /** Monotonic time in milliseconds; undefined if the client set no deadline. */
@@ -174,7 +188,7 @@ export type ServerStreamHandler = (call: StreamCall, request: Uint8Array) => voi
 export type BidiHandler = (call: StreamCall) => void;
 
 /** A call that has succeeded, failed or been cancelled. */
-export interface HandledCall extends MeteredCall, AuditedCall {
+export interface HandledCall extends MeteredCall, CallProgress {
   /** Part of the response is still queued. The {@link SentListener} is called when it has been sent or dropped. */
   readonly isSending: boolean;
   /** The listener's address; undefined for an in-process call. */

@@ -11,7 +11,7 @@ import { Http2Stream, type StreamEnd } from "../http2/stream.ts";
 import type { Address } from "../platform/address.ts";
 import { gzip } from "../platform/gzip.ts";
 import { Code } from "../wire/errors.ts";
-import type { HandledCall, MethodStats } from "./calls.ts";
+import type { CallObserver, HandledCall, MethodStats } from "./calls.ts";
 import type { Deadline } from "./deadline-queue.ts";
 import { type MessageReader, prefixSize, writePrefix } from "./message-reader.ts";
 import { type ReceivingCall, receiveData, receiveHalfClose, receiveMessage } from "./request-messages.ts";
@@ -51,9 +51,9 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
   request: unknown = undefined;
   response: unknown = undefined;
   revision = 0;
-  auditClient: unknown = undefined;
-  auditSubject: unknown = undefined;
-  responseMessage: Uint8Array | undefined = undefined;
+  wasProposed = false;
+  identity: unknown = undefined;
+  observer: CallObserver | undefined = undefined;
   /** When the request headers were read, on the monotonic clock. */
   readonly #startedMs: number;
   readonly #metadata: readonly HeaderField[];
@@ -104,10 +104,6 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
 
   hold(change: number): void {
     this.session.hold(this, change);
-  }
-
-  get connectionNotes(): { client: unknown; audit: unknown } {
-    return this.connection.notes;
   }
 
   get deadline(): number | undefined {

@@ -86,7 +86,8 @@ export class ServerConnection implements SessionOwner {
   readonly clock: Clock;
   readonly onHandled: HandledListener | undefined;
   readonly onSent: SentListener | undefined;
-  readonly notes: { client: unknown; audit: unknown } = { client: undefined, audit: undefined };
+  identity: unknown = undefined;
+  readonly #windowHolders = new Set<object>();
   /** See stream-limit.ts. */
   refusesStreams = false;
   readonly #shared: ServerShared;
@@ -125,6 +126,12 @@ export class ServerConnection implements SessionOwner {
 
   countReceived(size: number): void {
     this.#shared.receivedBytes += size;
+  }
+
+  holdWindow(holder: object, holds: boolean): void {
+    if (holds) this.#windowHolders.add(holder);
+    else this.#windowHolders.delete(holder);
+    this.session.holdWindow(this.#windowHolders.size > 0);
   }
 
   countSent(size: number): void {

@@ -196,7 +196,7 @@ export class GrpcServer {
     }
     const serverConnection = new ServerConnection(connection, this.#shared, service);
     this.#connections.add(serverConnection);
-    if (this.#holdsWindows) serverConnection.session.holdWindow(true);
+    if (this.#holdsWindows) serverConnection.holdWindow(this, true);
     this.#checking ??= this.#shared.clock.setTicker(() => this.#check(), checkPeriodMs);
     serverConnection.session.start(firstBytes);
   }
@@ -207,7 +207,7 @@ export class GrpcServer {
    */
   holdWindows(holds: boolean): void {
     this.#holdsWindows = holds;
-    for (const { session } of this.#connections) session.holdWindow(holds);
+    for (const connection of this.#connections) connection.holdWindow(this, holds);
   }
 
   /**

@@ -60,7 +60,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
       this.queuePrefix(message.length);
       this.session.enqueueWhole(this, message);
     }
-    if (this.auditClient !== undefined) this.responseMessage = message;
+    this.observer?.onResponse(message);
     this.#completeResponse(message.length);
   }
 

@@ -68,9 +68,6 @@ import type { RequestDurations } from "./contract/request-durations.ts";
 import { SpaceComponents } from "./space/space-components.ts";
 import { ClusterRecorder } from "./statistics/cluster-recorder.ts";
 
-/** Maximum number of requests that wait for the index in their auth token, which may be arbitrary. */
-const APPLIED_WAITERS_MAX = 1_000;
-
 export class EtcdMember implements Member {
   readonly config: MemberConfig;
   readonly platform: Platform;
@@ -365,12 +362,6 @@ export class EtcdMember implements Member {
 
   readIndex(callback: ReadCallback, owner?: RequestOwner): void {
     this.#consensus.readIndex(callback, owner);
-  }
-
-  whenApplied(index: number, proceed: () => void): void {
-    const { applied } = this.#base;
-    if (index <= applied.index || applied.waiting >= APPLIED_WAITERS_MAX) return proceed();
-    applied.until(index).then(proceed, proceed);
   }
 
   nextLeaseId(): bigint {

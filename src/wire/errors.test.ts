@@ -9,7 +9,8 @@ const observed = readFileSync(new URL("testdata/errors.tsv", import.meta.url), "
   .sort();
 
 test("the table contains exactly etcd's known statuses and quorate's own limits", () => {
-  const { responseTooLarge, nameTooLong, ...upstream } = reasons;
+  const { responseTooLarge, nameTooLong, overloaded, ...upstream } = reasons;
+  expect(overloaded).toEqual({ ...upstream.tooManyRequests, code: Code.Unavailable });
   expect(responseTooLarge.code).toBe(Code.ResourceExhausted);
   expect(nameTooLong.code).toBe(Code.InvalidArgument);
   const table = Object.values(upstream).map(({ code, message }) => `${code}\t${message}`);

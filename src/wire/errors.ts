@@ -57,6 +57,8 @@ export const reasons = {
   futureRevision: { code: Code.OutOfRange, message: "etcdserver: mvcc: required revision is a future revision" },
   noSpace: { code: Code.ResourceExhausted, message: "etcdserver: mvcc: database space exceeded" },
   responseTooLarge: { code: Code.ResourceExhausted, message: "etcdserver: too many keys in txn response" },
+  /** quorate only: a request cannot wait. With this code, clients resume their streams. */
+  overloaded: { code: Code.Unavailable, message: "etcdserver: too many requests" },
   tooManyRequests: { code: Code.Unknown, message: "etcdserver: too many requests" },
   corrupt: { code: Code.DataLoss, message: "etcdserver: corrupt cluster" },
 

@@ -37,6 +37,10 @@ export class ServedMember {
     return this.virtual.member;
   }
 
+  get client(): GrpcClient {
+    return this.#client;
+  }
+
   /** Restarts the member with this configuration, and connects to it. */
   async restart(changes: Partial<MemberConfig> = {}): Promise<void> {
     await this.#cluster.run(this.member.stop());

@@ -34,6 +34,8 @@ const staleTokenMessages: ReadonlySet<string> = new Set([
 const codesByMessage: ReadonlyMap<string, number> = new Map(
   Object.values(reasons)
     .filter(({ message, code }) => message.startsWith("etcdserver: ") && code !== Code.Unknown)
+    // Members also send this message with `Unknown`.
+    .filter((reason) => reason !== reasons.overloaded)
     .map(({ message, code }) => [message, code]),
 );
 

@@ -134,6 +134,12 @@ export const flags = {
     false,
     "Logs a warning and locks nothing, because quorate does not memory-map the database.",
   ),
+  "quorate-fair-scheduling": flag(
+    "Member",
+    bool,
+    true,
+    "Share the member's time equally between client identities. Set to false to serve requests in order of arrival.",
+  ),
   "quorate-memory-limit": flag(
     "Member",
     memoryLimitFlag,

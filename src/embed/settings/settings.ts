@@ -237,6 +237,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
     leaseCheckpointPersist: gates.LeaseCheckpointPersist,
     fastLeaseKeepAlive: gates.FastLeaseKeepAlive,
     priorityRequest: gates.PriorityRequest,
+    fairScheduling: values["quorate-fair-scheduling"],
     warningApplyDurationMs: values["warning-apply-duration"],
     warningUnaryRequestDurationMs: values["warning-unary-request-duration"] || 300,
     watchProgressNotifyIntervalMs: values["watch-progress-notify-interval"] || 600_000,

@@ -4,7 +4,15 @@
  */
 import { assert } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
-import type { CallOrigin, ChunkReader, HandledCall, MethodStats, StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import type {
+  CallObserver,
+  CallOrigin,
+  ChunkReader,
+  HandledCall,
+  MethodStats,
+  StreamCall,
+  UnaryCall,
+} from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { SharedMessage } from "../../grpc/shared-message.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
@@ -40,14 +48,14 @@ abstract class LocalCall implements HandledCall {
   totalReceivedBytes = 0;
   totalSentBytes = 0;
   readonly isSending = false;
-  readonly connectionNotes = undefined;
+  readonly connection = undefined;
   profile: unknown = undefined;
   request: unknown = undefined;
   response: unknown = undefined;
   revision = 0;
-  auditClient: unknown = undefined;
-  auditSubject: unknown = undefined;
-  responseMessage: Uint8Array | undefined = undefined;
+  wasProposed = false;
+  identity: unknown = undefined;
+  observer: CallObserver | undefined = undefined;
   cancelled = false;
   protected readonly context: LocalCallContext;
   /** The call has completed, failed or been cancelled. */
@@ -173,7 +181,7 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
   respond(message: Uint8Array): void {
     if (this.isSettled) return;
     this.countSent(message.length);
-    if (this.auditClient !== undefined) this.responseMessage = message;
+    this.observer?.onResponse(message);
     this.settle({ code: Code.OK, message: "" });
     this.#outcome.responded(message);
   }

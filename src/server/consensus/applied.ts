@@ -66,11 +66,6 @@ export class Applied {
     this.#confState = confState;
   }
 
-  /** Number of waiters. */
-  get waiting(): number {
-    return this.#waiters.size;
-  }
-
   /**
    * Resolves when the entry at `index` is applied.
    * @throws {EtcdError} `timeoutWaitAppliedIndex` after one second, or `stopped`.

@@ -140,6 +140,8 @@ export interface MemberConfig {
    * index lags.
    */
   readonly priorityRequest: boolean;
+  /** `--quorate-fair-scheduling` */
+  readonly fairScheduling: boolean;
 
   /** TLS settings for dialing https peer URLs, except the server name: `--peer-cert-file` and related flags. */
   readonly peerTls?: Omit<ClientTls, "serverName"> | undefined;
@@ -218,6 +220,7 @@ export const memberConfigDefaults = {
   leaseCheckpointPersist: false,
   fastLeaseKeepAlive: true,
   priorityRequest: false,
+  fairScheduling: true,
   warningApplyDurationMs: 100,
   warningUnaryRequestDurationMs: 300,
   watchProgressNotifyIntervalMs: 600_000,

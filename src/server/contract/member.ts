@@ -227,12 +227,6 @@ export interface Member {
   ): void;
 
   /**
-   * Calls `proceed` once the entry at `index` is applied. It is also called after a second, or if there are too many
-   * waiters.
-   */
-  whenApplied(index: number, proceed: () => void): void;
-
-  /**
    * Calls back when the store shows everything that was committed before this call (a linearizable read may then be
    * served from it). Calls made in one turn of the loop share one confirmation; no call waits for the disk.
    * Reasons: `timeout`, `stopped`.

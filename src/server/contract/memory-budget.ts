@@ -15,6 +15,8 @@ const shares = {
   walReplayBytes: { divisor: 6, min: 8, max: 256, unlimited: 256 },
   /** Writes not yet committed to the database. Proposals wait while it is full. */
   writeBufferBytes: { divisor: 16, min: 4, max: 64, unlimited: 64 },
+  /** Requests that wait before they are served or proposed. */
+  waitingBytes: { divisor: 4, min: 32, max: 256, unlimited: 256 },
   /** Proposals that wait for a leader or for the write buffer. */
   proposalBytes: { divisor: 4, min: 32, max: 256, unlimited: 256 },
   /** Incomplete requests and unread responses of all clients. */

@@ -1,5 +1,4 @@
 /** Space management types shared by the member, the services and the settings. */
-import type { EtcdError } from "../../wire/errors.ts";
 import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
 
 /** Automatic space management; each field corresponds to a `--quorate-space-…` flag. */
@@ -59,14 +58,6 @@ export interface SpaceRejection {
   readonly demand: SpaceDemand;
 }
 
-/** Exactly one of the callbacks is called. */
-export interface RejectedWrite {
-  /** Borrowed; `retry` gets a copy. */
-  readonly request: Uint8Array;
-  readonly retry: (request: Uint8Array) => void;
-  readonly fail: (error: EtcdError) => void;
-}
-
 /** Why ordinary writes are rejected, for the operator. */
 export interface SpaceShortage {
   readonly cause: "history" | "live-data" | "free-pages" | "alarm" | "volume";
@@ -87,8 +78,10 @@ export interface SpaceGate {
   /** A transaction that stores nothing always passes. */
   checkTxn(request: TxnRequest): SpaceRejection | undefined;
   checkLeaseGrant(): SpaceRejection | undefined;
-  /** Defers the write or fails it, after raising the alarm if that is due. */
-  deferOrReject(refusal: SpaceRejection, write: RejectedWrite): void;
+  /** Whether a deferred write would be deferred again. */
+  mustWait(demand: SpaceDemand): boolean;
+  /** Counts a rejected write. Calls back when it may be failed, which is after the alarm. */
+  reject(demand: SpaceDemand, raisesAlarm: boolean, callback: () => void): void;
   /** Undefined while ordinary writes are accepted. */
   shortage(): SpaceShortage | undefined;
 }

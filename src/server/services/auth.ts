@@ -19,13 +19,13 @@ import {
 import { Permission } from "../../wire/gen/authpb/auth.ts";
 import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_internal.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
-import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import { encodeWithList } from "../../wire/long-list.ts";
 import { encodeUserAdd, unknownOptionsOf } from "../../wire/user-add.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { ApplyResult, AuthOutcome, AuthResult } from "../contract/apply-result.ts";
 import type { ProposalCallback } from "../contract/member.ts";
 import type { MessageCodec, ServiceContext } from "./service-context.ts";
+import type { UnmeteredKind } from "./proposer.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 
 interface HeaderOnly {
@@ -77,7 +77,7 @@ export class AuthService {
   #registerChanges(server: MethodRegistry): void {
     const change = <Request>(
       method: string,
-      kind: RequestKind,
+      kind: UnmeteredKind,
       request: GeneratedCodec<Request>,
       response: GeneratedCodec<HeaderOnly>,
     ): void => {
@@ -235,13 +235,13 @@ export class AuthService {
     request.password = "";
   }
 
-  async #change(kind: RequestKind, request: Uint8Array, call: UnaryCall): Promise<rpc.ResponseHeader> {
+  async #change(kind: UnmeteredKind, request: Uint8Array, call: UnaryCall): Promise<rpc.ResponseHeader> {
     const { revision } = await this.#propose(kind, request, call, "authChange");
     return this.#context.coldHeader(revision);
   }
 
   #propose<Kind extends AuthOutcome["kind"]>(
-    kind: RequestKind,
+    kind: UnmeteredKind,
     request: Uint8Array,
     call: UnaryCall,
     outcome: Kind,

@@ -49,18 +49,6 @@ export class Callers {
     return this.#member.auth.isEnabled ? this.of(call) : (this.#ofCertificate(call) ?? anonymous);
   }
 
-  /** For fair scheduling: the user, else the name in a verified certificate, else the address. Never empty. */
-  identityOf(call: IdentifiedCall & Pick<UnaryCall, "remote" | "origin">): string {
-    const { auth } = this.#member;
-    const { remote } = call;
-    const { tls } = call.origin ?? call;
-    const token = auth.isEnabled ? tokenOf(call) : undefined;
-    const user = token === undefined ? undefined : auth.tokens.identify(token, auth.revision)?.username;
-    const name = user ?? (tls?.verified === true ? tls.commonName : undefined) ?? "";
-    if (name !== "") return `name ${name}`;
-    return "path" in remote ? "unix socket" : `address ${remote.host.replace(/^::ffff:(?=.*\.)/, "")}`;
-  }
-
   /** Whether the call has a token, valid or not, or a certificate that names a user. */
   hasCredentials(call: IdentifiedCall): boolean {
     return tokenOf(call) !== undefined || this.#ofCertificate(call) !== undefined;

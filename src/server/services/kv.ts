@@ -12,18 +12,16 @@ import { EtcdError } from "../../wire/errors.ts";
 import { CompactionRequest, CompactionResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import {
   canonicalDeleteRangeRequest,
-  canonicalPutRequest,
   decodeDeleteRangeRequest,
   decodePutRequest,
   decodeRangeRequest,
 } from "../../wire/hot/kv-requests.ts";
-import { canonicalTxnRequest, decodeTxnRequest } from "../../wire/hot/txn-request.ts";
+import { decodeTxnRequest } from "../../wire/hot/txn-request.ts";
 import type { PutRequest, RangeRequest, TxnRequest } from "../../wire/hot/types.ts";
 import { isWideTxn } from "../../wire/wide-request.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { DeleteRangeResult, PutResult, TxnResult } from "../contract/apply-result.ts";
 import type { ProposalCallback, RequestOwner } from "../contract/member.ts";
-import type { SpaceRejection } from "../contract/space.ts";
 import type { RequestStatistics } from "../statistics/request-statistics.ts";
 import { applyWorkOf } from "./apply-work.ts";
 import { respondDeleteRange, respondPut, respondRange, respondTxn } from "./kv-respond.ts";
@@ -34,8 +32,7 @@ import type { ServiceContext } from "./service-context.ts";
 import { type QueuedMethod, windowUnits } from "./tenant.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 import type { PutSummary } from "../../wire/hot/request-text.ts";
-import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnly, isSerializable } from "./txn-check.ts";
-import { WideTxnQueue } from "./wide-txn-queue.ts";
+import { checkDeleteRange, checkRange, checkTxn, isReadOnly, isSerializable } from "./txn-check.ts";
 
 /**
  * Transactions up to this size are copied and kept until the response, so that they can be logged if they are slow.
@@ -46,13 +43,11 @@ export class KvService {
   readonly #context: ServiceContext;
   readonly #guard: LeaderGuard;
   readonly #statistics: RequestStatistics;
-  readonly #wideTxns: WideTxnQueue;
 
   constructor(context: ServiceContext, guard: LeaderGuard) {
     this.#context = context;
     this.#guard = guard;
     this.#statistics = context.statistics.requests;
-    this.#wideTxns = new WideTxnQueue(context, (call, request, bytes) => this.#wideTxn(call, request, bytes));
   }
 
   register(server: MethodRegistry): void {
@@ -204,28 +199,15 @@ export class KvService {
   }
 
   #put(call: UnaryCall, bytes: Uint8Array): void {
-    const { member } = this.#context;
+    const { proposer, tenants } = this.#context;
     const request = decodeRequest(decodePutRequest, bytes);
     this.#statistics.noteKey(call, request.key);
-    this.#context.pinnedViews.beforeWrite();
-    const rejection = member.spaceGate.checkPut(request);
-    if (rejection !== undefined) {
-      const final = runToCompletion(this.#withoutAlarmForPrefix(rejection, request));
-      return this.#context.rejectForSpace(call, final, bytes, (copy) => this.#put(call, copy));
-    }
-    checkPut(request);
     call.request = summaryOf(request);
-    const respond: ProposalCallback = (error, result) => {
+    const callback: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       respondPut(this.#context, call, result as PutResult);
     };
-    this.#context.proposer.propose(
-      call,
-      "put",
-      canonicalPutRequest(bytes, request),
-      respond,
-      this.#context.tenants.ownerOf(call),
-    );
+    proposer.write({ call, callback, owner: tenants.ownerOf(call) }, { kind: "put", request, bytes });
   }
 
   #deleteRange(call: UnaryCall, bytes: Uint8Array): void {
@@ -243,64 +225,44 @@ export class KvService {
     proposer.propose(call, "deleteRange", canonical, respond, tenants.ownerOf(call, units));
   }
 
-  #txn(call: UnaryCall, bytes: Uint8Array): void {
-    const { member } = this.#context;
-    if (isWideTxn(bytes)) return this.#wideTxns.add(call, bytes);
-    const ownedBytes = bytes.length <= retainedTxnBytesMax ? copyShortLived(bytes) : undefined;
-    const request = decodeRequest(decodeTxnRequest, ownedBytes ?? bytes);
+  #txn(call: UnaryCall, borrowed: Uint8Array): void {
+    if (isWideTxn(borrowed)) return this.#queueWideTxn(call, borrowed);
+    const { member, proposer, tenants } = this.#context;
+    const isOwned = borrowed.length <= retainedTxnBytesMax;
+    const bytes = isOwned ? copyShortLived(borrowed) : borrowed;
+    const request = decodeRequest(decodeTxnRequest, bytes);
     this.#statistics.noteTxn(call, request);
-    this.#context.pinnedViews.beforeWrite();
-    const rejection = member.spaceGate.checkTxn(request);
-    if (rejection !== undefined) {
-      const final = runToCompletion(this.#withoutAlarmForPrefix(rejection, request));
-      return this.#context.rejectForSpace(call, final, bytes, (copy) => this.#txn(call, copy));
+    if (isOwned) call.request = bytes;
+    if (isReadOnly(request)) {
+      checkTxn(request, member.config.maxTxnOps);
+      return this.#readTxn(call, isOwned ? request : decodeTxnRequest(copyBytes(bytes)));
     }
-    checkTxn(request, member.config.maxTxnOps);
-    call.request = ownedBytes;
-    if (isReadOnly(request))
-      return this.#readTxn(call, ownedBytes === undefined ? decodeTxnRequest(copyBytes(bytes)) : request);
-    const { proposer, tenants } = this.#context;
-    const canonical = canonicalTxnRequest(bytes, request);
     const owner = tenants.isContended(call) ? runToCompletion(this.#ownerOfTxn(call, request)) : call;
-    if (!proposer.mustPrepare(request))
-      return proposer.propose(call, "txn", canonical, this.#txnResponder(call), owner);
-    const isOwned = ownedBytes !== undefined && canonical === bytes;
-    const retained = isOwned ? ownedBytes : copyBytes(canonical);
-    const steps = proposer.proposeTxn(
-      call,
-      retained,
-      isOwned ? request : decodeTxnRequest(retained),
-      this.#txnResponder(call),
-      owner,
-    );
-    // Without the share, because it has had its turn.
-    this.#context.attemptInSlices(call, "txn", steps);
+    proposer.write({ call, callback: this.#txnResponder(call), owner }, { kind: "txn", request, bytes, isOwned });
+  }
+
+  #queueWideTxn(call: UnaryCall, borrowed: Uint8Array): void {
+    const { tenants, waiting, wideTxns } = this.#context;
+    wideTxns.add({
+      parked: waiting.park(call, borrowed),
+      share: call.holder.share,
+      // Its work is unknown until it is decoded, so it fills the window of a contended tenant.
+      window: tenants.ownerOf(call, windowUnits).window,
+      handle: (request, bytes) => this.#wideTxn(call, request, bytes),
+      fail: (error) => this.#context.fail(call, error),
+    });
   }
 
   *#wideTxn(call: UnaryCall, request: TxnRequest, canonical: Uint8Array): Steps<void> {
     this.#statistics.noteTxn(call, request);
-    const rejection = this.#context.member.spaceGate.checkTxn(request);
-    if (rejection !== undefined) {
-      const final = yield* this.#withoutAlarmForPrefix(rejection, request);
-      return this.#context.rejectForSpace(call, final, canonical, (copy) => this.#txn(call, copy));
-    }
     if (isReadOnly(request)) return this.#readTxn(call, request);
     const owner = yield* this.#ownerOfTxn(call, request);
-    yield* this.#context.proposer.proposeTxn(call, canonical, request, this.#txnResponder(call), owner);
+    yield* this.#context.proposer.writeInSteps({ call, callback: this.#txnResponder(call), owner }, request, canonical);
   }
 
   *#ownerOfTxn(call: UnaryCall, request: TxnRequest): Steps<RequestOwner> {
     const { member, meter, tenants } = this.#context;
     return tenants.isContended(call) ? tenants.ownerOf(call, yield* applyWorkOf(request, member.store, meter)) : call;
-  }
-
-  /** A write beyond its prefix quota would not have been stored, so it must not raise the alarm for all tenants. */
-  *#withoutAlarmForPrefix(rejection: SpaceRejection, write: PutRequest | TxnRequest): Steps<SpaceRejection> {
-    const { prefixQuotas } = this.#context.member;
-    if (rejection.kind !== "exhausted" || !prefixQuotas.isActive) return rejection;
-    const release = yield* prefixQuotas.tryReserve(write, () => true);
-    release?.(false);
-    return release === undefined ? { ...rejection, kind: "full" } : rejection;
   }
 
   #txnResponder(call: UnaryCall): ProposalCallback {

@@ -74,11 +74,6 @@ export class LeaseService {
   }
 
   #grant(request: LeaseGrantRequest, reply: (response: LeaseGrantResponse) => void, call: UnaryCall): void {
-    const { member } = this.#context;
-    const rejection = member.spaceGate.checkLeaseGrant();
-    if (rejection !== undefined) {
-      return this.#context.rejectForSpace(call, rejection, new Uint8Array(), () => this.#grant(request, reply, call));
-    }
     call.request = request;
     this.#context.proposer.grantLease(
       call,
@@ -155,7 +150,7 @@ export class LeaseService {
     if (!this.#context.admit(call, "stream")) return;
     this.#guard.track(call);
     const renewals = new Renewals(this.#context, call);
-    const gate = new MessageGate(this.#context.member, this.#context.callers, call);
+    const gate = new MessageGate(this.#context, call);
     call.onMessage((bytes) =>
       gate.pass(bytes, (message) =>
         this.#context.attemptRequest(call, "lease-keepalive", () => renewals.request(message)),

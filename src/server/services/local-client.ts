@@ -28,8 +28,8 @@ import {
 } from "../../wire/hot/types.ts";
 import type { ApplyResult, DeleteRangeResult, LeaseGrantResult, TxnResult } from "../contract/apply-result.ts";
 import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
-import type { IdentifiedCall } from "./callers.ts";
 import type { ServiceContext } from "./service-context.ts";
+import type { ClientCall } from "./waiting-requests.ts";
 
 /** The call of a Lock or Election request. Its wait is aborted when the call ends. */
 export type RecipeCall = Pick<UnaryCall | StreamCall, "cancelled"> & { onEnd(callback: () => void): void };
@@ -63,7 +63,7 @@ export interface TxnOutcome {
 }
 
 /** The audit log reads from `response` how many keys the request deleted. */
-type OuterCall = IdentifiedCall & RequestOwner & Pick<UnaryCall, "response">;
+type OuterCall = ClientCall & Pick<UnaryCall, "response">;
 
 export class LocalClient {
   readonly #context: ServiceContext;
@@ -95,7 +95,8 @@ export class LocalClient {
     if (request.compare.some(({ key }) => key.length === 0)) throw new EtcdError("recipeEmptyKey");
     const slicer = slicerOf(this.#member.platform.clock);
     const { revision, response, pin } = await resultOf<TxnResult>((callback, reject) => {
-      const steps = this.#context.proposer.proposeTxn(this.#call, encodeTxnRequest(request), request, callback, owner);
+      const by = { call: this.#call, callback, owner };
+      const steps = this.#context.proposer.writeInSteps(by, request, encodeTxnRequest(request));
       slicer.start("txn", steps, () => undefined, reject);
     });
     if (pin === undefined) return { revision, ...response };

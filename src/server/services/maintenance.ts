@@ -208,7 +208,7 @@ export class MaintenanceService {
     call.hold(snapshotBufferBytes);
     const untrack = this.#context.pinnedViews.add(call, alwaysPinned);
     try {
-      if (call.auditClient !== undefined) {
+      if (call.observer !== undefined) {
         const last = await slicerOf(member.platform.clock).run("backup", image.lastRow());
         call.revision = Math.max(last?.main ?? 0, compactRevision, 1);
       }

@@ -1,40 +1,32 @@
 /**
- * Proposes a client's request with the client's identity.
+ * Admits a client's request and proposes it with the client's identity. A request that stores data has no other way into
+ * the log than {@link Proposer.write}, {@link Proposer.writeInSteps} or {@link Proposer.grantLease}. Errors come in etcd's order:
  *
- * An error reveals state, and this member's state may be stale. A request is therefore rejected either when its entry
- * is applied, or after a ReadIndex. The ReadIndex is for entries that must stay out of the log, because some upstream
- * members would apply them while their peers reject them:
- *
- * - a transaction with a forbidden top-level range, which only the proposer checks up to 3.6;
- * - any rejected request while an alarm is raised in a cluster with 3.5, whose members then skip the permission checks.
- *
- * A write beyond a prefix quota is also rejected only after the writes in flight, a ReadIndex and the permission checks.
+ *     database quota ─► validation ─► token ─► permissions and prefix quotas (proposal-checks.ts) ─► proposal
  */
-import { AlarmType } from "../../alarm/alarm-store.ts";
-import { type Caller, anonymous } from "../../auth/caller.ts";
-import { type LeasedKeys, requireTopRanges } from "../../auth/request-permissions.ts";
-import { assert } from "../../base/assert.ts";
+import type { LeasedKeys } from "../../auth/request-permissions.ts";
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
 import { promised } from "../../base/promised.ts";
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { type Slicer, slicerOf } from "../../platform/slicer.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import { LeaseGrantRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
-import { decodePutRequest } from "../../wire/hot/kv-requests.ts";
+import { canonicalPutRequest, decodePutRequest } from "../../wire/hot/kv-requests.ts";
 import { hasRevisionRange, nestRanges, unnestRanges } from "../../wire/hot/nested-ranges.ts";
-import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
-import { decodeTxnRequest } from "../../wire/hot/txn-request.ts";
-import type { PutRequest, RequestOp, TxnRequest, TxnResponse } from "../../wire/hot/types.ts";
-import { applyRulesOf } from "../apply/apply-rules.ts";
-import { decodeLongEntryRequest, type EntryRequest } from "../apply/entry-request.ts";
-import { checkAlarms, checkPermissions } from "../apply/request-checks.ts";
+import type { RequestKind } from "../../wire/hot/raft-request.ts";
+import { canonicalTxnRequest, decodeTxnRequest } from "../../wire/hot/txn-request.ts";
+import type { PutRequest, TxnRequest, TxnResponse } from "../../wire/hot/types.ts";
+import { isWideTxn } from "../../wire/wide-request.ts";
 import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
 import type { Release } from "../contract/prefix-quotas.ts";
+import type { SpaceRejection } from "../contract/space.ts";
 import type { Callers, IdentifiedCall } from "./callers.ts";
-import { hasRange } from "./txn-check.ts";
-
-/** Limit on the requests that wait for a ReadIndex. */
-const waitingBytesMax = 64 << 20;
+import { DeferredWrites } from "./deferred-writes.ts";
+import type { PinnedViews } from "./pinned-views.ts";
+import { type Checked, ProposalChecks } from "./proposal-checks.ts";
+import { checkPut, checkTxn } from "./txn-check.ts";
+import type { ClientCall, Parked, WaitingRequests } from "./waiting-requests.ts";
+import type { WideTxnQueue } from "./wide-txn-queue.ts";
 
 /** Errors with which a write has certainly stored nothing, and which a client may provoke repeatedly. */
 const rejectionsBeforeWriting = new Set<ReasonName>([
@@ -48,214 +40,226 @@ const rejectionsBeforeWriting = new Set<ReasonName>([
   "tooManyRequests",
 ]);
 
-/** A request that passed its checks. */
-interface Checked {
-  readonly caller: Caller;
-  readonly release: Release | undefined;
+export interface ProposerParts {
+  readonly member: Member;
+  readonly callers: Callers;
+  readonly leases: LeasedKeys;
+  readonly pinnedViews: PinnedViews;
+  readonly waiting: WaitingRequests;
+  readonly wideTxns: WideTxnQueue;
+}
+
+/** Who proposes a request, and who gets its outcome. */
+export interface Submitter {
+  readonly call: ClientCall;
+  /** Called once, unless the method that was given the submitter throws. */
+  readonly callback: ProposalCallback;
+  /** Without it, the request is proposed even if the call has ended. */
+  readonly owner?: RequestOwner | undefined;
+}
+
+/** A request as the client sent it. It is borrowed unless `isOwned` is set. */
+export type Write =
+  | { readonly kind: "put"; readonly request: PutRequest; readonly bytes: Uint8Array }
+  | { readonly kind: "txn"; readonly request: TxnRequest; readonly bytes: Uint8Array; readonly isOwned: boolean };
+
+/** The kinds that the database quota does not limit. */
+export type UnmeteredKind = Exclude<RequestKind, Write["kind"] | "leaseGrant">;
+
+/** A request that does not fit in the database quota now. */
+interface Unadmitted {
+  readonly rejection: SpaceRejection;
+  readonly request?: PutRequest | TxnRequest;
+  readonly bytes: Uint8Array;
+  /** Starts its admission again. @param bytes - owned. @throws {EtcdError} */
+  readonly retry: (bytes: Uint8Array) => void;
 }
 
 export class Proposer {
+  readonly #parts: ProposerParts;
   readonly #member: Member;
-  readonly #callers: Callers;
-  readonly #leases: LeasedKeys;
   readonly #slicer: Slicer;
-  #waitingBytes = 0;
+  readonly #checks: ProposalChecks;
+  readonly #deferred: DeferredWrites;
 
-  constructor(member: Member, callers: Callers, leases: LeasedKeys) {
+  constructor(parts: ProposerParts) {
+    const { member, callers, leases } = parts;
+    this.#parts = parts;
     this.#member = member;
-    this.#callers = callers;
-    this.#leases = leases;
     this.#slicer = slicerOf(member.platform.clock);
+    this.#checks = new ProposalChecks(member, callers, leases);
+    this.#deferred = new DeferredWrites(member);
   }
 
-  /** @see Member.propose. @throws {EtcdError} if the caller's token is invalid; the callback is not called then. */
+  /** Admits a put, or a transaction that is not wide. @throws {EtcdError} */
+  write(by: Submitter, write: Write): void {
+    const { kind, request, bytes } = write;
+    const rejection = this.#checkSpace(request);
+    if (rejection !== undefined) {
+      const retry = (copy: Uint8Array): void => this.write(by, decodeWrite(kind, copy));
+      return runToCompletion(this.#deferOrReject(by, { rejection, request, bytes, retry }));
+    }
+    if (kind === "put") {
+      checkPut(request);
+      return this.#submit(by, kind, canonicalPutRequest(bytes, request), this.#checks.onLocalState(by.call, request));
+    }
+    checkTxn(request, this.#member.config.maxTxnOps);
+    const canonical = canonicalTxnRequest(bytes, request);
+    if (!this.#checks.mustPrepare(request))
+      return this.#submit(by, kind, canonical, this.#checks.onLocalState(by.call, request));
+    const owned = write.isOwned && canonical === bytes ? bytes : copyBytes(canonical);
+    this.#start(by, this.#prepare(by, owned === bytes ? request : decodeTxnRequest(owned), owned));
+  }
+
+  /** Admits a valid transaction of any width. @param bytes - owned and canonical. @throws {EtcdError} */
+  *writeInSteps(by: Submitter, request: TxnRequest, bytes: Uint8Array): Steps<void> {
+    const rejection = this.#checkSpace(request);
+    if (rejection === undefined) return yield* this.#prepare(by, request, bytes);
+    yield* this.#deferOrReject(by, { rejection, request, bytes, retry: this.#retryInSteps.bind(this, by) });
+  }
+
+  /** Chooses the lease's ID if the client did not, and another one if that is in use. @throws {EtcdError} */
+  grantLease(call: ClientCall, request: LeaseGrantRequest, callback: ProposalCallback): void {
+    const retry = (): void => this.grantLease(call, request, callback);
+    const rejection = this.#checkSpace();
+    if (rejection !== undefined) {
+      const by = { call, callback, owner: call };
+      return runToCompletion(this.#deferOrReject(by, { rejection, bytes: emptyBytes, retry }));
+    }
+    const ID = request.ID === 0n ? this.#member.nextLeaseId() : request.ID;
+    const granted: ProposalCallback = (error, result) => {
+      if (error?.reason === "leaseExists" && request.ID === 0n) attempt(callback, retry);
+      else callback(error, result);
+    };
+    const bytes = LeaseGrantRequest.encode({ ...request, ID }).finish();
+    this.#submit({ call, callback: granted }, "leaseGrant", bytes, this.#checks.onLocalState(call));
+  }
+
+  /** Proposes any other request. @see Member.propose. @throws {EtcdError} */
   propose(
-    call: IdentifiedCall,
-    kind: RequestKind,
+    call: ClientCall,
+    kind: UnmeteredKind,
     request: Uint8Array,
     callback: ProposalCallback,
     owner?: RequestOwner,
   ): void {
-    const caller = this.#callers.ofProposal(call);
-    if (this.#peersMaySkipChecks) return this.#checkAndPropose(call, kind, request, callback, owner);
-    if (!this.#member.prefixQuotas.isActive || (kind !== "put" && kind !== "txn")) {
-      return this.#member.propose(kind, request, callback, caller, owner);
-    }
-    // Wide transactions use proposeTxn, so this work is small.
-    const write = kind === "put" ? decodePutRequest(request) : decodeTxnRequest(request);
-    const release = runToCompletion(this.#tryReserve(caller, write));
-    if (release === undefined) this.#checkAndPropose(call, kind, request, callback, owner);
-    else this.#member.propose(kind, request, releasing(release, callback), caller, owner);
+    this.#submit({ call, callback, owner }, kind, request, this.#checks.onLocalState(call));
   }
 
   /** For a request whose permission is not checked when it is applied. @throws {EtcdError} */
   async confirmAdmin(call: IdentifiedCall): Promise<void> {
     await promised((done) => this.#member.readIndex(done));
-    this.#callers.requireAdmin(call);
+    this.#parts.callers.requireAdmin(call);
   }
 
-  /** Whether a transaction needs {@link proposeTxn}; if not, {@link propose} is enough. */
-  mustPrepare(txn: TxnRequest): boolean {
-    if (this.#member.auth.isUnused && checksCallerAtApply(txn)) return hasRevisionRange(txn);
-    return hasRange(txn);
+  /** @param request - undefined for a lease grant. */
+  #checkSpace(request?: PutRequest | TxnRequest): SpaceRejection | undefined {
+    const { spaceGate } = this.#member;
+    this.#parts.pinnedViews.beforeWrite();
+    if (request === undefined) return spaceGate.checkLeaseGrant();
+    return "key" in request ? spaceGate.checkPut(request) : spaceGate.checkTxn(request);
   }
 
-  /** @param bytes - the canonical encoding of `txn`. Both must stay unchanged until the last step. */
-  *proposeTxn(
-    call: IdentifiedCall,
-    bytes: Uint8Array,
-    txn: TxnRequest,
-    callback: ProposalCallback,
-    owner?: RequestOwner,
-  ): Steps<void> {
+  *#deferOrReject(by: Submitter, { rejection, request, bytes, retry }: Unadmitted): Steps<void> {
+    const { prefixQuotas, spaceGate } = this.#member;
+    const { kind, demand } = rejection;
+    const { callback } = by;
+    if (kind === "deferred") {
+      return this.#deferred.add({
+        demand,
+        parked: this.#park(by, bytes),
+        retry: (copy) => attempt(callback, () => retry(copy)),
+        fail: (error) => fail(callback, error),
+      });
+    }
+    if (this.#parts.pinnedViews.evictFor(demand.costBytes)) return retry(copyBytes(bytes));
+    let raisesAlarm = kind === "exhausted";
+    if (raisesAlarm && request !== undefined && prefixQuotas.isActive) {
+      // A write beyond its prefix quota would not have been stored, so it must not raise the alarm for all tenants.
+      const release = yield* prefixQuotas.tryReserve(request, () => true);
+      release?.(false);
+      raisesAlarm = release !== undefined;
+    }
+    spaceGate.reject(demand, raisesAlarm, () => fail(callback, new EtcdError("noSpace")));
+  }
+
+  #retryInSteps(by: Submitter, bytes: Uint8Array): void {
+    if (!isWideTxn(bytes)) return this.#start(by, this.writeInSteps(by, decodeTxnRequest(bytes), bytes));
+    this.#parts.wideTxns.add({
+      parked: this.#park(by, bytes),
+      share: by.call.holder.share,
+      window: by.owner?.window,
+      handle: (request, owned) => this.writeInSteps(by, request, owned),
+      fail: (error) => fail(by.callback, error),
+    });
+  }
+
+  *#prepare(by: Submitter, txn: TxnRequest, bytes: Uint8Array): Steps<void> {
+    if (by.owner?.cancelled === true) throw new EtcdError("contextCanceled");
     const nested = hasRevisionRange(txn) ? yield* nestRanges(bytes, txn, this.#slicer.meter) : undefined;
-    const request = nested?.bytes ?? bytes;
-    const respond: ProposalCallback = (error, result) => {
-      if (nested === undefined || result?.kind !== "txn") return callback(error, result);
-      callback(error, { ...result, response: unnestRanges(result.response, nested) });
+    const checked = yield* this.#checks.txnOnLocalState(by.call, txn);
+    if (nested === undefined) return this.#submit(by, "txn", bytes, checked);
+    const callback: ProposalCallback = (error, result) => {
+      if (result?.kind !== "txn") return by.callback(error, result);
+      by.callback(error, { ...result, response: unnestRanges(result.response, nested) });
     };
-    const caller = yield* this.#callerOfTxn(call, txn);
-    const isGuarded = !hasRange(txn) || checksCallerAtApply(txn);
-    if (this.#peersMaySkipChecks || !isGuarded || !(yield* this.#permitsTopRanges(caller, txn))) {
-      return this.#checkAndPropose(call, "txn", request, respond, owner);
-    }
-    if (!this.#member.prefixQuotas.isActive) return this.#member.propose("txn", request, respond, caller, owner);
-    const release = yield* this.#tryReserve(caller, txn);
-    if (release === undefined) this.#checkAndPropose(call, "txn", request, respond, owner);
-    else this.#member.propose("txn", request, releasing(release, respond), caller, owner);
+    this.#submit({ ...by, callback }, "txn", nested.bytes, checked);
   }
 
-  /** Chooses the lease's ID if the client did not, and another one if that is in use. */
-  grantLease(call: IdentifiedCall, request: LeaseGrantRequest, callback: ProposalCallback): void {
-    const ID = request.ID === 0n ? this.#member.nextLeaseId() : request.ID;
-    this.propose(call, "leaseGrant", LeaseGrantRequest.encode({ ...request, ID }).finish(), (error, result) => {
-      if (error?.reason !== "leaseExists" || request.ID !== 0n) return callback(error, result);
-      try {
-        this.grantLease(call, request, callback);
-      } catch (cause) {
-        fail(callback, cause);
-      }
-    });
+  /** @param request - borrowed. @param checked - undefined if the local state cannot decide. */
+  #submit(by: Submitter, kind: RequestKind, request: Uint8Array, checked: Checked | undefined): void {
+    if (checked === undefined) return this.#checkAfterReadIndex(by, kind, request);
+    const { caller, release } = checked;
+    const callback = release === undefined ? by.callback : releasing(release, by.callback);
+    by.call.wasProposed = true;
+    this.#member.propose(kind, request, callback, caller, by.owner);
   }
 
-  get #peersMaySkipChecks(): boolean {
-    const { alarms, membership } = this.#member;
-    if (membership.clusterVersion?.minor !== 5) return false;
-    return alarms.isRaised(AlarmType.NoSpace) || alarms.isRaised(AlarmType.Corrupt);
-  }
-
-  /**
-   * Enabling authentication keeps the auth revision, and applying may not check the top-level ranges. A caller who could not read
-   * them is therefore anonymous, so that the entry is rejected if authentication is enabled first.
-   */
-  *#callerOfTxn(call: IdentifiedCall, { success, failure }: TxnRequest): Steps<Caller> {
-    const { auth } = this.#member;
-    const caller = this.#callers.ofProposal(call);
-    if (auth.isEnabled || caller === anonymous) return caller;
-    for (const ops of [success, failure]) {
-      for (const op of ops) {
-        if (op.kind === "range" && !auth.authorizer.wouldPermitRead(caller.username, op.range.key, op.range.rangeEnd))
-          return anonymous;
-        if (auth.meter.spend()) yield;
-      }
-    }
-    return caller;
-  }
-
-  /** If so, they are permitted at apply too, or else the auth revision has changed and every write is rejected. */
-  *#permitsTopRanges(caller: Caller, txn: TxnRequest): Steps<boolean> {
-    const { auth } = this.#member;
-    if (!auth.isEnabled) return true;
-    if (caller.revision !== auth.revision) return false;
-    try {
-      yield* requireTopRanges(auth.authorizer, caller, txn);
-      return true;
-    } catch (error) {
-      if (!(error instanceof EtcdError)) throw error;
-      return false;
-    }
-  }
-
-  #tryReserve(caller: Caller, write: PutRequest | TxnRequest): Steps<Release | undefined> {
-    const { auth, prefixQuotas } = this.#member;
-    return prefixQuotas.tryReserve(write, (key) => {
-      try {
-        if (auth.isEnabled) auth.authorizer.requireWrite(caller, key, emptyBytes);
-        return true;
-      } catch (error) {
-        if (!(error instanceof EtcdError)) throw error;
-        return false;
-      }
-    });
-  }
-
-  #checkAndPropose(
-    call: IdentifiedCall,
-    kind: RequestKind,
-    borrowed: Uint8Array,
-    callback: ProposalCallback,
-    owner: RequestOwner | undefined,
-  ): void {
+  #checkAfterReadIndex(by: Submitter, kind: RequestKind, borrowed: Uint8Array): void {
     const member = this.#member;
-    if (borrowed.length > member.config.maxRequestBytes) return fail(callback, new EtcdError("requestTooLarge"));
-    if (this.#waitingBytes > waitingBytesMax) return fail(callback, new EtcdError("tooManyRequests"));
-    const request = copyBytes(borrowed);
-    this.#waitingBytes += request.length;
-    owner?.window?.proposed(request.length);
+    const { length } = borrowed;
+    if (length > member.config.maxRequestBytes) throw new EtcdError("requestTooLarge");
+    const parked = this.#park(by, borrowed);
+    by.owner?.window?.proposed(length);
     const endWait = (): void => {
-      this.#waitingBytes -= request.length;
-      owner?.window?.settled(request.length);
+      parked.release();
+      by.owner?.window?.settled(length);
     };
     const rejected = (error: unknown): void => {
       endWait();
-      fail(callback, error);
-    };
-    const accepted = ({ caller, release }: Checked): void => {
-      member.propose(kind, request, release === undefined ? callback : releasing(release, callback), caller, owner);
-      endWait();
+      fail(by.callback, error);
     };
     const check = (error: EtcdError | undefined): void => {
-      if (error !== undefined) rejected(error);
-      else this.#slicer.start("request check", this.#check(call, kind, request), accepted, rejected);
+      const request = parked.first;
+      if (error !== undefined || request === undefined) return rejected(error ?? new EtcdError("contextCanceled"));
+      const accepted = (checked: Checked): void => {
+        this.#submit(by, kind, request, checked);
+        endWait();
+      };
+      this.#slicer.start("request check", this.#checks.onCurrentState(by.call, kind, request), accepted, rejected);
     };
-    member.prefixQuotas.afterReservations(() => member.readIndex(check, owner));
+    member.prefixQuotas.afterReservations(() => member.readIndex(check, by.owner));
   }
 
-  /** Runs the apply-time checks, and then reserves prefix quota. @throws {EtcdError} */
-  *#check(call: IdentifiedCall, kind: RequestKind, bytes: Uint8Array): Steps<Checked> {
-    const { alarms, prefixQuotas } = this.#member;
-    const caller = this.#callers.ofProposal(call);
-    const header = { id: 1n, username: caller.username, authRevision: BigInt(caller.revision) };
-    const request = yield* decodeLongEntryRequest(encodeRaftRequest(kind, bytes, header), this.#slicer.meter);
-    assert(request.kind !== "v2Request", "a client request is not a v2 request");
-    checkAlarms(alarms, request);
-    const permitted = yield* this.#permit(call, caller, request);
-    const write = request.kind === "put" ? request.put : request.kind === "txn" ? request.txn : undefined;
-    const release = write !== undefined && prefixQuotas.isActive ? yield* prefixQuotas.reserve(write) : undefined;
-    return { caller: permitted, release };
+  #park({ call, owner }: Submitter, borrowed: Uint8Array): Parked {
+    return this.#parts.waiting.park(call, borrowed, owner === undefined);
   }
 
-  /** Checks the permissions, including top-level ranges. @returns the caller for the entry. @throws {EtcdError} */
-  *#permit(call: IdentifiedCall, caller: Caller, request: Exclude<EntryRequest, { kind: "v2Request" }>): Steps<Caller> {
-    const { auth, membership } = this.#member;
-    const rules = { ...applyRulesOf(membership.clusterVersion), checksTopRanges: true };
-    if (!auth.isEnabled) return request.kind === "txn" ? yield* this.#callerOfTxn(call, request.txn) : caller;
-    yield* checkPermissions(auth, this.#leases, request, rules);
-    // 3.5 would ignore an old auth revision, so the entry gets one that never becomes old. Applying still checks the permissions,
-    // except for top-level ranges, which depend on the revision.
-    const needsRevision = request.kind === "txn" && hasRange(request.txn) && !auth.authorizer.isAdmin(caller);
-    if (!this.#peersMaySkipChecks || needsRevision || caller === anonymous) return caller;
-    return { ...caller, revision: Number.MAX_SAFE_INTEGER };
+  /** Without the tenant's share, because the request has had its turn. */
+  #start({ callback }: Submitter, steps: Steps<void>): void {
+    this.#slicer.start(
+      "txn",
+      steps,
+      () => undefined,
+      (error) => fail(callback, error),
+    );
   }
 }
 
-/** Whether applying is certain to reject an anonymous caller or an old auth revision. */
-function checksCallerAtApply({ compare, success, failure }: TxnRequest): boolean {
-  return compare.length > 0 || success.some(isWrite) || failure.some(isWrite);
-}
-
-function isWrite({ kind }: RequestOp): boolean {
-  return kind === "put" || kind === "deleteRange";
+/** @param bytes - owned. */
+function decodeWrite(kind: Write["kind"], bytes: Uint8Array): Write {
+  if (kind === "put") return { kind, request: decodePutRequest(bytes), bytes };
+  return { kind, request: decodeTxnRequest(bytes), bytes, isOwned: true };
 }
 
 /** A proposal's callback is called exactly once, whether it is applied, rejected, cancelled or timed out. */
@@ -274,4 +278,12 @@ function hasPut({ responses }: TxnResponse): boolean {
 function fail(callback: ProposalCallback, error: unknown): void {
   if (!(error instanceof EtcdError)) throw error;
   callback(error, undefined);
+}
+
+function attempt(callback: ProposalCallback, step: () => void): void {
+  try {
+    step();
+  } catch (error) {
+    fail(callback, error);
+  }
 }

@@ -60,7 +60,7 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   const context = new ServiceContext(member, statistics, server.budget, options.streamTracer);
   member.lifecycle.onCongested = (isCongested) => server.holdWindows(isCongested);
   const guard = new LeaderGuard(member);
-  const methods = tokenGate(options.audit?.observe(server) ?? server, member, context.callers);
+  const methods = tokenGate(options.audit?.observe(server) ?? server, context);
   new KvService(context, guard).register(methods);
   new WatchService(context, hub, guard, options.audit).register(methods);
   new LeaseService(context, guard).register(methods);

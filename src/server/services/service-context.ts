@@ -20,7 +20,6 @@ import { decodeRequest } from "../../wire/wire-error.ts";
 import { assert } from "../../base/assert.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { Member, ProposalCallback } from "../contract/member.ts";
-import type { RejectedWrite, SpaceRejection } from "../contract/space.ts";
 import type { StreamTracer } from "../contract/stream-tracer.ts";
 import type { MemberStatistics } from "../statistics/member-statistics.ts";
 import { Callers } from "./callers.ts";
@@ -29,6 +28,8 @@ import { PinnedViews } from "./pinned-views.ts";
 import { Proposer } from "./proposer.ts";
 import { ServiceMetrics } from "./service-metrics.ts";
 import { Tenants } from "./tenants.ts";
+import { WaitingRequests } from "./waiting-requests.ts";
+import { WideTxnQueue } from "./wide-txn-queue.ts";
 
 /** Codec of one message, as generated. */
 export interface MessageCodec<T> {
@@ -75,7 +76,9 @@ export class ServiceContext {
   readonly metrics = new ServiceMetrics();
   readonly statistics: MemberStatistics;
   readonly callers: Callers;
+  readonly waiting: WaitingRequests;
   readonly tenants: Tenants;
+  readonly wideTxns: WideTxnQueue;
   /** For permission checks on the keys of a lease. */
   readonly leases: LeasedKeys;
   readonly proposer: Proposer;
@@ -102,9 +105,12 @@ export class ServiceContext {
     this.meter = slicerOf(member.platform.clock).meter;
     this.streamTracer = streamTracer;
     this.callers = new Callers(member);
-    this.tenants = new Tenants(member, this.callers);
+    const { maxRequestBytes, maxTxnOps, memory } = member.config;
+    this.waiting = new WaitingRequests(Math.max(memory.waitingBytes, 8 * maxRequestBytes), member.auth);
+    this.tenants = new Tenants(member, this.waiting);
+    this.wideTxns = new WideTxnQueue(slicerOf(member.platform.clock), maxTxnOps);
     this.leases = { keysOf: (leaseId) => member.lessor.attachedKeys(leaseId) };
-    this.proposer = new Proposer(member, this.callers, this.leases);
+    this.proposer = new Proposer(this);
     this.#headers = new HeaderEncoder({ clusterId: member.clusterId, memberId: member.memberId });
   }
 
@@ -122,7 +128,7 @@ export class ServiceContext {
   /** Returns whether the call may proceed. If not, the call has been failed. */
   admit(call: UnaryCall | StreamCall, kind: "unary" | "stream"): boolean {
     // A revocation never waits, and would fail the waiting puts that use its lease.
-    if (this.tenants.hasWaiting && call.path === leaseRevokePath) this.tenants.releaseWrites(call);
+    if (this.waiting.bytes > 0 && call.path === leaseRevokePath) this.tenants.releaseWrites(call);
     if (this.member.raft.isLearner && !isServedByLearner(call)) {
       this.fail(call, new EtcdError("notSupportedForLearner"));
       return false;
@@ -190,18 +196,6 @@ export class ServiceContext {
 
   fail(call: AnyCall, error: EtcdError): void {
     call.fail(error.code, error.message);
-  }
-
-  /** Retries, defers or rejects a write that does not fit in the quota; see {@link SpaceGate}. */
-  rejectForSpace(call: AnyCall, rejection: SpaceRejection, request: Uint8Array, retry: RejectedWrite["retry"]): void {
-    if (rejection.kind !== "deferred" && this.pinnedViews.evictFor(rejection.demand.costBytes)) {
-      return this.attempt(call, () => retry(copyBytes(request)));
-    }
-    this.member.spaceGate.deferOrReject(rejection, {
-      request,
-      retry: (copy) => this.attempt(call, () => retry(copy)),
-      fail: (error) => this.fail(call, error),
-    });
   }
 
   /** Runs a step of a call. An EtcdError becomes the call's status; any other error is a bug and is rethrown. */

@@ -1,20 +1,21 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
+import { fakeCall, FakeConnection, waitingRequests } from "../../../test/support/waiting-calls.ts";
 import type { RequestClass } from "./request-class.ts";
 import { Tenant } from "./tenant.ts";
 
 /** A contended tenant whose window is full. Requests are numbered by their first bytes. */
 function setUp(bytesMax = Infinity, isApplying = () => false) {
   const clock = new ManualClock();
-  const memory = { bytes: 0, bytesMax };
+  const memory = waitingRequests(2 * bytesMax);
   const tenant = new Tenant(clock, memory, isApplying);
   tenant.share.isContended = true;
   tenant.proposed(2 << 20);
   const started: number[] = [];
-  const submit = (kind: RequestClass, connectionNotes: object, id: number): void => {
-    const bytes = Buffer.alloc(744);
+  const submit = (kind: RequestClass, connection: FakeConnection, id: number): void => {
+    const bytes = Buffer.alloc(872);
     bytes.writeUint32BE(id);
-    tenant.submit({ cancelled: false, connectionNotes }, bytes, {
+    tenant.submit(fakeCall(connection).call, bytes, {
       classify: () => kind,
       handle: (_, request) => started.push(Buffer.from(request).readUint32BE()),
       attempt: (_, step) => step(),
@@ -24,7 +25,7 @@ function setUp(bytesMax = Infinity, isApplying = () => false) {
   return { clock, memory, tenant, started, submit };
 }
 
-const [first, second] = [{}, {}];
+const [first, second] = [new FakeConnection(), new FakeConnection()];
 
 test("a full window holds writes but not reads, and connections then take turns", () => {
   const { clock, memory, tenant, started, submit } = setUp();

@@ -5,13 +5,13 @@
  *
  * A waiting write has not been proposed, so dropping it when its call has ended is certain to have no effect.
  */
-import { copyBytes } from "../../base/bytes.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { RoundRobin } from "../../platform/round-robin.ts";
 import { Share, type Slicer, slicerOf } from "../../platform/slicer.ts";
 import type { ProposalWindow } from "../contract/member.ts";
 import type { Classifier } from "./request-class.ts";
+import type { ClientCall, Parked, WaitingRequests } from "./waiting-requests.ts";
 
 /** A turn admits this many small requests. Their cost includes the proposal or ReadIndex, and the response. */
 const requestsPerTurn = 16;
@@ -30,20 +30,6 @@ export const windowUnits: number = windowBytes / unitBytes;
 const stalledWindowMs = 1000;
 /** Of the reads, and of the writes, of one connection. All of them may have to start in one iteration. */
 const waitingPerConnectionMax = 1024;
-/** The memory of a waiting request besides its bytes. */
-const waitingOverheadBytes = 256;
-
-export interface QueuedCall {
-  readonly cancelled: boolean;
-  /** Identifies the connection. */
-  readonly connectionNotes: object | undefined;
-}
-
-/** The memory of the waiting requests of all tenants. */
-export interface WaitingMemory {
-  bytes: number;
-  readonly bytesMax: number;
-}
 
 /** A method whose requests can wait. */
 export interface QueuedMethod<Call> {
@@ -55,9 +41,8 @@ export interface QueuedMethod<Call> {
 }
 
 interface Waiting {
-  readonly call: QueuedCall;
-  readonly bytes: number;
-  readonly start: () => void;
+  readonly parked: Parked;
+  readonly start: (request: Uint8Array) => void;
 }
 
 type Queue = RoundRobin<object | undefined, Waiting>;
@@ -66,7 +51,7 @@ export class Tenant implements ProposalWindow {
   readonly share = new Share();
   readonly #clock: Clock;
   readonly #slicer: Slicer;
-  readonly #memory: WaitingMemory;
+  readonly #account: WaitingRequests;
   readonly #isApplying: () => boolean;
   readonly #reads: Queue = new RoundRobin();
   readonly #writes: Queue = new RoundRobin();
@@ -78,10 +63,10 @@ export class Tenant implements ProposalWindow {
   #stallTimer: Timer | undefined;
   #isStalled = false;
 
-  constructor(clock: Clock, memory: WaitingMemory, isApplying: () => boolean) {
+  constructor(clock: Clock, account: WaitingRequests, isApplying: () => boolean) {
     this.#clock = clock;
     this.#slicer = slicerOf(clock);
-    this.#memory = memory;
+    this.#account = account;
     this.#isApplying = isApplying;
   }
 
@@ -90,16 +75,17 @@ export class Tenant implements ProposalWindow {
   }
 
   /** Handles a request now or in a later turn. @param bytes - borrowed. @throws {EtcdError} */
-  submit<Call extends QueuedCall>(call: Call, bytes: Uint8Array, method: QueuedMethod<Call>): void {
+  submit<Call extends ClientCall>(call: Call, bytes: Uint8Array, method: QueuedMethod<Call>): void {
     const hasTurn = this.#slicer.hasTurn(this.share);
     if (!hasTurn || this.hasWaiting || this.#isWindowFull) {
       const kind = method.classify(bytes);
       const queue = kind === "read" || kind === "urgent read" ? this.#reads : this.#writes;
       const mustWait = !hasTurn || !this.#isOpen(queue) || !queue.isEmpty;
-      if (mustWait && this.share.isContended && (kind === "read" || kind === "write")) {
-        const owned = copyBytes(bytes);
-        const start = (): void => method.attempt(call, () => method.handle(call, owned));
-        return this.#add(queue, { call, bytes: owned.length, start });
+      const mayWait = this.share.isContended && (kind === "read" || kind === "write");
+      if (mustWait && mayWait && this.#makeSpace(queue, call, bytes.length)) {
+        const start = (owned: Uint8Array): void => method.attempt(call, () => method.handle(call, owned));
+        queue.add(call.connection, { parked: this.#account.park(call, bytes), start });
+        return this.#serve(queue);
       }
       if (kind === "write") this.releaseWrites(call);
     }
@@ -108,8 +94,8 @@ export class Tenant implements ProposalWindow {
   }
 
   /** Starts the waiting writes of the call's connection, so that the call does not overtake them. */
-  releaseWrites({ connectionNotes }: QueuedCall): void {
-    while (this.#startOldest(this.#writes, connectionNotes));
+  releaseWrites({ connection }: ClientCall): void {
+    while (this.#startOldest(this.#writes, connection));
   }
 
   /** The window for an entry whose apply takes this many work units. They also use turns, because it may be proposed later. */
@@ -141,30 +127,31 @@ export class Tenant implements ProposalWindow {
     return queue === this.#reads || !this.#isWindowFull;
   }
 
-  /** Nothing is rejected here: at a limit, requests start early and meet the limits of the later stages. */
-  #add(queue: Queue, waiting: Waiting): void {
-    const connection = waiting.call.connectionNotes;
-    const memory = this.#memory;
-    queue.add(connection, waiting);
-    memory.bytes += waiting.bytes + waitingOverheadBytes;
-    while (memory.bytes > memory.bytesMax || queue.sizeOf(connection) > waitingPerConnectionMax) {
-      if (!this.#startOldest(queue, connection)) break;
+  /**
+   * Nothing is rejected here: at a limit, the connection's oldest requests start early.
+   *
+   * @returns false if the new request must start too.
+   */
+  #makeSpace(queue: Queue, { connection }: ClientCall, bytes: number): boolean {
+    while (!this.#account.hasSpare(bytes) || queue.sizeOf(connection) >= waitingPerConnectionMax) {
+      if (!this.#startOldest(queue, connection)) return false;
     }
-    this.#serve(queue);
+    return true;
   }
 
   /** Starts a request out of turn. @returns false if the connection has none. */
   #startOldest(queue: Queue, connection: object | undefined): boolean {
     const waiting = queue.takeFrom(connection);
     if (waiting === undefined) return false;
-    this.#slicer.chargeShare(this.share, turnsOf(waiting.bytes));
-    this.#start(waiting);
+    this.#slicer.chargeShare(this.share, this.#start(waiting));
     return true;
   }
 
-  #start({ call, bytes, start }: Waiting): void {
-    this.#memory.bytes -= bytes + waitingOverheadBytes;
-    if (!call.cancelled) start();
+  /** @returns the turns that it has used. */
+  #start({ parked, start }: Waiting): number {
+    const request = parked.take();
+    if (request !== undefined) start(request);
+    return turnsOf(request?.length ?? 0);
   }
 
   #serve(queue: Queue): void {
@@ -197,9 +184,9 @@ export class Tenant implements ProposalWindow {
     while (this.#isOpen(queue)) {
       const waiting = queue.take();
       if (waiting === undefined) return;
-      this.#start(waiting);
-      meter.charge(turnsOf(waiting.bytes) * meter.unitsPerStep);
-      turns += turnsOf(waiting.bytes);
+      const used = this.#start(waiting);
+      meter.charge(used * meter.unitsPerStep);
+      turns += used;
       if (turns < 1 && this.#slicer.hasTurn(this.share)) continue;
       turns = 0;
       yield;

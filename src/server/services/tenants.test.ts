@@ -6,14 +6,14 @@ import type { UnaryCall } from "../../grpc/calls.ts";
 import type { GrpcClient } from "../../grpc/client.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { Code } from "../../wire/errors.ts";
-import { Callers } from "./callers.ts";
+import { identityOf } from "../contract/client-identity.ts";
 
 const listed = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
 const times = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
 const get = (client: GrpcClient, key: string) => call(client, methods.range, { key: Buffer.from(key) });
 
-async function start() {
-  const running = await ServiceMember.start();
+async function start(fairScheduling = true) {
+  const running = await ServiceMember.start({ fairScheduling });
   const connect = (commonName: string | undefined, host = "127.0.0.1"): GrpcClient => {
     const { client, far } = running.connect();
     Object.assign(far, { remote: { host, port: 1 }, tls: commonName && { verified: true, commonName, alpn: "h2" } });
@@ -81,6 +81,14 @@ test.each([
   expect(admissions.steps > 0).toBe(waits);
 });
 
+test("without fair scheduling, no request waits for a turn", async () => {
+  const { running, connect, admissions } = await start(false);
+  await running.run(
+    Promise.all([connect("a"), connect("b")].flatMap((client) => times(600, () => put(client, "a", "v")))),
+  );
+  expect(admissions.steps).toBe(0);
+});
+
 test("the user of a token comes before the certificate", async () => {
   const { running, connect, admissions } = await start();
   const clients = [connect("a"), connect("b")];
@@ -97,7 +105,7 @@ test("a gateway request is identified by the certificate of its HTTP client", as
   const { running } = await start();
   const origin = { protocol: "http", tls: { verified: true, commonName: "a" } };
   const call = { metadata: () => undefined, remote: { host: "10.0.0.2", port: 1 }, origin } as unknown as UnaryCall;
-  expect(new Callers(running.member).identityOf(call)).toBe("name a");
+  expect(identityOf(call, running.member.auth).tenant).toBe("name a");
 });
 
 test("contention ends when the other identity has been idle", async () => {

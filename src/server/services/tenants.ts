@@ -2,10 +2,11 @@
  * Fair scheduling between the identities that use this member. They contend while more than one of them has sent a
  * key-value request recently. Otherwise requests bypass the tenant's queues, and its jobs run like any other.
  */
-import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import type { UnaryCall } from "../../grpc/calls.ts";
+import { identityOf } from "../contract/client-identity.ts";
 import type { Member, RequestOwner } from "../contract/member.ts";
-import { type Callers, tokenOf } from "./callers.ts";
-import { type QueuedMethod, Tenant, type WaitingMemory } from "./tenant.ts";
+import { type QueuedMethod, Tenant } from "./tenant.ts";
+import type { ClientCall, WaitingRequests } from "./waiting-requests.ts";
 
 /** An identity is active for this long after a request, or up to twice as long. */
 const activeMs = 1000;
@@ -13,49 +14,38 @@ const activeMs = 1000;
 const tenantsMax = 1024;
 const overflowIdentity = "";
 
-type Call = UnaryCall | StreamCall;
-
 interface Entry {
   readonly tenant: Tenant;
-  lastRequestMs: number;
-  /** False once it has been removed from the table. */
-  isActive: boolean;
+  /** It has sent a request since the last sweep. */
+  isRecent: boolean;
 }
 
 export class Tenants {
   readonly #member: Member;
-  readonly #callers: Callers;
-  readonly #memory: WaitingMemory;
+  readonly #waiting: WaitingRequests;
   readonly #active = new Map<string, Entry>();
-  /** The identity of each connection's last request. */
-  readonly #byConnection = new WeakMap<object, { readonly token: string | undefined; readonly entry: Entry }>();
-  #sweptMs = 0;
 
-  constructor(member: Member, callers: Callers) {
+  constructor(member: Member, waiting: WaitingRequests) {
     this.#member = member;
-    this.#callers = callers;
-    this.#memory = { bytes: 0, bytesMax: member.config.memory.proposalBytes / 2 };
-  }
-
-  get hasWaiting(): boolean {
-    return this.#memory.bytes > 0;
+    this.#waiting = waiting;
+    member.lifecycle.every(activeMs, () => this.#sweep());
   }
 
   /** Charges the call to its identity, and handles it now or in that identity's turn. @see Tenant.submit */
-  submit<C extends Call>(call: C, bytes: Uint8Array, method: QueuedMethod<C>): void {
-    // The Raft loop reads the clock at least once per tick, which is precise enough.
-    const { nowMs } = this.#member.writeTimeline;
-    if (nowMs - this.#sweptMs >= activeMs) this.#sweep(nowMs);
-    const entry = this.#known(call) ?? this.#activate(call);
-    entry.lastRequestMs = nowMs;
+  submit<Call extends ClientCall>(call: Call, bytes: Uint8Array, method: QueuedMethod<Call>): void {
+    const { auth, config } = this.#member;
+    if (!config.fairScheduling) return method.handle(call, bytes);
+    const name = identityOf(call, auth).tenant;
+    const entry = this.#active.get(name) ?? this.#activate(this.#active.size < tenantsMax ? name : overflowIdentity);
+    entry.isRecent = true;
     const { tenant } = entry;
     call.holder.share = tenant.share;
-    if (tenant.share.isContended || this.hasWaiting) tenant.submit(call, bytes, method);
+    if (tenant.share.isContended || tenant.hasWaiting) tenant.submit(call, bytes, method);
     else method.handle(call, bytes);
   }
 
   /** @see Tenant.releaseWrites */
-  releaseWrites(call: Call): void {
+  releaseWrites(call: ClientCall): void {
     this.#find(call)?.tenant.releaseWrites(call);
   }
 
@@ -78,42 +68,26 @@ export class Tenants {
     };
   }
 
-  #find(call: Call): Entry | undefined {
-    return this.#known(call) ?? this.#active.get(this.#callers.identityOf(call)) ?? this.#active.get(overflowIdentity);
+  #find(call: ClientCall): Entry | undefined {
+    return this.#active.get(identityOf(call, this.#member.auth).tenant) ?? this.#active.get(overflowIdentity);
   }
 
-  #known(call: Call): Entry | undefined {
-    const known = call.connectionNotes && this.#byConnection.get(call.connectionNotes);
-    return known?.entry.isActive === true && known.token === this.#tokenOf(call) ? known.entry : undefined;
-  }
-
-  #tokenOf(call: Call): string | undefined {
-    return this.#member.auth.isEnabled ? tokenOf(call) : undefined;
-  }
-
-  #activate(call: Call): Entry {
-    const own = this.#callers.identityOf(call);
-    const identity = this.#active.size < tenantsMax || this.#active.has(own) ? own : overflowIdentity;
-    let entry = this.#active.get(identity);
-    if (entry === undefined) {
-      const member = this.#member;
-      const isApplying = (): boolean => member.raft.appliedIndex < member.raft.commitIndex;
-      entry = { tenant: new Tenant(member.platform.clock, this.#memory, isApplying), lastRequestMs: 0, isActive: true };
-      this.#active.set(identity, entry);
-      if (this.#active.size > 2) entry.tenant.share.isContended = true;
-      else this.#updateContention();
-    }
-    const { connectionNotes } = call;
-    if (connectionNotes !== undefined) this.#byConnection.set(connectionNotes, { token: this.#tokenOf(call), entry });
+  #activate(name: string): Entry {
+    let entry = this.#active.get(name);
+    if (entry !== undefined) return entry;
+    const member = this.#member;
+    const isApplying = (): boolean => member.raft.appliedIndex < member.raft.commitIndex;
+    entry = { tenant: new Tenant(member.platform.clock, this.#waiting, isApplying), isRecent: true };
+    this.#active.set(name, entry);
+    if (this.#active.size > 2) entry.tenant.share.isContended = true;
+    else this.#updateContention();
     return entry;
   }
 
-  #sweep(nowMs: number): void {
-    this.#sweptMs = nowMs;
-    for (const [identity, entry] of this.#active) {
-      if (nowMs - entry.lastRequestMs < activeMs || entry.tenant.hasWaiting) continue;
-      this.#active.delete(identity);
-      entry.isActive = false;
+  #sweep(): void {
+    for (const [name, entry] of this.#active) {
+      if (!entry.isRecent && !entry.tenant.hasWaiting) this.#active.delete(name);
+      entry.isRecent = false;
     }
     this.#updateContention();
   }

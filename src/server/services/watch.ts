@@ -74,7 +74,7 @@ export class WatchService {
       const session = new WatchSession(this.#context, this.#hub, this.#responses, this.#jobs, call, this.#audit);
       this.#guard.track(call);
       this.#context.statistics.requests.trackStream(call);
-      const gate = new MessageGate(this.#context.member, this.#context.callers, call);
+      const gate = new MessageGate(this.#context, call);
       call.onMessage((bytes) =>
         gate.pass(bytes, (message) => this.#context.attemptRequest(call, "watch", () => session.request(message))),
       );

@@ -1,22 +1,28 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
-import type { UnaryCall } from "../../grpc/calls.ts";
+import { fakeCall, waitingRequests } from "../../../test/support/waiting-calls.ts";
 import { slicerOf } from "../../platform/slicer.ts";
-import type { ServiceContext } from "./service-context.ts";
 import { WideTxnQueue } from "./wide-txn-queue.ts";
 
 test("a transaction whose call has ended while it waited is not handled", () => {
   const clock = new ManualClock();
-  const member = { platform: { clock }, config: { maxTxnOps: 128 } };
-  const context = { member, meter: slicerOf(clock).meter, tenants: { ownerOf: (call: UnaryCall) => call } };
-  const calls = [0, 1, 2].map(() => ({ cancelled: false, holder: {} }));
+  const waiting = waitingRequests(1 << 20);
+  const calls = [fakeCall(), fakeCall(), fakeCall()];
   const handled: number[] = [];
-  const queue = new WideTxnQueue(context as unknown as ServiceContext, function* (call) {
-    handled.push(calls.indexOf(call));
-    yield;
-  });
-  for (const call of calls) queue.add(call as UnaryCall, new Uint8Array());
-  calls[1].cancelled = true;
+  const queue = new WideTxnQueue(slicerOf(clock), 128);
+  for (const [index, { call }] of calls.entries()) {
+    queue.add({
+      parked: waiting.park(call, new Uint8Array()),
+      share: undefined,
+      window: undefined,
+      *handle() {
+        handled.push(index);
+        yield;
+      },
+      fail: (error) => expect.unreachable(error.message),
+    });
+  }
+  calls[1].cancel();
   clock.advance(0);
-  expect(handled).toEqual([0, 2]);
+  expect([handled, waiting.bytes]).toEqual([[0, 2], 0]);
 });

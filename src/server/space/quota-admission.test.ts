@@ -1,6 +1,5 @@
 /** Which writes are admitted when the quota or the volume is nearly full. */
 import { expect, test } from "vitest";
-import { ManualClock } from "../../../test/support/manual-clock.ts";
 import type { PutRequest, TxnRequest } from "../../wire/hot/types.ts";
 import { reserveOf } from "../apply/quota.ts";
 import { type MeasuredBackend, Headroom } from "./headroom.ts";
@@ -27,8 +26,6 @@ function gateOf(
       inFlightBytes: () => 0,
     }),
     store: { currentRevision: 9, valueBytesOf: (key) => stored.get(Buffer.from(key).toString()) },
-    clock: new ManualClock(),
-    timeoutMs: 7_000,
     compactor: { canFreeSpace: false, start: () => undefined },
     monitor: { current: () => undefined, noteRejection: () => undefined },
     raiseAlarm: (callback) => callback(),

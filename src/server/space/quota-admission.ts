@@ -4,12 +4,9 @@
  * and are never checked.
  */
 import type { Store } from "../../mvcc/store.ts";
-import type { Clock } from "../../platform/clock.ts";
-import { EtcdError } from "../../wire/errors.ts";
 import { CompareResult, type PutRequest, type TxnRequest } from "../../wire/hot/types.ts";
 import { LEASE_GRANT_COST_BYTES, putCost, txnCost } from "../apply/quota.ts";
-import type { RejectedWrite, SpaceDemand, SpaceGate, SpaceRejection, SpaceShortage } from "../contract/space.ts";
-import { DeferredWrites } from "./deferred-writes.ts";
+import type { SpaceDemand, SpaceGate, SpaceRejection, SpaceShortage } from "../contract/space.ts";
 import type { ReserveCompactor } from "./reserve-compactor.ts";
 import { reserveShares, type Headroom } from "./headroom.ts";
 import type { ShortageMonitor } from "./shortage-monitor.ts";
@@ -18,8 +15,6 @@ import { lowestClassOf, putsOf } from "./write-class.ts";
 export interface QuotaAdmissionParts {
   readonly headroom: Headroom;
   readonly store: Pick<Store, "valueBytesOf" | "currentRevision">;
-  readonly clock: Clock;
-  readonly timeoutMs: number;
   readonly compactor: Pick<ReserveCompactor, "canFreeSpace" | "start">;
   readonly monitor: Pick<ShortageMonitor, "current" | "noteRejection">;
   readonly raiseAlarm: (callback: () => void) => void;
@@ -27,13 +22,9 @@ export interface QuotaAdmissionParts {
 
 export class QuotaAdmission implements SpaceGate {
   readonly #parts: QuotaAdmissionParts;
-  readonly #deferred: DeferredWrites;
 
   constructor(parts: QuotaAdmissionParts) {
     this.#parts = parts;
-    const mustWait = (demand: SpaceDemand): boolean =>
-      (demand.revision ?? 0) > parts.store.currentRevision || this.#check(demand)?.kind === "deferred";
-    this.#deferred = new DeferredWrites(parts.clock, parts.timeoutMs, mustWait);
   }
 
   get ordinaryWriteLimit(): number {
@@ -62,20 +53,18 @@ export class QuotaAdmission implements SpaceGate {
     return this.#check({ costBytes: LEASE_GRANT_COST_BYTES, writeClass: "acquisition" });
   }
 
-  deferOrReject({ kind, demand }: SpaceRejection, write: RejectedWrite): void {
-    if (kind === "deferred") return this.#deferred.add(demand, write);
-    this.#parts.monitor.noteRejection(demand.costBytes);
-    const fail = (): void => write.fail(new EtcdError("noSpace"));
-    if (kind === "exhausted") this.#parts.raiseAlarm(fail);
-    else fail();
+  mustWait(demand: SpaceDemand): boolean {
+    return (demand.revision ?? 0) > this.#parts.store.currentRevision || this.#check(demand)?.kind === "deferred";
+  }
+
+  reject({ costBytes }: SpaceDemand, raisesAlarm: boolean, callback: () => void): void {
+    this.#parts.monitor.noteRejection(costBytes);
+    if (raisesAlarm) this.#parts.raiseAlarm(callback);
+    else callback();
   }
 
   shortage(): SpaceShortage | undefined {
     return this.#parts.monitor.current();
-  }
-
-  stop(): void {
-    this.#deferred.stop();
   }
 
   #check(demand: SpaceDemand): SpaceRejection | undefined {

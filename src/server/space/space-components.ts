@@ -9,7 +9,6 @@ import type { MemberState } from "../apply/state.ts";
 import { peerDial } from "../cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../cluster/peers.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
-import { requestTimeoutMs } from "../contract/config.ts";
 import type { SpaceUsage } from "../contract/member.ts";
 import type { SpaceCounters, SpaceGate } from "../contract/space.ts";
 import { historyToKeepMs } from "./compaction-rule.ts";
@@ -94,8 +93,6 @@ export class SpaceComponents {
     this.#gate = new QuotaAdmission({
       headroom,
       store,
-      clock,
-      timeoutMs: requestTimeoutMs(config),
       compactor: this.#compactor,
       monitor,
       raiseAlarm: (callback) => parts.spaceAlarm.raise(callback),
@@ -184,7 +181,6 @@ export class SpaceComponents {
   }
 
   stop(): void {
-    this.#gate.stop();
     this.prefixQuotas.stop();
     this.#reclaimer.stop();
     this.#dialer.close();

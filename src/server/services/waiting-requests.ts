@@ -1,0 +1,126 @@
+/**
+ * The memory of all requests that wait before they are served or proposed: for their token, their tenant's turn, decoding,
+ * space or a ReadIndex. Each of those decides the order in which its requests resume. This account copies them, frees them
+ * when their call ends, and decides what happens as it fills:
+ *
+ *     0 ──────── 1/4 ── flow control for heavy tenants ── 7/8 ── only light tenants ── limit
+ */
+import { copyBytes } from "../../base/bytes.ts";
+import type { ClientConnection, StreamCall, UnaryCall } from "../../grpc/calls.ts";
+import { EtcdError } from "../../wire/errors.ts";
+import { identityOf, type IdentitySource } from "../contract/client-identity.ts";
+
+/** The memory of a waiting request besides its bytes. */
+const overheadBytes = 128;
+/** Parts of the limit. A tenant is heavy while it holds more than `lightShare`. */
+const lightShare = 1 / 16;
+const resumeShare = 1 / 8;
+const holdShare = 1 / 4;
+const heavyShare = 7 / 8;
+
+export type ClientCall = UnaryCall | StreamCall;
+
+/** What one tenant holds of the account. */
+interface Backlog {
+  bytes: number;
+  /** The connections whose window is withheld. */
+  readonly held: Set<ClientConnection>;
+}
+
+export class WaitingRequests {
+  bytes = 0;
+  readonly limitBytes: number;
+  readonly #auth: IdentitySource;
+  readonly #backlogs = new Map<string, Backlog>();
+
+  constructor(limitBytes: number, auth: IdentitySource) {
+    this.limitBytes = limitBytes;
+    this.#auth = auth;
+  }
+
+  /** Whether a request that does not have to wait may do so. The other half is for those that have to. */
+  hasSpare(requestBytes: number): boolean {
+    return this.bytes + requestBytes + overheadBytes <= this.limitBytes / 2;
+  }
+
+  /**
+   * Copies a request.
+   *
+   * @param outlivesCall - it is executed even if its call has ended.
+   * @throws {EtcdError} `overloaded`.
+   */
+  park(call: ClientCall, borrowed: Uint8Array, outlivesCall = false): Parked {
+    const { tenant } = identityOf(call, this.#auth);
+    const parked = new Parked((change) => this.#account(tenant, call.connection, change));
+    parked.add(borrowed);
+    if (outlivesCall) return parked;
+    if ("onCancel" in call) call.onCancel(() => parked.release());
+    else call.onClose(() => parked.release());
+    return parked;
+  }
+
+  #account(tenant: string, connection: ClientConnection | undefined, change: number): void {
+    const backlog = this.#backlogs.get(tenant) ?? { bytes: 0, held: new Set() };
+    const isHeavy = backlog.bytes + change > this.limitBytes * lightShare;
+    const share = (this.bytes + change) / this.limitBytes;
+    if (change > 0 && share > (isHeavy ? heavyShare : 1)) throw new EtcdError("overloaded");
+    this.bytes += change;
+    backlog.bytes += change;
+    if (backlog.bytes === 0) this.#backlogs.delete(tenant);
+    else this.#backlogs.set(tenant, backlog);
+    if (!isHeavy || share <= resumeShare) {
+      for (const held of backlog.held) held.holdWindow(backlog, false);
+      backlog.held.clear();
+    } else if (change > 0 && share > holdShare && connection !== undefined) {
+      connection.holdWindow(backlog, true);
+      backlog.held.add(connection);
+    }
+  }
+}
+
+/** The waiting request of a call, or the waiting messages of a stream in order. It is empty once the call has ended. */
+export class Parked {
+  readonly #account: (change: number) => void;
+  #messages: (Uint8Array | undefined)[] = [];
+  #head = 0;
+  #bytes = 0;
+
+  constructor(account: (change: number) => void) {
+    this.#account = account;
+  }
+
+  /** The oldest message, which stays charged. */
+  get first(): Uint8Array | undefined {
+    return this.#messages[this.#head];
+  }
+
+  /** @throws {EtcdError} `overloaded`. The caller must then fail the call. */
+  add(borrowed: Uint8Array): void {
+    this.#charge(borrowed.length + overheadBytes);
+    this.#messages.push(copyBytes(borrowed));
+  }
+
+  /** Removes the oldest message, which the caller then owns. */
+  take(): Uint8Array | undefined {
+    const { first } = this;
+    if (first === undefined) return undefined;
+    this.#messages[this.#head++] = undefined;
+    if (2 * this.#head >= this.#messages.length) {
+      this.#messages = this.#messages.slice(this.#head);
+      this.#head = 0;
+    }
+    this.#charge(-first.length - overheadBytes);
+    return first;
+  }
+
+  release(): void {
+    this.#messages = [];
+    this.#head = 0;
+    if (this.#bytes > 0) this.#charge(-this.#bytes);
+  }
+
+  #charge(change: number): void {
+    this.#account(change);
+    this.#bytes += change;
+  }
+}
