@@ -52,6 +52,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/process/gateway.long.test.ts",
       "test/process/recover-remote.long.test.ts",
       "test/scheduled-backup.long.test.ts",
+      "test/systemd-paths.test.ts",
     ],
   },
   {
