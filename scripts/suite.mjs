@@ -13,7 +13,7 @@ if (projects === "helm" && spawnSync("unshare", [...namespaces, "true"]).status 
   console.log("The helm suite is skipped: the user is not root, or may not create namespaces.");
 } else if (projects === "helm") {
   // The suite builds a pod network, so it runs in private namespaces, where it cannot download its programs.
-  run("bash", [join(root, ".ci", "install-tools"), "helm", "kubernetes-server", "seaweedfs"]);
+  run("bash", [join(root, ".ci", "install-tools"), "helm", "kubernetes-server", "prometheus", "seaweedfs"]);
   run("unshare", [...namespaces, process.execPath, ...args]);
 } else {
   run(process.execPath, args);

@@ -3,32 +3,22 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { parse, parseAllDocuments } from "yaml";
+import { parse } from "yaml";
 import type { KubeObject } from "../kubernetes/api-client.ts";
 import { removeFolder, root, temporaryFolder } from "../support/process.ts";
-import { chart, helm, setFlags } from "./helm.ts";
+import { argoCdValues, chart, helm, ofKind, setFlags, template } from "./helm.ts";
 
 const home = temporaryFolder();
 afterAll(() => removeFolder(home));
 
-async function render(values: readonly string[], name = "db"): Promise<KubeObject[]> {
-  const text = await helm(home, ["template", name, chart, ...setFlags(["image=x", "tls.mode=disabled", ...values])]);
-  return parseAllDocuments(text).map((document) => document.toJS() as KubeObject);
+function render(values: readonly string[], name = "db"): Promise<KubeObject[]> {
+  return template(home, [name, chart, ...setFlags(["image=x", "tls.mode=disabled", ...values])]);
 }
-
-const ofKind = (objects: readonly KubeObject[], kind: string) => objects.filter((object) => object.kind === kind);
 
 test("passes Helm's lint, and has the package's version", async () => {
   await helm(home, ["lint", "--strict", chart, "--set=image=x"]);
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
   expect(parse(readFileSync(join(chart, "Chart.yaml"), "utf8"))).toMatchObject({ version, appVersion: version });
-});
-
-test("carries the rules of deploy/prometheus-rules.yaml; copy that file to the chart's files/ after a change", async () => {
-  const objects = await render(["monitoring.rules=true", "monitoring.podMonitor=true", "monitoring.labels.team=a"]);
-  const [rule] = ofKind(objects, "PrometheusRule");
-  expect(rule.spec).toEqual(parse(readFileSync(join(root, "deploy/prometheus-rules.yaml"), "utf8")));
-  expect(ofKind(objects, "PodMonitor")).toMatchObject([{ metadata: { labels: { team: "a" } } }]);
 });
 
 test("requests from cert-manager the Secrets that the pods mount", async () => {
@@ -52,6 +42,26 @@ test("generates a CA that outlasts a renewed certificate", async () => {
   const remainingMs = (key: string): number =>
     Date.parse(new X509Certificate(Buffer.from(data[key], "base64")).validTo) - Date.now();
   expect(remainingMs("ca.crt")).toBeGreaterThan(2 * remainingMs("tls.crt"));
+});
+
+test("keeps every generated Secret on uninstall, and warns that the CA is new", async () => {
+  const text = await helm(home, ["template", "db", chart, "--set=image=x"]);
+  expect(text.match(/^ {4}helm.sh\/resource-policy: keep$/gm)).toHaveLength(5);
+  expect(text).toContain("# WARNING: this CA is new");
+});
+
+test("renders the same objects each time with the values for Argo CD", async () => {
+  const args = ["db", chart, "--set=image=x", argoCdValues];
+  expect(await template(home, args)).toEqual(await template(home, args));
+});
+
+test("leaves the user and the groups to OpenShift", async () => {
+  const objects = await render(["openshift=true"]);
+  expect(ofKind(objects, "StatefulSet")[0]).toHaveProperty("spec.template.spec.securityContext", {
+    runAsNonRoot: true,
+    fsGroupChangePolicy: "OnRootMismatch",
+    seccompProfile: { type: "RuntimeDefault" },
+  });
 });
 
 test("passes scheduling values and extras to the pod", async () => {
@@ -104,7 +114,8 @@ test.each([
   ["replicas=0", "replicas"],
   ["shutdownDelaySeconds=121", "shutdownDelaySeconds"],
   ["replica=5", "replica"],
-  ["fullnameOverride=other", "fullnameOverride"],
+  ["fullnameOverride=My.db", "fullnameOverride"],
+  ["enabled=no", "enabled"],
   ["forceScaleIn=true", "forceScaleIn"],
   ["resources.limits=null", "limits"],
   ["backup.url=/var/backups", "url"],

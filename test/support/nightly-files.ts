@@ -38,4 +38,6 @@ export const nightlyFiles: readonly string[] = [
   "test/security/floods.long.test.ts",
   // test/helm/lifecycle.test.ts, sim/auto-join/dns-check.test.ts
   "test/helm/lost-volumes.test.ts",
+  // test/helm/compatibility.test.ts, test/helm/templates.test.ts
+  "test/helm/installations.test.ts",
 ];

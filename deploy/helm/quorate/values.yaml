@@ -1,4 +1,11 @@
-# The manual is docs/operations/kubernetes.md. The release name is the name of the StatefulSet and of the client Service.
+# The manual is docs/operations/kubernetes.md.
+
+# For a parent chart's `condition`. With false, the chart renders nothing.
+# enabled: true
+
+# The name of the StatefulSet and of the client Service, and the prefix of the other objects. Empty selects the release name.
+# Do not change it after the installation: another name is another cluster, with empty volumes.
+fullnameOverride: ""
 
 # Required: an image built from deploy/Dockerfile, with its tag or digest.
 image: ""
@@ -19,6 +26,7 @@ clusterDomain: cluster.local
 
 tls:
   # generated, certManager, existing or disabled. Cannot change after the installation.
+  # Do not use generated with `helm template` or Argo CD, which get a new CA each time.
   mode: generated
   # Only a certificate with this common name is accepted as a peer. Cannot change after the installation.
   peerCommonName: quorate-peer
@@ -68,10 +76,12 @@ restore:
   # A Secret with the age identity in the key `identity`. Pods in maintenance mount it too.
   identitySecret: ""
 
-# Both need the Prometheus Operator.
+# Needs the Prometheus Operator.
 monitoring:
   podMonitor: false
   rules: false
+  # The members' `job` label, which the rules select. Set it if you scrape them without podMonitor, whose default is NAMESPACE/NAME.
+  job: ""
   labels: {}
 
 # How long a member keeps running after its pod is deleted or evicted. It must exceed the DNS cache time, 30 s in CoreDNS,
@@ -88,6 +98,8 @@ podAnnotations: {}
 podLabels: {}
 serviceAccountAnnotations: {}
 
+# Omits runAsUser, runAsGroup and fsGroup, which OpenShift assigns.
+openshift: false
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, realpathSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { root as checkout, runAsync, type RunResult } from "../../support/process.ts";
-import type { Pod } from "./pod-spec.ts";
+import { identityOf, type Pod } from "./pod-spec.ts";
 
 export interface Mount {
   readonly source: string;
@@ -35,7 +35,7 @@ export class Container {
 
   constructor(options: ContainerOptions) {
     const { folder, pod, sandboxPid, env, command } = options;
-    const { runAsUser, runAsGroup, fsGroup } = pod.spec.securityContext;
+    const { runAsUser, runAsGroup, fsGroup } = identityOf(pod);
     const variables = { PATH: "/usr/local/bin:/usr/bin", HOME: "/var/lib/etcd", ...env };
     const chroot = ["chroot", `--userspec=+${runAsUser}:+${runAsGroup}`, `--groups=+${fsGroup}`, join(folder, "root")];
     const assignments = Object.entries(variables).map((pair) => pair.join("="));

@@ -1,12 +1,13 @@
 /**
  * A stand-in for the kubelet, the scheduler, a volume provisioner and the cluster's DNS. It runs every pod as a process.
- * It does not enforce resource limits, affinity, seccomp or capabilities, and does not update mounted Secrets.
+ * It does not enforce resource limits, affinity, seccomp or capabilities, and updates mounted Secrets only on request.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { ApiClient, KubeObject } from "../../kubernetes/api-client.ts";
 import type { Container } from "./container.ts";
+import { mountsOf } from "./pod-inputs.ts";
 import { pathOf, type Pod } from "./pod-spec.ts";
 import { nodeName, PodWorker } from "./pod-worker.ts";
 
@@ -58,6 +59,11 @@ export class Kubelet {
     const container = worker?.containers.at(-1);
     if (container === undefined) throw new Error(`${name} has not started`, { cause: worker?.problem });
     return container;
+  }
+
+  /** Copies the current contents of its Secrets into a running pod. */
+  async updateSecrets(pod: Pod): Promise<void> {
+    await mountsOf(this.#api, pod, join(this.#folder, "volumes"));
   }
 
   /** The last log lines of the existing pods, for a failed test. */

@@ -3,7 +3,7 @@ import { chmodSync, chownSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ApiClient } from "../../kubernetes/api-client.ts";
 import type { Mount } from "./container.ts";
-import { pathOf, type Pod, type Volume } from "./pod-spec.ts";
+import { identityOf, pathOf, type Pod, type Volume } from "./pod-spec.ts";
 
 type Variables = Record<string, string>;
 
@@ -40,7 +40,7 @@ export async function mountsOf(api: ApiClient, pod: Pod, folder: string): Promis
 
 async function prepareVolume(api: ApiClient, pod: Pod, volume: Volume, folder: string): Promise<string> {
   const { persistentVolumeClaim, secret, emptyDir } = volume;
-  const { fsGroup } = pod.spec.securityContext;
+  const { fsGroup } = identityOf(pod);
   let path = join(folder, `${pod.metadata.uid}-${volume.name}`);
   if (persistentVolumeClaim !== undefined) {
     const { metadata } = await api.do("GET", pathOf(pod, "persistentvolumeclaims", persistentVolumeClaim.claimName));

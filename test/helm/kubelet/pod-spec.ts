@@ -40,6 +40,12 @@ export interface Volume {
   readonly persistentVolumeClaim?: { readonly claimName: string };
 }
 
+interface Identity {
+  readonly runAsUser: number;
+  readonly runAsGroup: number;
+  readonly fsGroup: number;
+}
+
 export interface Pod {
   readonly metadata: KubeObject["metadata"] & Required<Pick<KubeObject["metadata"], "name" | "namespace" | "uid">>;
   readonly spec: {
@@ -47,13 +53,18 @@ export interface Pod {
     readonly containers: readonly ContainerSpec[];
     readonly volumes: readonly Volume[];
     readonly terminationGracePeriodSeconds: number;
-    readonly securityContext: { readonly runAsUser: number; readonly runAsGroup: number; readonly fsGroup: number };
+    readonly securityContext: Partial<Identity>;
   };
   readonly status: {
     readonly podIP?: string;
     readonly conditions?: readonly { readonly type: string; readonly status: string }[];
     readonly containerStatuses?: readonly { readonly restartCount: number }[];
   };
+}
+
+/** IDs that the pod omits are assigned as in OpenShift: a user without a name, in the root group. */
+export function identityOf({ spec }: Pod): Identity {
+  return { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000, ...spec.securityContext };
 }
 
 export function pathOf({ metadata }: Pod, resource = "pods", name = metadata.name): string {

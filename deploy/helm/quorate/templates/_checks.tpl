@@ -1,7 +1,8 @@
 {{/* Rules that the schema cannot express. */}}
 {{- define "quorate.checkValues" -}}
-{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" .Release.Name) }}
-  {{- fail "the release name is also the name of a Service and a StatefulSet: use at most 52 lowercase letters, digits and hyphens, and begin with a letter" }}
+{{- $fullname := include "quorate.fullname" . }}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $fullname) }}
+  {{- fail "fullnameOverride, or else the release name, is the name of a Service and a StatefulSet: use at most 52 lowercase letters, digits and hyphens, and begin with a letter" }}
 {{- end }}
 {{- if and .Values.restore.enabled (not .Values.backup.url) }}
   {{- fail "restore.enabled needs backup.url" }}
@@ -42,20 +43,21 @@ persistence.storageClass: {{ .Values.persistence.storageClass | default "" | quo
 
 {{/* Compares the values with the live objects. Without an API server `lookup` finds nothing, and nothing is checked. */}}
 {{- define "quorate.checkUpgrade" -}}
-{{- $config := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-members" .Release.Name) }}
+{{- $fullname := include "quorate.fullname" . }}
+{{- $config := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-members" $fullname) }}
 {{- range $key, $value := include "quorate.fixedValues" . | fromYaml }}
   {{- $installed := dig "metadata" "annotations" (printf "quorate/%s" $key) $value $config }}
   {{- if ne $installed $value }}
     {{- fail (printf "%s cannot change from %q to %q: restarted members could not reach the others. Install a new release and restore a backup into it. If the claims were created with the new value, uninstall and install again, which keeps them" $key $installed $value) }}
   {{- end }}
 {{- end }}
-{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
 {{- /* After `kubectl scale`, either the StatefulSet or the member list may be the larger. */}}
 {{- $listed := dig "data" "ETCD_INITIAL_CLUSTER" "" $config | splitList "," | compact | len }}
 {{- $from := max $listed (dig "spec" "replicas" 0 $statefulSet) | int }}
 {{- if not $statefulSet }}
   {{- /* A new StatefulSet adopts orphaned pods, and deletes those beyond its replicas. */}}
-  {{- $from = include "quorate.countOrdinals" (dict "Release" .Release "kind" "Pod" "prefix" .Release.Name) | atoi | max $from | int }}
+  {{- $from = include "quorate.countOrdinals" (dict "Release" .Release "kind" "Pod" "prefix" $fullname) | atoi | max $from | int }}
 {{- end }}
 {{- $to := int .Values.replicas }}
 {{- $change := dict "Release" .Release "Values" .Values "from" $from "to" $to }}
@@ -69,7 +71,7 @@ persistence.storageClass: {{ .Values.persistence.storageClass | default "" | quo
 {{- range $key, $value := include "quorate.claimValues" . | fromYaml }}
   {{- $installed := dig "metadata" "annotations" (printf "quorate/%s" $key) $value $statefulSet }}
   {{- if ne $installed $value }}
-    {{- fail (printf "%s cannot change from %q to %q: a StatefulSet's claim template is immutable. Run `kubectl delete statefulset -n %s %s --cascade=orphan`, which keeps the pods, and upgrade again. The value then applies to new claims: expand the existing claims, or replace the members one at a time" $key $installed $value $.Release.Namespace $.Release.Name) }}
+    {{- fail (printf "%s cannot change from %q to %q: a StatefulSet's claim template is immutable. Run `kubectl delete statefulset -n %s %s --cascade=orphan`, which keeps the pods, and upgrade again. The value then applies to new claims: expand the existing claims, or replace the members one at a time" $key $installed $value $.Release.Namespace $fullname) }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -2,7 +2,8 @@
 
 {{/* Claims that get no pod may belong to voters, or hold the only copy of the data. */}}
 {{- define "quorate.checkInstall" -}}
-{{- $prefix := printf "data-%s" .Release.Name }}
+{{- $fullname := include "quorate.fullname" . }}
+{{- $prefix := printf "data-%s" $fullname }}
 {{- $from := include "quorate.countOrdinals" (dict "Release" .Release "kind" "PersistentVolumeClaim" "prefix" $prefix) | atoi }}
 {{- $override := printf "%d-to-%d-at-revision-%d" $from .to .Release.Revision }}
 {{- if and (lt .to $from) (ne .Values.forceScaleIn $override) }}
@@ -12,12 +13,13 @@
 
 {{/* The override covers only what a pod's status cannot show. */}}
 {{- define "quorate.checkScaleIn" -}}
+{{- $fullname := include "quorate.fullname" . }}
 {{- $override := printf "%d-to-%d-at-revision-%d" .from .to .Release.Revision }}
 {{- $refusal := printf "cannot lower replicas from %d to %d:" .from .to }}
-{{- $advice := printf "First run `kubectl exec -n %s %s-0 -- quorate member scale-in %d`, wait until the removed members have exited, and upgrade again" .Release.Namespace .Release.Name .to }}
+{{- $advice := printf "First run `kubectl exec -n %s %s-0 -- quorate member scale-in %d`, wait until the removed members have exited, and upgrade again" .Release.Namespace $fullname .to }}
 {{- $doubts := list }}
 {{- range $ordinal := until .from }}
-  {{- $name := printf "%s-%d" $.Release.Name $ordinal }}
+  {{- $name := printf "%s-%d" $fullname $ordinal }}
   {{- $state := include "quorate.podState" (lookup "v1" "Pod" $.Release.Namespace $name) }}
   {{- if lt $ordinal $.to }}
     {{- if ne $state "ready" }}{{ $doubts = append $doubts (printf "%s would remain, but is not ready" $name) }}{{ end }}
@@ -36,10 +38,11 @@
 
 {{/* Retained claims may hold an earlier cluster, which waits only while the current one has a quorum. */}}
 {{- define "quorate.checkScaleOut" -}}
+{{- $fullname := include "quorate.fullname" . }}
 {{- $isReady := false }}
 {{- $retained := list }}
 {{- range $ordinal := until .to }}
-  {{- $name := printf "%s-%d" $.Release.Name $ordinal }}
+  {{- $name := printf "%s-%d" $fullname $ordinal }}
   {{- if lt $ordinal $.from }}
     {{- $pod := lookup "v1" "Pod" $.Release.Namespace $name }}
     {{- if and (eq (include "quorate.podState" $pod) "ready") (not (dig "metadata" "deletionTimestamp" "" $pod)) }}{{ $isReady = true }}{{ end }}

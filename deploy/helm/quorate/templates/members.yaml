@@ -1,15 +1,17 @@
+{{- if include "quorate.enabled" . }}
+{{- $fullname := include "quorate.fullname" . }}
 {{- include "quorate.checkValues" . }}
 {{- include "quorate.checkUpgrade" . }}
 {{- $members := list }}
 {{- range until (int .Values.replicas) }}
-  {{- $name := printf "%s-%d" $.Release.Name . }}
+  {{- $name := printf "%s-%d" $fullname . }}
   {{- $members = append $members (printf "%s=%s://%s.%s:2380" $name (include "quorate.scheme" $) $name (include "quorate.podDomain" $)) }}
 {{- end }}
 # Settings that only a member without data needs. They are outside the pod template, so a change restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-members
+  name: {{ $fullname }}-members
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
   annotations:
@@ -29,3 +31,4 @@ data:
   ETCD_QUORATE_AUTO_JOIN_TIMELINE: {{ quote . }}
   {{- end }}
   {{- end }}
+{{- end }}

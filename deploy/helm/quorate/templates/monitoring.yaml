@@ -1,3 +1,5 @@
+{{- if include "quorate.enabled" . }}
+{{- $fullname := include "quorate.fullname" . }}
 {{- $labels := merge (include "quorate.labels" . | fromYaml) .Values.monitoring.labels }}
 {{- if .Values.monitoring.podMonitor }}
 ---
@@ -5,7 +7,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ $fullname | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- toYaml $labels | nindent 4 }}
 spec:
@@ -16,14 +18,16 @@ spec:
       relabelings:
         # A pod's address changes at each restart.
         - {action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
+        - {action: replace, replacement: {{ include "quorate.job" . | quote }}, targetLabel: job}
 {{- end }}
 {{- if .Values.monitoring.rules }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ $fullname | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- toYaml $labels | nindent 4 }}
-spec: {{- .Files.Get "files/prometheus-rules.yaml" | nindent 2 }}
+spec: {{- include "quorate.rules" . | nindent 2 }}
+{{- end }}
 {{- end }}

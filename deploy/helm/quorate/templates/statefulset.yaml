@@ -1,3 +1,5 @@
+{{- if include "quorate.enabled" . }}
+{{- $fullname := include "quorate.fullname" . }}
 {{- $scheme := include "quorate.scheme" . }}
 {{- $ownUrl := printf "%s://$(POD_NAME).%s" $scheme (include "quorate.podDomain" .) }}
 {{- $roles := eq $scheme "https" | ternary (list "server" "peer" "admin") list }}
@@ -5,7 +7,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ $fullname | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
   annotations:
@@ -14,7 +16,7 @@ metadata:
     {{- end }}
 spec:
   replicas: {{ int .Values.replicas }}
-  serviceName: {{ .Release.Name }}-peers
+  serviceName: {{ $fullname }}-peers
   # No member is ready until a quorum runs.
   podManagementPolicy: Parallel
   selector:
@@ -26,7 +28,7 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      serviceAccountName: {{ .Release.Name | quote }}
+      serviceAccountName: {{ $fullname | quote }}
       automountServiceAccountToken: false
       # A Service named etcd would otherwise add variables that begin with ETCD_.
       enableServiceLinks: false
@@ -37,7 +39,9 @@ spec:
       # The preStop hook counts towards this period.
       terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 30 }}
       {{- end }}
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- $context := .Values.podSecurityContext }}
+      {{- if and $context .Values.openshift }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end }}
+      securityContext: {{- toYaml $context | nindent 8 }}
       {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
@@ -121,7 +125,7 @@ spec:
           {{- end }}
           envFrom:
             - configMapRef:
-                name: {{ .Release.Name }}-members
+                name: {{ $fullname }}-members
             {{- with .Values.backup.credentialsSecret }}
             - secretRef:
                 name: {{ quote . }}
@@ -180,7 +184,7 @@ spec:
             {{- if eq $.Values.tls.mode "existing" }}
             secretName: {{ get $.Values.tls.existing $role | required (printf "tls.mode=existing needs tls.existing.%s" $role) | quote }}
             {{- else }}
-            secretName: {{ $.Release.Name }}-{{ $role }}
+            secretName: {{ $fullname }}-{{ $role }}
             {{- end }}
         {{- end }}
         {{- with $identitySecret }}
@@ -208,3 +212,4 @@ spec:
         resources:
           requests:
             storage: {{ .Values.persistence.size }}
+{{- end }}

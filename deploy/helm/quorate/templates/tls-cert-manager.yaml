@@ -1,15 +1,16 @@
-{{- if eq .Values.tls.mode "certManager" }}
+{{- if and (include "quorate.enabled" .) (eq .Values.tls.mode "certManager") }}
+{{- $fullname := include "quorate.fullname" . }}
 {{- $_ := required "tls.mode=certManager needs tls.certManager.issuerRef.name" .Values.tls.certManager.issuerRef.name }}
 {{- range $role, $subject := include "quorate.certificates" . | fromYaml }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: {{ $.Release.Name }}-{{ $role }}
+  name: {{ $fullname }}-{{ $role }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "quorate.labels" $ | nindent 4 }}
 spec:
-  secretName: {{ $.Release.Name }}-{{ $role }}
+  secretName: {{ $fullname }}-{{ $role }}
   commonName: {{ $subject.commonName | quote }}
   {{- with $subject.dnsNames }}
   dnsNames: {{ toJson . }}

@@ -1,0 +1,71 @@
+/** Object names and selectors: compared with the released chart, and as a dependency. Needs no API server. */
+import { copyFileSync, cpSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import type { KubeObject } from "../kubernetes/api-client.ts";
+import { removeFolder, temporaryFolder } from "../support/process.ts";
+import { chart, ofKind, template } from "./helm.ts";
+import { parentChart, releasedChart } from "./other-charts.ts";
+
+const home = temporaryFolder();
+afterAll(() => removeFolder(home));
+
+const released = releasedChart(home);
+const values = {
+  image: "x",
+  tls: { mode: "certManager", certManager: { issuerRef: { name: "ca" } } },
+  monitoring: { podMonitor: true, rules: true },
+  backup: { url: "s3://backups/db", endpoint: "https://s3.example.com", region: "north", credentialsSecret: "s3" },
+  restore: { enabled: true, identitySecret: "age" },
+};
+const valuesFlag = `--set-json=${JSON.stringify(values)}`;
+
+/** The parts whose change would replace an object, be rejected, or restart a pod. */
+function stableParts(objects: readonly KubeObject[]): object[] {
+  return objects.map(({ apiVersion, kind, metadata: { name }, spec, data }) => ({
+    kind,
+    name,
+    data,
+    spec: apiVersion === "monitoring.coreos.com/v1" ? spec?.["selector"] : spec,
+  }));
+}
+
+test("renders the released objects, also with the released defaults, as --reuse-values does", async () => {
+  const reusing = join(home, "reusing");
+  cpSync(chart, reusing, { recursive: true });
+  copyFileSync(join(released, "values.yaml"), join(reusing, "values.yaml"));
+  const expected = stableParts(await template(home, ["db", released, valuesFlag]));
+  for (const path of [chart, reusing])
+    expect(stableParts(await template(home, ["db", path, valuesFlag]))).toEqual(expected);
+});
+
+test("renders the released objects as an aliased dependency", async () => {
+  const render = (child: string) => template(home, ["shop", parentChart(home, child, { store: values })]);
+  const objects = await render(chart);
+  expect(ofKind(objects, "StatefulSet")).toMatchObject([{ metadata: { name: "shop" } }]);
+  expect(stableParts(objects)).toEqual(stableParts(await render(released)));
+});
+
+test("fullnameOverride replaces the release name everywhere", async () => {
+  const overridden = await template(home, ["my.shop", chart, valuesFlag, "--set=fullnameOverride=db"]);
+  expect(overridden).toEqual(await template(home, ["db", chart, valuesFlag]));
+});
+
+test("a parent's conditions select among several aliases", async () => {
+  const parent = parentChart(home, chart, {
+    mainStore: { ...values, enabled: true, fullnameOverride: "main" },
+    events: { ...values, fullnameOverride: "events" },
+    unused: { enabled: false },
+  });
+  const names = async (...flags: string[]) =>
+    new Set(
+      ofKind(await template(home, ["shop", parent, ...flags]), "StatefulSet").map(({ metadata }) => metadata.name),
+    );
+  expect(await names()).toEqual(new Set(["main", "events"]));
+  expect(await names("--set=global.storage=false")).toEqual(new Set(["main"]));
+});
+
+test("enabled=false renders nothing without a condition too", async () => {
+  expect(await template(home, ["db", chart, "--set=enabled=false"])).toEqual([]);
+  expect(await template(home, ["db", chart, valuesFlag, "--set=enabled=false"])).toEqual([]);
+});
