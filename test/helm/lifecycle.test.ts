@@ -1,18 +1,15 @@
 /** The procedures of docs/operations/kubernetes.md on one release, in order, with authentication and under write load. */
-import { once } from "node:events";
 import { writeFileSync } from "node:fs";
-import { connect, createServer, type AddressInfo, type Server } from "node:net";
 import { join } from "node:path";
-import { pipeline } from "node:stream";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import type { ControlPlane } from "../control-plane/control-plane.ts";
-import { awsEnvironment, bucket, type S3Server, startS3Server } from "../s3/servers.ts";
+import { awsEnvironment, bucket } from "../s3/servers.ts";
 import { eventually } from "../support/eventually.ts";
 import { program, runAsync } from "../support/process.ts";
 import { chart } from "./helm.ts";
 import type { Kubelet } from "./kubelet/kubelet.ts";
-import { nodeAddress } from "./kubelet/pod-network.ts";
+import { type PodS3, startPodS3 } from "./pod-s3.ts";
 import { image, namespace, Release, uidsOf } from "./release.ts";
 import { prefix, ServiceWriter } from "./service-writer.ts";
 import { startTestCluster } from "./test-cluster.ts";
@@ -21,9 +18,7 @@ const repository = `s3://${bucket}/db`;
 
 let plane: ControlPlane;
 let kubelet: Kubelet;
-let s3: S3Server;
-/** Makes the S3 server, which listens on the loopback interface, reachable from pods. */
-let s3Relay: Server;
+let s3: PodS3;
 let db: Release;
 let writer: ServiceWriter;
 let hasFailed = false;
@@ -33,13 +28,8 @@ beforeAll(async () => {
   const cluster = await startTestCluster();
   ({ plane, kubelet } = cluster);
   cleanups.push(cluster.stop);
-  s3 = await startS3Server("SeaweedFS");
-  s3Relay = createServer((socket) => pipeline(socket, connect(s3.port, "127.0.0.1"), socket, () => undefined));
-  await once(s3Relay.listen(0, nodeAddress), "listening");
-  cleanups.push(
-    () => s3.stop(),
-    () => s3Relay.close(),
-  );
+  s3 = await startPodS3();
+  cleanups.push(s3.stop);
   db = new Release("db", plane, kubelet);
 });
 
@@ -95,7 +85,7 @@ test("installs three members with TLS under the restricted pod security standard
     // Nothing caches the pods' addresses here.
     "shutdownDelaySeconds=1",
     `backup.url=${repository}`,
-    `backup.endpoint=http://${nodeAddress}:${(s3Relay.address() as AddressInfo).port}`,
+    `backup.endpoint=${s3.podEndpoint}`,
     `backup.ageRecipients={${await identityToRecipient(identity)}}`,
     "backup.credentialsSecret=s3",
     // Avoids elections on a busy machine.

@@ -64,6 +64,18 @@ test("leaves the user and the groups to OpenShift", async () => {
   });
 });
 
+test("passes restore.url outside the pod template, and each S3 setting once", async () => {
+  const values = ["restore.enabled=true,restore.url=s3://b/db,restore.timeline=000001-2f01fe04,backup.region=north"];
+  const objects = await render(values);
+  expect(ofKind(objects, "ConfigMap")[0].data).toMatchObject({
+    ETCD_QUORATE_AUTO_JOIN_RESTORE_URL: "s3://b/db",
+    ETCD_QUORATE_AUTO_JOIN_TIMELINE: "000001-2f01fe04",
+    ETCD_QUORATE_BACKUP_S3_REGION: "north",
+  });
+  expect(ofKind(objects, "StatefulSet")).toEqual(ofKind(await render([]), "StatefulSet"));
+  expect(JSON.stringify(await render([...values, "backup.url=s3://b/copy"])).match(/north/g)).toHaveLength(1);
+});
+
 test("passes scheduling values and extras to the pod", async () => {
   const objects = await render([
     "antiAffinity=preferred",
@@ -120,6 +132,9 @@ test.each([
   ["resources.limits=null", "limits"],
   ["backup.url=/var/backups", "url"],
   ["restore.enabled=true", "restore.enabled needs backup.url"],
+  ["restore.url=s3://b/db", "restore.url needs restore.enabled"],
+  ["restore.enabled=true,restore.url=/var/backups", "url"],
+  ["restore.enabled=true,restore.url=s3://b/db/,backup.url=s3://b/db", "must differ from backup.url"],
   ["tls.mode=existing", "needs tls.existing.server"],
   ["tls.mode=certManager", "needs tls.certManager.issuerRef.name"],
   ["tls.extraServerNames={10.1.2.3}", "is an IP address"],

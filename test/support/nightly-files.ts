@@ -40,4 +40,5 @@ export const nightlyFiles: readonly string[] = [
   "test/helm/lost-volumes.test.ts",
   // test/helm/compatibility.test.ts, test/helm/templates.test.ts
   "test/helm/installations.test.ts",
+  "test/helm/rehearsal.test.ts",
 ];

@@ -69,8 +69,10 @@ backup:
 
 # Used only when every volume is empty. Pods read these values when they start.
 restore:
-  # Restores the latest point of backup.url.
+  # Restores the latest point of restore.url, or else of backup.url.
   enabled: false
+  # An s3://bucket/prefix that is only read, for a rehearsal or a copy. It uses backup's endpoint, region and credentials.
+  url: ""
   # Selects a timeline if the repository has several candidates. Clear it after the restore.
   timeline: ""
   # A Secret with the age identity in the key `identity`. Pods in maintenance mount it too.

@@ -4,8 +4,16 @@
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $fullname) }}
   {{- fail "fullnameOverride, or else the release name, is the name of a Service and a StatefulSet: use at most 52 lowercase letters, digits and hyphens, and begin with a letter" }}
 {{- end }}
-{{- if and .Values.restore.enabled (not .Values.backup.url) }}
-  {{- fail "restore.enabled needs backup.url" }}
+{{- if and .Values.restore.enabled (not .Values.backup.url) (not .Values.restore.url) }}
+  {{- fail "restore.enabled needs backup.url or restore.url" }}
+{{- end }}
+{{- with .Values.restore.url }}
+  {{- if not $.Values.restore.enabled }}
+    {{- fail "restore.url needs restore.enabled. After a restore, clear both" }}
+  {{- end }}
+  {{- if eq (clean .) (clean ($.Values.backup.url | default "")) }}
+    {{- fail "restore.url is only read, so it must differ from backup.url. For a rehearsal, clear backup.url. To replace the cluster that wrote the backup, clear restore.url" }}
+  {{- end }}
 {{- end }}
 {{- if has .Values.tls.peerCommonName (list "root" "client" "quorate-server") }}
   {{- fail "tls.peerCommonName must differ from the common names of the other certificates" }}

@@ -24,6 +24,18 @@ data:
   ETCD_QUORATE_AUTO_JOIN_RESTORE: "true"
   # The pods wait if there is no backup.
   ETCD_INITIAL_CLUSTER_STATE: existing
+  {{- with .Values.restore.url }}
+  ETCD_QUORATE_AUTO_JOIN_RESTORE_URL: {{ quote . }}
+  {{- end }}
+  {{- if not .Values.backup.url }}
+  {{- /* A member rejects these settings without a repository, so they must disappear together with the URL. */}}
+  {{- with .Values.backup.endpoint }}
+  ETCD_QUORATE_BACKUP_S3_ENDPOINT: {{ quote . }}
+  {{- end }}
+  {{- with .Values.backup.region }}
+  ETCD_QUORATE_BACKUP_S3_REGION: {{ quote . }}
+  {{- end }}
+  {{- end }}
   {{- if .Values.restore.identitySecret }}
   ETCD_QUORATE_AUTO_JOIN_IDENTITY_FILE: /etc/quorate/restore/identity
   {{- end }}
