@@ -116,7 +116,7 @@ const protocols = ["base", "platform", "wire", "http2", "grpc"];
 const formats = ["storage/bbolt", "storage/wal", "storage/snap", "storage/backend", "storage/member"];
 const replicated = ["mvcc", "lease", "auth", "alarm", "membership"];
 const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer"];
-const serverModules = "contract auth consensus apply background cluster space bootstrap statistics services"
+const serverModules = "usage contract auth consensus apply background cluster space bootstrap statistics services"
   .split(" ")
   .map((name) => `server/${name}`);
 const belowEmbed = [
@@ -153,16 +153,17 @@ const allowed = {
   membership: ["base", "wire", "storage/backend"],
   peer: [...protocols, "http1", "raft", "storage/snap", "membership"],
   // The modules of a member, from the bottom up; "server" assembles them.
-  "server/contract": member,
+  "server/usage": ["base", "mvcc"],
+  "server/contract": [...member, "server/usage"],
   "server/auth": [...member, "server/contract"],
   "server/consensus": [...member, "server/contract"],
   "server/apply": [...member, "server/contract", "server/auth", "server/consensus"],
-  "server/background": [...member, "server/contract", "server/consensus", "server/apply"],
+  "server/background": [...member, "server/usage", "server/contract", "server/consensus", "server/apply"],
   "server/cluster": [...member, "server/contract", "server/consensus", "server/apply", "server/background"],
-  "server/space": [...member, "server/contract", "server/consensus", "server/apply", "server/cluster"],
+  "server/space": [...member, "server/usage", "server/contract", "server/consensus", "server/apply", "server/cluster"],
   "server/bootstrap": [...member, "server/contract", "server/consensus", "server/apply", "server/cluster"],
   "server/statistics": [...member, "server/contract"],
-  "server/services": [...member, "server/contract", "server/apply", "server/statistics"],
+  "server/services": [...member, "server/usage", "server/contract", "server/apply", "server/statistics"],
   server: [...member, ...serverModules],
   "http-api": [...protocols, "http1", "alarm", "membership", "server", ...serverModules],
   audit: [...protocols, "auth", "server/contract"],
@@ -188,7 +189,7 @@ const allowed = {
     "offline/restore",
     "offline/unpack",
   ],
-  "tools/diagnosis": [...member, "client", "server/contract", "server/space", "server/statistics"],
+  "tools/diagnosis": [...member, "client", "server/usage", "server/contract", "server/space", "server/statistics"],
   "tools/console": ["base", "tools/diagnosis"],
   "tools/console/page": ["base", "tools/diagnosis", "tools/console"],
   "tools/console/server": [
@@ -196,6 +197,7 @@ const allowed = {
     "platform",
     "wire",
     "mvcc",
+    "server/usage",
     "client",
     "tools/diagnosis",
     "tools/kubernetes",

@@ -47,7 +47,7 @@ import { largestPrefixes, totalUsage } from "./usage/largest-prefixes.ts";
 import { firstKey, type KeyBound, totalsOfPrefix } from "./usage/prefix-usage.ts";
 import { rangeWork } from "./usage/range-work.ts";
 import { topKeys, type TopKeys } from "./usage/top-keys.ts";
-import type { PrefixTotals, Usage, UsageObserver, UsageReport } from "./usage/usage.ts";
+import type { MainPrefixRule, PrefixTotals, Usage, UsageObserver, UsageReport } from "./usage/usage.ts";
 import { WriteTxn } from "./write-txn.ts";
 
 export interface StoreOptions {
@@ -207,8 +207,8 @@ export class Store {
   }
 
   /** The prefixes that hold most of the data. */
-  largestPrefixes(): Steps<UsageReport> {
-    return largestPrefixes(this.#core.index);
+  largestPrefixes(rule?: MainPrefixRule): Steps<UsageReport> {
+    return largestPrefixes(this.#core.index, rule);
   }
 
   /**

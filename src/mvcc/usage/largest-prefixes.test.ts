@@ -2,8 +2,9 @@ import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { runToCompletion } from "../../base/steps.ts";
 import { KeyIndex } from "../index/key-index.ts";
-import { describeUsage, summarizeReport } from "./summary.ts";
-import { Growth } from "./growth.ts";
+import { describeUsage, summarizeReport } from "../../server/usage/summary.ts";
+import { kubernetesRule } from "../../server/usage/main-prefix.ts";
+import { Growth } from "../../server/usage/growth.ts";
 import { largestPrefixes } from "./largest-prefixes.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
@@ -65,9 +66,9 @@ test("the summary in a NOSPACE error gives the prefix, its growth rate and the t
   for (let minute = 0; minute < 3; minute++) {
     for (let node = 0; node < 80; node++) entries.push([`/registry/minions/${minute}-${node}`, 100_000]);
     for (let other = 0; other < 20; other++) entries.push([`/registry/pods/${minute}-${other}`, 100_000]);
-    growth.record(minute * 60_000, runToCompletion(largestPrefixes(indexOf(entries))));
+    growth.record(minute * 60_000, runToCompletion(largestPrefixes(indexOf(entries), kubernetesRule)));
   }
-  const report = runToCompletion(largestPrefixes(indexOf(entries)));
+  const report = runToCompletion(largestPrefixes(indexOf(entries), kubernetesRule));
   const summary = summarizeReport(report, growth, { usedBytes: 30e6, limitBytes: 430e6 });
   expect(describeUsage(summary)).toBe("80 % is /registry/minions/, growing 8.0 MB a minute, full in 40 minutes");
   const minutesLeftWith = (usedBytes: number) =>
@@ -147,7 +148,7 @@ test("the walk matches the reference model for folders of every size", () => {
       index.beginLoad();
       [...entries].forEach(([key, size], at) => index.load(bytes(key), at + 2, 0, false, at + 2, 1, false, size));
       runToCompletion(index.endLoad());
-      const found = runToCompletion(largestPrefixes(index, minShare)).prefixes.map(
+      const found = runToCompletion(largestPrefixes(index, undefined, minShare)).prefixes.map(
         ({ prefix, isKey, keys, liveBytes }) =>
           `${liveBytes} ${Buffer.from(prefix).toString("latin1")}${isKey ? "" : ` ${keys}`}`,
       );

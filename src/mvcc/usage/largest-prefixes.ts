@@ -22,9 +22,8 @@ import { copyBytes } from "../../base/bytes.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { KeyIndex } from "../index/key-index.ts";
 import type { OrderPosition } from "../index/sorted-slots.ts";
-import { isResource, mainPrefix } from "./main-prefix.ts";
 import { PrefixSeparator, levelsMax, prefixBytesMax } from "./prefix-separator.ts";
-import { bytesOf, type PrefixUsage, type Usage, type UsageReport } from "./usage.ts";
+import { bytesOf, type MainPrefixRule, type PrefixUsage, type Usage, type UsageReport } from "./usage.ts";
 
 /** See the file header. */
 const listedShare = 0.01;
@@ -88,21 +87,26 @@ export function totalUsage({ order }: KeyIndex): Usage {
  *
  * @param minShare - the minimum share of all bytes that a listed prefix has.
  */
-export function* largestPrefixes(index: KeyIndex, minShare: number = listedShare): Steps<UsageReport> {
+export function* largestPrefixes(
+  index: KeyIndex,
+  rule?: MainPrefixRule,
+  minShare: number = listedShare,
+): Steps<UsageReport> {
   const total = totalUsage(index);
-  const walk = new PrefixWalk(index, bytesOf(total) * minShare);
+  const walk = new PrefixWalk(index, bytesOf(total) * minShare, rule);
   while (!walk.isDone) {
     walk.step();
     yield;
   }
   const prefixes = walk.end();
-  return { total, prefixes, main: mainPrefix(prefixes, walk.largestResource) };
+  return { total, prefixes, main: rule?.mainPrefix(prefixes, walk.largestResource) };
 }
 
 class PrefixWalk {
   largestResource: PrefixUsage | undefined = undefined;
   readonly #index: KeyIndex;
   readonly #separator: PrefixSeparator;
+  readonly #rule: MainPrefixRule | undefined;
   readonly #listedMin: number;
   readonly #listed: PrefixUsage[] = [];
   /** The open prefixes are `#path.subarray(0, level.end)` for the levels up to `#depth`. Level 0 covers all keys. */
@@ -112,7 +116,8 @@ class PrefixWalk {
   /** First key not yet scanned. The order may change between two steps. */
   #next: Uint8Array | undefined = new Uint8Array(0);
 
-  constructor(index: KeyIndex, listedMin: number) {
+  constructor(index: KeyIndex, listedMin: number, rule: MainPrefixRule | undefined) {
+    this.#rule = rule;
     this.#index = index;
     this.#listedMin = Math.max(listedMin, 1);
     this.#separator = new PrefixSeparator(sampleKeys(index));
@@ -234,7 +239,7 @@ class PrefixWalk {
     const { keys, liveBytes, historyRows, historyBytes, end } = level;
     const prefix = this.#path.subarray(0, end);
     if (this.largestResource !== undefined && bytesOf(level) <= bytesOf(this.largestResource)) return;
-    if (!isResource(prefix)) return;
+    if (this.#rule?.isResource(prefix) !== true) return;
     this.largestResource = { prefix: copyBytes(prefix), isKey: false, keys, liveBytes, historyRows, historyBytes };
   }
 

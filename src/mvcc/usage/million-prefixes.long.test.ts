@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { runToCompletion } from "../../base/steps.ts";
 import { KeyIndex } from "../index/key-index.ts";
-import { Growth } from "./growth.ts";
+import { Growth } from "../../server/usage/growth.ts";
 import { largestPrefixes } from "./largest-prefixes.ts";
 
 const count = 1_000_000;

@@ -24,8 +24,15 @@ export interface UsageReport {
   readonly total: Usage;
   /** Largest first. Prefixes may be nested; a key then counts toward both. */
   readonly prefixes: readonly PrefixUsage[];
-  /** The prefix that a summary names (main-prefix.ts). It may be missing from `prefixes`. */
+  /** The prefix that a summary names by a {@link MainPrefixRule}. It may be missing from `prefixes`. */
   readonly main?: PrefixUsage | undefined;
+}
+
+/** What the caller of a report knows about the layout of its keys. */
+export interface MainPrefixRule {
+  isResource(prefix: Uint8Array): boolean;
+  /** @param listed - largest first. @param resource - the largest resource, whether listed or not. */
+  mainPrefix(listed: readonly PrefixUsage[], resource: PrefixUsage | undefined): PrefixUsage | undefined;
 }
 
 export type PrefixTotals = Omit<Usage, "historyRows">;

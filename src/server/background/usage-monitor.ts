@@ -1,6 +1,7 @@
 /** Samples database usage periodically, so that growth rates are available on request. */
-import { type UsageSummary, summarizeReport } from "../../mvcc/usage/summary.ts";
-import { Growth } from "../../mvcc/usage/growth.ts";
+import { type UsageSummary, summarizeReport } from "../usage/summary.ts";
+import { kubernetesRule } from "../usage/main-prefix.ts";
+import { Growth } from "../usage/growth.ts";
 import type { UsageReport } from "../../mvcc/usage/usage.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
@@ -51,7 +52,7 @@ export class UsageMonitor implements SpaceUsage {
   async #measure(): Promise<UsageReport> {
     const { store, clock } = this.#parts;
     try {
-      const report = await slicerOf(clock).run("usage report", store.largestPrefixes());
+      const report = await slicerOf(clock).run("usage report", store.largestPrefixes(kubernetesRule));
       this.latest = report;
       const nowMs = clock.monotonic();
       if (nowMs - this.#sampledMs >= sampleIntervalMinMs) {

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { call, put, ServiceMember } from "../../../test/support/service-member.ts";
 import type { Method } from "../../client/methods.ts";
-import { describeUsage } from "../../mvcc/usage/summary.ts";
+import { describeUsage } from "../usage/summary.ts";
 import { UsageRequest, UsageResponse } from "../../wire/gen/quoratepb/space.ts";
 
 const usage: Method<UsageRequest, UsageResponse> = {

@@ -1,7 +1,7 @@
 /** `quoratepb.Statistics`: the member's request statistics and recent history. It needs neither a leader nor a quorum. */
 import type { Steps } from "../../base/steps.ts";
 import { formatId } from "../../membership/member.ts";
-import { describeUsage } from "../../mvcc/usage/summary.ts";
+import { describeUsage } from "../usage/summary.ts";
 import { Code } from "../../wire/errors.ts";
 import {
   HealthRequest,

@@ -4,7 +4,7 @@ import { addressOf, HttpDialer } from "../../http1/client.ts";
 import { registerSpaceHandler, type SpaceReport } from "../../peer/space-handler.ts";
 import type { PeerServer } from "../../peer/server.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
-import { describeUsage, type UsageSummary } from "../../mvcc/usage/summary.ts";
+import { describeUsage, type UsageSummary } from "../usage/summary.ts";
 import type { MemberState } from "../apply/state.ts";
 import { peerDial } from "../cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../cluster/peers.ts";

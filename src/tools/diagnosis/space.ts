@@ -5,8 +5,8 @@
 import { ClientError } from "../../client/client-error.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { type Method, methods } from "../../client/methods.ts";
-import { isContainer } from "../../mvcc/usage/main-prefix.ts";
-import { type UsageSummary, summarizeUsage } from "../../mvcc/usage/summary.ts";
+import { isContainer } from "../../server/usage/main-prefix.ts";
+import { type UsageSummary, summarizeUsage } from "../../server/usage/summary.ts";
 import { defragAndDisarm } from "../../server/space/shortage.ts";
 import { Code } from "../../wire/errors.ts";
 import type { StatusResponse } from "../../wire/gen/etcdserverpb/rpc.ts";

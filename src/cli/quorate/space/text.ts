@@ -1,7 +1,7 @@
 /** The text output of `quorate space`: a one-sentence summary, a row for each member, then the largest prefixes and keys. */
 import { humanSize } from "../../../base/human-size.ts";
 import { printableKey } from "../../../base/printable-key.ts";
-import { describeUsage, describeMinutes } from "../../../mvcc/usage/summary.ts";
+import { describeUsage, describeMinutes } from "../../../server/usage/summary.ts";
 import type { UsageResponse } from "../../../wire/gen/quoratepb/space.ts";
 import { alarmsIn } from "../../../tools/diagnosis/alarms.ts";
 import { bytesOfRows, type MemberSpace, numberOf } from "../../../tools/diagnosis/space.ts";

@@ -1,7 +1,7 @@
 /** A member's space for the treemap. The member reports nested prefixes; a treemap needs disjoint parts. */
 import { limitsReport } from "../../diagnosis/prefix-quotas.ts";
 import type { MemberSpace } from "../../diagnosis/space.ts";
-import { describeMinutes } from "../../../mvcc/usage/summary.ts";
+import { describeMinutes } from "../../../server/usage/summary.ts";
 import type { KeyUsage, Rows } from "../../../wire/gen/quoratepb/space.ts";
 import type { Space, SpacePart, SpaceUsage } from "../api.ts";
 import { nameOf, toByteString } from "./byte-string.ts";

@@ -1,6 +1,6 @@
 /** Alarms, the quota and the volume. */
 import { printableText } from "../../../base/printable-text.ts";
-import { describeMinutes } from "../../../mvcc/usage/summary.ts";
+import { describeMinutes } from "../../../server/usage/summary.ts";
 import { alarmsOf } from "../alarms.ts";
 import {
   hasFullVolume,

@@ -7,7 +7,7 @@
  * A fitted line keeps rising after a burst has ended or has been cleaned up, so a rate never exceeds the most recent one.
  */
 import { asBuffer } from "../../base/bytes.ts";
-import type { PrefixUsage, Usage, UsageReport } from "./usage.ts";
+import type { PrefixUsage, Usage, UsageReport } from "../../mvcc/usage/usage.ts";
 
 const liveWindowMs = 300_000;
 /** Samples retained per prefix: 15 minutes at one sample every ten seconds. */

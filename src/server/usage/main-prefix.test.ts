@@ -1,8 +1,9 @@
 import { expect, test } from "vitest";
 import { runToCompletion } from "../../base/steps.ts";
-import { KeyIndex } from "../index/key-index.ts";
+import { KeyIndex } from "../../mvcc/index/key-index.ts";
+import { kubernetesRule } from "./main-prefix.ts";
 import { Growth } from "./growth.ts";
-import { largestPrefixes } from "./largest-prefixes.ts";
+import { largestPrefixes } from "../../mvcc/usage/largest-prefixes.ts";
 import { describeUsage, summarizeReport } from "./summary.ts";
 
 function summaryOf(sizes: Record<string, number>): string {
@@ -14,7 +15,7 @@ function summaryOf(sizes: Record<string, number>): string {
       index.put(index.find(key), key, revision++, 0, false, 100);
     }
   }
-  const report = runToCompletion(largestPrefixes(index));
+  const report = runToCompletion(largestPrefixes(index, kubernetesRule));
   return describeUsage(summarizeReport(report, new Growth(), { usedBytes: 0, limitBytes: Infinity }));
 }
 

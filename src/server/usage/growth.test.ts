@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { Growth } from "./growth.ts";
-import type { PrefixUsage, UsageReport } from "./usage.ts";
+import type { PrefixUsage, UsageReport } from "../../mvcc/usage/usage.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 

@@ -3,7 +3,7 @@
  * and a resource that spans several namespaces may be larger than any prefix in the list.
  */
 import { asBuffer } from "../../base/bytes.ts";
-import { bytesOf, type PrefixUsage } from "./usage.ts";
+import { bytesOf, type MainPrefixRule, type PrefixUsage } from "../../mvcc/usage/usage.ts";
 
 /** Matches the default `--etcd-prefix`, optionally below a tenant's directory, and OpenShift's prefixes. */
 const root = String.raw`^(?:/[^/]+)?/(?:registry|kubernetes\.io|openshift\.io)/`;
@@ -14,7 +14,9 @@ const containerPattern = new RegExp(`^/?$|${root}${group}$`);
 /** A namespace or key with at least this share of its resource is named instead of the resource. */
 const dominantShare = 0.9;
 
-export function isResource(prefix: Uint8Array): boolean {
+export const kubernetesRule: MainPrefixRule = { isResource, mainPrefix };
+
+function isResource(prefix: Uint8Array): boolean {
   return resourcePattern.test(asBuffer(prefix).toString("latin1")) && !isContainer(prefix);
 }
 
@@ -23,8 +25,7 @@ export function isContainer(prefix: Uint8Array): boolean {
   return containerPattern.test(asBuffer(prefix).toString("latin1"));
 }
 
-/** @param listed - largest first. @param resource - the largest resource, whether listed or not. */
-export function mainPrefix(listed: readonly PrefixUsage[], resource: PrefixUsage | undefined): PrefixUsage | undefined {
+function mainPrefix(listed: readonly PrefixUsage[], resource: PrefixUsage | undefined): PrefixUsage | undefined {
   const largest = listed.find(({ prefix }) => !isContainer(prefix));
   if (resource === undefined || largest === undefined) return resource ?? largest;
   const isWithin = Buffer.compare(largest.prefix.subarray(0, resource.prefix.length), resource.prefix) === 0;

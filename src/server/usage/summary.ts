@@ -6,7 +6,7 @@
 import { humanSize } from "../../base/human-size.ts";
 import { printableKey } from "../../base/printable-key.ts";
 import type { Growth } from "./growth.ts";
-import { bytesOf, type UsageReport } from "./usage.ts";
+import { bytesOf, type UsageReport } from "../../mvcc/usage/usage.ts";
 
 export interface UsageSummary {
   /** The prefix (or single key) with the most bytes, safe to print, at most 100 characters; undefined when no prefix stands out. */
