@@ -39,6 +39,7 @@ import type { Settings } from "./settings/settings.ts";
 import { memberTls } from "./settings/tls-settings.ts";
 import { shutDown } from "./shutdown.ts";
 import type { StallMonitor } from "./stall-monitor.ts";
+import { Teardown } from "./teardown.ts";
 import { Tracer } from "./tracing/tracer.ts";
 
 /** gRPC overhead allowed in addition to the largest request, as in etcd. */
@@ -110,6 +111,10 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
   warnAboutReadableTokenKey(values, platform.disk, log);
   const servers = new Servers(platform, values, log);
   const tracer = Tracer.start(values, platform);
+  const teardown = new Teardown();
+  teardown.add({ release: () => tracer?.stop() });
+  // Opened later, but it must record the calls that end when the servers close.
+  teardown.add({ release: () => audit?.stop(), abandon: () => audit?.abandon() });
   const requestLog = requestLogOf(settings, platform);
   let statistics: MemberStatistics | undefined;
   const onHandled: HandledListener = (call, code, tookMs, message) => {
@@ -123,6 +128,9 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     onHandled,
     onSent: (call, tookMs) => statistics?.requests.onSent(call, tookMs),
   });
+  teardown.add(() => servers.destroy());
+  teardown.add(() => grpc.close());
+  teardown.add({ release: () => servers.close(), abandon: () => void servers.close() });
   let isServing = false;
   let stoppedToRejoin: Promise<void> | undefined;
   try {
@@ -147,8 +155,10 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
       };
       autoJoin = createAutoJoin({ settings, config, platform, backupHost: options.backupHost, onWaiting });
       routes.autoJoin = autoJoin;
+      teardown.add(() => autoJoin?.close());
     }
     const member = await startOrRepair(config, values, platform, autoJoin);
+    teardown.add({ abandon: () => void member.passwords.close() });
     member.lifecycle.onFatal = onFatal;
     let wasRunning = false;
     member.lifecycle.whenRemovalKnown(() => {
@@ -177,6 +187,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     });
     ({ statistics } = services);
     statistics.start();
+    teardown.add(() => services.statistics.stop());
     if (options.stalls !== undefined) options.stalls.onStall = (stall) => services.statistics.noteStall(stall);
     routes.attachMember(member, services, grpc);
     autoJoin?.attach(member, servers.peerServer);
@@ -199,41 +210,19 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     if (values["quorate-auto-promote"] || values["quorate-repair"]) promoteWhenReady(member);
     if (values["quorate-repair"]) monitorCorruptAlarm(member, options.onOutvoted ?? onFatal);
     const backups: RunningBackups | undefined = startBackups?.(member);
+    teardown.add({ abandon: () => backups?.continuous?.abandon() });
+    teardown.add({ abandon: () => void backups?.scheduled?.stop() });
     backups?.continuous?.registerPeerEndpoint(servers.peerServer);
     routes.complete({ member, services, grpc, backups });
     logServing(log);
     servers.openClients(routes, grpc, log);
-    return {
-      member,
-      backups,
-      stop: once(async () => {
-        try {
-          await shutDown({ ...options, servers, grpc, health, member, backups, tracer, log });
-        } finally {
-          statistics?.stop();
-          await audit?.stop();
-        }
-      }),
-      abandon() {
-        statistics?.stop();
-        void backups?.scheduled?.stop();
-        backups?.continuous?.abandon();
-        void servers.close();
-        grpc.close();
-        servers.destroy();
-        void member.passwords.close();
-        audit?.abandon();
-      },
-    };
+    const stop = (): Promise<void> =>
+      shutDown({ ...options, servers, grpc, health, member, backups, log }).finally(() => teardown.release());
+    return { member, backups, stop: once(stop), abandon: () => teardown.abandon() };
   } catch (error) {
-    statistics?.stop();
-    autoJoin?.close();
-    await servers.close();
-    grpc.close();
-    servers.destroy();
-    await audit?.stop();
+    await teardown.release();
     if (stoppedToRejoin === undefined) throw error;
-    await Promise.all([stoppedToRejoin, tracer?.stop()]);
+    await stoppedToRejoin;
     return undefined;
   }
 }

@@ -10,7 +10,6 @@ import type { Platform } from "../platform/platform.ts";
 import { verifyPersistedState } from "../server/bootstrap/persisted-state.ts";
 import type { Member } from "../server/contract/member.ts";
 import type { Servers } from "./listeners/servers.ts";
-import type { Tracer } from "./tracing/tracer.ts";
 
 /** Time that in-flight calls get to finish before their connections are closed. */
 const drainTimeoutMs = 5_000;
@@ -21,14 +20,13 @@ interface ShutdownContext {
   readonly health: HealthService;
   readonly member: Member;
   readonly backups: RunningBackups | undefined;
-  readonly tracer: Tracer | undefined;
   readonly platform: Platform;
   readonly log: Logger;
   readonly drainTimeoutMs?: number;
 }
 
 export async function shutDown(context: ShutdownContext): Promise<void> {
-  const { servers, grpc, health, member, backups, tracer, platform, log } = context;
+  const { servers, grpc, health, member, backups, platform, log } = context;
   const { name, dataDir, advertiseClientUrls, initialAdvertisePeerUrls } = member.config;
   const fields = {
     name,
@@ -48,7 +46,7 @@ export async function shutDown(context: ShutdownContext): Promise<void> {
   timer.cancel();
   // After the last response, so that the repository has every write that this member acknowledged.
   await backups?.continuous?.stop();
-  await Promise.all([member.stop(), tracer?.stop()]);
+  await member.stop();
   servers.destroy();
   log.info("closed etcd server", fields);
   verifyPersistedState({ disk: platform.disk, log, dataDir, walDir: member.config.walDir });
