@@ -50,6 +50,7 @@ type AnyCall = Pick<UnaryCall, "fail" | "metadata" | "path" | "tls">;
 const learnerMethods = new Set([
   "/etcdserverpb.Maintenance/Status",
   "/etcdserverpb.Maintenance/Snapshot",
+  "/etcdserverpb.Maintenance/Defragment",
   "/etcdserverpb.KV/Range",
   "/quoratepb.Host/Describe",
   "/quoratepb.Space/Usage",
