@@ -24,6 +24,7 @@ import type { BackupHost } from "../backup/continuous/context.ts";
 import { prepareBackups, type RunningBackups } from "../backup/prepare-backups.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { Host } from "./host/host.ts";
+import { settingsReport } from "./host/settings-report.ts";
 import { LimitsFile } from "./limits/limits-file.ts";
 import { processSources } from "./process-sources.ts";
 import { startOrRepair, monitorCorruptAlarm } from "./start-or-repair.ts";
@@ -135,6 +136,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
   let stoppedToRejoin: Promise<void> | undefined;
   try {
     const host = new Host(values, platform.clock);
+    host.settingsReport = () => settingsReport(settings, audit);
     const tls = await memberTls(values, platform, log, host);
     await servers.bind(settings, tls, log);
     void host.readFiles();
