@@ -197,7 +197,7 @@ test.each(pinningRequests)("an unread %s is evicted before its view fills the qu
   expect(stalled.status(id)).toBe(Code.Unavailable);
   expect(running.server.budget.evictions).toEqual({ memory: 0, database: 1, streams: 0 });
   expect(running.member.backend.openReaders).toBe(0);
-  expect(running.member.backend.size).toBeLessThan(8_000_000);
+  expect(running.member.backend.size).toBeLessThan(8_600_000);
 });
 
 test("fast writes evict a view even before its client counts as stalled", async () => {
@@ -233,29 +233,33 @@ test("a view is evicted when only its pinned pages prevent a write from fitting"
   expect(stalled.status(id)).toBe(Code.Unavailable);
 });
 
-test("far from the quota, a slow reader keeps its view and a stalled one keeps it for 30 s", async () => {
-  const running = await start(512 * MiB);
+test.each(pinningRequests)("an unread %s keeps its view while writes fit", async (_name, open) => {
+  const running = await start(512 * MiB, 16_000_000);
   const { client } = running.connect();
   await overwrite(running, client);
   const stalled = new StalledClient(running);
-  const [slow, unread] = [stalled.open(methods.range, all), stalled.open(methods.range, all)];
-  running.platform.clock.setTicker(() => stalled.grant(slow, 50_000), 500);
-  await overwrite(running, client);
-  await sleep(running, 25_000);
-  expect(stalled.status(unread)).toBeUndefined();
-  await sleep(running, 30_000);
-  expect([stalled.status(slow), stalled.status(unread)]).toEqual([Code.OK, Code.Unavailable]);
+  const id = open(stalled);
+  await sleep(running, 2000);
+  await overwrite(running, client, 150);
+  await sleep(running, 60_000);
+  await overwrite(running, client, 150);
+  expect(stalled.status(id)).toBeUndefined();
 });
 
-test("a stalled reader does not keep the file that a defragmentation has replaced", async () => {
+test("a stalled reader keeps the file that a defragmentation has replaced until the volume is short of space", async () => {
   const running = await start(512 * MiB);
+  const { drive } = running.platform.disk;
+  drive.capacity = drive.allocated + 1024 * MiB;
   const { client } = running.connect();
   await overwrite(running, client);
   const stalled = new StalledClient(running);
   const id = stalled.open(methods.snapshot, {});
   await sleep(running, 200);
   await running.run(call(client, methods.defragment, {}));
-  await sleep(running, 31_000);
+  await sleep(running, 60_000);
+  expect(stalled.status(id)).toBeUndefined();
+  drive.capacity = drive.allocated + 100 * MiB;
+  await sleep(running, 6000);
   expect(stalled.status(id)).toBe(Code.Unavailable);
 });
 

@@ -111,7 +111,7 @@ test.each([
   expect(work.max).toBeLessThan(iterationUnitsMax);
 });
 
-test("a large revision is not read ahead of its client, which cannot pin compacted rows indefinitely", async ({
+test("a large revision is not read ahead of its client, which still receives it after a compaction", async ({
   onTestFinished,
 }) => {
   const running = await ServiceMember.start();
@@ -132,9 +132,9 @@ test("a large revision is not read ahead of its client, which cannot pin compact
 
   await running.run(call(client, methods.compact, { revision: 202n, physical: true }));
   await sleep(running, 30_000);
-  expect(running.services.hub.streamCount).toBe(0);
   slow.far.flow();
-  await expect(running.run(stream.next())).rejects.toMatchObject({ code: 14 });
+  const { events } = await running.run(stream.next());
+  expect(events.filter(({ prevKv }) => prevKv?.value.length === 50_000)).toHaveLength(200);
 });
 
 test("leases and the keys of a lease are listed in slices", async () => {

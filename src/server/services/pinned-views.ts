@@ -3,9 +3,8 @@
  *
  * A view is charged for the pages that have been freed since it was pinned. It is evicted only when that harms writers:
  *
- * - its client has stalled, and it holds more than a quarter of the space that is left;
- * - its client has stalled for 30 s, and it holds much or keeps a replaced file open;
- * - the database has grown on its account by twice the space that is left;
+ * - the database has grown on its account, and the next commits could take the space that is left;
+ * - it keeps a replaced file open on a volume that is short of space, and its client has stalled for 30 s;
  * - a write is about to be rejected that would fit without the pinned pages.
  */
 import type { UnaryCall } from "../../grpc/calls.ts";
@@ -18,7 +17,10 @@ const checkPeriodMs = 100;
 const longStallMs = 30_000;
 /** Every commit frees a few pages, so a view that holds less is not the cause of a shortage. */
 const harmlessBytesMax = 1 << 20;
-const toleratedBytesMax = 64 << 20;
+/** A view leaves this share of the limit to writes, because its pages are reusable only after further commits. */
+const marginShare = 1 / 16;
+/** Twice the default reserve of a volume. */
+const volumeMarginBytes = 256 << 20;
 
 /** A response that reads the database as its client accepts it. */
 export interface PacedReader {
@@ -48,6 +50,9 @@ interface Entry {
   readonly reader: PacedReader;
   baseline: Baseline;
   chargedBytes: number;
+  /** The database's growth on its account at the last check, and the largest increase between two checks. */
+  grownBytes: number;
+  stepBytes: number;
 }
 
 export class PinnedViews {
@@ -56,6 +61,7 @@ export class PinnedViews {
   readonly #entries = new Set<Entry>();
   #ticker: Timer | undefined;
   #checkedCommits = 0;
+  #checkedBufferedBytes = 0;
 
   constructor(member: Member, budget: ClientBudget) {
     this.#member = member;
@@ -64,7 +70,7 @@ export class PinnedViews {
 
   /** @returns the function to call when the reader has ended. */
   add(call: Call, reader: PacedReader): () => void {
-    const entry = { call, reader, baseline: this.#baseline(), chargedBytes: 0 };
+    const entry = { call, reader, baseline: this.#baseline(), chargedBytes: 0, grownBytes: 0, stepBytes: 0 };
     this.#entries.add(entry);
     this.#ticker ??= this.#member.platform.clock.setTicker(() => this.#check(), checkPeriodMs);
     return () => {
@@ -72,9 +78,12 @@ export class PinnedViews {
     };
   }
 
-  /** Call before admitting a write, because frequent commits can fill a small quota between two periodic checks. */
+  /** Call before admitting a write, because frequent or large commits can fill a small quota between two periodic checks. */
   beforeWrite(): void {
-    if (this.#entries.size > 0 && this.#checkedCommits !== this.#member.backend.commits) this.#check();
+    if (this.#entries.size === 0) return;
+    const { commits, bufferedBytes } = this.#member.backend;
+    if (commits !== this.#checkedCommits || bufferedBytes > this.#checkedBufferedBytes + harmlessBytesMax)
+      this.#check();
   }
 
   /** Call before rejecting a write for lack of space. @returns whether a view was evicted, so that it may fit now. */
@@ -116,6 +125,7 @@ export class PinnedViews {
       return;
     }
     this.#checkedCommits = this.#member.backend.commits;
+    this.#checkedBufferedBytes = this.#member.backend.bufferedBytes;
     for (const entry of this.#entries) {
       if (!entry.reader.isPinned) entry.baseline = this.#baseline();
       else if (this.#isHarmful(entry)) this.#evict(entry);
@@ -125,23 +135,34 @@ export class PinnedViews {
 
   #isHarmful(entry: Entry): boolean {
     const { backend, spaceGate } = this.#member;
-    const stalledMs = this.#stalledMs(entry);
-    if (entry.baseline.file !== backend.file) return stalledMs >= longStallMs;
+    if (entry.baseline.file !== backend.file) return this.#stalledMs(entry) >= longStallMs && this.#isVolumeShort;
     const heldBytes = this.#heldBytes(entry);
     if (heldBytes <= harmlessBytesMax) return false;
     // A file that grows has no free pages that fit the writes.
     const measure = backend.size > entry.baseline.size ? "size" : "sizeInUse";
     const leftBytes = Math.max(0, spaceGate.ordinaryWriteLimit - backend[measure]);
-    if (stalledMs >= stallMs && heldBytes > leftBytes / 4) return true;
-    if (stalledMs >= longStallMs && heldBytes > Math.min(toleratedBytesMax, backend.size / 4)) return true;
     const grownBytes = Math.min(heldBytes, backend[measure] - entry.baseline[measure]);
-    return grownBytes > Math.max(2 * leftBytes, harmlessBytesMax);
+    entry.stepBytes = Math.max(entry.stepBytes, grownBytes - entry.grownBytes);
+    entry.grownBytes = grownBytes;
+    const marginBytes =
+      spaceGate.ordinaryWriteLimit * marginShare + 2 * Math.max(entry.stepBytes, backend.bufferedBytes);
+    return leftBytes < marginBytes && grownBytes > Math.max(2 * leftBytes, harmlessBytesMax);
   }
 
-  /** Concurrent views share their write buffers, so only a view that has stalled is charged for them. */
+  /** Whether writes, or the copy of the next defragmentation, may not fit. */
+  get #isVolumeShort(): boolean {
+    const { backend, config, spaceCounters } = this.#member;
+    const neededBytes = backend.size + volumeMarginBytes + Math.max(0, config.space.volumeReserveBytes);
+    return (spaceCounters.volumeFreeBytes ?? 0) < neededBytes;
+  }
+
+  /** Concurrent views share their write buffers and the cache of a replaced file, so only a stalled view is charged for them. */
   #chargeMemory(entry: Entry): void {
-    const bufferedBytes = this.#stalledMs(entry) >= stallMs ? entry.baseline.bufferedBytes : 0;
-    const change = bufferedBytes + (entry.reader.pinnedBytes ?? 0) - entry.chargedBytes;
+    const { backend, config } = this.#member;
+    const cacheBytes =
+      entry.baseline.file === backend.file ? 0 : Math.min(config.memory.pageCacheBytes, entry.baseline.size);
+    const sharedBytes = this.#stalledMs(entry) >= stallMs ? entry.baseline.bufferedBytes + cacheBytes : 0;
+    const change = sharedBytes + (entry.reader.pinnedBytes ?? 0) - entry.chargedBytes;
     entry.chargedBytes += change;
     entry.call.hold(change);
   }
