@@ -5,6 +5,7 @@
  */
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { attempt, reading, Wait, type Waits, withReadAhead } from "../../base/waits.ts";
+import { batchedBytesMax } from "../../wire/receive-limit.ts";
 import type { Change, Revision } from "../change.ts";
 import type { HistoryHold } from "../history-hold.ts";
 import type { ChangeChunk } from "../history.ts";
@@ -29,7 +30,7 @@ const batchRevisionsMax = 1000;
 const copiedBytesMax = 128 * 1024;
 
 export interface FanOutOptions {
-  /** A batch ends after the revision that exceeds this many bytes of events. */
+  /** A batch ends after the revision that exceeds this many bytes of events, or before one that exceeds {@link batchedBytesMax}. */
   readonly batchBytes: number;
   /** The revision in the header of a response whose events are complete up to `last`. */
   readonly headerRevision: (last: number) => number;
@@ -123,6 +124,10 @@ export class FanOut {
         if (grownBy(beforeMain, revisionBytesMax)) {
           batch.end = main;
           return true;
+        }
+        if (batch.encodedBytes > batchedBytesMax && beforeMain.eventCount > 0) {
+          batch.end = main;
+          return false;
         }
       }
     }

@@ -5,8 +5,10 @@
  *     ... | 0a length | header | 12 length pair | 12 length pair | ... | more, count
  */
 import { assert } from "../../base/assert.ts";
+import { copyBytes } from "../../base/bytes.ts";
 import { sizeOfRangeTail, writeRangeTail } from "../../wire/hot/kv-responses.ts";
 import { sizeOfLength, sizeOfVarint, writeBytes, writeVarint } from "../../wire/hot/wire-writer.ts";
+import { batchedBytesMax } from "../../wire/receive-limit.ts";
 
 const frontBytes = 128;
 /** For `more` and `count`. */
@@ -16,14 +18,25 @@ const initialBytes = 8 * 1024;
 export class RangeMessage {
   #bytes = new Uint8Array(initialBytes);
   #end = frontBytes;
+  #deferred: Uint8Array | undefined;
+
+  /** The last pair was too large to share the message. {@link begin} adds it to the next. */
+  get hasDeferred(): boolean {
+    return this.#deferred !== undefined;
+  }
 
   begin(): void {
+    const pair = this.#deferred;
+    this.#deferred = undefined;
     this.#end = frontBytes;
+    if (pair !== undefined) this.add(pair);
   }
 
   /** @param pair - an encoded KeyValue, which is copied. */
   add(pair: Uint8Array): void {
+    assert(!this.hasDeferred, "a large pair ends its message");
     const needed = this.#end + sizeOfLength(pair.length) + tailBytesMax;
+    if (needed > batchedBytesMax && this.#end > frontBytes) return void (this.#deferred = copyBytes(pair));
     if (needed > this.#bytes.length) this.#grow(needed);
     this.#end = writeBytes(this.#bytes, this.#end, 0x12, pair);
   }

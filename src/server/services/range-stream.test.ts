@@ -119,3 +119,13 @@ test("a slow client gets a consistent view despite concurrent writes and compact
   expect(responses.at(-1)).toMatchObject({ count: 100n, more: false, header: { revision: 101n } });
   expect(running.member.backend.openReaders).toBe(0);
 });
+
+test.each([2, 3])("a value just below 4 MiB shares no message with the rest of %i pairs", async (count) => {
+  const running = await ServiceMember.start({ maxRequestBytes: 8 << 20 });
+  const { client } = running.connect();
+  const sizes = [50_000, 4_190_000, 50_000].slice(0, count);
+  for (const [index, size] of sizes.entries()) await running.run(put(client, keyOf(index), Buffer.alloc(size)));
+  const responses = await running.run(stream(client, everything));
+  expect(responses.map(({ kvs }) => kvs.map(({ value }) => value.length))).toEqual(sizes.map((size) => [size]));
+  expect(responses.at(-1)?.count).toBe(BigInt(count));
+});

@@ -121,14 +121,15 @@ class Sender {
   *#read(): Waits<Uint8Array | undefined> {
     const range = this.#range;
     const { remaining } = range;
+    const { hasDeferred } = this.#message;
     this.#message.begin();
-    yield* range.next(this.#pairsMax, messageBytes, this.#add);
-    if (range.remaining === remaining && remaining > 0) {
+    if (!hasDeferred) yield* range.next(this.#pairsMax, messageBytes, this.#add);
+    if (!hasDeferred && range.remaining === remaining && remaining > 0) {
       this.#context.member.platform.clock.nextIteration(() => this.send());
       return undefined;
     }
     this.#pairsMax *= 2;
-    if (range.remaining > 0) return this.#message.finish(emptyBytes, false, 0);
+    if (range.remaining > 0 || this.#message.hasDeferred) return this.#message.finish(emptyBytes, false, 0);
     this.#isComplete = true;
     return this.#message.finish(this.#context.header(range.revision), range.isTruncated, range.count);
   }
