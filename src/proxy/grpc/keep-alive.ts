@@ -4,6 +4,7 @@
  *
  * @see etcd server/proxy/grpcproxy/lease.go
  */
+import type { Steps } from "../../base/steps.ts";
 import type { ClientError } from "../../client/client-error.ts";
 import { messageStream } from "../../client/message-stream.ts";
 import { methods } from "../../client/methods.ts";
@@ -12,6 +13,7 @@ import type { StreamCall } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { failCall, grpcErrorOf } from "./forward.ts";
@@ -23,8 +25,18 @@ const { path } = methods.leaseKeepAlive;
 const reopenMs = 100;
 /** How long renewals wait for a member before their client streams fail. */
 const reconnectTimeoutMs = 5000;
-/** Maximum number of pending renewals on one upstream stream. */
-const waitingMax = 100_000;
+/** What the client budget is charged for a pending renewal. */
+const renewalBytes = 256;
+/** One response serves this many of a client's renewals of a lease, which bounds its work. The rest get another request. */
+const mergedMax = 1024;
+
+/** A client's stream. */
+interface Renewer {
+  readonly call: StreamCall;
+  /** Lease ID → the number of its requests without a response. */
+  readonly pending: Map<bigint, number>;
+  isHalfClosed: boolean;
+}
 
 export function registerKeepAlive(server: GrpcServer, upstream: Upstream, clock: Clock): void {
   const streams = new Map<string, KeepAliveStream>();
@@ -37,32 +49,38 @@ export function registerKeepAlive(server: GrpcServer, upstream: Upstream, clock:
       streams.set(key, stream);
     }
     const shared = stream;
+    const renewer: Renewer = { call, pending: new Map(), isHalfClosed: false };
     shared.clients++;
     call.onMessage((bytes) => {
       try {
-        shared.renew(readMessage(LeaseKeepAliveRequest, bytes).ID, call);
+        shared.renew(readMessage(LeaseKeepAliveRequest, bytes).ID, renewer);
       } catch (error) {
         failCall(call, error);
       }
     });
-    call.onHalfClose(() => shared.finish(call));
+    call.onHalfClose(() => {
+      renewer.isHalfClosed = true;
+      endIfDone(renewer);
+    });
     call.onClose(() => {
       shared.clients--;
-      if (shared.clients > 0) return;
+      if (shared.clients > 0) return shared.leave(renewer);
       streams.delete(key);
       shared.close();
     });
   });
 }
 
+/** A half-closed stream ends after its last response. */
+function endIfDone({ call, pending, isHalfClosed }: Renewer): void {
+  if (isHalfClosed && pending.size === 0) call.end();
+}
+
 class KeepAliveStream {
   readonly #clock: Clock;
   readonly #stream: ReopenedStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
-  /** Lease ID → the client streams waiting for its response, once per request. */
-  readonly #waiting = new Map<bigint, StreamCall[]>();
-  /** Client streams that are half-closed. */
-  readonly #finishing = new Set<StreamCall>();
-  #waitingCount = 0;
+  /** Lease ID → the client streams waiting for its response. */
+  readonly #waiting = new Map<bigint, Set<Renewer>>();
   #lostSince: number | undefined;
   /** Number of open client streams. */
   clients = 0;
@@ -84,48 +102,57 @@ class KeepAliveStream {
     });
   }
 
-  renew(leaseId: bigint, call: StreamCall): void {
-    if (this.#waitingCount >= waitingMax) {
-      call.fail(Code.ResourceExhausted, "too many pending lease renewals");
-      return;
-    }
-    this.#waitingCount++;
-    const waiting = this.#waiting.get(leaseId);
-    if (waiting !== undefined) {
-      waiting.push(call);
-      return;
-    }
-    this.#waiting.set(leaseId, [call]);
-    if (this.#stream.isOpen) this.#stream.send({ ID: leaseId });
-    else this.#stream.start();
+  renew(leaseId: bigint, renewer: Renewer): void {
+    renewer.pending.set(leaseId, (renewer.pending.get(leaseId) ?? 0) + 1);
+    this.#request(leaseId, renewer);
+    renewer.call.hold(renewalBytes);
   }
 
-  /** Handles a half-close: the client's stream ends after its last response. */
-  finish(call: StreamCall): void {
-    this.#finishing.add(call);
-    this.#endFinished();
+  /** Drops the renewals of a client whose stream has ended, because they are no longer charged. */
+  leave(renewer: Renewer): void {
+    if (renewer.pending.size > 0) slicerOf(this.#clock).defer("stream teardown", this.#drop(renewer), () => undefined);
   }
 
   close(): void {
     this.#stream.close();
   }
 
-  #onResponse(response: LeaseKeepAliveResponse): void {
-    this.#lostSince = undefined;
-    const waiting = this.#waiting.get(response.ID) ?? [];
-    this.#waiting.delete(response.ID);
-    this.#waitingCount -= waiting.length;
-    const bytes = messageBytes(LeaseKeepAliveResponse, response);
-    for (const call of waiting) if (!call.cancelled) call.send(bytes);
-    this.#endFinished();
+  *#drop(renewer: Renewer): Steps<void> {
+    const { meter } = slicerOf(this.#clock);
+    for (const leaseId of renewer.pending.keys()) {
+      const waiting = this.#waiting.get(leaseId);
+      if (waiting?.delete(renewer) === true && waiting.size === 0) this.#waiting.delete(leaseId);
+      if (meter.spend(1 / 4)) yield;
+    }
   }
 
-  #endFinished(): void {
-    for (const call of this.#finishing) {
-      const isWaiting = [...this.#waiting.values()].some((calls) => calls.includes(call));
-      if (isWaiting && !call.cancelled) continue;
-      this.#finishing.delete(call);
-      call.end();
+  #request(leaseId: bigint, renewer: Renewer): void {
+    const waiting = this.#waiting.get(leaseId);
+    if (waiting !== undefined) return void waiting.add(renewer);
+    this.#waiting.set(leaseId, new Set([renewer]));
+    if (this.#stream.isOpen) this.#stream.send({ ID: leaseId });
+    else this.#stream.start();
+  }
+
+  #onResponse(response: LeaseKeepAliveResponse): void {
+    this.#lostSince = undefined;
+    const { ID: leaseId } = response;
+    const waiting = this.#waiting.get(leaseId) ?? [];
+    this.#waiting.delete(leaseId);
+    const bytes = messageBytes(LeaseKeepAliveResponse, response);
+    for (const renewer of waiting) {
+      const { call, pending } = renewer;
+      if (call.cancelled) continue;
+      const count = pending.get(leaseId)!;
+      const served = Math.min(count, mergedMax);
+      if (served === count) pending.delete(leaseId);
+      else {
+        pending.set(leaseId, count - served);
+        this.#request(leaseId, renewer);
+      }
+      call.hold(-served * renewalBytes);
+      for (let sent = 0; sent < served; sent++) call.send(bytes);
+      endIfDone(renewer);
     }
   }
 
@@ -136,11 +163,10 @@ class KeepAliveStream {
     this.#lostSince ??= now;
     const isTransient = error.code === Code.Unavailable && error.message !== reasons.noLeader.message;
     if (isTransient && now - this.#lostSince < reconnectTimeoutMs) return true;
-    const waiting = new Set([...this.#waiting.values()].flat());
+    const waiting = new Set([...this.#waiting.values()].flatMap((renewers) => [...renewers]));
     this.#waiting.clear();
-    this.#waitingCount = 0;
     this.#lostSince = undefined;
-    for (const call of waiting) failCall(call, error);
+    for (const { call } of waiting) failCall(call, error);
     return false;
   }
 }

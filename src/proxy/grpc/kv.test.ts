@@ -36,6 +36,7 @@ function createProxy(revisions: bigint[], { namespace = "", keepsOrder = false }
       const call: Partial<UnaryCall> = {
         metadata: () => undefined,
         onCancel: () => undefined,
+        hold: () => undefined,
         respond: (bytes) => resolve(rpc.RangeResponse.decode(bytes).header?.revision ?? 0n),
         fail: (_code, message) => resolve(message),
       };
@@ -113,7 +114,13 @@ test("the namespace is applied to a wide transaction and its response in slices"
   });
   const received = await new Promise<Uint8Array>((respond, reject) => {
     const fail = (_code: number, message: string): void => reject(new Error(message));
-    const call: Partial<UnaryCall> = { metadata: () => undefined, onCancel: () => undefined, respond, fail };
+    const call: Partial<UnaryCall> = {
+      metadata: () => undefined,
+      onCancel: () => undefined,
+      hold: () => undefined,
+      respond,
+      fail,
+    };
     handlers.get("/etcdserverpb.KV/Txn")?.(call as UnaryCall, request(Buffer.from("k")));
   });
   expect(Buffer.compare(received, response(Buffer.from("k")))).toBe(0);

@@ -10,7 +10,7 @@ import { Code } from "../../wire/errors.ts";
 
 /** The `client-api-version` that the proxy sends to members. */
 const apiVersion = "3.6";
-/** Maximum wait for a connection, regardless of the caller's deadline. After that, all members are considered down. */
+/** Maximum wait for a connection if the caller has no deadline. After that, all members are considered down. */
 const connectionWaitMs = 5000;
 /** Pause between rounds of attempts over all endpoints. */
 const retryPauseMs = 25;
@@ -102,11 +102,10 @@ export class Upstream {
   }
 
   async #connection({ deadline }: Caller): Promise<GrpcClient> {
-    const latest = this.#options.clock.monotonic() + connectionWaitMs;
     try {
-      return await this.#channel.connection(Math.min(deadline ?? latest, latest));
+      return await this.#channel.connection(deadline ?? this.#options.clock.monotonic() + connectionWaitMs);
     } catch (error) {
-      if (!(error instanceof GrpcError) || (deadline !== undefined && deadline <= latest)) throw error;
+      if (!(error instanceof GrpcError) || deadline !== undefined) throw error;
       throw new GrpcError(Code.Unavailable, error.message, { cause: error });
     }
   }

@@ -6,9 +6,9 @@
 import { copyBytes } from "../../base/bytes.ts";
 import { allWatches } from "../../client/tools/watch-stream.ts";
 import type { StreamCall } from "../../grpc/calls.ts";
-import { GrpcError } from "../../grpc/status.ts";
+import type { GrpcError } from "../../grpc/status.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
-import { cancelReasons, Code } from "../../wire/errors.ts";
+import { cancelReasons } from "../../wire/errors.ts";
 import {
   WatchCreateRequest_FilterType as Filter,
   WatchRequest,
@@ -23,12 +23,6 @@ import { readMessage } from "./messages.ts";
 import { callerOf, type Caller } from "./upstream.ts";
 import type { WatchHub } from "./watch-hub.ts";
 import type { WatchUpstream } from "./watch-upstream.ts";
-
-/**
- * Maximum bytes buffered for a slow client. Beyond that the stream fails with Unavailable, and the client resumes on a
- * new stream.
- */
-const bufferedBytesMax = 32 << 20;
 
 /** The watch ID in the response to a rejected create request. */
 const invalidWatchId = -1n;
@@ -140,8 +134,6 @@ class WatchStream {
     // Concatenated protobuf messages merge, so the events are encoded once and appended to the per-watch fields.
     if (events === undefined || events.length === 0) this.#call.send(head);
     else this.#call.sendParts([head, events], head.length + events.length);
-    if (this.#call.bufferedBytes <= bufferedBytesMax) return;
-    failCall(this.#call, new GrpcError(Code.Unavailable, "the client reads its events too slowly; restart the watch"));
   }
 }
 
