@@ -42,6 +42,8 @@ export interface ConnectionService {
   readonly httpStreams: HttpStreams;
   /** If false, gRPC requests are also passed to the HTTP handlers, which have no route for them. */
   readonly servesGrpc: boolean;
+  /** Applies the {@link PingPolicy}. Default false: etcd serves such a connection with net/http, which has none. */
+  readonly limitsPings?: boolean | undefined;
 }
 
 /** What the connections of one server share. */
@@ -270,6 +272,7 @@ export class ServerConnection implements SessionOwner {
   // ---- Connection lifecycle --------------------------------------------------------------------------------------
 
   pingReceived(session: Http2Session): void {
+    if (this.#service !== undefined && this.#service.limitsPings !== true) return;
     if (this.#pings.allow(session.now, session.framesSent, session.streamCount)) return;
     session.fail(ErrorCode.enhanceYourCalm, "too_many_pings");
   }

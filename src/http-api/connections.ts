@@ -12,11 +12,15 @@ import type { ClientBudget } from "../http2/client-budget.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { ConnectionSlot } from "../platform/connection-limiter.ts";
 import { ConnectionHolder, type CountingSocket } from "./connection-holder.ts";
+import { sendError } from "./responses.ts";
 
 /** The header timeout is checked periodically, so it fires at most one period late. */
 const checksPerTimeout = 20;
 const checkPeriodMaxMs = 1000;
-/** node:http starts every pipelined request that it reads. A client with more in flight is disconnected. */
+/**
+ * node:http starts every pipelined request that it reads. Those above this number are rejected, and node:http stops reading
+ * while the rejections wait to be sent.
+ */
 const pipelinedMax = 4096;
 
 interface ConnectionState {
@@ -74,7 +78,6 @@ export class HttpConnections {
     const state = this.#states.get(socket);
     if (state === undefined || socket.destroyed) return;
     const { holder } = state;
-    if (holder.responses.size >= pipelinedMax) return void socket.destroy();
     state.awaitingSinceMs = undefined;
     state.slot?.touch();
     holder.add(response);
@@ -84,7 +87,8 @@ export class HttpConnections {
       if (holder.idleAtBytes !== undefined) holder.idleAtBytes = bytesRead(socket);
       if (this.#isClosing) socket.end();
     });
-    serve();
+    if (holder.responses.size <= pipelinedMax) serve();
+    else sendError(response, 429, "too many pipelined requests");
     // An update visits every response of the connection, so skip it for long pipelines. The budget polls registered
     // holders.
     if (holder.responses.size <= 2) this.budget?.update(holder);

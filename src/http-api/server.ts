@@ -43,9 +43,6 @@ export interface HttpServerOptions extends Routes {
   readonly access?: AccessRules | undefined;
 }
 
-/** Maximum number of requests that wait for routes; further ones are rejected. */
-const waitingMax = 1024;
-
 export class HttpServer {
   readonly #server: Server;
   readonly #clock: Clock;
@@ -153,7 +150,7 @@ export class HttpServer {
 
   /** The route may be added soon. An HTTP/2 request cannot wait, because its body is not buffered. */
   #waitForRoute(request: HandlerRequest, response: HandlerResponse, tls: TlsIdentity | undefined): void {
-    if (request.httpVersion === undefined || this.#waiting.size >= waitingMax) {
+    if (request.httpVersion === undefined) {
       sendError(response, 503, "the member is starting");
       return;
     }
@@ -167,7 +164,7 @@ export class HttpServer {
     const url = this.#urlOf(request);
     // Node.js 20 has no `shouldUpgradeCallback`.
     if (!isWebSocket(request)) return this.#serveWithoutUpgrade(request, socket, head);
-    if (this.#isOpening && this.#waiting.size < waitingMax) {
+    if (this.#isOpening) {
       this.#waiting.set(socket, () => this.#upgrade(request, socket, head));
       socket.on("error", () => undefined); // Node.js has removed its own listener
       socket.once("close", () => this.#waiting.delete(socket));

@@ -1,4 +1,4 @@
-/** Charges a connection for the frames buffered in its socket, which no longer belong to a stream. */
+/** Charges a connection for what belongs to no stream: the frames buffered in its socket, and an incomplete header block. */
 import type { Address } from "../platform/address.ts";
 import type { Connection, TlsIdentity } from "../platform/network.ts";
 import type { Holder } from "./client-budget.ts";
@@ -10,11 +10,13 @@ export class ConnectionHolder implements Holder {
   readonly terminate: () => void;
   readonly #connection: Connection;
   readonly #output: Output;
+  readonly #headerBytes: () => number;
   #takenBytesSeen = 0;
 
-  constructor(connection: Connection, output: Output, terminate: () => void) {
+  constructor(connection: Connection, output: Output, headerBytes: () => number, terminate: () => void) {
     this.#connection = connection;
     this.#output = output;
+    this.#headerBytes = headerBytes;
     this.terminate = terminate;
   }
 
@@ -27,7 +29,7 @@ export class ConnectionHolder implements Holder {
   }
 
   get heldBytes(): number {
-    return this.#connection.waitingBytes;
+    return this.#connection.waitingBytes + this.#headerBytes();
   }
 
   takeProgress(): number {

@@ -37,13 +37,12 @@ test("frames are reassembled however chunks split them, also when two connection
       ] as const) {
         const chunk = bytes.subarray(at, at + chunkSize);
         shared.set(chunk);
-        reader.read(shared.subarray(0, chunk.length), 1);
+        reader.read(shared.subarray(0, chunk.length));
       }
     }
     shared.fill(0xff);
     expect(Buffer.concat(a.received).equals(forward)).toBe(true);
     expect(Buffer.concat(b.received).equals(reversed)).toBe(true);
     expect(a.received).toHaveLength(sizes.length);
-    expect(a.reader.unfinishedSinceMs).toBeUndefined();
   }
 });

@@ -20,24 +20,17 @@ export class FrameReader {
   readonly #sink: FrameSink;
   readonly #partial = new PartialFrame();
   #prefaceDone: number;
-  /** When the partial frame began, monotonic. */
-  #beganMs = 0;
 
   constructor(sink: FrameSink, { expectsPreface }: { expectsPreface: boolean }) {
     this.#sink = sink;
     this.#prefaceDone = expectsPreface ? 0 : clientPreface.length;
   }
 
-  /** When the incomplete frame began to arrive; undefined if there is none. */
-  get unfinishedSinceMs(): number | undefined {
-    return this.#partial.length > 0 ? this.#beganMs : undefined;
-  }
-
   /**
    * @returns the number of bytes consumed: all, unless the sink must wait.
    * @throws {ConnectionError} for an invalid preface or an oversized frame. Errors of the sink propagate.
    */
-  read(chunk: Uint8Array, nowMs: number): number {
+  read(chunk: Uint8Array): number {
     let position = this.#prefaceDone < clientPreface.length ? this.#readPreface(chunk) : 0;
     if (this.#partial.length > 0) position = this.#completeFrame(chunk, position);
     const end = chunk.length;
@@ -49,10 +42,7 @@ export class FrameReader {
       sink.frame(chunk, position, next);
       position = next;
     }
-    if (position < end && !sink.closing) {
-      this.#partial.begin(chunk, position, end);
-      this.#beganMs = nowMs;
-    }
+    if (position < end && !sink.closing) this.#partial.begin(chunk, position, end);
     return end;
   }
 

@@ -31,8 +31,8 @@ export class FrameReceiver implements FrameSink {
   readonly #isServer: boolean;
   readonly #decoder: HpackDecoder;
   readonly #block: HeaderBlock;
-  /** When the open header block began, monotonic. */
-  #blockBeganMs = 0;
+  /** DATA frames with a payload. */
+  #dataFrames = 0;
   #blockSelfDependent = false;
   /** Bytes of the connection window that are used and not yet returned by WINDOW_UPDATE. */
   #receivedBytes = 0;
@@ -44,7 +44,10 @@ export class FrameReceiver implements FrameSink {
     this.#owner = owner;
     this.#limits = limits;
     this.#isServer = isServer;
-    this.rateLimits = new FrameRateLimits(limits);
+    this.rateLimits = new FrameRateLimits(
+      limits,
+      () => session.framesSent + this.#streams.openedCount + this.#dataFrames,
+    );
     this.#decoder = new HpackDecoder({ maxListSize: limits.maxHeaderListSize });
     this.#block = new HeaderBlock(limits);
   }
@@ -57,9 +60,9 @@ export class FrameReceiver implements FrameSink {
     return this.#session.closing;
   }
 
-  /** When the incomplete header block began to arrive; undefined if there is none. */
-  get unfinishedSinceMs(): number | undefined {
-    return this.#block.stream === 0 ? undefined : this.#blockBeganMs;
+  /** The size of the incomplete header block. */
+  get heldBytes(): number {
+    return this.#block.stream === 0 ? 0 : this.#block.length;
   }
 
   /** Handles the frame at `bytes[offset, end)`, borrowed until this returns. */
@@ -127,7 +130,8 @@ export class FrameReceiver implements FrameSink {
       to = end - padding;
     }
     const endStream = (flags & Flag.endStream) !== 0;
-    if (from === to && !endStream) this.rateLimits.emptyData(session.now);
+    if (from < to) this.#dataFrames++;
+    else if (!endStream) this.rateLimits.emptyData(session.now);
     const stream = this.#streams.open.get(id);
     if (stream === undefined) {
       this.#dataWithoutStream(id);
@@ -204,7 +208,6 @@ export class FrameReceiver implements FrameSink {
       this.#headerBlock(bytes, from, to, id, endStream);
       return;
     }
-    this.#blockBeganMs = this.#session.now;
     this.#block.open(id, endStream, bytes, from, to);
   }
 
@@ -257,10 +260,9 @@ export class FrameReceiver implements FrameSink {
     streams.lastPeerId = id;
     streams.openedCount++;
     if (id > streams.acceptUpTo) return;
-    const { maxConcurrentStreams, refuseAboveQueuedBytes } = this.#limits;
     if (selfDependent) session.streamError(id, ErrorCode.protocolError);
     else if (list.truncated) session.streamError(id, ErrorCode.frameSizeError);
-    else if (streams.open.count >= maxConcurrentStreams || session.scheduler.backlog.bytes > refuseAboveQueuedBytes) {
+    else if (streams.open.count >= this.#limits.maxConcurrentStreams) {
       session.streamError(id, ErrorCode.refusedStream);
     } else {
       this.#owner.accept(session, id, list, endStream);
@@ -304,6 +306,7 @@ export class FrameReceiver implements FrameSink {
 
   /** Adjusts every stream's send window after SETTINGS_INITIAL_WINDOW_SIZE changed (RFC 9113 section 6.9.2). */
   #adjustWindows(change: number): void {
+    this.#session.input.spend(this.#streams.open.count >>> 4);
     for (const stream of this.#streams.open.all()) {
       if (stream.sendWindow + change > maxWindowSize) {
         throw new ConnectionError(ErrorCode.flowControlError, "INITIAL_WINDOW_SIZE overflows a window");
@@ -347,7 +350,7 @@ export class FrameReceiver implements FrameSink {
     if (end - start !== 4) throw sizeError("WINDOW_UPDATE of a wrong size");
     const session = this.#session;
     const increment = readUint31(bytes, start);
-    this.rateLimits.windowUpdate(session.now, session.framesSent);
+    this.rateLimits.idleFrame(session.now, "too many WINDOW_UPDATE frames");
     if (id === 0) {
       if (increment === 0) throw protocolError("WINDOW_UPDATE of 0");
       session.sendWindow += increment;

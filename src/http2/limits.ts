@@ -27,31 +27,23 @@ export interface Http2Limits {
   readonly connectionWindow: number;
   /** Resets that the peer provokes with stream errors, and its RST_STREAM frames beyond one per stream. */
   readonly resets: Rate;
+  /** This and the following rates count only the frames beyond the allowance in `rate-limits.ts`. */
   readonly settings: Rate;
   /** PING frames. gRPC applies its stricter keepalive policy in addition. */
   readonly pings: Rate;
   /** Empty DATA frames without END_STREAM. */
   readonly emptyData: Rate;
-  /**
-   * PRIORITY, unknown and other frames that have no effect, and WINDOW_UPDATE frames beyond the allowance for sent
-   * frames.
-   */
+  /** PRIORITY, WINDOW_UPDATE, GOAWAY and unknown frames. */
   readonly idleFrames: Rate;
   /**
-   * Response bytes that wait for the connection rather than for their stream's window. Above this, new streams are
-   * refused.
+   * A client closes a connection with more queued bytes than this. A server has a `ClientBudget` instead. It exceeds the
+   * largest budget, so that the proxy evicts single calls first.
    */
-  readonly refuseAboveQueuedBytes: number;
-  /** A client closes a connection with more queued bytes than this. A server has a `ClientBudget` instead. */
   readonly maxQueuedBytes: number;
   /** Bytes not subject to flow control (headers, acknowledgements) that wait for the socket; above it the connection is closed. */
   readonly maxUnsentBytes: number;
   /** Time allowed for the client's connection preface, including its SETTINGS frame. */
   readonly prefaceTimeoutMs: number;
-  /** Time allowed to complete a frame or header block after its first byte. */
-  readonly frameTimeoutMs: number;
-  /** The connection is closed if the socket accepts no pending bytes for this long. */
-  readonly stallTimeoutMs: number;
 }
 
 const KiB = 1024;
@@ -70,12 +62,9 @@ export const defaultLimits: Http2Limits = {
   pings: { burst: 20_000, perSecond: 10_000 },
   emptyData: { burst: 1000, perSecond: 100 },
   idleFrames: { burst: 5000, perSecond: 1000 },
-  refuseAboveQueuedBytes: 64 * MiB,
-  maxQueuedBytes: 512 * MiB,
+  maxQueuedBytes: 1024 * MiB,
   maxUnsentBytes: 16 * MiB,
   prefaceTimeoutMs: 20_000,
-  frameTimeoutMs: 60_000,
-  stallTimeoutMs: 120_000,
 };
 
 /** Counts events against a {@link Rate} (a token bucket). Time is passed in. */

@@ -1,14 +1,16 @@
 /**
  * Rate limits for frames that cost the receiver more than the sender, as configured in `limits.ts`. Exceeding one
  * closes the connection with ENHANCE_YOUR_CALM.
+ *
+ * Libraries send such frames in proportion to their traffic, for example a WINDOW_UPDATE for each new stream. Requests and
+ * responses therefore earn an allowance, and only the frames beyond it count.
  */
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import { type Http2Limits, RateMeter } from "./limits.ts";
 
-/** WINDOW_UPDATE frames allowed per DATA frame sent: for the stream and the connection, each possibly in parts. */
-const windowUpdatesPerFrame = 16;
-/** Maximum accumulated allowance. */
-const windowUpdateAllowanceMax = 100_000;
+/** Earned per stream opened, DATA frame with a payload received, and HEADERS or DATA frame sent. */
+const allowancePerFrame = 16;
+const allowanceMax = 100_000;
 
 export class FrameRateLimits {
   readonly #resets: RateMeter;
@@ -16,12 +18,14 @@ export class FrameRateLimits {
   readonly #pings: RateMeter;
   readonly #emptyData: RateMeter;
   readonly #idleFrames: RateMeter;
-  /** The remaining WINDOW_UPDATE allowance, and the number of sent frames already credited to it. */
-  #windowUpdateAllowance = 0;
-  #framesSentSeen = 0;
+  readonly #usefulFrames: () => number;
+  #usefulFramesSeen = 0;
+  #allowance = 0;
   #freeResets = 0;
 
-  constructor(limits: Http2Limits) {
+  /** @param usefulFrames - the number of frames so far that earn an allowance. */
+  constructor(limits: Http2Limits, usefulFrames: () => number) {
+    this.#usefulFrames = usefulFrames;
     this.#resets = new RateMeter(limits.resets);
     this.#settings = new RateMeter(limits.settings);
     this.#pings = new RateMeter(limits.pings);
@@ -52,31 +56,27 @@ export class FrameRateLimits {
   }
 
   settings(nowMs: number): void {
-    count(this.#settings, nowMs, "too many SETTINGS frames");
+    this.#spend(this.#settings, nowMs, "too many SETTINGS frames");
   }
 
   ping(nowMs: number): void {
-    count(this.#pings, nowMs, "too many PING frames");
+    this.#spend(this.#pings, nowMs, "too many PING frames");
   }
 
   emptyData(nowMs: number): void {
-    count(this.#emptyData, nowMs, "too many empty DATA frames");
+    this.#spend(this.#emptyData, nowMs, "too many empty DATA frames");
   }
 
-  /** A frame without effect. */
   idleFrame(nowMs: number, message: string): void {
-    count(this.#idleFrames, nowMs, message);
+    this.#spend(this.#idleFrames, nowMs, message);
   }
 
-  /** Counts a WINDOW_UPDATE. Only those beyond the allowance for sent frames count against the rate limit. */
-  windowUpdate(nowMs: number, framesSent: number): void {
-    if (framesSent !== this.#framesSentSeen) {
-      const allowance = (framesSent - this.#framesSentSeen) * windowUpdatesPerFrame;
-      this.#windowUpdateAllowance = Math.min(this.#windowUpdateAllowance + allowance, windowUpdateAllowanceMax);
-      this.#framesSentSeen = framesSent;
-    }
-    if (this.#windowUpdateAllowance > 0) this.#windowUpdateAllowance--;
-    else count(this.#idleFrames, nowMs, "too many WINDOW_UPDATE frames");
+  #spend(meter: RateMeter, nowMs: number, message: string): void {
+    const frames = this.#usefulFrames() - this.#usefulFramesSeen;
+    this.#usefulFramesSeen += frames;
+    this.#allowance = Math.min(this.#allowance + frames * allowancePerFrame, allowanceMax);
+    if (this.#allowance > 0) this.#allowance--;
+    else count(meter, nowMs, message);
   }
 }
 

@@ -270,10 +270,10 @@ test.each<[string, (peer: RawPeer) => Uint8Array[]]>([
   ],
   ["SETTINGS flood", () => many(60, () => settings())],
   ["PING flood", () => many(60, () => frame(ping, 0, 0, pingPayload))],
-  ["empty DATA frames", (p) => [p.headers(1), ...many(60, () => frame(data, 0, 1, []))]],
+  ["empty DATA frames", (p) => [p.headers(1), ...many(80, () => frame(data, 0, 1, []))]],
   ["PRIORITY flood", () => many(60, () => frame(priority, 0, 1, [0, 0, 0, 3, 1]))],
   ["WINDOW_UPDATE flood on the connection", () => many(60, () => frame(windowUpdate, 0, 0, uint32(1)))],
-  ["WINDOW_UPDATE flood on a stream", (p) => [p.headers(1), ...many(60, () => frame(windowUpdate, 0, 1, uint32(1)))]],
+  ["WINDOW_UPDATE flood on a stream", (p) => [p.headers(1), ...many(80, () => frame(windowUpdate, 0, 1, uint32(1)))]],
   ["unknown frames", () => many(60, () => frame(0xbb, 0, 0, []))],
   [
     "CONTINUATION flood of empty frames",
@@ -395,33 +395,43 @@ test("HPACK bombs end the connection even if only 20 are decoded per second", as
   expect(goAwayCode(replies)).toBe(enhanceYourCalm);
 });
 
-test("a client that sends no preface, or stops inside a frame or header block, is dropped", async () => {
+test("a client that sends no preface is dropped", async () => {
   const silent = new RawPeer();
   await silent.clock.advanceAsync(25_000);
   expect(goAwayCode(silent.takeReceived())).toBe(ErrorCode.settingsTimeout);
-  for (const half of [(p: RawPeer) => p.headers(1).subarray(0, 20), (p: RawPeer) => p.headers(1, "/t.S/Hang", 0)]) {
-    const peer = new RawPeer();
-    await peer.open(half(peer));
-    await peer.clock.advanceAsync(50_000);
-    expect(peer.server.connectionCount).toBe(1);
-    await peer.clock.advanceAsync(15_000);
-    expect(goAwayCode(peer.takeReceived())).toBe(enhanceYourCalm);
-  }
 });
 
-test("a client that does not read costs bounded memory: new streams are refused, then it is closed", async () => {
-  const peer = new RawPeer({
-    limits: { refuseAboveQueuedBytes: 4_000_000, stallTimeoutMs: 30_000 },
-  });
+test("a client may pause inside a frame", async () => {
+  const peer = new RawPeer();
+  const request = Buffer.concat([peer.headers(1, "/t.S/Echo"), frame(data, 1, 1, message(new Uint8Array(1)))]);
+  await peer.open(request.subarray(0, 20));
+  await peer.clock.advanceAsync(600_000);
+  expect((await peer.send(request.subarray(20))).map(({ type }) => type)).toEqual([headers, data, headers]);
+});
+
+test.each([
+  [1_000_000, 1],
+  [100_000, 0],
+])("with a budget of %i bytes, an incomplete header block leaves %i connections", async (maxHeldBytes, count) => {
+  const peer = new RawPeer({ maxHeldBytes });
+  await peer.open(
+    peer.headers(1, "/t.S/Hang", 0),
+    ...many(10, () => frame(continuation, 0, 1, new Uint8Array(16_000))),
+  );
+  await peer.clock.advanceAsync(70_000);
+  expect(peer.server.connectionCount).toBe(count);
+});
+
+test("a client that does not read keeps its connection and its streams while the budget suffices", async () => {
+  const peer = new RawPeer();
   await peer.send(preface, settings([4, 0x7fff_ffff]), frame(windowUpdate, 0, 0, uint32(0x7000_0000)));
   peer.far.stalled = true;
-  for (let id = 1; id < 100; id += 2)
+  for (let id = 1; id < 160; id += 2)
     await peer.send(peer.headers(id, "/t.S/Big"), frame(data, 1, id, message(new Uint8Array(0))));
+  await peer.clock.advanceAsync(150_000);
   expect(peer.far.waitingBytes).toBeLessThan(2_000_000);
-  const bigStats = peer.server.methods.find(({ method }) => method === "Big")!;
-  expect(bigStats.started).toBeLessThan(10);
-  await peer.clock.advanceAsync(40_000);
-  expect(peer.server.connectionCount).toBe(0);
+  expect(peer.server.budget.bytes).toBeGreaterThan(78_000_000);
+  expect(peer.server.connectionCount).toBe(1);
 });
 
 test("a flood of frames whose acknowledgements are never read closes the connection", async () => {

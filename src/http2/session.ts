@@ -26,7 +26,6 @@ import type { Http2Limits } from "./limits.ts";
 import { SendScheduler } from "./send-scheduler.ts";
 import type { SessionOptions, SessionOwner } from "./session-owner.ts";
 import { SessionStreams } from "./session-streams.ts";
-import { SessionTimeouts } from "./session-timeouts.ts";
 import type { Http2Stream } from "./stream.ts";
 
 /** After GOAWAY and FIN, the socket is destroyed if the peer does not close it within this time. */
@@ -56,7 +55,7 @@ export class Http2Session extends FrameWriter {
   readonly #reader: FrameReader;
   readonly #budget: ClientBudget | undefined;
   readonly #holder: ConnectionHolder;
-  readonly #timeouts: SessionTimeouts;
+  readonly #openedMs: number;
   #closed = false;
   #lingerTimer: Timer | undefined;
 
@@ -70,11 +69,16 @@ export class Http2Session extends FrameWriter {
     this.#clock = clock;
     this.#limits = limits;
     this.#budget = options.sharedSending?.budget;
-    this.#holder = new ConnectionHolder(connection, this.output, () => this.destroy());
+    this.#holder = new ConnectionHolder(
+      connection,
+      this.output,
+      () => this.#receiver.heldBytes,
+      () => this.destroy(),
+    );
     this.#isServer = isServer;
     this.now = clock.monotonic();
     this.lastReceivedMs = this.now;
-    this.#timeouts = new SessionTimeouts(limits, this.now);
+    this.#openedMs = this.now;
     this.streams = new SessionStreams({ isServer });
     this.scheduler = new SendScheduler(this, clock, options.sharedSending);
     this.#receiver = new FrameReceiver(this, owner, limits, isServer);
@@ -132,7 +136,7 @@ export class Http2Session extends FrameWriter {
     this.now = this.#clock.monotonic();
     this.lastReceivedMs = this.now;
     try {
-      return this.#reader.read(chunk, this.now);
+      return this.#reader.read(chunk);
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
       this.fail(error.code, error.message);
@@ -279,13 +283,13 @@ export class Http2Session extends FrameWriter {
     this.connection.destroy();
   }
 
-  /** Enforces the timeouts. Called about once a second. */
+  /** Enforces the preface timeout and charges the connection. Called about once a second. */
   checkTimeouts(nowMs: number): void {
     if (this.closing) return;
-    const error = this.#timeouts.checkInput(nowMs, this.#reader, this.#receiver);
-    if (error !== undefined) return this.fail(error.code, error.message);
+    if (!this.#receiver.settingsSeen && nowMs - this.#openedMs > this.#limits.prefaceTimeoutMs) {
+      return this.fail(ErrorCode.settingsTimeout, "no connection preface");
+    }
     this.chargeOutput();
-    if (this.#timeouts.isOutputStalled(nowMs, this.output)) this.destroy();
   }
 
   // ---- Used by the receiving half --------------------------------------------------------------------------------

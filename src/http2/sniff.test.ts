@@ -18,7 +18,8 @@ function sniffing(chunkBytes: number) {
   const [near, far] = connectionPair(clock);
   near.chunkBytes = chunkBytes;
   const seen: string[] = [];
-  sniffConnection(far, clock, {
+  sniffConnection(far, {
+    ended() {},
     http2(connection, first) {
       connection.setHandlers({
         data: (chunk) => seen.push(`then ${chunk.length}`),
@@ -41,18 +42,18 @@ test("the protocol's handler receives every byte exactly once, however the input
   near.write(preface);
   await clock.settle();
   expect(seen).toEqual([`http2 ${Buffer.from(preface.subarray(0, 15)).toString("latin1")}`, "then 5", "then 4"]);
-  expect(clock.pendingTimers).toBe(0);
   const other = sniffing(2);
   other.near.write(Buffer.from("PUT"));
   await other.clock.settle();
   expect(other.seen).toEqual(["http1 PU"]);
 });
 
-test("a connection whose protocol stays undetermined is closed", async () => {
+test("a connection whose protocol is undetermined stays open until its client ends it", async () => {
   const { clock, near, far, seen } = sniffing(100);
   near.write(Buffer.from("PRI"));
-  await clock.advanceAsync(19_000);
+  await clock.advanceAsync(600_000);
   expect(far.destroyed).toBe(false);
+  near.end();
   await clock.advanceAsync(2000);
   expect(far.destroyed).toBe(true);
   expect(seen).toEqual([]);

@@ -2,13 +2,9 @@
  * Protocol detection for a port that serves both HTTP/1.x and HTTP/2 with prior knowledge, whose connection preface is
  * `PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n`. No HTTP/1.x request starts with `PRI * HTTP/2`.
  */
-import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import { copyBytes, emptyBytes } from "../base/bytes.ts";
 import { clientPreface } from "./preface.ts";
-
-/** A client that sends nothing, or a part of the preface, is dropped after this long. */
-export const sniffTimeoutMs = 20_000;
 
 /** `more`: the bytes so far match the HTTP/2 preface, but are too few to decide. */
 export type Protocol = "http2" | "http1" | "more";
@@ -27,24 +23,24 @@ export function sniffProtocol(bytes: Uint8Array): Protocol {
 
 /** The handler for each protocol. `firstBytes` is an owned copy of everything that was read. */
 export interface SniffedHandlers {
+  /** Called before either handler, or when the connection closes first. */
+  ended(): void;
   http2(connection: Connection, firstBytes: Uint8Array): void;
   http1(connection: Connection, firstBytes: Uint8Array): void;
 }
 
 /**
  * Reads from a new connection until its protocol is known, then passes it to that protocol's handler. The handler must
- * call `setHandlers` or `detach` before it returns. A connection that ends first, or stays undetermined for
- * {@link sniffTimeoutMs}, is closed.
+ * call `setHandlers` or `detach` before it returns. A connection that ends first is closed.
  */
-export function sniffConnection(connection: Connection, clock: Clock, handlers: SniffedHandlers): void {
+export function sniffConnection(connection: Connection, handlers: SniffedHandlers): void {
   let read = emptyBytes;
-  const timer = clock.setTimer(() => connection.destroy(), sniffTimeoutMs);
   connection.setHandlers({
     data(chunk) {
       read = read.length === 0 ? copyBytes(chunk) : Buffer.concat([read, chunk]);
       const protocol = sniffProtocol(read);
       if (protocol === "more") return;
-      timer.cancel();
+      handlers.ended();
       if (protocol === "http2") handlers.http2(connection, read);
       else handlers.http1(connection, read);
     },
@@ -55,7 +51,7 @@ export function sniffConnection(connection: Connection, clock: Clock, handlers: 
       // Nothing was written yet.
     },
     closed() {
-      timer.cancel();
+      handlers.ended();
     },
   });
 }

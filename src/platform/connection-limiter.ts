@@ -51,7 +51,7 @@ export class ConnectionSlot {
 }
 
 export class ConnectionLimiter {
-  readonly #max: number;
+  #max: number;
   readonly #clock: Clock;
   readonly #onFull: () => void;
   /** The slots of each host, oldest first. No set is empty. */
@@ -68,6 +68,10 @@ export class ConnectionLimiter {
     this.#max = max;
     this.#clock = clock;
     this.#onFull = onFull;
+  }
+
+  raiseTo(max: number): void {
+    this.#max = Math.max(this.#max, max);
   }
 
   /**

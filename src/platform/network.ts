@@ -46,6 +46,8 @@ export interface ListenOptions {
   readonly acceptsPlaintext?: boolean | undefined;
   /** Limits the number of accepted connections. Unlimited by default. */
   readonly limiter?: ConnectionLimiter | undefined;
+  /** Raises the limit of 1,024 concurrent TLS handshakes. Called for each connection. */
+  readonly handshakesMax?: (() => number) | undefined;
 }
 
 export interface Listener {

@@ -2,6 +2,7 @@
  * Binds the listen URLs. Accepted connections wait until the member is ready; their protocol is then detected and they
  * are passed to the gRPC or HTTP server.
  */
+import { headTimeoutMs } from "../../http1/limits.ts";
 import { messageOf } from "../../base/errors.ts";
 import { type HostPortError, joinHostPort, parsePort } from "../../base/host-port.ts";
 import { Url } from "../../base/url.ts";
@@ -21,6 +22,8 @@ import { PendingConnections } from "./pending-connections.ts";
 
 /** Maximum number of connections that wait for the member to become ready; further ones are closed immediately. */
 const waitingConnectionsMax = 4096;
+/** A listener may have one TLS handshake in progress for this many bytes of the client budget. */
+const budgetBytesPerHandshake = 32 * 1024;
 
 /** A port cannot be bound. The message matches Go's. */
 export class ListenError extends Error {
@@ -37,6 +40,8 @@ export interface Service {
   readonly http?: HttpServer | undefined;
   /** If false, this listener serves only HTTP handlers, not gRPC. Default true. */
   readonly servesGrpc?: boolean | undefined;
+  /** Enforces `--grpc-keepalive-min-time` also on TLS connections that serve HTTP, as etcd's proxy does. Default false. */
+  readonly limitsPings?: boolean | undefined;
   /**
    * If true, HTTP/2 clients wait for the next {@link Listeners.serve}, which enables gRPC. With TLS, requests for an
    * existing HTTP route do not wait. Default false.
@@ -55,6 +60,8 @@ export class Listeners {
   /** For each listener, whether it accepts TLS (true), plaintext (false) or both. */
   readonly #listeners = new Map<Listener, ReadonlySet<boolean>>();
   readonly #waiting: Connection[] = [];
+  /** Connections whose protocol is not yet known. */
+  readonly #silent = new Set<Connection>();
   readonly #limiter: ConnectionLimiter;
   readonly #reusesPort: boolean;
   readonly #pending = new PendingConnections();
@@ -100,6 +107,7 @@ export class Listeners {
         tls: schemes.has(true) ? tls : undefined,
         acceptsPlaintext: schemes.has(false),
         limiter: this.#limiter,
+        handshakesMax: () => Math.floor((this.#service?.grpc?.budget.limitBytes ?? 0) / budgetBytesPerHandshake),
         reusesPort: this.#reusesPort,
       });
       this.#listeners.set(listener, schemes);
@@ -131,6 +139,7 @@ export class Listeners {
   /** Stops accepting; connections stay open in their servers. */
   async close(): Promise<void> {
     for (const connection of this.#waiting.splice(0)) connection.destroy();
+    for (const connection of this.#silent) connection.destroy();
     this.#pending.close();
     const listeners = [...this.#listeners.keys()];
     this.#listeners.clear();
@@ -145,7 +154,14 @@ export class Listeners {
 
   #dispatch(connection: Connection, service: Service): void {
     const { http, peers, holdsGrpc = false } = service;
-    sniffConnection(connection, this.#platform.clock, {
+    // Clients' connection pools connect long before their first request.
+    const timer = peers && this.#platform.clock.setTimer(() => connection.destroy(), headTimeoutMs);
+    this.#silent.add(connection);
+    sniffConnection(connection, {
+      ended: () => {
+        timer?.cancel();
+        this.#silent.delete(connection);
+      },
       http2: (accepted, firstBytes) => {
         if (holdsGrpc) this.#holdUntilReady(accepted, firstBytes, service);
         else serveHttp2(accepted, firstBytes, service);
@@ -178,10 +194,11 @@ export class Listeners {
   }
 }
 
-function serveHttp2(connection: Connection, firstBytes: Uint8Array, { grpc, http, servesGrpc = true }: Service): void {
+function serveHttp2(connection: Connection, firstBytes: Uint8Array, service: Service): void {
+  const { grpc, http, servesGrpc = true, limitsPings } = service;
   const httpStreams = http === undefined || connection.tls === undefined ? undefined : http2Handlers(http);
   if (grpc === undefined || (httpStreams === undefined && !servesGrpc)) connection.destroy();
-  else grpc.handleConnection(connection, firstBytes, httpStreams && { httpStreams, servesGrpc });
+  else grpc.handleConnection(connection, firstBytes, httpStreams && { httpStreams, servesGrpc, limitsPings });
 }
 
 /** `http://host:port`, or `unix://name:port`, which names the socket file `name:port`. */

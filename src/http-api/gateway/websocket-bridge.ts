@@ -24,7 +24,7 @@ const frameLengthMax = 1024 * 1024;
 /** Received bytes parsed without a pause, and per work unit: a frame may be as short as six bytes. */
 const readBytes = 2048;
 const readBytesPerUnit = 16;
-/** Pings are ignored while this many bytes are buffered for the client. */
+/** While this many bytes are buffered for the client, only its latest ping gets a pong (RFC 6455 section 5.5.3). */
 const unsentBytesMax = 8 * 1024 * 1024;
 const newline = Uint8Array.of(0x0a);
 /** Handshake headers that are forwarded with the request. */
@@ -94,11 +94,19 @@ function frameReceiver(
   const queue = new JobQueue(slicer, "JSON decoding", socket);
   const body: Uint8Array[] = [];
   let closeCode: number | undefined;
+  let pong: Uint8Array | undefined;
+  const sendPong = (): void => {
+    if (pong === undefined || !socket.writable || socket.writableLength >= unsentBytesMax) return;
+    socket.write(pong);
+    pong = undefined;
+  };
+  socket.on("drain", sendPong);
   const reader = new FrameReader(
     {
       message: (payload) => void body.push(payload, newline),
       ping(payload) {
-        if (socket.writableLength < unsentBytesMax) socket.write(encodeFrame(Opcode.pong, payload));
+        pong = encodeFrame(Opcode.pong, payload);
+        sendPong();
       },
       close: () => (closeCode = CloseCode.normal),
     },

@@ -64,6 +64,7 @@ export class NodeNetwork implements Network {
         if (limiter !== undefined && slot === undefined) return void socket.destroy();
         if (slot !== undefined) socket.once("close", slot.release);
         const acceptPlaintext = (): void => onConnection(new NodeConnection(socket, true, undefined, slot));
+        acceptor?.slots.raiseTo(options?.handshakesMax?.() ?? 0);
         const secure = (tlsAcceptor: TlsAcceptor): void =>
           void tlsAcceptor.accept(socket, (secured, identity) =>
             onConnection(new NodeConnection(secured, true, identity, slot)),

@@ -25,7 +25,7 @@ import { presentedCertificates, type Trust, type VerifiedChain } from "./trust.t
 
 /** For the whole handshake, as in etcd. */
 const handshakeTimeoutMs = 10_000;
-/** Maximum concurrent handshakes per listener. Each holds about 50 KiB. */
+/** Maximum concurrent handshakes per listener, unless its options raise that. Each holds about 50 KiB. */
 const handshakesMax = 1024;
 
 const clock = new NodeClock();
@@ -55,7 +55,7 @@ export class TlsAcceptor {
   readonly #resolver: NodeResolver;
   readonly #files: TlsContextSource;
   readonly #revoked: RevocationList | undefined;
-  readonly #slots = new ConnectionLimiter(handshakesMax, clock, () => undefined);
+  readonly slots = new ConnectionLimiter(handshakesMax, clock, () => undefined);
   readonly #inProgress = new Set<Socket>();
 
   private constructor(tls: ServerTls, resolver: NodeResolver, files: TlsContextSource, revoked?: RevocationList) {
@@ -77,7 +77,7 @@ export class TlsAcceptor {
   /** Runs the handshake on a socket that was just accepted. Never rejects. */
   async accept(tcpSocket: Socket, accepted: OnAccepted): Promise<void> {
     const remote = remoteOf(tcpSocket);
-    const slot = this.#slots.take(hostOf(remote), () => tcpSocket.destroy());
+    const slot = this.slots.take(hostOf(remote), () => tcpSocket.destroy());
     if (slot === undefined) return void tcpSocket.destroy();
     const release = (): void => {
       slot.release();

@@ -232,7 +232,7 @@ class Servers {
   }
 
   serve(grpc: GrpcServer, http: HttpServer, metrics: HttpServer): void {
-    this.#clients.serve({ grpc, http });
+    this.#clients.serve({ grpc, http, limitsPings: true });
     this.#metrics.serve({ grpc, http: metrics, servesGrpc: false });
     if (this.#given.text("metrics-addr") !== "") this.#log.info("gRPC proxy server metrics URL serving");
   }
