@@ -46,3 +46,8 @@ test("each-child needs a prefix that ends before the child's name", () => {
   const warnings = ["/tenants", "/tenants/", "/tenant-"].map((text) => quotaPrefixWarning(Buffer.from(text), true));
   expect(warnings).toEqual([expect.stringContaining('write "/tenants/"'), undefined, undefined]);
 });
+
+test("characters that only look like typed ones are mistakes", () => {
+  const meant = ["/cafe\u0301/", "/a\u2013b/", "/a\u00a0b/"].flatMap((text) => prefixMistake(text)?.meant);
+  expect(meant).toEqual(["/caf\u00e9/", "/a-b/", "/a b/"]);
+});

@@ -31,6 +31,11 @@ export function prefixMistake(text: string): Mistake | undefined {
   if (items.length > 1) return mistake("is one prefix, not a list", items);
   if (text.includes("\\")) return mistake("has a backslash, which is neither an escape nor a separator", []);
   if (text.includes("\ufffd")) return mistake("has a replacement character", [], "save the file as UTF-8");
+  const typed = text
+    .normalize()
+    .replaceAll("\u00a0", " ")
+    .replaceAll(/[\u2010-\u2013\u2212]/g, "-");
+  if (typed !== text) return mistake("has a combining accent, or a typographic space or dash", [typed]);
   const single = text.replace(/(?<!:)\/{2,}/g, "/");
   return single === text ? undefined : mistake("has a double slash", [single]);
 }
