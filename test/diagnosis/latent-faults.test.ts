@@ -4,8 +4,9 @@ import { NetworkError } from "../../src/platform/network.ts";
 import { type Draft, finish, moveLeaderSteps } from "../../src/tools/diagnosis/checks/remedies.ts";
 import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
 import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
-import type { Observation } from "../../src/tools/diagnosis/observation.ts";
+import type { Observation, ObservedMember } from "../../src/tools/diagnosis/observation.ts";
 import type { Finding } from "../../src/tools/diagnosis/types.ts";
+import { DescribeResponse } from "../../src/wire/gen/quoratepb/host.ts";
 import { memberOf } from "../support/lost-volumes.ts";
 import { put } from "../support/member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
@@ -49,6 +50,25 @@ async function problemsAfter(ms: number): Promise<Finding[]> {
   await fleet.advance(ms);
   return problemsOf(await observe());
 }
+
+test("a setting that a member does not report is no difference, and a learner's is no warning", async () => {
+  const observation = await observe();
+  const hostWith = (value: string) => DescribeResponse.fromPartial({ compared: [{ name: "max-txn-ops", value }] });
+  const severitiesWith = (changes: Partial<ObservedMember>): string[] => {
+    const members = observation.members.map((member, at) => ({
+      ...member,
+      host: hostWith("500"),
+      ...(at === 0 && changes),
+    }));
+    return diagnose({ ...observation, members }).findings.flatMap(({ check, severity }) =>
+      check === "settings" ? [severity] : [],
+    );
+  };
+  expect(severitiesWith({ host: hostWith("128") })).toEqual(["warning"]);
+  expect(severitiesWith({ host: hostWith("128"), isLearner: true })).toEqual(["info"]);
+  expect(severitiesWith({ host: DescribeResponse.fromPartial({}) })).toEqual([]);
+  expect(severitiesWith({ host: undefined, health: undefined, access: "unsupported" })).toEqual([]);
+});
 
 test.each([
   [1e9, 0, [{ severity: "critical", summary: expect.stringMatching(/^The WAL volume of m1/) }]],

@@ -81,16 +81,14 @@ export function checkPrefixQuotas(observation: Observation): Draft[] {
     const used = rows.find((row) => row.prefixBase64 === id);
     const rejected = rejections.filter((each) => each.prefixBase64 === id);
     const isEnforced = rejected.length > 0 || used?.mode === "enforce";
-    const states = [
-      ...(used === undefined ? [] : [`uses ${percent(used.share)} of its quota`]),
-      ...(rejected.length === 0 ? [] : ["is rejecting writes"]),
-    ];
+    const state =
+      used !== undefined && used.share >= shareMax ? `uses ${percent(used.share)} of its quota` : "is rejecting writes";
     const isHistory =
       rejected.length > 0 ? rejected[0].limit === "history" : used !== undefined && isHistoryFullest(used);
     return {
       check: "prefix-quota",
       severity: isEnforced ? "warning" : "info",
-      summary: `The prefix ${prefix} ${states.join(" and ")}`,
+      summary: `The prefix ${prefix} ${state}`,
       members: [],
       evidence: [
         ...(used === undefined ? [] : [usageText(used)]),

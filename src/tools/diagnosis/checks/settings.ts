@@ -75,7 +75,7 @@ export function settingsLimitations({ members }: Observation): string[] {
   const upstream = isAudited ? names(({ access }) => access === "unsupported") : "";
   return [
     ...(earlier === "" ? [] : [`Most settings of ${earlier} were not compared: this needs a later release.`]),
-    ...(upstream === "" ? [] : [`Requests to ${upstream} are not audited: upstream etcd has no audit log.`]),
+    ...(upstream === "" ? [] : [`Requests to ${upstream} (upstream etcd or an older quorate) are not audited.`]),
   ];
 }
 
