@@ -27,6 +27,8 @@ export class WatchHub implements WatchRegistry {
   readonly #context: WatchContext;
   readonly #unsynced: UnsyncedWatchers;
   readonly #counts = { synced: 0, unsynced: 0, ended: 0 };
+  /** Streams with a progress request, which a job retries as soon as no resync is in progress. */
+  readonly #progressRetries = new Set<WatchStream>();
   #synced: SyncedWatchers;
   #resyncsInProgress = 0;
 
@@ -105,7 +107,21 @@ export class WatchHub implements WatchRegistry {
   }
 
   awaitProgress(stream: WatchStream): void {
-    this.#synced.awaitProgress(stream);
+    if (this.#resyncsInProgress > 0) this.#retryProgress(stream);
+    else this.#synced.awaitProgress(stream);
+  }
+
+  #retryProgress(stream: WatchStream): void {
+    if (this.#progressRetries.size === 0) this.#context.defer("watch progress", this.#sendProgress());
+    this.#progressRetries.add(stream);
+  }
+
+  *#sendProgress(): Steps<void> {
+    for (const stream of this.#progressRetries) {
+      if (this.#context.meter.spend()) yield;
+      if (this.#resyncsInProgress > 0) return;
+      if (this.#progressRetries.delete(stream)) stream.sendProgress();
+    }
   }
 
   closeStream({ watchers }: WatchStream): void {
@@ -129,6 +145,7 @@ export class WatchHub implements WatchRegistry {
       if (this.#context.meter.spend(indexUnits)) yield;
     }
     this.#resyncsInProgress--;
+    yield* this.#sendProgress();
   }
 
   #newSynced(): SyncedWatchers {
@@ -154,7 +171,10 @@ export class WatchHub implements WatchRegistry {
   #setState(watcher: Watcher, state: WatcherState): void {
     this.#counts[watcher.state]--;
     this.#counts[state]++;
-    watcher.stream.syncedCount += Number(state === "synced") - Number(watcher.state === "synced");
+    const { stream } = watcher;
+    stream.syncedCount += Number(state === "synced") - Number(watcher.state === "synced");
+    stream.unsyncedCount += Number(state === "unsynced") - Number(watcher.state === "unsynced");
     watcher.state = state;
+    if (stream.unsyncedCount === 0 && stream.isProgressRequested) this.#retryProgress(stream);
   }
 }

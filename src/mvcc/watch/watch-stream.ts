@@ -23,7 +23,7 @@ export interface WatchRegistry {
   addWatcher(watcher: Watcher): void;
   removeWatcher(watcher: Watcher): void;
   resumeStream(stream: WatchStream): void;
-  /** Calls {@link WatchStream.sendProgress} when `deliveredRevision` has advanced. */
+  /** Calls {@link WatchStream.sendProgress} when `deliveredRevision` has advanced or become known. */
   awaitProgress(stream: WatchStream): void;
   closeStream(stream: WatchStream): void;
 }
@@ -61,6 +61,7 @@ export class WatchStream {
   readonly watchers = new ShardedMap<bigint, Watcher>();
   /** Maintained by the hub. */
   syncedCount = 0;
+  unsyncedCount = 0;
   isClosed = false;
   readonly #hub: WatchRegistry;
   /** Watchers whose start revision may not be reached yet, and an upper bound on those revisions. */
@@ -146,7 +147,14 @@ export class WatchStream {
     return isSynced && delivered >= this.#progressMin && this.#haveAllStarted(delivered) ? delivered : undefined;
   }
 
-  /** Calls `sink.progressed` after the events of the current revision. As in etcd, there is no response without {@link progress}. */
+  get isProgressRequested(): boolean {
+    return this.#progressRequestedAt !== undefined;
+  }
+
+  /**
+   * Calls `sink.progressed` after the events of the current revision. It waits for unsynced watchers, for which etcd ignores the
+   * request. As in etcd, there is no response if the stream has no watch, a compacted one, or one that starts in the future.
+   */
   requestProgress(): void {
     this.#lastRequestedAt = this.#hub.currentRevision;
     this.#progressRequestedAt ??= this.#lastRequestedAt;
@@ -156,8 +164,9 @@ export class WatchStream {
   sendProgress(): void {
     const delivered = this.#hub.deliveredRevision;
     const requestedAt = this.#progressRequestedAt;
-    if (requestedAt === undefined || delivered === undefined) return;
-    if (delivered < Math.max(requestedAt, this.#progressMin)) return this.#hub.awaitProgress(this);
+    if (requestedAt === undefined || this.unsyncedCount > 0) return;
+    if (delivered === undefined || delivered < Math.max(requestedAt, this.#progressMin))
+      return this.#hub.awaitProgress(this);
     this.#progressRequestedAt = this.#lastRequestedAt > delivered ? this.#lastRequestedAt : undefined;
     if (this.#progressRequestedAt !== undefined) this.#hub.awaitProgress(this);
     const revision = this.progress();
