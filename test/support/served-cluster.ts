@@ -7,7 +7,7 @@ import type { MemberConfig } from "../../src/server/contract/config.ts";
 import { registerServices } from "../../src/server/services/register.ts";
 import { connectionPair } from "./memory-connection.ts";
 import { OverwritingServer } from "./overwriting-server.ts";
-import { call } from "./service-member.ts";
+import { call, TypedStream } from "./service-member.ts";
 import { VirtualCluster, type VirtualMember } from "./virtual-cluster.ts";
 
 export class ServedMember {
@@ -79,6 +79,10 @@ export class ServedMember {
     token?: string,
   ): Promise<Response> {
     return call(this.#client, method, fields, token === undefined ? {} : { metadata: { token } });
+  }
+
+  stream<Request, Response>(method: Method<Request, Response>, token?: string): TypedStream<Request, Response> {
+    return new TypedStream(this.#client, method, token === undefined ? {} : { metadata: { token } });
   }
 
   /** Like {@link send}, but cancels the request when `signal` aborts. */

@@ -42,8 +42,6 @@ import { SoleVoter } from "./sole-voter.ts";
 
 /** Backpressure is applied to clients once this many bytes of proposals are queued. */
 const CONGESTED_BYTES = 8 << 20;
-/** Retry interval for queued proposals that wait for earlier proposals to be applied. */
-const FLUSH_RETRY_MS = 2;
 /** Maximum time that shutdown waits for pending proposals. */
 const DRAIN_MS_MAX = 5_000;
 
@@ -70,6 +68,8 @@ export class Consensus {
   readonly #leaderLease: LeaderLease;
   readonly #soleVoter: SoleVoter;
   readonly #heldProposals: HeldProposals;
+  /** The last append that the full backlog rejected. Stepping it later makes the leader resend before its next heartbeat. */
+  #heldAppend: Message | undefined;
   #isCongested = false;
 
   constructor(parts: ConsensusParts) {
@@ -226,8 +226,10 @@ export class Consensus {
     if (this.#scheduler.isStopped) return false;
     const mustWait = message.type === MessageType.Prop && (!this.#acceptsProposals || this.#heldProposals.count > 0);
     if (mustWait) return this.#heldProposals.hold(message);
-    if (message.type === MessageType.App && message.term === this.node.term && this.backlog.rejectsAppends)
+    if (message.type === MessageType.App && message.term === this.node.term && this.backlog.rejectsAppends) {
+      this.#heldAppend = message;
       return false;
+    }
     try {
       this.node.step(message);
     } catch (error) {
@@ -252,6 +254,11 @@ export class Consensus {
   beginCycle(nowMs: number): void {
     this.proposals.timeline.nowMs = nowMs;
     if (this.#heldProposals.count > 0 && this.#acceptsProposals) this.#releaseHeldProposals();
+    if (this.#heldAppend !== undefined && !this.backlog.rejectsAppends) {
+      const append = this.#heldAppend;
+      this.#heldAppend = undefined;
+      if (append.term === this.node.term && append.from === this.node.lead) this.receive(append);
+    }
     this.campaignIfAlone();
     this.proposals.flush();
     this.#reportCongestion();
@@ -261,7 +268,18 @@ export class Consensus {
   /** Call when entries have been applied. */
   afterApply(): void {
     this.campaignIfAlone();
-    if (this.#heldProposals.count > 0) this.#scheduler.schedule();
+    this.proposals.releaseEarlierTerms(this.#parts.applied.term);
+    const waitsForCapacity =
+      this.proposals.queuedBytes > 0 || this.#heldProposals.count > 0 || this.#heldAppend !== undefined;
+    if (waitsForCapacity) this.#scheduler.schedule();
+  }
+
+  /** Recovers from lost messages. No request on a healthy cluster may depend on this. */
+  tick(nowMs: number): void {
+    this.reads.tick(nowMs);
+    // A broken connection loses forwarded proposals without an election.
+    if (!this.node.isLeader && this.isCaughtUp)
+      this.proposals.releaseIfStalled(nowMs - this.#parts.config.electionTimeoutMs);
   }
 
   /** @see SoleVoter.check */
@@ -326,16 +344,14 @@ export class Consensus {
     this.#parts.lifecycle.onCongested?.(isCongested);
   }
 
-  /**
-   * Retries the flush when the backend's write buffer has drained or, if it already has capacity, after a short delay.
-   */
+  /** Retries the flush when the write buffer has drained. If unapplied entries take the capacity, {@link afterApply} does. */
   #scheduleFlushRetry(): void {
-    const { backend, platform } = this.#parts;
+    const { backend } = this.#parts;
     const retry = (): void => {
       this.proposals.resumeFlush();
       this.#scheduler.schedule();
     };
-    if (backend.bufferCapacity > 0) platform.clock.setTimer(retry, FLUSH_RETRY_MS);
+    if (backend.bufferCapacity > 0) this.proposals.resumeFlush();
     // A backend failure stops the member, so the error needs no handling here.
     else backend.drained().then(retry, retry);
   }

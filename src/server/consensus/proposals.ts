@@ -13,6 +13,8 @@
  * still queued is removed and certain to have no effect. All proposals have the same timeout, so the oldest expires
  * first.
  *
+ * A proposal that was probably lost on its way to the log keeps waiting for its timeout, but no longer takes capacity.
+ *
  * A follower forwards proposals to the leader. The exception is a proposal that only the leader may decide, such as the
  * revocation of an expired lease: it is appended to this member's log in the term of the decision, or it fails.
  */
@@ -31,9 +33,9 @@ import { RequestDurations } from "../contract/request-durations.ts";
 import { WriteTimeline } from "../contract/write-timeline.ts";
 import { SequenceTable } from "./sequence-table.ts";
 
-/** Maximum number of proposals queued while there is no leader. */
-const QUEUED_WITHOUT_LEADER_MAX = 5_000;
-/** The same limit for configuration changes. */
+/** The memory of a queued proposal and its call, besides the entry. */
+const QUEUED_OVERHEAD_BYTES = 1024;
+/** Maximum number of configuration changes queued while there is no leader. */
 const QUEUED_CHANGES_MAX = 100;
 
 interface Pending {
@@ -84,8 +86,17 @@ export class Proposals {
   #urgent: Urgent[] = [];
   /** Total size of `#queued`. */
   #queuedBytes = 0;
-  /** Total size of all unsettled proposals. */
+  /** Total size of the unsettled proposals after `#lostThrough`. */
   #pendingBytes = 0;
+  /** Sequence of the last proposal that left `#queued` for Raft. */
+  #submittedThrough = -1;
+  /** The term of the last flush, and `#submittedThrough` when that term began. */
+  #term = 0;
+  #earlierTermsThrough = -1;
+  /** Unsettled proposals up to this sequence are presumed lost. */
+  #lostThrough = -1;
+  /** When a proposal was last submitted or applied. */
+  #progressMs = 0;
   /** Queued proposals are waiting for capacity. */
   #isHeldBack = false;
   /** Time of the first response in this cycle, reused for the later ones. */
@@ -106,7 +117,7 @@ export class Proposals {
     return this.#pending.size;
   }
 
-  /** Bytes of entries that are proposed and not yet applied. */
+  /** Bytes of entries that are proposed and neither applied nor presumed lost. */
   get pendingBytes(): number {
     return this.#pendingBytes;
   }
@@ -120,7 +131,7 @@ export class Proposals {
    * Encodes and queues a request; the caller must ensure that {@link flush} runs in this cycle of the loop.
    *
    * @param request - borrowed until the call returns.
-   * @throws {EtcdError} `requestTooLarge`, `noLeader`, `tooManyRequests`: not queued, the callback is not called.
+   * @throws {EtcdError} `requestTooLarge`, `tooManyRequests`: not queued, the callback is not called.
    */
   propose(
     kind: RequestKind,
@@ -130,11 +141,10 @@ export class Proposals {
     caller?: Caller,
     owner?: RequestOwner,
   ): void {
-    const { ids, node } = this.#options;
-    if (node.lead === NONE && this.#queued.length >= QUEUED_WITHOUT_LEADER_MAX) throw new EtcdError("noLeader");
-    const sequence = ids.next();
+    const sequence = this.#options.ids.next();
     const entry = this.#encode(sequence, kind, request, caller);
-    if (this.#queuedBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
+    const memoryBytes = this.#queuedBytes + this.#queued.length * QUEUED_OVERHEAD_BYTES;
+    if (memoryBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
     this.#add(sequence, { kind, callback, startedMs: nowMs, entry, owner });
     this.#queued.push(entry);
     this.#queuedSequences.push(sequence);
@@ -201,10 +211,39 @@ export class Proposals {
     pending.owner?.window?.proposed(pending.entry.length);
   }
 
+  #releaseCapacity({ entry, owner }: Pending): void {
+    this.#pendingBytes -= entry.length;
+    owner?.window?.settled(entry.length);
+  }
+
+  /** Once an entry of the current term is applied, so are all entries of earlier terms that survived the election. */
+  releaseEarlierTerms(appliedTerm: number): void {
+    if (appliedTerm === this.#term) this.#presumeLost(this.#earlierTermsThrough);
+  }
+
+  /** Presumes all submitted proposals lost if none was submitted or applied after `sinceMs`. */
+  releaseIfStalled(sinceMs: number): void {
+    if (this.#progressMs <= sinceMs) this.#presumeLost(this.#submittedThrough);
+  }
+
+  #presumeLost(through: number): void {
+    if (through <= this.#lostThrough) return;
+    const first = this.#pending.size === 0 ? Infinity : Math.max(this.#lostThrough + 1, this.#pending.oldest());
+    this.#lostThrough = through;
+    for (let sequence = first; sequence <= through; sequence++) {
+      const pending = this.#pending.get(sequence);
+      if (pending !== undefined) this.#releaseCapacity(pending);
+    }
+  }
+
   /** Passes queued proposals to Raft if there is a leader. Call at the start of a cycle. */
   flush(): void {
     const { node } = this.#options;
     this.#respondedMs = undefined;
+    if (node.term !== this.#term) {
+      this.#term = node.term;
+      this.#earlierTermsThrough = this.#submittedThrough;
+    }
     if (this.#urgent.length > 0) this.#failVetoed();
     if (node.lead === NONE) return;
     try {
@@ -221,7 +260,7 @@ export class Proposals {
 
   #flushAll(): void {
     this.#options.node.proposeBatch(this.#queued);
-    this.timeline.submitted.reach(this.#queuedSequences[this.#queued.length - 1], this.timeline.nowMs);
+    this.#markSubmitted(this.#queued.length);
     this.#queued = [];
     this.#queuedSequences = [];
     this.#queuedBytes = 0;
@@ -233,7 +272,7 @@ export class Proposals {
     while (bytes < capacity) bytes += this.#queued[count++].length;
     if (count > 0) {
       this.#options.node.proposeBatch(this.#queued.slice(0, count));
-      this.timeline.submitted.reach(this.#queuedSequences[count - 1], this.timeline.nowMs);
+      this.#markSubmitted(count);
       this.#queued.splice(0, count);
       this.#queuedSequences.splice(0, count);
       this.#queuedBytes -= bytes;
@@ -241,6 +280,12 @@ export class Proposals {
     if (this.#queued.length === 0 || this.#isHeldBack) return;
     this.#isHeldBack = true;
     this.#options.waitForCapacity();
+  }
+
+  #markSubmitted(count: number): void {
+    this.#submittedThrough = this.#queuedSequences[count - 1];
+    this.#progressMs = this.timeline.nowMs;
+    this.timeline.submitted.reach(this.#submittedThrough, this.timeline.nowMs);
   }
 
   /** Call when the wait started by `waitForCapacity` ends. */
@@ -293,9 +338,9 @@ export class Proposals {
     if (pending === undefined) return;
     const { kind, startedMs } = pending;
     if (kind !== undefined) this.durations.observe(kind, this.#nowMs(isApplied) - startedMs, isApplied);
-    this.#pendingBytes -= pending.entry.length;
-    pending.owner?.window?.settled(pending.entry.length);
+    if (sequence > this.#lostThrough) this.#releaseCapacity(pending);
     const { timeline } = this;
+    if (isApplied) this.#progressMs = timeline.nowMs;
     timeline.settling = sequence;
     timeline.isApplying = isApplied && kind !== undefined;
     pending.callback(error, result);
@@ -316,10 +361,11 @@ export class Proposals {
    */
   expire(nowMs: number, reasonFor: (startedMs: number) => ReasonName): void {
     this.#dropCancelled();
+    const unqueued = this.#unqueue(({ startedMs }) => nowMs - startedMs >= this.#options.timeoutMs);
     for (let sequence = this.#pending.oldest(); sequence >= 0; sequence = this.#pending.oldest()) {
       const startedMs = this.#pending.get(sequence)?.startedMs ?? nowMs;
       if (nowMs - startedMs < this.#options.timeoutMs) return;
-      const wasQueued = this.#unqueue(sequence);
+      const wasQueued = unqueued.has(sequence) || this.#unqueueUrgent(sequence);
       // As in etcd, a proposal that timed out waiting for a leader fails with a plain deadline error.
       const waitedForLeader = wasQueued && this.#options.node.lead === NONE;
       this.#fail(sequence, waitedForLeader ? "contextDeadlineExceeded" : reasonFor(startedMs));
@@ -327,13 +373,8 @@ export class Proposals {
   }
 
   #dropCancelled(): void {
-    const cancelled = new Set(
-      this.#queuedSequences.filter((sequence) => this.#pending.get(sequence)?.owner?.cancelled),
-    );
+    const cancelled = this.#unqueue(({ owner }) => owner?.cancelled === true);
     if (cancelled.size === 0) return;
-    this.#queued = this.#queued.filter((_, position) => !cancelled.has(this.#queuedSequences[position]));
-    this.#queuedSequences = this.#queuedSequences.filter((sequence) => !cancelled.has(sequence));
-    this.#queuedBytes = this.#queued.reduce((bytes, entry) => bytes + entry.length, 0);
     const error = new EtcdError("contextCanceled");
     this.failed += cancelled.size;
     for (const sequence of cancelled) this.#settle(sequence, error, undefined, false);
@@ -350,15 +391,23 @@ export class Proposals {
     }
   }
 
+  /** Removes the matching proposals from the queue. @returns their sequences. */
+  #unqueue(matches: (pending: Pending) => boolean): Set<number> {
+    const removed = new Set(
+      this.#queuedSequences.filter((sequence) => {
+        const pending = this.#pending.get(sequence);
+        return pending !== undefined && matches(pending);
+      }),
+    );
+    if (removed.size === 0) return removed;
+    this.#queued = this.#queued.filter((_, position) => !removed.has(this.#queuedSequences[position]));
+    this.#queuedSequences = this.#queuedSequences.filter((sequence) => !removed.has(sequence));
+    this.#queuedBytes = this.#queued.reduce((bytes, entry) => bytes + entry.length, 0);
+    return removed;
+  }
+
   /** @returns true if the proposal was still queued. */
-  #unqueue(sequence: number): boolean {
-    const position = this.#queuedSequences.indexOf(sequence);
-    if (position >= 0) {
-      this.#queuedBytes -= this.#queued[position].length;
-      this.#queued.splice(position, 1);
-      this.#queuedSequences.splice(position, 1);
-      return true;
-    }
+  #unqueueUrgent(sequence: number): boolean {
     const urgent = this.#urgent.findIndex((queued) => queued.sequence === sequence);
     if (urgent >= 0) this.#urgent.splice(urgent, 1);
     return urgent >= 0;

@@ -157,7 +157,7 @@ export class RaftLoop {
     const consensus = this.#consensus;
     const nowMs = this.#clock.monotonic();
     consensus.proposals.expire(nowMs, (startedMs) => leadership.timeoutReason(startedMs));
-    consensus.reads.tick(nowMs);
+    consensus.tick(nowMs);
     this.diskStall.tick();
     if (this.#path?.isBlocked === true) return;
     this.#node.tick();
@@ -240,6 +240,7 @@ export class RaftLoop {
   #confirmReads(states: Ready["readStates"]): void {
     const consensus = this.#consensus;
     for (const { context, index } of states) consensus.reads.confirm(context, index);
+    if (consensus.reads.hasWaiting) this.#scheduler.schedule();
     consensus.reads.release(this.#applied.index);
   }
 

@@ -75,10 +75,15 @@ export class ReadIndex {
     this.#waitingChecks.push(callback);
   }
 
+  /** Whether reads wait for the next attempt. */
+  get hasWaiting(): boolean {
+    return this.#waiting.length + this.#waitingChecks.length > 0;
+  }
+
   /** Starts an attempt for all waiting reads, unless one is in flight. */
   start(nowMs: number): void {
     const [reads, checks] = [this.#waiting, this.#waitingChecks];
-    if (this.#attempt !== undefined || reads.length + checks.length === 0) return;
+    if (this.#attempt !== undefined || !this.hasWaiting) return;
     const round = this.#options.beginRound();
     this.#attempt = { reads, checks, sequences: new Set(), startedMs: nowMs, round, sentMs: nowMs };
     this.#waiting = [];
