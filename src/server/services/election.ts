@@ -1,5 +1,5 @@
 /** `v3electionpb.Election`: the leader is the first candidate in the wait queue, and its value is what it proclaims. */
-import { equalBytes, prefixEnd } from "../../base/bytes.ts";
+import { equalBytes } from "../../base/bytes.ts";
 import type { StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -17,8 +17,9 @@ import {
 import type { KeyValue } from "../../wire/hot/types.ts";
 import { saturate } from "../../wire/hot/words.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
-import { createRevisionIs, deleteIfCreatedAt, LocalClient, put, recipeCall } from "./local-client.ts";
+import { createRevisionIs, deleteIfCreatedAt, LocalClient, put } from "./local-client.ts";
 import { failRecipe, recipeHandler } from "./concurrency-handler.ts";
+import { ElectionObserver } from "./election-observer.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
 import { joinQueue, firstOf, queuePrefix, waitUntilFirst } from "./wait-queue.ts";
@@ -112,20 +113,11 @@ export class ElectionService {
   /** Streams the current leader, or the first to be elected, and then every change of leader or value. */
   async #observe(prefix: Uint8Array, call: StreamCall): Promise<void> {
     const client = this.#clientOf(call);
-    const observer = recipeCall(call, (callback) => call.onClose(callback));
-    const all = { key: prefix, rangeEnd: prefixEnd(prefix) };
-    let lastSent: KeyValue | undefined;
     try {
-      while (!observer.cancelled) {
+      await new ElectionObserver(this.#context, this.#hub, call).run(prefix, async () => {
         const { kvs, revision } = await client.range(firstOf(prefix));
-        const leader = kvs[0] as KeyValue | undefined;
-        if (leader !== undefined && leader.modRevision !== lastSent?.modRevision) {
-          lastSent = leader;
-          const response = { header: this.#context.coldHeader(revision), kv: toMessage(leader) };
-          call.send(LeaderResponse.encode(response).finish());
-        }
-        await client.waitForChange(all, revision + 1, observer);
-      }
+        return { kv: kvs.length === 0 ? undefined : toMessage(kvs[0]), revision };
+      });
     } catch (error) {
       failRecipe(call, error);
     }

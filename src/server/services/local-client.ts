@@ -131,12 +131,12 @@ export class LocalClient {
   }
 
   /**
-   * Resolves at the first event in the range at `startRevision` or later.
+   * Resolves at the first deletion in the range at `startRevision` or later.
    *
    * @throws {CallCancelledError} if the call ends first.
    * @throws {EtcdError} if the caller may not read the range.
    */
-  waitForChange(
+  waitForDelete(
     range: { key: Uint8Array; rangeEnd: Uint8Array },
     startRevision: number,
     call: RecipeCall,
@@ -156,7 +156,7 @@ export class LocalClient {
         action();
       };
       call.onEnd(() => settle(() => reject(new CallCancelledError())));
-      stream.watch(0n, { ...range, startRevision, prevKv: false, noPut: false, noDelete: false });
+      stream.watch(0n, { ...range, startRevision, prevKv: false, noPut: true, noDelete: false });
     });
   }
 }

@@ -125,6 +125,6 @@ async function waitForPredecessors(
       }),
     );
     if (createRevision <= 1 || kvs.length === 0) return;
-    await client.waitForChange({ key: kvs[0].key, rangeEnd: new Uint8Array(0) }, revision + 1, call);
+    await client.waitForDelete({ key: kvs[0].key, rangeEnd: new Uint8Array(0) }, revision + 1, call);
   }
 }
