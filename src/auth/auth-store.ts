@@ -337,6 +337,19 @@ export class AuthStore implements AuthState {
     return name === rootRole ? [rootPermission] : keyPermission;
   }
 
+  /** Whether {@link grantPermission} would leave a duplicate for the same range that allows something that `perm` does not. */
+  *wouldKeepAccess(name: string, perm: Permission): Steps<boolean> {
+    const role = yield* readRole(this.#backend, name, this.meter);
+    let isFirstOfKey = true;
+    for (const stored of role?.keyPermission ?? []) {
+      if (this.meter.spend()) yield;
+      if (!equalBytes(stored.key, perm.key)) continue;
+      if (!isFirstOfKey && hasSameRange(stored, perm) && allowsMore(stored.permType, perm.permType)) return true;
+      isFirstOfKey = false;
+    }
+    return false;
+  }
+
   /** Takes effect in the last step. */
   *#saveRole(name: string, keyPermission: Permission[]): Steps<void> {
     const access = yield* buildRoleAccess(keyPermission, this.meter);
@@ -377,6 +390,11 @@ export class AuthStore implements AuthState {
 
 function hasSameRange(permission: Permission, { key, rangeEnd }: Pick<Permission, "key" | "rangeEnd">): boolean {
   return equalBytes(permission.key, key) && equalBytes(permission.rangeEnd, rangeEnd);
+}
+
+function allowsMore(type: PermissionType, other: PermissionType): boolean {
+  const { READ, WRITE, READWRITE } = PermissionType;
+  return type !== other && other !== READWRITE && (type === READ || type === WRITE || type === READWRITE);
 }
 
 /** Compares bytewise, like Go strings. */

@@ -9,7 +9,8 @@ const observed = readFileSync(new URL("testdata/errors.tsv", import.meta.url), "
   .sort();
 
 test("the table contains exactly etcd's known statuses and quorate's own limits", () => {
-  const { responseTooLarge, nameTooLong, overloaded, ...upstream } = reasons;
+  const { responseTooLarge, nameTooLong, overloaded, permissionNotReplaced, ...upstream } = reasons;
+  expect(permissionNotReplaced.code).toBe(Code.FailedPrecondition);
   expect(overloaded).toEqual({ ...upstream.tooManyRequests, code: Code.Unavailable });
   expect(responseTooLarge.code).toBe(Code.ResourceExhausted);
   expect(nameTooLong.code).toBe(Code.InvalidArgument);

@@ -144,6 +144,12 @@ export const reasons = {
     code: Code.FailedPrecondition,
     message: "etcdserver: permission is not granted to the role",
   },
+  /** quorate only: etcd reports success and keeps the permission. */
+  permissionNotReplaced: {
+    code: Code.FailedPrecondition,
+    message:
+      "etcdserver: the role would keep its current permission for this range; remove that with 'etcdctl role revoke-permission', then grant again",
+  },
   permissionNotGiven: { code: Code.InvalidArgument, message: "etcdserver: permission not given" },
   invalidAuthManagement: { code: Code.InvalidArgument, message: "etcdserver: invalid auth management" },
   passwordTooLong: { code: Code.Unknown, message: "bcrypt: password length exceeds 72 bytes" },

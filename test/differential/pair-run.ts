@@ -1,4 +1,5 @@
 /** Sends every request to a quorate member and to an upstream member, and compares responses, events and state. */
+import { reasons } from "../../src/wire/errors.ts";
 import { eventually } from "../support/eventually.ts";
 import { isCompacting, readBuckets } from "./buckets.ts";
 import { noResponse } from "./connection.ts";
@@ -71,7 +72,7 @@ export class PairRun {
     if (avoidances(step, { ...situation, compactsAtRewrite }, demonstrates).has("skip")) return;
     // Whether a lagging watcher is canceled, and whether an event has its previous value, depends on timing.
     if (step.call === "KV/Compact") await this.#onBoth(({ streams }) => Promise.all(streams.map(drain)));
-    const [left, right] = await this.#onBoth(async ({ member, session }) => {
+    const send = async ({ member, session }: Side): Promise<Message> => {
       const outcome = await session.send(member, step);
       if (outcome.code === noResponse) throw new Error(`${member.program} did not respond to ${step.call}`);
       if (step.call === "Lease/LeaseGrant" && outcome.code === 0) {
@@ -80,7 +81,12 @@ export class PairRun {
         if (isTransient) await session.sendAsRoot(member, "Lease/LeaseRevoke", { ID });
       }
       return comparable(step, outcome, session, setup.version);
-    });
+    };
+    const ofQuorate = send(this.#sides[0]);
+    // Upstream would store the ineffective grant that quorate rejects.
+    const isGrant = step.call === "Auth/RoleGrantPermission";
+    if (isGrant && textOf(await ofQuorate, "message") === reasons.permissionNotReplaced.message) return;
+    const [left, right] = await Promise.all([ofQuorate, send(this.#sides[1])]);
     if (putsDeletedKey(step)) this.#rewrites.add(first.revision);
     const mismatch = firstMismatch(left, right);
     if (mismatch === undefined) return;

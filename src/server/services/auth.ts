@@ -8,6 +8,7 @@ import { promised } from "../../base/promised.ts";
 import { assert } from "../../base/assert.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import { isV37OrLater } from "../../membership/version.ts";
+import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import {
   decodeName,
@@ -16,7 +17,7 @@ import {
   encodeWithNames,
   type GeneratedCodec,
 } from "../../wire/exact-names.ts";
-import { Permission } from "../../wire/gen/authpb/auth.ts";
+import { Permission, Permission_Type } from "../../wire/gen/authpb/auth.ts";
 import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_internal.ts";
 import * as rpc from "../../wire/gen/etcdserverpb/rpc.ts";
 import { encodeWithList } from "../../wire/long-list.ts";
@@ -99,11 +100,17 @@ export class AuthService {
       }),
     );
     change("RoleDelete", "authRoleDelete", rpc.AuthRoleDeleteRequest, rpc.AuthRoleDeleteResponse);
-    change(
-      "RoleGrantPermission",
-      "authRoleGrantPermission",
-      rpc.AuthRoleGrantPermissionRequest,
-      rpc.AuthRoleGrantPermissionResponse,
+    server.unary(
+      path("RoleGrantPermission"),
+      this.#unary(
+        rpc.AuthRoleGrantPermissionRequest,
+        rpc.AuthRoleGrantPermissionResponse,
+        async (request, reply, call) => {
+          await this.#checkGrant(request, call);
+          const bytes = encodeWithNames(rpc.AuthRoleGrantPermissionRequest, request);
+          reply({ header: await this.#change("authRoleGrantPermission", bytes, call) });
+        },
+      ),
     );
     change(
       "RoleRevokePermission",
@@ -183,6 +190,18 @@ export class AuthService {
     return this.#context.unary(exact(request), exact(response), handle);
   }
 
+  /** Rejects a grant that would succeed without reducing access. Applying cannot, because upstream members apply it too. */
+  async #checkGrant({ name, perm }: rpc.AuthRoleGrantPermissionRequest, call: UnaryCall): Promise<void> {
+    if (perm === undefined || perm.permType === Permission_Type.READWRITE) return;
+    const { member, callers } = this.#context;
+    await promised((done) => member.readIndex(done, call));
+    // Applying rejects other callers, who must not learn the role's permissions.
+    if (member.auth.isEnabled && !callers.isAdmin(call)) return;
+    const check = member.auth.wouldKeepAccess(name, perm);
+    if (await slicerOf(member.platform.clock).run("permission check", check))
+      throw new EtcdError("permissionNotReplaced");
+  }
+
   /** The list responses all consist of a header and the list in field 2. */
   #respondWithList<Item>(
     call: UnaryCall,
@@ -224,8 +243,10 @@ export class AuthService {
     }
     if (await passwords.matches(passwordText(password), stored, name)) return;
     const log = platform.log.withCaller("server/services/auth.ts");
-    if (rejection.reason === "authFailed") log.info("invalid password", { "user-name": name });
-    log.warn("invalid authentication was requested", { user: name, error: rejection });
+    // An unknown name may be a password that was typed into the wrong field.
+    const user = stored !== undefined || rejection.reason === "noPasswordUser" ? name : "<unknown user>";
+    if (rejection.reason === "authFailed") log.info("invalid password", { "user-name": user });
+    log.warn("invalid authentication was requested", { user, error: rejection });
     throw rejection;
   }
 
