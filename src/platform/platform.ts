@@ -19,6 +19,8 @@ export interface Platform {
   readonly network: Network;
   readonly resolver: Resolver;
   readonly log: Logger;
+  /** Reads a file that a flag names, which may be a pipe. It blocks. If absent, such files are on `disk`. */
+  readonly readUserBytes?: (path: string, bytesMax: number) => Uint8Array;
   /** This member's failpoints. If absent, all are disabled. */
   readonly failpoints?: FailpointSlots;
 }

@@ -8,6 +8,7 @@ import { NodeDisk } from "./disk.ts";
 import { NodeNetwork } from "./network.ts";
 import { NodeRandom } from "./random.ts";
 import { NodeResolver } from "./resolver.ts";
+import { readUserBytes } from "./user-file.ts";
 
 export { failpointsOfProcess } from "./failpoints.ts";
 export { raiseEventLoopPriority } from "./priority.ts";
@@ -38,6 +39,7 @@ export function createNodePlatform(options: NodePlatformOptions): Platform {
     network: new NodeNetwork(isBackground, resolver),
     resolver,
     log,
+    readUserBytes,
     ...(failpoints === undefined ? {} : { failpoints }),
   };
 }

@@ -1,6 +1,9 @@
-/** Reads a file that a user named, up to a size limit. It may be a pipe or a device, whose size is not known in advance. */
-import { closeSync, fstatSync, openSync, readSync } from "node:fs";
-import { open } from "node:fs/promises";
+/**
+ * Reads a file that a user named, up to a size limit. It may be a pipe or a device, whose size is not known in advance. A pipe can
+ * be read only once, so later reads return the same contents.
+ */
+import { type BigIntStats, closeSync, fstatSync, openSync, readSync, statSync } from "node:fs";
+import { open, stat } from "node:fs/promises";
 import { fileBytesMax, FileTooLargeError } from "../../base/file-limits.ts";
 import { decodeUserText, TextEncodingError } from "../../base/user-text.ts";
 
@@ -12,11 +15,15 @@ const reasons: Readonly<Record<string, string>> = {
 
 const chunkBytes = 16 * 1024;
 
+/** The contents of pipes, and the reads in progress, by device and inode. */
+const pipeContents = new Map<string, Buffer>();
+const pipeLoads = new Map<string, Promise<Buffer | undefined>>();
+
 /** @throws {Error} that names the file, when it cannot be read or exceeds `bytesMax`. */
 export function readUserBytes(path: string, bytesMax: number): Buffer {
   let bytes: Buffer | undefined;
   try {
-    bytes = readUpTo(path, bytesMax);
+    bytes = readOnce(path, bytesMax);
   } catch (cause) {
     throw openError(path, cause);
   }
@@ -26,8 +33,36 @@ export function readUserBytes(path: string, bytesMax: number): Buffer {
 
 /** As {@link readUserBytes}, in the thread pool. */
 export async function loadUserBytes(path: string, bytesMax: number): Promise<Buffer> {
-  const bytes = await loadUpTo(path, bytesMax).catch((cause: unknown) => Promise.reject(openError(path, cause)));
+  const bytes = await loadOnce(path, bytesMax).catch((cause: unknown) => Promise.reject(openError(path, cause)));
   if (bytes === undefined) throw new FileTooLargeError(path, bytesMax);
+  return bytes;
+}
+
+function pipeIdOf(stats: BigIntStats | undefined): string | undefined {
+  return stats?.isFIFO() === true ? `${stats.dev} ${stats.ino}` : undefined;
+}
+
+function readOnce(path: string, bytesMax: number): Buffer | undefined {
+  const id = pipeIdOf(statSync(path, { bigint: true, throwIfNoEntry: false }));
+  if (id === undefined) return readUpTo(path, bytesMax);
+  return pipeContents.get(id) ?? remember(id, readUpTo(path, bytesMax));
+}
+
+async function loadOnce(path: string, bytesMax: number): Promise<Buffer | undefined> {
+  const id = pipeIdOf(await stat(path, { bigint: true }).catch(() => undefined));
+  if (id === undefined) return loadUpTo(path, bytesMax);
+  if (!pipeContents.has(id) && !pipeLoads.has(id)) {
+    const load = loadUpTo(path, bytesMax).then((bytes) => remember(id, bytes));
+    pipeLoads.set(
+      id,
+      load.finally(() => pipeLoads.delete(id)),
+    );
+  }
+  return pipeContents.get(id) ?? pipeLoads.get(id);
+}
+
+function remember(id: string, bytes: Buffer | undefined): Buffer | undefined {
+  if (bytes !== undefined) pipeContents.set(id, bytes);
   return bytes;
 }
 

@@ -102,14 +102,19 @@ function trySigning(tokens: JwtTokens, { name }: SignMethod): void {
   }
 }
 
-function readKey({ disk }: Platform, path: string | undefined): Uint8Array | undefined {
+function readKey(platform: Platform, path: string | undefined): Uint8Array | undefined {
   if (path === undefined || path === "") return undefined;
+  const bytes = platform.readUserBytes?.(path, fileBytesMax.pem) ?? readFromDisk(platform, path);
+  return bytes.length === 0 ? undefined : bytes;
+}
+
+function readFromDisk({ disk }: Platform, path: string): Uint8Array {
   const file = disk.open(path, "read");
   try {
     if (file.size() > fileBytesMax.pem) throw new FileTooLargeError(path, fileBytesMax.pem);
     const bytes = new Uint8Array(file.size());
     file.readSync(bytes, 0);
-    return bytes.length === 0 ? undefined : bytes;
+    return bytes;
   } finally {
     file.close();
   }
