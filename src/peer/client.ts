@@ -19,6 +19,7 @@ import { clusterIdMismatchText } from "./peer-headers.ts";
 import { leaseResponseBytesMax, smallBodyBytesMax } from "./limits.ts";
 import { peerTexts, type LeaseRemaining, type MemberVersions, type RevisionHash } from "./handlers.ts";
 import type { Dial } from "../http1/client.ts";
+import { decodeBatch, encodeBatch, renewalBatchPath } from "./renewal-batch.ts";
 import { peerUrlOf } from "./url-picker.ts";
 
 /** A peer sent a malformed or unexpected response. */
@@ -125,6 +126,27 @@ export class PeerClient {
     const response = parseResponse(() => LeaseKeepAliveResponse.decode(responseBody));
     if (response.ID !== leaseId) throw new PeerResponseError("lease: renew id mismatch");
     return Number(response.TTL);
+  }
+
+  /** @returns the results that renewal-batch.ts describes; undefined if the peer, or a proxy before it, lacks this endpoint. */
+  async renewLeases(url: string, leaseIds: readonly bigint[], timeoutMs: number): Promise<number[] | undefined> {
+    const { head, body } = await fetchWhole(
+      this.#dialer,
+      {
+        method: "POST",
+        base: peerUrlOf(url),
+        path: renewalBatchPath,
+        fields: [],
+        body: encodeBatch(leaseIds),
+        isFrequent: true,
+      },
+      { timeoutMs, bodyBytesMax: smallBodyBytesMax },
+    );
+    if (head.status >= 500) throw new PeerResponseError(`lease: unknown error(${textOf(body)})`);
+    if (head.status !== 200) return undefined;
+    const ttls = parseResponse(() => decodeBatch(body));
+    if (ttls.length !== leaseIds.length) throw new PeerResponseError("lease: renew count mismatch");
+    return ttls.map(Number);
   }
 
   /** @throws {EtcdError} `leaseNotFound`, `timeoutWaitAppliedIndex`. */

@@ -51,6 +51,8 @@ const services: PeerServices = {
     if (id === 3n) return Promise.reject(new Error("lost the lead"));
     return Promise.resolve(60);
   },
+  renewLeases: (ids) =>
+    ids.includes(3n) ? Promise.reject(new Error("lost the lead")) : Promise.resolve(ids.map((id) => Number(id % 100n))),
   leaseTimeToLive(id, withKeys) {
     if (id === 1n) return Promise.reject(new EtcdError("leaseNotFound"));
     if (id === 3n) return Promise.reject(new Error("lost the lead"));
@@ -167,6 +169,8 @@ test("promotion responds with the members, or with an error text that the client
 test("lease renewals and TTL lookups are forwarded to a peer, and its errors are mapped to reasons", async () => {
   expect(await client.renewLease(url, 77n, timeoutMs)).toBe(60);
   await expect(client.renewLease(url, 1n, timeoutMs)).rejects.toMatchObject({ reason: "leaseNotFound" });
+  expect(await client.renewLeases(url, [2n ** 63n - 1n, -101n, 100n], timeoutMs)).toEqual([7, -1, 0]);
+  await expect(client.renewLeases(url, [3n], timeoutMs)).rejects.toThrow("not a primary lessor");
   await expect(client.renewLease(url, 2n, timeoutMs)).rejects.toMatchObject({ reason: "timeoutWaitAppliedIndex" });
   await expect(client.renewLease(url, 3n, timeoutMs)).rejects.toThrow("lease: unknown error(not a primary lessor");
   const lease = await client.leaseTimeToLive(url, 77n, true, timeoutMs);

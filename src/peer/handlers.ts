@@ -13,6 +13,7 @@ import { decodeRequest } from "../wire/wire-error.ts";
 import type { Exchange, HeaderFields } from "../http1/server-connection.ts";
 import { clusterIdMismatchText } from "./peer-headers.ts";
 import { hashRequestBytesMax, leaseRequestBytesMax } from "./limits.ts";
+import { decodeBatch, encodeBatch, renewalBatchPath } from "./renewal-batch.ts";
 import { onlyMethod, readWholeBody, respondError, type PeerServer } from "./server.ts";
 
 /** A lease's state on the leader. */
@@ -66,6 +67,8 @@ export interface PeerServices {
    * @throws `leaseNotFound`, `timeoutWaitAppliedIndex`; anything else becomes status 400.
    */
   renewLease(leaseId: bigint): Promise<number>;
+  /** @returns the results that renewal-batch.ts describes. @throws an error that becomes status 500. */
+  renewLeases(leaseIds: readonly bigint[]): Promise<number[]>;
   /**
    * Waits for applied entries in the same way.
    *
@@ -98,6 +101,7 @@ export function registerHandlers(server: PeerServer, services: PeerServices): vo
   server.route("/members", (exchange) => endpoints.members(exchange));
   server.route("/members/promote/", (exchange) => endpoints.promote(exchange));
   server.route("/leases", (exchange) => endpoints.leases(exchange, renew));
+  server.route(renewalBatchPath, (exchange) => endpoints.leases(exchange, renewBatch));
   server.route("/leases/internal", (exchange) => endpoints.leases(exchange, timeToLive));
   server.route("/members/hashkv", (exchange) => endpoints.hashKv(exchange));
   server.route("/downgrade/enabled", (exchange) => endpoints.downgradeEnabled(exchange));
@@ -211,6 +215,8 @@ const renew: LeaseHandler = (services, body) => {
     .renewLease(ID)
     .then((ttl) => LeaseKeepAliveResponse.encode({ header: undefined, ID, TTL: BigInt(ttl) }).finish());
 };
+
+const renewBatch: LeaseHandler = (services, body) => services.renewLeases(decodeBatch(body)).then(encodeBatch);
 
 const timeToLive: LeaseHandler = (services, body) => {
   const { LeaseTimeToLiveRequest: request } = decodeRequest((bytes) => LeaseInternalRequest.decode(bytes), body);

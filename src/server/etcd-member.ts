@@ -146,6 +146,7 @@ export class EtcdMember implements Member {
     const background = new Background({ base, state, leaseRequests, snapshotSource });
     const { snapshotter, leases } = background;
     const leadership = new Leadership({ base, lessor, leases, peers, versions });
+    leadership.onChange(() => leaseRequests.leaderChanged());
     const spaceAlarm = new SpaceAlarm({ memberId, alarms, quotaBytes: quota.limitBytes, log, consensus });
     this.committedLog = new AppliedLog(base, state.consistentIndex);
     const entries = new EntryApplier({

@@ -216,6 +216,7 @@ describe.each(releases)("%s", (release) => {
         const { ID } = await upstream.call("/v3/lease/grant", { TTL: 100 });
         const leaseId = BigInt(ID as string);
         await upstream.call("/v3/kv/put", { key: base64("leased"), value: base64("x"), lease: ID });
+        expect(await client.renewLeases(url, [leaseId], timeoutMs)).toBeUndefined();
         expect(await client.renewLease(url, leaseId, timeoutMs)).toBe(100);
         const lease = await client.leaseTimeToLive(url, leaseId, true, timeoutMs);
         expect(lease.grantedTtlSeconds).toBe(100);

@@ -85,8 +85,21 @@ export class LeaseExpiry {
 
   /** The synchronous fast path. @see Member.tryRenewLease */
   tryRenew(id: bigint): number | undefined {
-    const { lessor, clock, hasLeaderLease } = this.#parts;
+    const { lessor, hasLeaderLease } = this.#parts;
     if (this.#isStopped || !lessor.isPrimary || !hasLeaderLease()) return undefined;
+    return this.#tryRenewAsLeader(id);
+  }
+
+  /** As {@link tryRenew} for each lease, after one confirmation of leadership. @throws {EtcdError} unless this is the primary. */
+  async tryRenewForPeer(ids: readonly bigint[]): Promise<(number | undefined)[]> {
+    const { lessor, hasLeaderLease, confirmLeader } = this.#parts;
+    if (lessor.isPrimary && !hasLeaderLease()) await promised((done) => confirmLeader(done));
+    if (this.#isStopped || !lessor.isPrimary) throw new EtcdError("notPrimaryLessor");
+    return ids.map((id) => this.#tryRenewAsLeader(id));
+  }
+
+  #tryRenewAsLeader(id: bigint): number | undefined {
+    const { lessor, clock } = this.#parts;
     const lease = lessor.lookup(id);
     if (this.#mustCatchUp(lease)) return undefined;
     if (lease === undefined) return 0;

@@ -111,7 +111,6 @@ export class ClusterComponents {
     const leaderRequests = new LeaderRequests({
       membership,
       clock,
-      electionTimeoutMs: config.electionTimeoutMs,
       timeoutMs,
       leaderId: () => node.lead,
       isStopping: () => lifecycle.isStopping,

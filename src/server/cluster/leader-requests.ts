@@ -3,18 +3,18 @@
  * promotion. A follower forwards them to the leader's peer URLs and retries during a leader change. Source: etcd
  * server/etcdserver/v3_server.go (`LeaseRenew`, `waitLeader`), server/etcdserver/server.go (`PromoteMember`).
  */
+import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { NONE } from "../../wire/raft/types.ts";
 
-/** Pause between two rounds over the leader's URLs. */
+/** Pause between two rounds over the leader's URLs, and between two checks for a leader. */
 const RETRY_MS = 50;
 
 export interface LeaderRequestsParts {
   readonly membership: Membership;
   readonly clock: Clock;
-  readonly electionTimeoutMs: number;
   /** Total timeout of one request, including retries. */
   readonly timeoutMs: number;
   readonly leaderId: () => bigint;
@@ -32,6 +32,7 @@ export interface LeaderRequest<T> {
 
 export class LeaderRequests {
   readonly #parts: LeaderRequestsParts;
+  #nextRetry: Promise<void> | undefined;
 
   constructor(parts: LeaderRequestsParts) {
     this.#parts = parts;
@@ -48,7 +49,9 @@ export class LeaderRequests {
       } catch (error) {
         if (!(error instanceof EtcdError) || error.reason !== "notLeader") throw error;
       }
-      for (const url of await this.#leaderUrls(deadlineMs)) {
+      const leader = await this.#awaitLeader(deadlineMs);
+      for (const url of leader.peerUrls) {
+        if (this.#parts.leaderId() !== leader.id) break;
         try {
           return await forward(url);
         } catch (error) {
@@ -57,24 +60,29 @@ export class LeaderRequests {
       }
       if (this.#parts.isStopping()) throw new EtcdError("stopped");
       if (clock.monotonic() >= deadlineMs) throw new EtcdError("timeout");
-      await this.#pause(RETRY_MS);
+      await this.#pause();
     }
   }
 
-  /** Waits until there is a leader and returns its peer URLs. */
-  async #leaderUrls(deadlineMs: number): Promise<readonly string[]> {
-    const { membership, clock, electionTimeoutMs, leaderId, isStopping } = this.#parts;
+  async #awaitLeader(deadlineMs: number): Promise<ClusterMember> {
+    const { membership, clock, leaderId, isStopping } = this.#parts;
     for (;;) {
       const id = leaderId();
       const leader = id === NONE ? undefined : membership.member(id);
-      if (leader !== undefined) return leader.peerUrls;
+      if (leader !== undefined) return leader;
       if (clock.monotonic() >= deadlineMs) throw new EtcdError("noLeader");
-      await this.#pause(Math.min(electionTimeoutMs, Math.max(1, deadlineMs - clock.monotonic())));
+      await this.#pause();
       if (isStopping()) throw new EtcdError("stopped");
     }
   }
 
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.#parts.clock.setTimer(resolve, ms));
+  /** All waiting requests share one timer, so their retries form one batch. */
+  #pause(): Promise<void> {
+    return (this.#nextRetry ??= new Promise((resolve) => {
+      this.#parts.clock.setTimer(() => {
+        this.#nextRetry = undefined;
+        resolve();
+      }, RETRY_MS);
+    }));
   }
 }

@@ -8,6 +8,7 @@ import type { Clock } from "../../platform/clock.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { LeaderRequests } from "./leader-requests.ts";
+import { RenewalForwarder } from "./renewal-forwarder.ts";
 
 export interface LeaseRequestsParts {
   readonly lessor: Lessor;
@@ -21,6 +22,8 @@ export interface LeaseRequestsParts {
 
 export class LeaseRequests {
   readonly #parts: LeaseRequestsParts;
+  /** By URL of the current leader. */
+  readonly #forwarders = new Map<string, RenewalForwarder>();
 
   constructor(parts: LeaseRequestsParts) {
     this.#parts = parts;
@@ -28,12 +31,24 @@ export class LeaseRequests {
 
   /** Renews a lease on the leader. @param renewLocally - called if this member becomes the primary. */
   renew(id: bigint, renewLocally: () => Promise<number>): Promise<number> {
-    const { lessor, client, leaderRequests, timeoutMs } = this.#parts;
+    const { lessor, leaderRequests } = this.#parts;
     return leaderRequests.send({
       serveLocally: () => (lessor.isPrimary ? renewLocally() : undefined),
-      forward: (url) => client.renewLease(url, id, timeoutMs),
+      forward: (url) => this.#forwarderTo(url).renew(id),
       isFinal: ({ reason }) => reason === "leaseNotFound",
     });
+  }
+
+  #forwarderTo(url: string): RenewalForwarder {
+    let forwarder = this.#forwarders.get(url);
+    if (forwarder === undefined) this.#forwarders.set(url, (forwarder = new RenewalForwarder(this.#parts, url)));
+    return forwarder;
+  }
+
+  /** Retries the forwarded renewals, because the former leader may never respond. */
+  leaderChanged(): void {
+    for (const forwarder of this.#forwarders.values()) forwarder.failAll(new EtcdError("leaderChanged"));
+    this.#forwarders.clear();
   }
 
   /** The remaining TTL of a lease. @throws {EtcdError} `leaseNotFound`, `noLeader`, `timeout`, `stopped`. */

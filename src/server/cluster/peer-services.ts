@@ -5,6 +5,7 @@ import { anonymous } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { PeerServices, RevisionHash } from "../../peer/handlers.ts";
+import { notRenewed } from "../../peer/renewal-batch.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { slicerOf } from "../../platform/slicer.ts";
@@ -59,6 +60,7 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
       return await changes.promoteAsLeader(id);
     },
     renewLease: (id) => promised<number>((done) => leases.renewForPeer(id, done)),
+    renewLeases: async (ids) => (await leases.tryRenewForPeer(ids)).map((ttl) => ttl ?? notRenewed),
     leaseTimeToLive: (id, withKeys) => leaseRequests.timeToLiveForPeer(id, withKeys),
     hashKv: (revision) => hashForPeer(parts, revision),
     downgradeEnabled: async () => {

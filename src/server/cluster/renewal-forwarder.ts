@@ -1,0 +1,132 @@
+/**
+ * Forwards the lease renewals of all clients to one URL of one leader. The renewals that arrive during a batch form the next
+ * batch. A leader without the batch endpoint gets concurrent single requests instead. Renewals of the same lease are merged only
+ * while they are queued, because a renewal must not precede its request.
+ */
+import { asError } from "../../base/errors.ts";
+import type { PeerClient } from "../../peer/client.ts";
+import { notRenewed, renewalBatchMax } from "../../peer/renewal-batch.ts";
+import type { Clock } from "../../platform/clock.ts";
+import { EtcdError } from "../../wire/errors.ts";
+
+/** Each single request in flight takes a connection. */
+const singlesInFlightMax = 32;
+
+export interface RenewalForwarderParts {
+  readonly client: PeerClient;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+}
+
+interface Waiter {
+  readonly resolve: (ttlSeconds: number) => void;
+  readonly reject: (error: Error) => void;
+}
+
+/** By lease ID, oldest first. */
+type Queue = Map<bigint, Waiter[]>;
+
+export class RenewalForwarder {
+  readonly #parts: RenewalForwarderParts;
+  readonly #url: string;
+  readonly #batched: Queue = new Map();
+  readonly #singles: Queue = new Map();
+  readonly #inFlight = new Set<Waiter[]>();
+  #singlesInFlight = 0;
+  #isBatching = false;
+  #hasBatchEndpoint = true;
+
+  constructor(parts: RenewalForwarderParts, url: string) {
+    this.#parts = parts;
+    this.#url = url;
+  }
+
+  /** @see PeerClient.renewLease */
+  renew(id: bigint): Promise<number> {
+    return new Promise((resolve, reject) => {
+      if (!this.#hasBatchEndpoint) return this.#addSingle(id, [{ resolve, reject }]);
+      enqueue(this.#batched, id, [{ resolve, reject }]);
+      if (this.#isBatching) return;
+      this.#isBatching = true;
+      this.#parts.clock.nextIteration(() => void this.#sendBatches());
+    });
+  }
+
+  /** Fails all renewals, without waiting for the responses of those in flight. */
+  failAll(error: Error): void {
+    this.#failQueued(this.#batched, error);
+    this.#failQueued(this.#singles, error);
+    for (const waiters of this.#inFlight) this.#settle(waiters, error);
+  }
+
+  async #sendBatches(): Promise<void> {
+    const { client, timeoutMs } = this.#parts;
+    while (this.#batched.size > 0) {
+      const batch = this.#take(this.#batched, renewalBatchMax);
+      try {
+        const ttls = await client.renewLeases(
+          this.#url,
+          batch.map(([id]) => id),
+          timeoutMs,
+        );
+        this.#hasBatchEndpoint = ttls !== undefined;
+        for (const [at, [id, waiters]] of batch.entries()) {
+          const ttl = ttls?.[at] ?? notRenewed;
+          if (ttl !== notRenewed) this.#settle(waiters, ttl === 0 ? new EtcdError("leaseNotFound") : ttl);
+          else if (this.#inFlight.delete(waiters)) this.#addSingle(id, waiters);
+        }
+      } catch (error) {
+        for (const [, waiters] of batch) this.#settle(waiters, asError(error));
+        this.#failQueued(this.#batched, asError(error));
+      }
+    }
+    this.#isBatching = false;
+  }
+
+  #addSingle(id: bigint, waiters: Waiter[]): void {
+    enqueue(this.#singles, id, waiters);
+    if (this.#singlesInFlight < singlesInFlightMax) void this.#sendSingles();
+  }
+
+  async #sendSingles(): Promise<void> {
+    const { client, timeoutMs } = this.#parts;
+    this.#singlesInFlight++;
+    while (this.#singles.size > 0) {
+      const [[id, waiters]] = this.#take(this.#singles, 1);
+      const result = await client.renewLease(this.#url, id, timeoutMs).catch(asError);
+      this.#settle(waiters, result);
+      if (result instanceof Error && !(result instanceof EtcdError)) this.#failQueued(this.#singles, result);
+    }
+    this.#singlesInFlight--;
+  }
+
+  #take(queue: Queue, countMax: number): [bigint, Waiter[]][] {
+    const taken: [bigint, Waiter[]][] = [];
+    for (const [id, waiters] of queue) {
+      queue.delete(id);
+      this.#inFlight.add(waiters);
+      if (taken.push([id, waiters]) === countMax) break;
+    }
+    return taken;
+  }
+
+  /** When a request fails, the queued renewals return to their callers, which check their deadline and try the next URL. */
+  #failQueued(queue: Queue, error: Error): void {
+    for (const waiters of queue.values()) this.#settle(waiters, error);
+    queue.clear();
+  }
+
+  #settle(waiters: Waiter[], result: number | Error): void {
+    this.#inFlight.delete(waiters);
+    for (const { resolve, reject } of waiters) {
+      if (typeof result === "number") resolve(result);
+      else reject(result);
+    }
+  }
+}
+
+function enqueue(queue: Queue, id: bigint, waiters: Waiter[]): void {
+  const queued = queue.get(id);
+  if (queued === undefined) queue.set(id, waiters);
+  else for (const waiter of waiters) queued.push(waiter);
+}
