@@ -4,11 +4,14 @@
  * @see etcd server/etcdserver/api/etcdhttp/health.go
  */
 import type { Logger } from "../platform/logger.ts";
+import { mute } from "../platform/quiet-logger.ts";
 import type { Handler, HandlerResponse } from "./handler.ts";
 import { onlyGet, sendError, sendText } from "./responses.ts";
 
 /** The member state that the checks need. */
 export interface HealthSource {
+  /** No member runs yet. Failed checks are not logged then, because they would hide the reason for the wait. */
+  readonly isBeforeStart?: boolean;
   readonly hasLeader: boolean;
   readonly isLearner: boolean;
   /** Names of the active alarms: `NOSPACE`, `CORRUPT`. */
@@ -58,7 +61,8 @@ const kinds: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
 };
 
 /** The health handlers by path. */
-export function healthHandlers(source: HealthSource, counters: HealthCounters, log: Logger): Map<string, Handler> {
+export function healthHandlers(source: HealthSource, counters: HealthCounters, logger: Logger): Map<string, Handler> {
+  const log = source.isBeforeStart === true ? mute : logger;
   const handlers = new Map<string, Handler>();
   handlers.set("/health", healthHandler(source, counters, log));
   for (const [kind, checks] of Object.entries(kinds)) {

@@ -28,6 +28,7 @@ const probe: RangeRequest = {
 
 /** The health of a process that is still opening its data or discovering its peers: alive, without a leader. */
 export const healthBeforeStart: HealthSource = {
+  isBeforeStart: true,
   hasLeader: false,
   isLearner: false,
   alarms: [],
