@@ -25,8 +25,10 @@ const host = [
   // Starts child processes and reads key files and free space.
   "backup/backup-scheduler.ts",
   "backup/backup-tool.ts",
+  "backup/child-memory.ts",
   "backup/encrypt.ts",
   "backup/prepare-backups.ts",
+  "backup/snapshot-pipeline.ts",
   "backup/take-backup.ts",
   // Loads and uses the AWS SDK.
   "backup/store/aws-settings.ts",

@@ -33,6 +33,7 @@ export class BackupStore {
   recipients: readonly string[] = [];
   /** Returns what is stored instead of `bytes`. */
   onPut: (key: string, bytes: Uint8Array) => Uint8Array = (_, bytes) => bytes;
+  onGet: (key: string) => void = () => undefined;
   /** Called before a client deletes an object. */
   onRemove: (key: string) => void = () => undefined;
   readonly #faults: StoreFault[] = [];
@@ -95,6 +96,7 @@ export class BackupStore {
       this.objects.delete(key);
     };
     const { objects } = this;
+    const onGet = (key: string): void => this.onGet(key);
     return {
       url,
       put: async (key, body, signal) => {
@@ -109,6 +111,7 @@ export class BackupStore {
       },
       async *get(key, signal) {
         await networkDelay(signal);
+        onGet(key);
         const bytes = objects.get(key);
         if (bytes === undefined) throw new MissingObjectError(url, key);
         yield bytes;

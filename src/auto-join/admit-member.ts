@@ -1,4 +1,6 @@
 /** The cluster's side of auto-join: a voter adds a waiting process as a learner, in place of the member at its URL. */
+import { join } from "node:path";
+import { readOrigin } from "../backup/repository/origin.ts";
 import { promised } from "../base/promised.ts";
 import { formatId } from "../membership/member.ts";
 import type { PeerServer } from "../peer/server.ts";
@@ -35,7 +37,8 @@ export function registerJoinEndpoints(
       if (isAdmitting) throw new Error("another member is being added");
       isAdmitting = true;
       try {
-        return admissionToJson(await admit(member, request));
+        const origin = await readOrigin(member.platform.disk, join(member.config.dataDir, "member"));
+        return admissionToJson({ ...(await admit(member, request)), origin });
       } finally {
         isAdmitting = false;
       }

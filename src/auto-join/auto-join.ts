@@ -19,6 +19,7 @@ import { registerJoinEndpoints } from "./admit-member.ts";
 import { BackupSource, type BackupSourceOptions } from "./backup-source.ts";
 import type { BootstrapPlan } from "./bootstrap-plan.ts";
 import { MemberDirectory, type UnusableContents } from "./member-directory.ts";
+import type { JoinAdmission } from "./protocol.ts";
 import { withClient } from "./request-admission.ts";
 import { SecondClusterCheck } from "./second-cluster.ts";
 import { currentMembers, peerClientOptions } from "./survey.ts";
@@ -78,7 +79,7 @@ export class AutoJoin {
       const contents = directory.inspect();
       const decision = contents.kind === "data" ? { plan: directory.record.plan } : await this.#decide(contents);
       if (decision === undefined) continue;
-      if ("admission" in decision) this.#prepareToJoin(contents.kind === "removed");
+      if ("admission" in decision) this.#prepareToJoin(decision.admission, contents.kind === "removed");
       try {
         const member = await start(configFor(config, decision));
         // No Raft message has been sent yet: that takes an iteration of the event loop.
@@ -167,13 +168,14 @@ export class AutoJoin {
   }
 
   /** A disk error ends the process, like any other at startup. */
-  #prepareToJoin(hasOldData: boolean): void {
+  #prepareToJoin({ origin = {} }: JoinAdmission, hasOldData: boolean): void {
     const { joining } = this.#directory.record;
     if (hasOldData) {
       const fields = { "set-aside": this.#directory.quarantine() };
       this.#log.warn("the data of the removed member is quarantined and may be deleted", fields);
     }
     this.#directory.record = { joining, wasAdmitted: true };
+    this.#directory.inheritOrigin(origin);
   }
 
   /** Remembers the member's last role, which the membership no longer has after the removal. */
@@ -185,9 +187,10 @@ export class AutoJoin {
 
   /** @returns undefined after a pause, if the member must go on waiting. */
   async #decide(contents: UnusableContents): Promise<Decision | undefined> {
-    const { platform, backups, onWaiting } = this.#options;
+    const { config, platform, backups, onWaiting } = this.#options;
     if (this.#waiting === undefined) {
-      const own = { directory: this.#directory, backups: new BackupSource(backups, platform) };
+      const localUrls = config.initialCluster.flatMap(({ peerUrls }) => peerUrls);
+      const own = { directory: this.#directory, backups: new BackupSource(backups, platform, localUrls) };
       this.#waiting = new WaitingMember({ ...this.#options, ...own });
       onWaiting(this.#waiting.server);
     }

@@ -1,7 +1,6 @@
 /** The member's backup repositories, as the reason not to bootstrap an empty cluster and as the source of a restore. */
-import { relate } from "../backup/repository/lineage.ts";
 import { describePoint } from "../backup/repository/repository.ts";
-import { summarizeTimelines } from "../backup/repository/timeline-summary.ts";
+import { summarizeTimelines, type TimelineSummary } from "../backup/repository/timeline-summary.ts";
 import type { ObjectStore } from "../backup/store/object-store.ts";
 import { messageOf } from "../base/errors.ts";
 import { formatId } from "../membership/member.ts";
@@ -10,7 +9,23 @@ import { defaultBump, type MemberOptions, restorePoint } from "../offline/restor
 import { listSavedSnapshots } from "../offline/restore/select-snapshot.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { PinnedRestore } from "./bootstrap-plan.ts";
+import { readContents, RestoreChoice } from "./restore-choice.ts";
+import { RetryBackoff } from "./retry-backoff.ts";
 import { Wait } from "./wait.ts";
+
+/** After a failure, which plans the restore of each advised timeline. */
+const selectionRetryMs = { first: 2_000, max: 30_000 };
+const advisedTimelinesMax = 8;
+
+/** A waiting member may have left a record in its data directory, and `quorate restore` needs an empty one. */
+export const manualRestoreAdvice =
+  "stop the members, empty their data directories, and run `quorate restore` on each; any other flags named here are that command's";
+
+interface Selection {
+  readonly pinned: PinnedRestore;
+  /** Equal on members that would restore the same. */
+  readonly description: string;
+}
 
 export interface BackupSourceOptions {
   /** Each opens a repository, which the caller closes. The continuous one comes first. */
@@ -26,10 +41,15 @@ export interface BackupSourceOptions {
 export class BackupSource {
   readonly #options: BackupSourceOptions;
   readonly #platform: Platform;
+  readonly #localUrls: readonly string[];
+  readonly #selections: RetryBackoff;
   /** Logged once, although a waiting member selects the state repeatedly. */
   readonly #warnings = new Set<string>();
 
-  constructor(options: BackupSourceOptions, platform: Platform) {
+  /** @param localUrls - the peer URLs in `--initial-cluster`. */
+  constructor(options: BackupSourceOptions, platform: Platform, localUrls: readonly string[]) {
+    this.#localUrls = localUrls;
+    this.#selections = new RetryBackoff(platform.clock, selectionRetryMs);
     this.#options = options;
     this.#platform = platform;
   }
@@ -57,15 +77,31 @@ export class BackupSource {
     if (timeline === undefined) return this.#warn("no repository holds a backup, so nothing is restored");
     throw new Wait(
       `--quorate-auto-join-timeline selects ${timeline}, but no repository holds a backup`,
-      "correct the backup repository; for an empty cluster, remove the flag",
+      "correct the backup repository; for an empty cluster, remove the flag and any --initial-cluster-state=existing",
     );
   }
 
-  /** Selects the latest state in the repositories. The description is equal on members that would restore the same. */
-  async pin(urls: readonly string[]): Promise<{ readonly pinned: PinnedRestore; readonly description: string }> {
+  /** Selects the latest state in the repositories. @throws {Wait} */
+  pin(urls: readonly string[]): Promise<Selection> {
+    return this.#selections.attempt(async () => {
+      const contents = [];
+      for (const url of urls) contents.push(await this.#withStore(url, readContents));
+      const choice = new RestoreChoice(contents, this.#localUrls);
+      // An unreadable file fails before the download.
+      await this.#options.identities();
+      return this.#select(urls, choice).catch(async (error: unknown) => {
+        if (error instanceof Wait) throw error;
+        throw new Wait(`cannot select the latest state: ${messageOf(error)}`, await this.#advise(urls[0], choice));
+      });
+    });
+  }
+
+  async #select(urls: readonly string[], choice: RestoreChoice): Promise<Selection> {
+    const selected = this.#options.timeline;
+    if (selected === undefined) choice.requireOneDeployment();
     const plans = [];
-    for (const url of this.#options.timeline === undefined ? urls : urls.slice(0, 1)) {
-      plans.push({ url, ...(await this.#withStore(url, (store) => this.#planLatest(store))) });
+    for (const url of selected === undefined ? urls : urls.slice(0, 1)) {
+      plans.push({ url, ...(await this.#planLatest(url, selected, choice)) });
     }
     const latest = plans.reduce((best, plan) => (plan.end.revision > best.end.revision ? plan : best));
     const { url, end, timeline, clusterId, base } = latest;
@@ -76,6 +112,8 @@ export class BackupSource {
         "configure only the repository that is to be restored",
       );
     }
+    for (const warning of [...plans.flatMap((plan) => plan.warnings), ...this.#warningsFor(latest, choice)])
+      this.#warn(warning);
     const highestRevision = Math.max(...plans.map((plan) => plan.highestRevision));
     const position = timeline === undefined ? end.revision : end.index;
     const bumpRevision = defaultBump(end.revision, highestRevision);
@@ -87,16 +125,42 @@ export class BackupSource {
     };
   }
 
-  async #planLatest(store: ObjectStore): Promise<RestorePlan> {
-    const { timeline, identities } = this.#options;
-    const repository = { store, identities: await identities(), timeline };
-    const plan = await planRestore(repository, { kind: "latest" }).catch((error: unknown) => {
-      const advice = "here `--timeline` is --quorate-auto-join-timeline; or run `quorate restore` on each member";
-      throw new Wait(`cannot select the latest state: ${messageOf(error)}`, advice);
-    });
-    if (timeline !== undefined) await rejectObsolete(store, plan.timeline?.id);
-    for (const warning of plan.warnings) this.#warn(warning);
-    return plan;
+  async #planLatest(url: string, timeline: string | undefined, choice: RestoreChoice): Promise<RestorePlan> {
+    const identities = await this.#options.identities();
+    const plan = await this.#withStore(url, (store) =>
+      planRestore({ store, identities, timeline }, { kind: "latest" }),
+    );
+    const successor = timeline === undefined ? undefined : choice.successorOf(plan.timeline?.id);
+    if (successor === undefined) return plan;
+    throw new Error(
+      `--quorate-auto-join-timeline selects ${plan.timeline?.id}, which timeline ${successor.id} continues`,
+    );
+  }
+
+  /** Names only timelines that {@link #planLatest} accepts. */
+  async #advise(url: string, choice: RestoreChoice): Promise<string> {
+    const isLocal = ({ timeline }: TimelineSummary): number => Number(choice.isLocal(timeline.clusterId));
+    const likelyFirst = choice.timelines.toReversed().sort((a, b) => isLocal(b) - isLocal(a));
+    const flags = [];
+    for (const summary of likelyFirst.slice(0, advisedTimelinesMax)) {
+      const { id } = summary.timeline;
+      const plan = await this.#planLatest(url, id, choice).catch(() => undefined);
+      if (plan !== undefined) flags.push(`--quorate-auto-join-timeline=${id} (${choice.describeTimeline(summary)})`);
+    }
+    const restart = flags.length === 0 ? "" : `restart the members with ${flags.join(" or ")}; or `;
+    return `${restart}move the unwanted timelines and snapshots out of the repository; or ${manualRestoreAdvice}`;
+  }
+
+  *#warningsFor({ clusterId, timeline }: RestorePlan, choice: RestoreChoice): Iterable<string> {
+    const { source, timeline: selected } = this.#options;
+    const cluster = choice.describeCluster(clusterId);
+    const newest = choice.timelines.at(-1)?.timeline.id;
+    if (source === undefined && !choice.isLocal(clusterId))
+      yield `this deployment will write to the repository of ${cluster}; a rehearsal must use --quorate-auto-join-restore-url instead`;
+    if (selected === undefined && choice.mayBeCopy(clusterId))
+      yield `the latest state is of ${cluster}; check that it was not a rehearsal`;
+    if (selected !== undefined && newest !== timeline?.id)
+      yield `--quorate-auto-join-timeline selects ${timeline?.id}, so the writes of the later timeline ${newest} are not included`;
   }
 
   /** @returns the ID of the restored cluster in hex. */
@@ -151,20 +215,4 @@ async function urlsWithData(repositories: BackupSourceOptions["repositories"]): 
     }
   }
   return [...urls];
-}
-
-/** A flag that was left in place after one restore must not discard everything written since at the next. */
-async function rejectObsolete(store: ObjectStore, id: string | undefined): Promise<void> {
-  const { summaries } = await summarizeTimelines(store);
-  const selected = summaries.find(({ timeline }) => timeline.id === id);
-  if (selected === undefined) return;
-  // A timeline that was written to after the restore has later writes of its own.
-  const successor = summaries.find(
-    ({ timeline }) => timeline.parent?.timeline === id && relate(timeline, selected, summaries) !== "concurrent",
-  );
-  if (successor === undefined) return;
-  throw new Wait(
-    `--quorate-auto-join-timeline selects ${id}, which timeline ${successor.timeline.id} continues`,
-    "remove the flag or select the later timeline; to discard the later writes, run `quorate restore` on each member",
-  );
 }

@@ -1,5 +1,6 @@
 /** The data directory as auto-join sees it: whether it holds data, its quarantine, and the installation of a restore. */
 import { dirname, join, resolve } from "node:path";
+import { isKnown, type Origin, writeOrigin } from "../backup/repository/origin.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import type { Platform } from "../platform/platform.ts";
 import { linkFiles, quarantineMember, revertWalRename } from "../repair/quarantine.ts";
@@ -10,7 +11,7 @@ import type { MemberConfig } from "../server/contract/config.ts";
 import { readConsistentIndex } from "../storage/backend/schema.ts";
 import { isBlank } from "../storage/bbolt/blank-file.ts";
 import { BoltDb } from "../storage/bbolt/db.ts";
-import { markers, type Superseded } from "../storage/member/file-kinds.ts";
+import { markers, records, type Superseded } from "../storage/member/file-kinds.ts";
 import { MemberFiles } from "../storage/member/member-files.ts";
 import { hasJoinRecord, type JoinRecord, readJoinRecord, writeJoinRecord } from "./join-record.ts";
 import { Wait } from "./wait.ts";
@@ -87,6 +88,12 @@ export class MemberDirectory {
   /** @param rejoinAtMs - the earliest time to join again, in milliseconds since 1970. */
   markRemoved(rejoinAtMs = 0): void {
     this.#files.set(markers.removed, rejoinAtMs);
+  }
+
+  /** Records the origin of the cluster that has admitted this member, in place of that of an earlier admission. */
+  inheritOrigin(origin: Origin): void {
+    if (isKnown(origin) || this.#files.hasRecord(records.origin))
+      writeOrigin(this.#platform.disk, this.memberDir, origin);
   }
 
   /** @returns the new paths. */

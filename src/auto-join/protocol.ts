@@ -6,6 +6,7 @@
  *     POST /quorate/join/admit    asks a voter to add the caller as a learner, in place of any member at its URL
  *     POST /quorate/join/report   exchanges reports between running members, to find a second cluster
  */
+import { type Origin, parseOrigin } from "../backup/repository/origin.ts";
 import { HttpDialer } from "../http1/client.ts";
 import { fetchWhole } from "../http1/fetch.ts";
 import type { Exchange } from "../http1/server-connection.ts";
@@ -60,6 +61,11 @@ export interface AdmitRequest {
   readonly peerUrls: readonly string[];
 }
 
+export interface JoinAdmission extends Admission {
+  /** Where the cluster's data came from. The new member may be the first to reach the backup repository. */
+  readonly origin?: Origin;
+}
+
 export class JoinClient {
   readonly #dialer: HttpDialer;
 
@@ -83,12 +89,13 @@ export class JoinClient {
     await this.#post(url, paths.claim, { token }, probeTimeoutMs);
   }
 
-  async admit(url: string, request: AdmitRequest): Promise<Admission> {
-    const { clusterId, memberId, members } = await this.#post(url, paths.admit, request, admitTimeoutMs);
+  async admit(url: string, request: AdmitRequest): Promise<JoinAdmission> {
+    const { clusterId, memberId, members, origin } = await this.#post(url, paths.admit, request, admitTimeoutMs);
     return {
       clusterId: parseId(asString(clusterId)),
       memberId: parseId(asString(memberId)),
       members: asStrings(members).map((member) => parseMember(Buffer.from(member))),
+      origin: parseOrigin(origin),
     };
   }
 
@@ -142,8 +149,8 @@ export function parseAdmitRequest({ processId, peerUrls }: Fields): AdmitRequest
   return { processId: asString(processId), peerUrls: urls };
 }
 
-export function admissionToJson({ clusterId, memberId, members }: Admission): object {
-  return { clusterId, memberId, members: members.map(memberToJson) };
+export function admissionToJson({ clusterId, memberId, members, origin }: JoinAdmission): object {
+  return { clusterId, memberId, members: members.map(memberToJson), origin };
 }
 
 export function serveStatus(exchange: Exchange, status: JoinStatus): void {

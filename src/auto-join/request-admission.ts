@@ -14,7 +14,7 @@ import { removeThenAdd } from "../repair/readmit.ts";
 import type { Admission, MemberConfig } from "../server/contract/config.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { IncomingDials } from "./incoming-dials.ts";
-import { type JoinClient, probeTimeoutMs } from "./protocol.ts";
+import { type JoinAdmission, type JoinClient, probeTimeoutMs } from "./protocol.ts";
 import { membersAt, type PeerState, type RunningPeer, survey } from "./survey.ts";
 import { RevertedAdmission, Wait } from "./wait.ts";
 
@@ -39,7 +39,7 @@ export interface LiveCluster extends ClusterMembers {
 }
 
 /** Repeating it after a crash at any point is safe. @throws {Error} with the reason to wait. */
-export async function requestAdmission(parts: AdmissionParts, cluster: LiveCluster): Promise<Admission> {
+export async function requestAdmission(parts: AdmissionParts, cluster: LiveCluster): Promise<JoinAdmission> {
   const { name, initialAdvertisePeerUrls: peerUrls } = parts.config;
   const predecessors = membersAt(cluster.members, peerUrls);
   const namesake = cluster.members.find((member) => member.name === name && !predecessors.includes(member));

@@ -8,8 +8,10 @@
  *
  * The argument is in docs/decisions/0017-auto-join.md.
  */
+import { isIdentityProblem } from "../backup/encrypt.ts";
 import { formatDuration } from "../base/duration.ts";
-import { messageOf } from "../base/errors.ts";
+import { asError, messageOf } from "../base/errors.ts";
+import { shellQuote } from "../base/shell-quote.ts";
 import { asString } from "../membership/json.ts";
 import { formatId, isPublished } from "../membership/member.ts";
 import { formatUrlsMap } from "../membership/peer-urls.ts";
@@ -18,15 +20,24 @@ import { PeerServer, respondError } from "../peer/server.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { ClusterAccess } from "../repair/cluster-health.ts";
-import type { Admission, MemberConfig } from "../server/contract/config.ts";
-import type { BackupSource } from "./backup-source.ts";
+import type { MemberConfig } from "../server/contract/config.ts";
+import { type BackupSource, manualRestoreAdvice } from "./backup-source.ts";
 import type { BootstrapPlan, PinnedRestore } from "./bootstrap-plan.ts";
 import { requireOnlyListedAddresses } from "./dns-check.ts";
 import { IncomingDials } from "./incoming-dials.ts";
 import { firstMember, isListedCluster, requireAllEmpty } from "./listed-members.ts";
 import type { MemberDirectory, UnusableContents } from "./member-directory.ts";
-import { JoinClient, paths, probeTimeoutMs, servePost, serveStatus, type WaitingStatus } from "./protocol.ts";
+import {
+  type JoinAdmission,
+  JoinClient,
+  paths,
+  probeTimeoutMs,
+  servePost,
+  serveStatus,
+  type WaitingStatus,
+} from "./protocol.ts";
 import { type LiveCluster, requestAdmission } from "./request-admission.ts";
+import { RetryBackoff } from "./retry-backoff.ts";
 import { currentMembers, membersAt, peerClientOptions, type PeerState, survey } from "./survey.ts";
 import { checkNotUnstartedVoter } from "./unstarted-voter.ts";
 import { Wait } from "./wait.ts";
@@ -36,6 +47,8 @@ export const rejoinDelayMs = 10 * 60_000;
 /** How long a process listens for members that are not listed before it agrees to a bootstrap. */
 const listenMs = 2_000;
 const unlistedUrlsMax = 64;
+/** Each attempt downloads a base. */
+const restoreRetryMs = { first: 10_000, max: 600_000 };
 
 export interface WaitingMemberParts {
   readonly config: MemberConfig;
@@ -49,7 +62,7 @@ export interface WaitingMemberParts {
   readonly connect: ClusterAccess["connect"];
 }
 
-export type Decision = { readonly plan: BootstrapPlan } | { readonly admission: Admission };
+export type Decision = { readonly plan: BootstrapPlan } | { readonly admission: JoinAdmission };
 
 export class WaitingMember {
   /** Serves the peer port until the member runs. */
@@ -59,6 +72,7 @@ export class WaitingMember {
   readonly #client: JoinClient;
   readonly #peerClient: PeerClient;
   readonly #dials: IncomingDials;
+  readonly #restores: RetryBackoff;
   readonly #processId: string;
   readonly #startedMs: number;
   #state: WaitingStatus["state"] = "starting";
@@ -73,6 +87,7 @@ export class WaitingMember {
     this.#client = new JoinClient(peerClientOptions(config, platform));
     this.#peerClient = new PeerClient(peerClientOptions(config, platform));
     this.#dials = new IncomingDials(platform.clock);
+    this.#restores = new RetryBackoff(platform.clock, restoreRetryMs);
     this.#processId = this.#randomId();
     this.#startedMs = platform.clock.monotonic();
     this.#remember(parts.directory.record.joining?.peerUrls ?? []);
@@ -119,17 +134,17 @@ export class WaitingMember {
     const { claim } = directory.record;
     const plans = peers.flatMap((peer) => (peer.kind === "running" ? (peer.status?.plan ?? []) : []));
     const plan = this.#state === "empty" ? plans.find(({ token }) => token === claim) : undefined;
-    let failure: unknown;
+    let failure: Error | undefined;
     try {
       if (plan !== undefined) return await this.#follow(plan);
     } catch (error) {
       // If the other initial members have formed a quorum, this one can get the data from them.
       this.#state = "empty";
-      failure = error;
+      failure = asError(error);
     }
     const cluster = await this.#findCluster(peers);
     if (cluster !== undefined) return this.#join(cluster, rejoinAtMs);
-    if (failure !== undefined) throw new Wait(`cannot restore the backup: ${messageOf(failure)}`);
+    if (failure !== undefined) throw failure;
     await this.#checkNotAwaited(peers);
     if (rejoinAtMs !== undefined) {
       throw new Wait(
@@ -230,7 +245,7 @@ export class WaitingMember {
     if (membersAt(members, urls).some((member) => !isPublished(member))) return this.#parts.directory.markRemoved();
     throw new Wait(
       `this member was removed while it was running, and rejoins ${formatDuration(rejoinDelayMs)} after that`,
-      `stop it if it is no longer needed; to rejoin now, run \`etcdctl member add ${name} --learner --peer-urls=${urls.join(",")}\``,
+      `stop it if it is no longer needed; to rejoin now, run \`etcdctl member add ${shellQuote(name)} --learner --peer-urls=${shellQuote(urls.join(","))}\``,
     );
   }
 
@@ -255,6 +270,7 @@ export class WaitingMember {
         "give all members the same repository, or copy the newest backup to each member's directory",
       );
     }
+    if (restore !== undefined) this.#restores.requireDue();
     // Every attempt on this directory uses one token, so a delayed claim cannot replace a later one.
     const { claim } = directory.record;
     const token = claim?.startsWith(`${first}/`) === true ? claim : `${first}/${this.#randomId()}`;
@@ -284,7 +300,7 @@ export class WaitingMember {
     if (mayRestore) return backups.pin(urls);
     throw new Wait(
       `all members are empty, but the backup repository ${urls[0]} holds data`,
-      "to restore it, restart the members with --quorate-auto-join-restore; for an empty cluster, give them an empty repository",
+      "to restore it, restart the members with --quorate-auto-join-restore; for an empty cluster, give them an empty repository and no --initial-cluster-state=existing",
     );
   }
 
@@ -311,15 +327,22 @@ export class WaitingMember {
   }
 
   async #follow(plan: BootstrapPlan): Promise<Decision> {
-    const { config, directory, backups } = this.#parts;
+    const { directory } = this.#parts;
     const { token, initialCluster, restore } = plan;
     if (directory.record.claim !== token) throw new Wait("this member was claimed for another cluster");
+    if (restore !== undefined) this.#restores.requireDue();
     this.#state = "starting";
     this.#log.info("bootstrapping a cluster, because all members are empty", { "initial-cluster": initialCluster });
     if (restore === undefined) {
       directory.record = { claim: token, plan };
       return { plan };
     }
+    return this.#restores.attempt(() => this.#restore(plan, restore).catch(throwFailedRestore));
+  }
+
+  async #restore(plan: BootstrapPlan, restore: PinnedRestore): Promise<Decision> {
+    const { config, directory, backups } = this.#parts;
+    const { token, initialCluster } = plan;
     const member = { ...directory.staging, name: config.name, initialCluster, initialClusterToken: token };
     const clusterId = await backups.restore(restore, member);
     if (clusterId !== (restore.clusterId ?? clusterId)) throw new Error("the result differs from the first member's");
@@ -342,4 +365,15 @@ export class WaitingMember {
   #randomId(): string {
     return Buffer.from(this.#parts.platform.random.bytes(16)).toString("hex");
   }
+}
+
+function throwFailedRestore(error: unknown): never {
+  const text = messageOf(error);
+  const retry = `the restore is retried within ${formatDuration(restoreRetryMs.max)}, and after a restart`;
+  throw new Wait(
+    `cannot restore the backup: ${text.replaceAll("--identity-file", "--quorate-auto-join-identity-file")}`,
+    isIdentityProblem(text)
+      ? `give every member the backup's age identity in --quorate-auto-join-identity-file; ${retry}`
+      : `${retry}. For an earlier point, ${manualRestoreAdvice}`,
+  );
 }

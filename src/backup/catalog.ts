@@ -30,6 +30,8 @@ export interface BackupMetadata {
   /** When a copy was restored and compared. */
   readonly verifiedAt: string;
   readonly endpoint: string;
+  /** The peer URLs of all members; see repository/deployment.ts. */
+  readonly peerUrls?: readonly string[];
   /** Counts the backups of this cluster in one directory or bucket; see backup-order.ts. Absent in the first. */
   readonly sequence?: number;
   /** No ReadIndex preceded the snapshot, so it may lack writes that were committed before it was taken. */

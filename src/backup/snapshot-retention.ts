@@ -3,7 +3,7 @@
  * neither the clock nor the records alone: see backup-order.ts, {@link elapsedMs} and {@link damageOf}.
  */
 import { createHash } from "node:crypto";
-import { InvariantError } from "../base/assert.ts";
+import { assert, InvariantError } from "../base/assert.ts";
 import { asError } from "../base/errors.ts";
 import type { Logger } from "../platform/logger.ts";
 import { inCreationOrder, isUnconfirmed, type OrderedBackup } from "./backup-order.ts";
@@ -88,6 +88,12 @@ export async function removeExpired(store: ObjectStore, job: RetentionJob): Prom
   const removed: string[] = [];
   const needed = await recordsOfConverted(store, signal);
   for (const old of await selectExpired(backups, job, readerOf(store, job))) {
+    assert(old.name !== name, "retention keeps the new backup");
+    assert(
+      parseBackupName(old.name)?.clusterId === facts.clusterId,
+      "retention deletes only its own cluster's backups",
+    );
+    assert(isUnconfirmed(old) || !isUnconfirmed(own), "an unconfirmed backup replaces no confirmed backup");
     try {
       await store.remove(old.name, signal);
       const hasOtherRecord = old.facts !== undefined && isConverted(old.name, old.facts);

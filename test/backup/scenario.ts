@@ -199,7 +199,7 @@ export class Scenario {
     const { store } = this;
     const { summaries: timelines } = await summarizeTimelines(store);
     const current = await this.timeline();
-    await prune({ store, timelines, current, agesMs: () => [], includesAncestors: true, ...options });
+    await prune({ store, timelines, current, agesMs: () => [], includesEarlier: true, ...options });
   }
 
   async segments(timeline?: string): Promise<Segment[]> {

@@ -46,8 +46,8 @@ async function backUpOneHistoryTwice(): Promise<string> {
 }
 
 /** @returns the number of timelines that remain. */
-async function keepOneBase(includesAncestors = true): Promise<number> {
-  await scenario.prune({ retention: { count: 1, ageMs: 0 }, includesAncestors });
+async function keepOneBase(includesEarlier = true): Promise<number> {
+  await scenario.prune({ retention: { count: 1, ageMs: 0 }, includesEarlier });
   return (await listTimelineIds(scenario.store)).length;
 }
 
@@ -72,10 +72,31 @@ test("members that restart on empty disks do not delete the backup of their data
   expect(await scenario.restoredKeys("--timeline=1")).toEqual(["a"]);
 });
 
-test("a restored cluster deletes its parent's backup only once the parent is known to have stopped", async () => {
+test("a restored cluster never deletes the backup that it was restored from", async () => {
   await backUpTwo(() => scenario.restore());
-  expect(await keepOneBase(false)).toBe(2);
-  expect(await keepOneBase()).toBe(1);
+  expect(await keepOneBase()).toBe(2);
+  expect(await scenario.restoredKeys("--timeline=1")).toEqual(["a"]);
+});
+
+test("after a gap, a restored cluster deletes its own earlier timeline once that has ended, but not its source", async () => {
+  await scenario.start();
+  await scenario.stop();
+  await scenario.start({ dataDir: await scenario.restore() });
+  const timeline = await scenario.timeline();
+  await backUpWithout(timeline, "a");
+  await scenario.stop();
+  const [source, , current] = await scenario.timelines();
+  await writeTimeline(scenario.store, { ...current, parent: { timeline, index: 1, revision: 1, reason: "gap" } });
+  expect(await keepOneBase(false)).toBe(3);
+  await keepOneBase();
+  expect(await listTimelineIds(scenario.store)).toEqual([source.id, current.id]);
+  expect(await scenario.restoredKeys()).toEqual(["a"]);
+});
+
+test("a restore warns if the latest state is of another deployment than an earlier timeline", async () => {
+  const url = "http://rehearsal:2380";
+  await backUpTwo(() => scenario.restore(`--initial-cluster=default=${url}`, `--initial-advertise-peer-urls=${url}`));
+  expect((await planLatest()).warnings).toEqual([expect.stringMatching(/rehearsal:2380.* --timeline 000001-/)]);
 });
 
 test("a restore uses the longer of two timelines that share a history", async () => {

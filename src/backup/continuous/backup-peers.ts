@@ -1,23 +1,27 @@
 /**
  * `/quorate/backup` on the peer port, a quorate extension. GET tells a standby how far the uploader has come, which
  * saves it a listing of the repository. POST makes the uploader take a base. A member without the endpoint runs upstream
- * etcd, an earlier release, or no backup; a standby then lists the repository.
+ * etcd, an earlier release, or no backup; a standby then lists the repository. GET `/quorate/backup/origin` returns
+ * where the cluster's data came from.
  */
+import { join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import { HttpDialer } from "../../http1/client.ts";
 import { fetchWhole, type HttpResponse } from "../../http1/fetch.ts";
+import type { Exchange } from "../../http1/server-connection.ts";
 import { formatId } from "../../membership/member.ts";
 import { smallBodyBytesMax } from "../../peer/limits.ts";
 import { clusterIdMismatchText } from "../../peer/peer-headers.ts";
-import { type PeerServer, respondError } from "../../peer/server.ts";
+import { onlyMethod, type PeerServer, respondError } from "../../peer/server.ts";
 import { peerUrlOf } from "../../peer/url-picker.ts";
 import { peerDial } from "../../server/cluster/peer-dial.ts";
 import { peerDialTimeoutMs } from "../../server/cluster/peers.ts";
 import type { TakenBase } from "../../server/contract/backup-counters.ts";
 import type { Member } from "../../server/contract/member.ts";
 import { parseSegmentKey, type Segment } from "../repository/keys.ts";
+import { isKnown, type Origin, parseOrigin, readOrigin } from "../repository/origin.ts";
 
-const path = "/quorate/backup";
+const paths = { report: "/quorate/backup", origin: "/quorate/backup/origin" } as const;
 /** A frozen uploader delays the takeover by this much. */
 const reportTimeoutMs = 700;
 
@@ -42,6 +46,7 @@ export interface BackupEndpoint {
 export class BackupPeers {
   readonly #member: Member;
   readonly #dialer: HttpDialer;
+  #origin: Origin = {};
 
   constructor(member: Member) {
     const { platform, config } = member;
@@ -54,16 +59,26 @@ export class BackupPeers {
   }
 
   serve(server: PeerServer, { report, takeBase }: BackupEndpoint): void {
-    server.route(path, (exchange) => {
-      const respond = (value: unknown): void =>
-        exchange.respond(200, [["Content-Type", "application/json"]], Buffer.from(JSON.stringify(value ?? null)));
-      if (exchange.field("x-etcd-cluster-id") !== formatId(this.#member.clusterId))
-        respondError(exchange, 412, clusterIdMismatchText);
-      else if (exchange.method === "GET") respond(report());
+    server.route(paths.report, (exchange) => {
+      if (!this.#requireOwnCluster(exchange)) return;
+      if (exchange.method === "GET") respondJson(exchange, report());
       else if (exchange.method !== "POST") respondError(exchange, 405, "Method Not Allowed");
       else if (report()?.isUploader !== true) respondError(exchange, 409, "this member is not the uploader");
-      else takeBase().then(respond, (error: unknown) => respondError(exchange, 500, messageOf(error)));
+      else respondWith(exchange, takeBase());
     });
+    server.route(paths.origin, (exchange) => {
+      if (this.#requireOwnCluster(exchange) && onlyMethod(exchange, "GET")) respondWith(exchange, this.#knownOrigin());
+    });
+  }
+
+  /** A member that an operator or a repair has added has no record of the origin, and asks its peers. */
+  async origin(): Promise<Origin> {
+    if (isKnown(await this.#knownOrigin())) return this.#origin;
+    const responses = await Promise.all(
+      this.#peerIds.map((id) => this.#request(id, "GET", reportTimeoutMs, paths.origin)),
+    );
+    this.#origin = responses.map(originIn).find(isKnown) ?? this.#origin;
+    return this.#origin;
   }
 
   /** @param id - in hex. */
@@ -75,9 +90,7 @@ export class BackupPeers {
 
   /** The reports of all other members, by their IDs in hex. */
   async poll(): Promise<Map<string, PeerReport>> {
-    const { membership, memberId } = this.#member;
-    const ids = membership.members().flatMap(({ id }) => (id === memberId ? [] : formatId(id)));
-    return new Map(await Promise.all(ids.map(async (id) => [id, await this.reportOf(id)] as const)));
+    return new Map(await Promise.all(this.#peerIds.map(async (id) => [id, await this.reportOf(id)] as const)));
   }
 
   /** @throws {Error} */
@@ -93,7 +106,30 @@ export class BackupPeers {
     this.#dialer.close();
   }
 
-  async #request(id: string, method: "GET" | "POST", timeoutMs: number | undefined): Promise<HttpResponse | undefined> {
+  get #peerIds(): string[] {
+    const { membership, memberId } = this.#member;
+    return membership.members().flatMap(({ id }) => (id === memberId ? [] : formatId(id)));
+  }
+
+  async #knownOrigin(): Promise<Origin> {
+    const { platform, config } = this.#member;
+    const recorded = await readOrigin(platform.disk, join(config.dataDir, "member"));
+    if (isKnown(recorded)) this.#origin = recorded;
+    return this.#origin;
+  }
+
+  #requireOwnCluster(exchange: Exchange): boolean {
+    if (exchange.field("x-etcd-cluster-id") === formatId(this.#member.clusterId)) return true;
+    respondError(exchange, 412, clusterIdMismatchText);
+    return false;
+  }
+
+  async #request(
+    id: string,
+    method: "GET" | "POST",
+    timeoutMs: number | undefined,
+    path: string = paths.report,
+  ): Promise<HttpResponse | undefined> {
     const { membership, clusterId } = this.#member;
     const fields = [["X-Etcd-Cluster-Id", formatId(clusterId)]] as const;
     for (const url of membership.members().find((each) => formatId(each.id) === id)?.peerUrls ?? []) {
@@ -105,6 +141,25 @@ export class BackupPeers {
       }
     }
     return undefined;
+  }
+}
+
+function respondJson(exchange: Exchange, value: unknown): void {
+  exchange.respond(200, [["Content-Type", "application/json"]], Buffer.from(JSON.stringify(value ?? null)));
+}
+
+function respondWith(exchange: Exchange, result: Promise<unknown>): void {
+  result.then(
+    (value) => respondJson(exchange, value),
+    (error: unknown) => respondError(exchange, 500, messageOf(error)),
+  );
+}
+
+function originIn(response: HttpResponse | undefined): Origin {
+  try {
+    return response?.head.status === 200 ? parseOrigin(JSON.parse(Buffer.from(response.body).toString("utf8"))) : {};
+  } catch {
+    return {};
   }
 }
 

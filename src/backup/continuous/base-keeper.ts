@@ -4,6 +4,7 @@ import { InvariantError } from "../../base/assert.ts";
 import { formatId } from "../../membership/member.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, TakenBase } from "../../server/contract/backup-counters.ts";
+import { MemoryLimitError } from "../child-memory.ts";
 import { isBaseIntact } from "../repository/bases.ts";
 import { type Base, baseKey, type Segment } from "../repository/keys.ts";
 import { rivalsOf } from "../repository/lineage.ts";
@@ -37,6 +38,8 @@ export class BaseKeeper {
   /** The keys of the last base that this member took, and of the last one whose verification had a result. */
   #takenKey = "";
   #verifiedKey = "";
+  /** The last base whose replay did not fit the memory limit. */
+  #postponedKey = "";
   /** The time of the last failed verification that led to a full check. */
   #examinedFailureMs = 0;
   #running: Promise<unknown> | undefined;
@@ -260,6 +263,10 @@ export class BaseKeeper {
       this.#verifiedKey = key;
     } catch (error) {
       state.signal.throwIfAborted();
+      if (error instanceof MemoryLimitError) {
+        this.#reportPostponed(key, error);
+        return false;
+      }
       counters.failures.base++;
       reportProblem(this.#context, "failed to verify the backup repository", { error });
     } finally {
@@ -268,6 +275,19 @@ export class BaseKeeper {
     await state.refresh();
     if (state.verification.attemptedMs !== attemptedMs) this.#verifiedKey = key;
     return key === this.#verifiedKey;
+  }
+
+  #reportPostponed(key: string, error: MemoryLimitError): void {
+    if (key === this.#postponedKey) return;
+    this.#postponedKey = key;
+    const { log, member } = this.#context;
+    const advice = "raise the memory limit, or run `quorate backup verify` regularly on another machine";
+    log.warn("postponed the replay of the backup until it fits the memory limit", { error, advice });
+    member.events.record({
+      kind: "backup",
+      level: "problem",
+      summary: `The backup was not replayed: ${error.message}`,
+    });
   }
 
   async #prune(isVerified: boolean): Promise<void> {
@@ -282,7 +302,7 @@ export class BaseKeeper {
       current: state.timeline.id,
       retention: settings.retention,
       agesMs: (bases) => state.ages.lowerBounds(bases),
-      includesAncestors: member.platform.clock.monotonic() - this.#sinceMs >= 2 * overlapMsMax,
+      includesEarlier: member.platform.clock.monotonic() - this.#sinceMs >= 2 * overlapMsMax,
       onDamaged: ({ key }) => this.#checker.reportDamaged(key),
       signal: state.signal,
     });

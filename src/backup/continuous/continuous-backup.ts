@@ -52,14 +52,15 @@ export class ContinuousBackup implements ContinuousBackupCounters {
   constructor(settings: ContinuousSettings, member: Member, host: BackupHost) {
     const context = createContext(settings, member, host, this.#stopping.signal);
     const lag = new LagTracker(member);
+    const peers = new BackupPeers(member);
     this.#context = context;
     this.#member = member;
     this.#clock = member.platform.clock;
     this.#parts = {
       context,
       lag,
-      peers: new BackupPeers(member),
-      finder: new TimelineFinder(context),
+      peers,
+      finder: new TimelineFinder(context, () => peers.origin()),
       writer: new SegmentWriter(context, lag.journal),
       failures: new UploadFailures(context, lag),
       readRepository: () => this.#readRepository(),
@@ -108,6 +109,8 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     this.#parts.lag.start();
     this.#ticker = this.#clock.setTicker(() => this.#tick(), Math.min(tickMs, this.#context.settings.intervalMs));
     this.#context.log.info("continuous backup is enabled", { url: this.#context.store.url });
+    // The peer that knows the origin may be gone when the store is first reached. A new timeline asks again.
+    this.#parts.peers.origin().catch(() => undefined);
     // A member that was killed while it took a base left an unencrypted copy.
     this.#run(async () => {
       await tryRemoveAsync(disk, scratchDirOf(this.#member, "base"), this.#context.log, { recursive: true });

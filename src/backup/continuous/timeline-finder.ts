@@ -2,13 +2,12 @@
  * Finds the timeline that a member's history continues. The cluster ID cannot decide it: a restore, a forced new cluster
  * and a new bootstrap may all keep the ID. A timeline matches if its last entry is in this member's log.
  */
-import { join } from "node:path";
 import { promised } from "../../base/promised.ts";
 import { formatId } from "../../membership/member.ts";
 import { listBasesFolder } from "../repository/bases.ts";
 import type { Segment } from "../repository/keys.ts";
 import { familyOf } from "../repository/lineage.ts";
-import { type Origin, readOrigin } from "../repository/origin.ts";
+import type { Origin } from "../repository/origin.ts";
 import { formatTime } from "../repository/repository.ts";
 import { findHead, listSegments } from "../repository/segment-listing.ts";
 import { fingerprintOf, isRequest } from "../repository/segment.ts";
@@ -41,6 +40,7 @@ export interface Search {
 
 export class TimelineFinder {
   readonly #context: BackupContext;
+  readonly #origin: () => Promise<Origin>;
   /** Null for a manifest that this release cannot read. */
   readonly #manifests = new Map<string, Timeline | null>();
   readonly #different = new Set<string>();
@@ -48,7 +48,8 @@ export class TimelineFinder {
   /** The newest timeline that this member lacks the entries to continue. */
   #unreachable: TimelineHead | undefined;
 
-  constructor(context: BackupContext) {
+  constructor(context: BackupContext, origin: () => Promise<Origin>) {
+    this.#origin = origin;
     this.#context = context;
   }
 
@@ -116,7 +117,7 @@ export class TimelineFinder {
     const { store, member, signal } = this.#context;
     const { clock, random } = member.platform;
     const number = this.#ids.reduce((highest, id) => Math.max(highest, Number.parseInt(id)), 0) + 1;
-    const origin = await readOrigin(member.platform.disk, join(member.config.dataDir, "member"));
+    const origin = await this.#origin();
     const parent = this.#parent(origin.parent);
     const timeline = {
       id: `${String(number).padStart(6, "0")}-${Buffer.from(random.bytes(4)).toString("hex")}`,
@@ -124,6 +125,7 @@ export class TimelineFinder {
       createdAt: formatTime(clock.now()),
       parent,
       ...(await this.#predecessors(parent, origin)),
+      peerUrls: member.membership.members().flatMap(({ peerUrls }) => peerUrls),
     };
     await writeTimeline(store, timeline, signal);
     this.#manifests.set(timeline.id, timeline);

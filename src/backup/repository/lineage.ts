@@ -72,7 +72,7 @@ export function mayHaveRestartedEmpty({ timeline, bases }: TimelineSummary, olde
 }
 
 /** A restore and a new bootstrap may keep the cluster ID. The member that created `newer` compared the entries. */
-function isSameLog(newer: Timeline, older: Timeline): boolean {
+export function isSameLog(newer: Timeline, older: Timeline): boolean {
   if (newer.clusterId !== older.clusterId) return false;
   if (newer.otherHistories === undefined) return newer.parent?.reason !== "restore";
   return !newer.otherHistories.includes(older.id);

@@ -1,4 +1,4 @@
-/** `member/restored-from.json`: where a restored or recovered member's data came from, which its next timeline records. */
+/** `member/restored-from.json`: where a restored or recovered cluster's data came from, which its next timeline records. */
 import type { Disk } from "../../platform/disk.ts";
 import { records } from "../../storage/member/file-kinds.ts";
 import { MemberFiles } from "../../storage/member/member-files.ts";
@@ -18,12 +18,16 @@ export function writeOrigin(disk: Disk, memberDir: string, origin: Origin): void
   new MemberFiles(disk, memberDir).write(records.origin, { format: formatVersion, ...origin });
 }
 
-/** Empty if the member was not restored, or the file is invalid. */
+/** Empty if the cluster was not restored, or the file is invalid. */
 export async function readOrigin(disk: Disk, memberDir: string): Promise<Origin> {
   return (await new MemberFiles(disk, memberDir).readAsync(records.origin, parseOrigin)) ?? {};
 }
 
-function parseOrigin(json: unknown): Origin {
+export function isKnown({ parent, clusterId }: Origin): boolean {
+  return parent !== undefined || clusterId !== undefined;
+}
+
+export function parseOrigin(json: unknown): Origin {
   const origin = json as Origin | null;
   return {
     parent: isParent(origin?.parent) ? origin.parent : undefined,

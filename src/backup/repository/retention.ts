@@ -1,9 +1,10 @@
 /** Deletes the bases and segments that no point inside the retention window needs. */
+import { assert } from "../../base/assert.ts";
 import type { Retention } from "../catalog.ts";
 import type { ObjectStore } from "../store/object-store.ts";
 import { isBaseIntact, listBasesFolder } from "./bases.ts";
-import { type Base, manifestKey, noteKey, verificationKey } from "./keys.ts";
-import { relate } from "./lineage.ts";
+import { type Base, manifestKey, noteKey, timelinesFolder, verificationKey } from "./keys.ts";
+import { isSameLog } from "./lineage.ts";
 import { listSegments } from "./segment-listing.ts";
 import { getMetadata } from "./snapshots.ts";
 import type { TimelineSummary } from "./timeline-summary.ts";
@@ -17,8 +18,8 @@ export interface Pruning {
   readonly retention: Retention;
   /** For bases in the order of their history: how old each one is at least. */
   readonly agesMs: (bases: readonly Base[]) => readonly number[];
-  /** False while an ancestor that still runs would look like one that has stopped. */
-  readonly includesAncestors: boolean;
+  /** False while an earlier timeline that is still written to would look like one that has ended. */
+  readonly includesEarlier: boolean;
   /** The newest base has not been compared with a replay from the one before it. */
   readonly isUnverified?: boolean;
   /** Reports a base that should have become the oldest one, but is corrupt. */
@@ -33,24 +34,22 @@ const batchKeys = 1_000;
 
 /**
  * Keeps the newest `count` bases, and the newest base from before the age limit, with everything after them. Only the
- * current timeline and its predecessors are pruned, and only up to a base that was just read and found intact.
+ * timelines of the caller's Raft log are pruned, and only up to a base that was just read and found intact.
  *
  * @returns the number of deleted objects.
  */
 export async function prune(pruning: Pruning): Promise<number> {
   const { store, current, retention, signal } = pruning;
   if (retention.count === 0 && retention.ageMs === 0) return 0;
-  const lineage = lineageOf(pruning);
+  const lineage = timelinesOfLog(pruning);
   const bases = lineage.flatMap((summary) => summary.bases.map((base) => ({ summary, base })));
   if (bases.at(-1)?.summary.timeline.id !== current) return 0;
   const byCount = retention.count === 0 ? Infinity : bases.length - retention.count;
   const inside = pruning.agesMs(bases.map(({ base }) => base)).findIndex((ageMs) => ageMs < retention.ageMs);
   const byAge = retention.ageMs === 0 ? Infinity : (inside < 0 ? bases.length : inside) - 1;
   // Until the operator has resolved a mismatch, the base before it may be the only correct one.
-  const disputed = bases.findIndex(
-    ({ summary, base }) =>
-      summary.timeline.clusterId === lineage.at(-1)?.timeline.clusterId &&
-      summary.notes.some(({ kind, index }) => kind === "mismatch" && index <= base.index),
+  const disputed = bases.findIndex(({ summary, base }) =>
+    summary.notes.some(({ kind, index }) => kind === "mismatch" && index <= base.index),
   );
   const byVerification = Math.min(
     disputed < 0 ? Infinity : disputed,
@@ -59,9 +58,17 @@ export async function prune(pruning: Pruning): Promise<number> {
   let at = Math.max(0, Math.min(byCount, byAge, byVerification));
   for (; at > 0 && !(await isIntact(pruning, bases[at].base)); at--) pruning.onDamaged?.(bases[at].base);
   const oldest = bases[at];
+  assert(at === 0 || bases.length - at >= retention.count, "retention keeps the configured number of bases");
+  assert(retention.ageMs === 0 || inside < 0 || at <= inside, "retention keeps every base within the age limit");
+  assert(disputed < 0 || at <= disputed, "retention keeps the base before a mismatch");
   let removed = 0;
   // With `at` 0, what precedes the oldest base cannot be restored anyway.
   for (const { timeline } of lineage.slice(0, lineage.indexOf(oldest.summary))) {
+    assert(timeline.id < current, "retention deletes only timelines before the current one");
+    assert(
+      timeline.clusterId === lineage.at(-1)?.timeline.clusterId,
+      "retention deletes only its own cluster's timelines",
+    );
     removed += await removeBefore(pruning, timeline.id, undefined, Infinity);
     await store.remove(verificationKey(timeline.id), signal);
     await store.remove(manifestKey(timeline.id), signal);
@@ -76,22 +83,23 @@ async function isIntact({ store, signal }: Pruning, { key }: Base): Promise<bool
   return record !== undefined && isBaseIntact(store, key, record, signal);
 }
 
-/** The current timeline, its ancestors, and the earlier timelines of their clusters since their bootstrap; oldest first. */
-function lineageOf({ timelines, current, includesAncestors }: Pruning): TimelineSummary[] {
+/**
+ * The current timeline and the earlier ones of its Raft log, oldest first. The source of a restore is never among them:
+ * its cluster may only be idle, and the caller a rehearsal.
+ */
+function timelinesOfLog({ timelines, current, includesEarlier }: Pruning): TimelineSummary[] {
   const lineage = timelines.filter(({ timeline }) => timeline.id === current);
-  if (lineage.length === 0 || !includesAncestors) return lineage;
+  if (lineage.length === 0 || !includesEarlier) return lineage;
   const [own] = lineage;
   for (const older of timelines.filter(({ timeline }) => timeline.id < current).reverse()) {
-    const { id, clusterId } = older.timeline;
     // Members that lost their disks bootstrap an empty cluster with the old ID. Its timeline has no parent.
-    const successor = lineage.find(({ timeline }) => timeline.clusterId === clusterId)?.timeline;
-    const isSameHistory = Boolean(successor?.parent) && successor?.otherHistories?.includes(id) !== true;
-    if (!isSameHistory && !lineage.some(({ timeline }) => timeline.parent?.timeline === id)) continue;
-    const relation = relate(own.timeline, older, timelines);
+    const { parent } = lineage[0].timeline;
+    if (parent === null || (parent.reason === "restore" && older.timeline.id === parent.timeline)) break;
+    if (!lineage.every(({ timeline }) => isSameLog(timeline, older.timeline))) continue;
     // A gap hides whether two timelines with one cluster ID are one log. The times can only prevent a deletion.
     const hasEnded =
       older.last.index <= own.last.index && older.last.timeMs <= Date.parse(own.timeline.createdAt) + overlapMsMax;
-    if (relation === "superseded" || (relation === "same-log" && hasEnded)) lineage.unshift(older);
+    if (hasEnded) lineage.unshift(older);
   }
   return lineage;
 }
@@ -103,6 +111,7 @@ async function removeBefore(
   oldest: Base | undefined,
   segmentsEnd: number,
 ): Promise<number> {
+  assert(oldest === undefined || segmentsEnd <= oldest.index + 1, "retention keeps the segments after the oldest base");
   const { bases, lostBases, notes, keys } = await listBasesFolder(store, timeline, signal);
   // Another member may have pruned further meanwhile.
   if (oldest !== undefined && !keys.has(oldest.key)) return 0;
@@ -110,6 +119,10 @@ async function removeBefore(
   const expired = [...bases, ...lostBases].filter(isExpired);
   let removed = 0;
   const remove = async (batch: readonly string[]): Promise<void> => {
+    for (const key of batch) {
+      assert(key.startsWith(`${timelinesFolder}${timeline}/`), "retention deletes only inside the timeline's folder");
+      assert(oldest === undefined || !key.startsWith(oldest.key), "retention keeps the oldest base and its record");
+    }
     if (batch.length > 0) await store.removeAll(batch, signal);
     removed += batch.length;
   };

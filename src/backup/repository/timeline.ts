@@ -2,6 +2,7 @@
 import { isPermanent, type ObjectStore } from "../store/object-store.ts";
 import { getJson, putJson } from "../store/transfer.ts";
 import { type BasesFolder, listBasesFolder } from "./bases.ts";
+import { recordedPeerUrls } from "./deployment.ts";
 import { manifestKey, timelinePattern, timelinesFolder } from "./keys.ts";
 import { formatTime, formatVersion } from "./repository.ts";
 import { findHead } from "./segment-listing.ts";
@@ -19,6 +20,8 @@ export interface Timeline {
   readonly supersedes?: Readonly<Record<string, number>> | undefined;
   /** Earlier timelines with the same cluster ID and another Raft log. Manifests of release 0.3 and earlier lack it. */
   readonly otherHistories?: readonly string[] | undefined;
+  /** The peer URLs of all members when the timeline began; see deployment.ts. */
+  readonly peerUrls?: readonly string[] | undefined;
 }
 
 export interface TimelineParent {
@@ -124,6 +127,7 @@ function parseManifest(json: unknown, id: string, url: string): Timeline | undef
     );
   if (value?.format !== formatVersion) return undefined;
   const { clusterId, createdAt, parent, supersedes, otherHistories } = value;
+  const peerUrls = recordedPeerUrls(value.peerUrls);
   const isValid =
     value.id === id &&
     isClusterId(clusterId) &&
@@ -132,7 +136,7 @@ function parseManifest(json: unknown, id: string, url: string): Timeline | undef
     Object.values(supersedes ?? {}).every(Number.isSafeInteger) &&
     (otherHistories === undefined || Array.isArray(otherHistories));
   return isValid
-    ? { id, clusterId, createdAt, parent, supersedes: supersedes ?? undefined, otherHistories }
+    ? { id, clusterId, createdAt, parent, supersedes: supersedes ?? undefined, otherHistories, peerUrls }
     : undefined;
 }
 

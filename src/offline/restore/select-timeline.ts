@@ -1,9 +1,21 @@
-/** Selects the timeline of a restore target. An ambiguous target is an error. */
+/**
+ * Selects the timeline of a restore target: the newest one that holds it. An ambiguous target is an error.
+ *
+ *     rule                 result     applies if
+ *     newestLacksBase      error      the newest timeline is meant, and has no base
+ *     unrelatedCluster     error      an earlier timeline is of a cluster that nothing connects with the chosen one
+ *     rivalTimeline        error      an earlier timeline holds the target too, and was neither continued nor replaced
+ *     laterWritesLost      error      the target is past the end, and a timeline without a base has later writes
+ *     timeInGap            error      the time is past the end, and the next timeline may lack writes from before it
+ *     clocksDisagree       warning    a superseded timeline has writes that are stamped after the time
+ *     possiblyReplaced     warning    the time is past the end of a timeline that another cluster has replaced
+ *     otherDeployment      warning    the chosen timeline has other peer URLs than the first, as after a rehearsal
+ */
+import { deploymentOf } from "../../backup/repository/deployment.ts";
 import { familyOf, mayHaveRestartedEmpty, relate } from "../../backup/repository/lineage.ts";
 import { describePoint, type Repository } from "../../backup/repository/repository.ts";
 import { compareHistories } from "../../backup/repository/same-history.ts";
 import { describeLastWrite, describeTimeline, type TimelineSummary } from "../../backup/repository/timeline-summary.ts";
-import type { Timeline } from "../../backup/repository/timeline.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
 
 export interface SelectedTimeline {
@@ -12,74 +24,133 @@ export interface SelectedTimeline {
   readonly warnings: readonly string[];
 }
 
+interface Selection {
+  readonly target: RestoreTarget;
+  readonly all: readonly TimelineSummary[];
+  /** Without duplicates. */
+  readonly summaries: readonly TimelineSummary[];
+  /** @see withoutDuplicates */
+  readonly diverging: ReadonlySet<string>;
+  readonly chosen: TimelineSummary;
+  /** The earlier timelines that hold the target. */
+  readonly others: readonly TimelineSummary[];
+}
+
+/** @returns the message, if the rule applies. */
+type Rule = (selection: Selection) => string | undefined;
+
+const errorRules: readonly Rule[] = [unrelatedCluster, rivalTimeline, laterWritesLost, timeInGap];
+const warningRules: readonly Rule[] = [clocksDisagree, possiblyReplaced, otherDeployment];
+
 /** @param all - at least one. */
 export async function selectTimeline(
   repository: Repository,
   all: readonly TimelineSummary[],
   target: RestoreTarget,
 ): Promise<SelectedTimeline> {
-  const { store } = repository;
-  const wanted = describeTarget(target);
-  const { summaries, diverging } = await withoutDuplicates(repository, all, target);
-  const newest = summaries[summaries.length - 1];
+  const { url } = repository.store;
   const rejection = (problem: string): Error =>
-    new Error(`${problem}. ${store.url} holds:\n${all.map((each) => describe(each, all)).join("\n")}`);
-  if (newest.bases.length === 0 && (target.kind === "latest" || summaries.length === 1)) {
-    const lost = newest.lostBases.at(0);
-    const reason = lost === undefined ? "its first base was not uploaded" : `${store.url}/${lost.key} is missing`;
-    const advice = summaries.length === 1 ? "" : "; select an earlier one with --timeline";
-    throw rejection(`timeline ${newest.timeline.id} cannot be restored, because ${reason}${advice}`);
+    new Error(`${problem}. ${url} holds:\n${all.map((each) => describe(each, all)).join("\n")}`);
+  const { summaries, diverging } = await withoutDuplicates(repository, all, target);
+  const baseProblem = newestLacksBase(url, summaries, target);
+  if (baseProblem !== undefined) throw rejection(baseProblem);
+  const others = summaries.filter((summary) => containsTarget(summary, target));
+  const chosen = others.pop();
+  if (chosen === undefined) throw rejection(`${describeTarget(target)} is not restorable`);
+  const selection = { target, all, summaries, diverging, chosen, others };
+  for (const rule of errorRules) {
+    const problem = rule(selection);
+    if (problem !== undefined) throw rejection(problem);
   }
-  const candidates = summaries.filter((summary) => containsTarget(summary, target));
-  const chosen = candidates.at(-1);
-  if (chosen === undefined) throw rejection(`${wanted} is not restorable`);
+  return { summary: chosen, warnings: warningRules.flatMap((rule) => rule(selection) ?? []) };
+}
+
+function newestLacksBase(
+  url: string,
+  summaries: readonly TimelineSummary[],
+  target: RestoreTarget,
+): string | undefined {
+  const { timeline, bases, lostBases } = summaries[summaries.length - 1];
+  const isOnly = summaries.length === 1;
+  const isMeant = isOnly || target.kind === "latest";
+  if (bases.length > 0 || !isMeant) return undefined;
+  const reason = lostBases.length === 0 ? "its first base was not uploaded" : `${url}/${lostBases[0].key} is missing`;
+  const advice = isOnly ? "" : "; select an earlier one with --timeline";
+  return `timeline ${timeline.id} cannot be restored, because ${reason}${advice}`;
+}
+
+/** The repository belongs to the cluster that came first. */
+function unrelatedCluster({ all, chosen: { timeline: chosen } }: Selection): string | undefined {
+  const timelines = all.map(({ timeline }) => timeline);
+  const family = familyOf([chosen.id], timelines);
+  const other = timelines.find(
+    ({ id, clusterId }) => id < chosen.id && clusterId !== chosen.clusterId && !family.has(id),
+  );
+  if (other === undefined) return undefined;
+  return (
+    `timelines ${other.id} and ${chosen.id} belong to unrelated clusters: select one with --timeline. ` +
+    `If one cluster replaced the other, record that with "quorate backup adopt"`
+  );
+}
+
+function rivalTimeline(selection: Selection): string | undefined {
+  const { target, chosen, others } = selection;
+  const rival = others.find((other) => competes(other, selection));
+  if (rival === undefined) return undefined;
+  return `timelines ${rival.timeline.id} and ${chosen.timeline.id} both hold ${describeTarget(target)}: select one with --timeline`;
+}
+
+function laterWritesLost({ target, all, summaries, chosen }: Selection): string | undefined {
+  if (target.kind !== "latest" && !isTimeAfter(target, chosen)) return undefined;
   const { id } = chosen.timeline;
-  const stranger = strangerTo(chosen.timeline, all);
-  if (stranger !== undefined)
-    throw rejection(
-      `timelines ${stranger.id} and ${id} belong to unrelated clusters: select one with --timeline. ` +
-        `If one cluster replaced the other, record that with "quorate backup adopt"`,
-    );
-  const isRival = (other: TimelineSummary): boolean =>
-    diverging.has(pairOf(other, chosen))
-      ? relate(chosen.timeline, other, all) !== "superseded" || isPosition(target)
-      : competes(other, chosen, target, all);
-  const rival = candidates.find((other) => other !== chosen && isRival(other));
-  if (rival !== undefined)
-    throw rejection(`timelines ${rival.timeline.id} and ${id} both hold ${wanted}: select one with --timeline`);
-  if (isPosition(target)) return { summary: chosen, warnings: [] };
-  const isPastEnd = target.kind === "latest" || (target.kind === "time" && target.timeMs > chosen.last.timeMs);
-  for (const other of isPastEnd ? summaries : []) {
-    if (other.bases.length > 0 || other.timeline.id > id) continue;
+  const hasLaterWrites = (other: TimelineSummary): boolean => {
     const relation = relate(chosen.timeline, other, all);
-    if (relation === "concurrent" || (relation === "same-log" && other.last.index > chosen.last.index))
-      throw rejection(
-        `timeline ${other.timeline.id} holds later writes, but has no base; to restore without them, give --timeline ${id}`,
-      );
-  }
-  if (target.kind !== "time") return { summary: chosen, warnings: [] };
-  if (isPastEnd && summaries.some((next) => hasGapBetween(chosen, next, target.timeMs)))
-    throw rejection(
-      `${wanted} is in a gap of the backup. The last restorable point before it is ${describePoint(chosen.last)}`,
-    );
-  const overlapping = candidates.find(
-    (other) =>
-      other !== chosen && other.last.timeMs > target.timeMs && relate(chosen.timeline, other, all) === "superseded",
+    return relation === "concurrent" || (relation === "same-log" && other.last.index > chosen.last.index);
+  };
+  const lost = summaries.find((other) => other.bases.length === 0 && other.timeline.id < id && hasLaterWrites(other));
+  if (lost === undefined) return undefined;
+  return `timeline ${lost.timeline.id} holds later writes, but has no base; to restore without them, give --timeline ${id}`;
+}
+
+function timeInGap({ target, summaries, chosen }: Selection): string | undefined {
+  if (target.kind !== "time" || !isTimeAfter(target, chosen)) return undefined;
+  if (!summaries.some((next) => hasGapBetween(chosen, next, target.timeMs))) return undefined;
+  return `${describeTarget(target)} is in a gap of the backup. The last restorable point before it is ${describePoint(chosen.last)}`;
+}
+
+function clocksDisagree({ target, all, chosen, others }: Selection): string | undefined {
+  if (target.kind !== "time") return undefined;
+  const overlapping = others.find(
+    (other) => other.last.timeMs > target.timeMs && relate(chosen.timeline, other, all) === "superseded",
   );
-  // A successor's manifest shows when it first reached the store, not when it began to serve.
+  if (overlapping === undefined) return undefined;
+  return `the clocks disagree: the superseded timeline ${overlapping.timeline.id} also has writes stamped after ${describeTarget(target)}; select it with --timeline`;
+}
+
+/** A successor's manifest shows when it first reached the store, not when it began to serve. */
+function possiblyReplaced({ target, all, summaries, chosen }: Selection): string | undefined {
+  if (!isTimeAfter(target, chosen)) return undefined;
+  const { id } = chosen.timeline;
   const successor = summaries.find(
-    ({ timeline }) => isPastEnd && timeline.id > id && relate(timeline, chosen, all) === "superseded",
+    ({ timeline }) => timeline.id > id && relate(timeline, chosen, all) === "superseded",
   );
-  const warnings: string[] = [];
-  if (overlapping !== undefined)
-    warnings.push(
-      `the clocks disagree: the superseded timeline ${overlapping.timeline.id} also has writes stamped after ${wanted}; select it with --timeline`,
-    );
-  if (successor !== undefined)
-    warnings.push(
-      `this is the last state of timeline ${id}; the cluster of timeline ${successor.timeline.id} may already have replaced it at ${wanted}`,
-    );
-  return { summary: chosen, warnings };
+  if (successor === undefined) return undefined;
+  return `this is the last state of timeline ${id}; the cluster of timeline ${successor.timeline.id} may already have replaced it at ${describeTarget(target)}`;
+}
+
+function otherDeployment({ all, chosen, others }: Selection): string | undefined {
+  const { id, clusterId, peerUrls } = chosen.timeline;
+  if (peerUrls === undefined) return undefined;
+  const timelines = all.map(({ timeline }) => timeline);
+  const deployment = deploymentOf(clusterId, timelines, peerUrls);
+  if (deployment.has(timelines[0].clusterId)) return undefined;
+  const other = others.findLast(({ timeline }) => !deployment.has(timeline.clusterId));
+  if (other === undefined) return undefined;
+  return `timeline ${id} was written at ${peerUrls.join(",")}, by another deployment than an earlier timeline; if that was a rehearsal, give --timeline ${other.timeline.id}`;
+}
+
+function isTimeAfter(target: RestoreTarget, { last }: TimelineSummary): boolean {
+  return target.kind === "time" && target.timeMs > last.timeMs;
 }
 
 export function containsTarget({ bases, notes, last }: TimelineSummary, target: RestoreTarget): boolean {
@@ -124,26 +195,15 @@ async function withoutDuplicates(
   return { summaries: [...distinct], diverging };
 }
 
-/** An earlier timeline of an unrelated cluster with another ID. The repository belongs to the cluster that came first. */
-function strangerTo(chosen: Timeline, all: readonly TimelineSummary[]): Timeline | undefined {
-  const timelines = all.map(({ timeline }) => timeline);
-  const family = familyOf([chosen.id], timelines);
-  return timelines.find(({ id, clusterId }) => id < chosen.id && clusterId !== chosen.clusterId && !family.has(id));
-}
-
 /** Whether an older timeline may be the one that the operator means. */
-function competes(
-  older: TimelineSummary,
-  chosen: TimelineSummary,
-  target: RestoreTarget,
-  all: readonly TimelineSummary[],
-): boolean {
+function competes(older: TimelineSummary, { target, all, diverging, chosen }: Selection): boolean {
   const { parent } = chosen.timeline;
   const relation = relate(chosen.timeline, older, all);
   const isContinued = parent?.reason === "gap" && parent.timeline === older.timeline.id;
+  const hasDiverged = diverging.has(pairOf(older, chosen));
   // Revisions and indexes repeat after a restore or a new bootstrap.
-  if (isPosition(target)) return !isContinued;
-  if (relation !== "same-log") return relation !== "superseded";
+  if (isPosition(target)) return hasDiverged || !isContinued;
+  if (hasDiverged || relation !== "same-log") return relation !== "superseded";
   if (chosen.last.index < older.last.index || chosen.last.revision < older.last.revision) return true;
   return mayHaveRestartedEmpty(chosen, older);
 }

@@ -104,7 +104,7 @@ export const records = {
   origin: {
     name: "restored-from.json",
     meaning: "The source of a restore or recovery, for the lineage of backups",
-    durableBefore: "The restore completes",
+    durableBefore: "The restore completes, or a member that auto-join has admitted starts",
     clearedBy: "Never",
     bytesMax: 4096,
   },

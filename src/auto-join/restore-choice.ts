@@ -1,0 +1,113 @@
+/**
+ * What members may restore without an operator, who would read the plan of `quorate restore`:
+ *
+ *     no timeline is selected    the latest state, if all backups are of one deployment
+ *     a timeline is selected     that timeline, unless a restorable timeline of the same deployment continues it
+ */
+import { deploymentOf, recordedPeerUrls, type Writer } from "../backup/repository/deployment.ts";
+import { mayHaveRestartedEmpty, relate } from "../backup/repository/lineage.ts";
+import { getMetadata } from "../backup/repository/snapshots.ts";
+import { describeLastWrite, summarizeTimelines, type TimelineSummary } from "../backup/repository/timeline-summary.ts";
+import type { Timeline } from "../backup/repository/timeline.ts";
+import { type ObjectStore, unlessPermanent } from "../backup/store/object-store.ts";
+import { listSavedSnapshots } from "../offline/restore/select-snapshot.ts";
+
+/** In place of the ID of the cluster that the waiting members will form. */
+const localCluster = "local";
+
+export interface RepositoryContents {
+  readonly summaries: readonly TimelineSummary[];
+  readonly writers: readonly Writer[];
+}
+
+/** Of the saved snapshots, it reads the record of each cluster's newest. */
+export async function readContents(store: ObjectStore): Promise<RepositoryContents> {
+  const { summaries } = await summarizeTimelines(store);
+  const writers: Writer[] = summaries.map(({ timeline }) => timeline);
+  const newest = new Map((await listSavedSnapshots(store)).map(({ clusterId, key }) => [clusterId, key]));
+  for (const [clusterId, key] of newest) {
+    const record = await getMetadata(store, key).catch(unlessPermanent);
+    writers.push({ clusterId, peerUrls: recordedPeerUrls(record?.peerUrls) });
+  }
+  return { summaries, writers };
+}
+
+export class RestoreChoice {
+  /** Those of the first repository, to which `--quorate-auto-join-timeline` refers. */
+  readonly timelines: readonly TimelineSummary[];
+  readonly #writers: readonly Writer[];
+  readonly #localUrls: readonly string[];
+
+  /** @param localUrls - the peer URLs in `--initial-cluster`. */
+  constructor(repositories: readonly RepositoryContents[], localUrls: readonly string[]) {
+    this.timelines = repositories[0].summaries;
+    this.#writers = repositories.flatMap(({ writers }) => writers);
+    this.#localUrls = localUrls;
+  }
+
+  /** @throws {Error} that names two of them. */
+  requireOneDeployment(): void {
+    const first = this.#writers.at(0)?.clusterId ?? localCluster;
+    const deployment = this.#deploymentOf(first);
+    const other = this.#writers.findLast(({ clusterId }) => !deployment.has(clusterId));
+    if (other === undefined) return;
+    throw new Error(
+      `the backups are of several deployments: ${this.describeCluster(first)}, and ${this.describeCluster(other.clusterId)}`,
+    );
+  }
+
+  /** The newest timeline whose writes would be discarded by a flag that was left in place after an earlier restore. */
+  successorOf(id: string | undefined): Timeline | undefined {
+    const selected = this.timelines.find(({ timeline }) => timeline.id === id);
+    if (selected === undefined) return undefined;
+    const deployment = this.#deploymentOf(selected.timeline.clusterId);
+    return this.timelines.findLast((later) => {
+      const { clusterId } = later.timeline;
+      const isSameDeployment = deployment.has(clusterId) || this.isLocal(clusterId);
+      return later.bases.length > 0 && isSameDeployment && this.#continues(later, selected);
+    })?.timeline;
+  }
+
+  /** A cluster that has recorded no peer URLs counts as one of this deployment. */
+  isLocal(clusterId: string): boolean {
+    return this.#deploymentOf(localCluster).has(clusterId);
+  }
+
+  /** Whether the cluster shares the repository, and nothing shows where it ran. */
+  mayBeCopy(clusterId: string): boolean {
+    return this.#urlsOf(clusterId) === undefined && this.#writers.some((other) => other.clusterId !== clusterId);
+  }
+
+  describeCluster(clusterId: string): string {
+    const urls = this.#urlsOf(clusterId);
+    if (urls === undefined) return `cluster ${clusterId} with unrecorded peer URLs`;
+    return `cluster ${clusterId} ${this.isLocal(clusterId) ? "of this deployment" : `at ${urls.join(",")}`}`;
+  }
+
+  describeTimeline(summary: TimelineSummary): string {
+    return `${this.describeCluster(summary.timeline.clusterId)}, last write ${describeLastWrite(summary)}`;
+  }
+
+  #urlsOf(id: string): readonly string[] | undefined {
+    return this.#writers.findLast(({ clusterId, peerUrls }) => clusterId === id && peerUrls !== undefined)?.peerUrls;
+  }
+
+  #deploymentOf(clusterId: string): Set<string> {
+    return deploymentOf(clusterId, [...this.#writers, { clusterId: localCluster }], this.#localUrls);
+  }
+
+  #continues(later: TimelineSummary, selected: TimelineSummary): boolean {
+    if (later.timeline.id <= selected.timeline.id) return false;
+    const relation = relate(later.timeline, selected, this.timelines);
+    if (relation === "same-log")
+      return later.last.index > selected.last.index && !mayHaveRestartedEmpty(later, selected);
+    return relation === "superseded" && !this.#branchesBefore(later.timeline, selected.timeline);
+  }
+
+  /** Whether `later` was restored from an earlier cluster, and so has none of the writes of `selected`. */
+  #branchesBefore(later: Timeline, selected: Timeline): boolean {
+    const parent = this.timelines.find(({ timeline }) => timeline.id === later.parent?.timeline)?.timeline;
+    if (parent === undefined || parent.id >= later.id || parent.id === selected.id) return false;
+    return parent.id < selected.id || this.#branchesBefore(parent, selected);
+  }
+}

@@ -1,0 +1,54 @@
+/** The procedures under "Retention" in backup.md and continuous-backup.md. */
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { eventually } from "../support/eventually.ts";
+import { removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { commandsOf, execute } from "./procedure.ts";
+import { Scenario } from "./scenario.ts";
+
+test("a retention takes effect for bases and for snapshots", async () => {
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  const REPOSITORY = join(folder, "repository");
+  const args = [`--quorate-backup-url=${REPOSITORY}`, "--quorate-backup-retention=1", "--quorate-backup-interval=10ms"];
+  const server = await ServerProcess.start({ dataDir: join(folder, "data"), args });
+  onTestFinished(async () => void (await server.stop()));
+  const run = (commands: string): Promise<string> => execute(commands, { REPOSITORY, ENDPOINT: server.endpoint });
+  await server.waitForLine("uploaded a base backup");
+  await run('etcdctl --endpoints "$ENDPOINT" put a b');
+
+  const [takeBase, listWindows] = commandsOf("continuous-backup.md", "Retention");
+  await run(takeBase);
+  await eventually("the first base expires", async () =>
+    (await run(listWindows)).includes("restorable from revision 2 "),
+  );
+
+  const [save, listSnapshots] = commandsOf("backup.md", "Retention");
+  for (let count = 0; count < 3; count++) await run(save);
+  expect((await run(listSnapshots)).match(/^etcd-/gm)).toHaveLength(2);
+});
+
+test("the backup continues after an ancestor's timeline is deleted", async () => {
+  const scenario = await Scenario.create();
+  onTestFinished(() => scenario.close());
+  await scenario.start();
+  await scenario.write("a");
+  await scenario.stop();
+  const url = "http://moved:2380";
+  const dataDir = await scenario.restore(`--initial-cluster=default=${url}`, `--initial-advertise-peer-urls=${url}`);
+  await scenario.start({ dataDir });
+  const [list, verify, remove, check] = commandsOf("continuous-backup.md", "Delete an ancestor's timelines");
+  const REPOSITORY = scenario.target.url;
+  const [, ANCESTOR, CURRENT] = /^Timeline (\S+).*?superseded by (\S+)/s.exec(await execute(list, { REPOSITORY }))!;
+  expect(scenario.lines.findLast((line) => line.includes("backing up to a timeline"))).toContain(
+    `"timeline":"${CURRENT}"`,
+  );
+  expect(await execute(check, { REPOSITORY })).toMatch(/warning/i);
+  await execute(verify, { REPOSITORY, CURRENT });
+  await execute(remove, { REPOSITORY, ANCESTOR });
+  const plan = await execute(check, { REPOSITORY });
+  expect(plan).toContain(CURRENT);
+  expect(plan).not.toMatch(/warning/i);
+  await scenario.write("b");
+  expect(await scenario.restoredKeys()).toEqual(["a", "b"]);
+});
