@@ -7,6 +7,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { BackupScheduler } from "../src/backup/backup-scheduler.ts";
 import type { BackupSettings } from "../src/backup/backup-settings.ts";
 import { type BackupTool, createBackupTool } from "../src/backup/backup-tool.ts";
+import { ChildMemory } from "../src/backup/child-memory.ts";
 import { type BackupJob, takeBackup } from "../src/backup/take-backup.ts";
 import { EtcdError } from "../src/wire/errors.ts";
 import { registerBackupMetrics } from "../src/http-api/metrics/backup-metrics.ts";
@@ -18,7 +19,8 @@ import { eventually } from "./support/eventually.ts";
 import { program, removeFolder, root, runSync, temporaryFolder } from "./support/process.ts";
 import { propose, put, startReadyMember, testPlatform } from "./support/member.ts";
 
-const realTool = createBackupTool({ file: process.execPath, args: [join(root, "bin", "quorate")] });
+const parent = { member: { backend: { size: 0 }, store: { indexBytes: 0 } }, memory: new ChildMemory() };
+const realTool = createBackupTool({ file: process.execPath, args: [join(root, "bin", "quorate")] }, parent);
 
 let folder: string;
 let member: Member;
@@ -165,7 +167,7 @@ test("with a recipients file, backups are encrypted and no plaintext remains", a
 test("an aborted step ends only after its child has exited, so that the child leaves no files", async () => {
   const pidFile = join(folder, "pid");
   const script = `fs.writeFileSync(${JSON.stringify(pidFile)}, String(process.pid)); setTimeout(() => {}, 30_000);`;
-  const tool = createBackupTool({ file: process.execPath, args: ["--eval", script] });
+  const tool = createBackupTool({ file: process.execPath, args: ["--eval", script] }, parent);
   const stopping = new AbortController();
   const verifying = tool.verify("snapshot.db", folder, stopping.signal);
   const pid = await eventually("the child runs", () => Number(readFileSync(pidFile, "utf8")) || false);

@@ -14,7 +14,6 @@ import { formatDuration } from "../base/duration.ts";
 import { type BackupSettings, resolveRecipients } from "./backup-settings.ts";
 import type { BackupTool } from "./backup-tool.ts";
 import { clockToleranceMs, LastBackup, PastTime } from "./last-backup.ts";
-import { publishInBucket } from "./publish-snapshot.ts";
 import type { ObjectStore } from "./store/object-store.ts";
 import { type BackupJob, scratchDirOf, takeBackup, type TakenBackup } from "./take-backup.ts";
 
@@ -174,11 +173,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
     const directory = scratchDirOf(this.#member, "scheduled");
     try {
       await disk.removeAsync(directory, { recursive: true });
-      const taken = await takeBackup({ ...job, directory, retention: { count: 0, ageMs: 0 } });
-      return {
-        ...taken,
-        ...(await publishInBucket(this.#bucket, { disk, directory }, { ...job, ...taken, log: this.#log })),
-      };
+      return await takeBackup({ ...job, directory, bucket: this.#bucket });
     } finally {
       await tryRemoveAsync(disk, directory, this.#log, { recursive: true });
     }

@@ -1,5 +1,20 @@
+import { readFileSync } from "node:fs";
 import { afterEach, expect, test, vi } from "vitest";
-import { createBackupTool } from "./backup-tool.ts";
+import { type BackupTool, createBackupTool } from "./backup-tool.ts";
+import { ChildMemory, MemoryLimitError } from "./child-memory.ts";
+
+function toolOf(script: string, limitBytes?: number): BackupTool {
+  const parent = {
+    member: { backend: { size: 1 << 30 }, store: { indexBytes: 0 } },
+    memory: new ChildMemory(limitBytes),
+  };
+  return createBackupTool({ file: process.execPath, args: ["-p", script, "--"] }, parent);
+}
+
+/** Enough for one child, but not for two. */
+function limitForOneChild(): number {
+  return 1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync("/proc/self/status", "latin1"))?.[1]) + (170 << 20);
+}
 
 afterEach(() => vi.unstubAllEnvs());
 
@@ -7,7 +22,7 @@ test("the child inherits what Node.js needs to start, but no other options or se
   vi.stubEnv("NODE_OPTIONS", "--max-old-space-size=64 --jitless");
   vi.stubEnv("NODE_DISABLE_COMPILE_CACHE", "1");
   vi.stubEnv("ETCD_SECRET", "secret");
-  const tool = createBackupTool({ file: process.execPath, args: ["-p", "JSON.stringify(process.env)", "--"] });
+  const tool = toolOf("JSON.stringify(process.env)");
   const env = await tool.verify("", "", new AbortController().signal);
   expect(env).toMatchObject({
     NODE_OPTIONS: "--jitless",
@@ -15,4 +30,20 @@ test("the child inherits what Node.js needs to start, but no other options or se
     QUORATE_EXIT_WITH_PARENT: "1",
   });
   expect(env).not.toHaveProperty("ETCD_SECRET");
+});
+
+test.runIf(process.platform === "linux")("children share the memory limit", async () => {
+  const { signal } = new AbortController();
+  const tool = toolOf("1", limitForOneChild());
+  const first = tool.verify("", "", signal);
+  await expect(tool.encrypt({ source: "", target: "" }, [], signal)).rejects.toThrow(MemoryLimitError);
+  expect(await first).toBe(1);
+  expect(await tool.verify("", "", signal)).toBe(1);
+});
+
+test.runIf(process.platform === "linux")("a child that outgrows the memory limit is killed", async () => {
+  const script = "const held = []; +setInterval(() => held.push(Buffer.alloc(4 << 20, 1)) > 150 && process.exit(), 10)";
+  const tool = toolOf(script, limitForOneChild());
+  tool.requireMemory?.();
+  await expect(tool.verify("", "", new AbortController().signal)).rejects.toThrow(MemoryLimitError);
 });

@@ -1,10 +1,13 @@
 /**
  * Runs the expensive steps of a backup (restoring a copy, hashing, encrypting) in a low-priority `quorate backup ...`
- * child process. They use neither the member's event loop nor its memory, and a crash only fails the backup.
+ * child process. They do not use the member's event loop, and a crash only fails the backup. Each step rejects with a
+ * `MemoryLimitError` if its child does not fit the member's memory limit.
  */
 import { execFile } from "node:child_process";
 import { constants, setPriority } from "node:os";
-import { commandOf, type ProgramCommand } from "../platform/node/own-program.ts";
+import type { ProgramCommand } from "../platform/node/own-program.ts";
+import type { Member } from "../server/contract/member.ts";
+import type { ChildMemory, MemoryLimitError } from "./child-memory.ts";
 import type { FileDigest } from "./encrypt.ts";
 import { formatLocation, type RepositoryLocation } from "./store/location.ts";
 
@@ -19,6 +22,8 @@ export interface VerifyOutput {
 }
 
 export interface BackupTool {
+  /** @throws {MemoryLimitError} if a step could not start now. */
+  requireMemory?(): void;
   /** Restores the snapshot at `path` into `scratch` and hashes the result. */
   verify(path: string, scratch: string, signal: AbortSignal): Promise<VerifyOutput>;
   /** Encrypts `source` into the new file `target`. */
@@ -35,18 +40,44 @@ export type TimelineVerifier = (timeline: string, scratch: string, signal: Abort
 /** Limit on the child's output, which is a single line. */
 const outputBytesMax = 1 << 20;
 
+/** A child's memory: Node.js with the program, and buffers that grow with the database up to a limit. */
+const childBytes = { runtime: 48 << 20, fileBuffers: 40 << 20, replayBuffers: 72 << 20 };
+
+export interface Parent {
+  readonly member: {
+    readonly backend: Pick<Member["backend"], "size">;
+    readonly store: Pick<Member["store"], "indexBytes">;
+  };
+  readonly memory: ChildMemory;
+}
+
+interface Child {
+  readonly program: ProgramCommand;
+  readonly memory: ChildMemory;
+  readonly estimateBytes: () => number;
+}
+
 /** @param program - the command that starts `quorate`. */
-export function createBackupTool(program: ProgramCommand = commandOf("quorate")): BackupTool {
+export function createBackupTool(program: ProgramCommand, { member, memory }: Parent): BackupTool {
+  const estimateBytes = (): number => childBytes.runtime + Math.min(member.backend.size, childBytes.fileBuffers);
+  const child = { program, memory, estimateBytes };
   return {
-    verify: (path, scratch, signal) => run(program, ["verify", path, `--scratch-dir=${scratch}`], signal),
+    requireMemory: () => memory.requireFree(estimateBytes()),
+    verify: (path, scratch, signal) => run(child, ["verify", path, `--scratch-dir=${scratch}`], signal),
     encrypt: ({ source, target }, recipients, signal) =>
-      run(program, ["encrypt", source, target, ...recipients.map((each) => `--recipient=${each}`)], signal),
+      run(child, ["encrypt", source, target, ...recipients.map((each) => `--recipient=${each}`)], signal),
   };
 }
 
 /** Runs `quorate backup verify --newest` on a timeline. The child needs the member's AWS and proxy variables. */
-export function createVerifier(location: RepositoryLocation): TimelineVerifier {
-  const program = commandOf("quorate");
+export function createVerifier(
+  program: ProgramCommand,
+  { member, memory }: Parent,
+  location: RepositoryLocation,
+): TimelineVerifier {
+  // A replay builds its own key index.
+  const estimateBytes = (): number =>
+    childBytes.runtime + Math.min(2 * member.backend.size, childBytes.replayBuffers) + member.store.indexBytes;
   const isNeeded = (name: string): boolean =>
     /^(AWS_|HOME$|NODE_EXTRA_CA_CERTS$|SSL_CERT_FILE$|(https?|no)_proxy$)/i.test(name);
   const s3 =
@@ -64,17 +95,19 @@ export function createVerifier(location: RepositoryLocation): TimelineVerifier {
   return async (timeline, scratch, signal) => {
     const args = [`--dir=${formatLocation(location)}`, `--timeline=${timeline}`, `--scratch-dir=${scratch}`, ...s3];
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => isNeeded(name)));
-    await run(program, ["verify", "--newest", ...args], signal, env);
+    await run({ program, memory, estimateBytes }, ["verify", "--newest", ...args], signal, env);
   };
 }
 
 function run<Output>(
-  program: ProgramCommand,
+  { program, memory, estimateBytes }: Child,
   args: readonly string[],
   signal: AbortSignal,
   env: NodeJS.ProcessEnv = {},
 ): Promise<Output> {
   return new Promise((resolve, reject) => {
+    memory.requireFree(estimateBytes());
+    let excess: MemoryLimitError | undefined;
     const options = {
       env: { ...env, ...runtimeEnv(), QUORATE_EXIT_WITH_PARENT: "1" },
       maxBuffer: outputBytesMax,
@@ -83,12 +116,19 @@ function run<Output>(
     const command = [...program.args, "backup", ...args, "--write-out=json"];
     const child = execFile(program.file, command, options, (error, stdout, stderr) => {
       if (error === null) return resolve(JSON.parse(stdout) as Output);
-      const fail = (): void => reject(new Error(/^Error: (.*)$/m.exec(stderr)?.[1] ?? error.message, { cause: error }));
+      const fail = (): void =>
+        reject(excess ?? new Error(/^Error: (.*)$/m.exec(stderr)?.[1] ?? error.message, { cause: error }));
       // An abort is reported while the child still runs, and it could recreate the files that the caller removes next.
       if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return fail();
       child.once("exit", fail).kill("SIGKILL");
     });
+    if (child.pid === undefined) return;
     lowerPriority(child.pid);
+    const kill = (error: MemoryLimitError): void => {
+      excess = error;
+      child.kill("SIGKILL");
+    };
+    child.once("exit", memory.watch({ pid: child.pid, estimateBytes: estimateBytes() }, kill));
   });
 }
 
@@ -100,8 +140,7 @@ function runtimeEnv(): NodeJS.ProcessEnv {
 }
 
 /** At the lowest priority a busy machine would starve the child, and a timeline is not restorable before its first base. */
-function lowerPriority(pid: number | undefined): void {
-  if (pid === undefined) return;
+function lowerPriority(pid: number): void {
   try {
     setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL);
   } catch {

@@ -28,14 +28,20 @@ export function createEncrypter(recipients: readonly string[]): Encrypter {
   return encrypter;
 }
 
-/** Creates and fsyncs `target`. @returns its size and SHA-256. */
+/**
+ * Creates and fsyncs `target`.
+ *
+ * @param pause - awaited between small chunks, in a process that serves clients.
+ * @returns its size and SHA-256.
+ */
 export async function encryptFile(
   disk: Disk,
   encrypter: Encrypter,
   source: string,
   target: string,
+  pause?: () => Promise<void>,
 ): Promise<FileDigest> {
-  return transformFile(disk, source, target, (plain) => encrypter.encrypt(plain));
+  return transformFile(disk, { source, target, pause }, (plain) => encrypter.encrypt(plain));
 }
 
 /**
@@ -51,7 +57,7 @@ export async function decryptFile(
   target: string,
 ): Promise<FileDigest> {
   const decrypter = createDecrypter(identities);
-  return transformFile(disk, source, target, (ciphertext) => decrypter.decrypt(withoutArmor(ciphertext)));
+  return transformFile(disk, { source, target }, (ciphertext) => decrypter.decrypt(withoutArmor(ciphertext)));
 }
 
 /** @throws {Error} that does not repeat the identity, which is a secret. */
@@ -115,30 +121,30 @@ export async function* decryptChunks(
 
 async function transformFile(
   disk: Disk,
-  source: string,
-  target: string,
+  { source, target, pause }: { source: string; target: string; pause?: (() => Promise<void>) | undefined },
   transform: (input: ReadableStream<Uint8Array>) => Promise<ReadableStream<Uint8Array>>,
 ): Promise<FileDigest> {
-  const from = disk.open(source, "read");
+  const from = await disk.openAsync(source, "read");
   try {
-    const to = disk.open(target, "createNew", 0o600);
+    const to = await disk.openAsync(target, "createNew", 0o600);
     try {
       let position = 0;
       const input = new ReadableStream<Uint8Array>({
         async pull(controller) {
-          const chunk = new Uint8Array(chunkSize);
+          await pause?.();
+          const chunk = new Uint8Array(pause === undefined ? chunkSize : ageChunkSize);
           const count = await from.read(chunk, position);
           position += count;
           if (count > 0) controller.enqueue(chunk.subarray(0, count));
-          if (count < chunkSize) controller.close();
+          if (count < chunk.length) controller.close();
         },
       });
       return await writeAll(to, (await transform(input)).getReader());
     } finally {
-      to.close();
+      await to.closeAsync();
     }
   } finally {
-    from.close();
+    await from.closeAsync();
   }
 }
 
@@ -157,20 +163,21 @@ async function writeAll(to: DiskFile, reader: ReadableStreamDefaultReader<Uint8A
 }
 
 /** Computes the size and SHA-256 of a file. */
-export async function digestFile(disk: Disk, path: string): Promise<FileDigest> {
-  const file = disk.open(path, "read");
+export async function digestFile(disk: Disk, path: string, signal?: AbortSignal): Promise<FileDigest> {
+  const file = await disk.openAsync(path, "read");
   const hash = createHash("sha256");
   const chunk = new Uint8Array(chunkSize);
   let size = 0;
   try {
     for (;;) {
+      signal?.throwIfAborted();
       const count = await file.read(chunk, size);
       if (count === 0) break;
       hash.update(chunk.subarray(0, count));
       size += count;
     }
   } finally {
-    file.close();
+    await file.closeAsync();
   }
   return { size, sha256: hash.digest("hex") };
 }

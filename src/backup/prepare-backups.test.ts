@@ -18,6 +18,7 @@ const prepare = (directory: string) =>
   prepareBackups(
     {
       continuousBackup: undefined,
+      memoryLimit: { bytes: undefined },
       backup: {
         schedule: { next: (after) => after + 1 },
         directory,

@@ -3,12 +3,14 @@ import { existsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
+import { commandOf } from "../platform/node/own-program.ts";
 import { loadUserText, readUserText } from "../platform/node/user-file.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { BackupCounters } from "../server/contract/backup-counters.ts";
 import type { Member } from "../server/contract/member.ts";
 import type { BackupScheduler } from "./backup-scheduler.ts";
 import { type BackupSettings, type ContinuousSettings, resolveRecipients } from "./backup-settings.ts";
+import { ChildMemory } from "./child-memory.ts";
 import type { BackupHost } from "./continuous/context.ts";
 import type { ContinuousBackup } from "./continuous/continuous-backup.ts";
 
@@ -20,6 +22,7 @@ export interface RunningBackups extends BackupCounters {
 interface AllBackupSettings {
   readonly backup: BackupSettings | undefined;
   readonly continuousBackup: ContinuousSettings | undefined;
+  readonly memoryLimit: { readonly bytes: number | undefined };
 }
 
 /**
@@ -30,13 +33,14 @@ interface AllBackupSettings {
  * @throws {Error} for an invalid recipient, an unreadable file, or a directory that is a file.
  */
 export async function prepareBackups(
-  { backup, continuousBackup }: AllBackupSettings,
+  { backup, continuousBackup, memoryLimit }: AllBackupSettings,
   platform: Platform,
   host?: BackupHost,
 ): Promise<((member: Member) => RunningBackups) | undefined> {
   if (backup === undefined && continuousBackup === undefined) return undefined;
-  const schedule = backup && (await prepareSchedule(backup, platform));
-  const continuous = continuousBackup && (await prepareContinuous(continuousBackup, platform, host));
+  const memory = new ChildMemory(memoryLimit.bytes);
+  const schedule = backup && (await prepareSchedule(backup, platform, memory));
+  const continuous = continuousBackup && (await prepareContinuous(continuousBackup, platform, memory, host));
   return (member) => ({ scheduled: schedule?.(member), continuous: continuous?.(member) });
 }
 
@@ -44,6 +48,7 @@ export async function prepareBackups(
 async function prepareSchedule(
   settings: BackupSettings,
   platform: Platform,
+  memory: ChildMemory,
 ): Promise<(member: Member) => BackupScheduler> {
   const [{ BackupScheduler: Scheduler }, { createBackupTool }, { openStore }] = await Promise.all([
     import("./backup-scheduler.ts"),
@@ -54,7 +59,12 @@ async function prepareSchedule(
   await checkRecipients(settings.recipientSources);
   const store = settings.bucket && (await openStore(platform, settings.bucket));
   return (member) => {
-    const scheduler = new Scheduler(settings, member, createBackupTool(), store);
+    const scheduler = new Scheduler(
+      settings,
+      member,
+      createBackupTool(commandOf("quorate"), { member, memory }),
+      store,
+    );
     scheduler.start();
     return scheduler;
   };
@@ -63,32 +73,39 @@ async function prepareSchedule(
 async function prepareContinuous(
   settings: ContinuousSettings,
   platform: Platform,
+  memory: ChildMemory,
   hostOverride: BackupHost | undefined,
 ): Promise<(member: Member) => ContinuousBackup> {
   const { ContinuousBackup: Backup } = await import("./continuous/continuous-backup.ts");
-  const host = hostOverride ?? (await createHost(settings, platform));
+  const hostOf = hostOverride === undefined ? await prepareHost(settings, platform, memory) : () => hostOverride;
   return (member) => {
-    const backup = new Backup(settings, member, host);
+    const backup = new Backup(settings, member, hostOf(member));
     backup.start();
     return backup;
   };
 }
 
-async function createHost({ location, recipientSources }: ContinuousSettings, platform: Platform): Promise<BackupHost> {
+async function prepareHost(
+  { location, recipientSources }: ContinuousSettings,
+  platform: Platform,
+  memory: ChildMemory,
+): Promise<(member: Member) => BackupHost> {
   const [{ createBackupTool, createVerifier }, { openStore }] = await Promise.all([
     import("./backup-tool.ts"),
     import("./store/open-store.ts"),
   ]);
   if (location.kind === "directory") rejectNonDirectory("url", location.path);
   await checkRecipients(recipientSources);
-  return {
-    store: await openStore(platform, location),
-    tool: createBackupTool(),
+  const store = await openStore(platform, location);
+  const program = commandOf("quorate");
+  return (member) => ({
+    store,
+    tool: createBackupTool(program, { member, memory }),
     // Large chunks mean few round trips to the thread pool.
     compress: (bytes) => promisify(gzip)(bytes, { level: 1, chunkSize: 256 << 10 }),
     recipients: () => loadRecipients(recipientSources),
-    verifyNewest: createVerifier(location),
-  };
+    verifyNewest: createVerifier(program, { member, memory }, location),
+  });
 }
 
 async function loadRecipients(sources: readonly string[]): Promise<string[]> {

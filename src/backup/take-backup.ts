@@ -1,43 +1,37 @@
 /**
- * Takes one backup of this member. The file gets its final name only after every step has succeeded:
- *
- *     1. Copy a pinned image of the database to `*.part`, and concurrently compute the member's HashKV at its revision.
- *     2. Restore the copy in a child process, and compare the two hashes.
- *     3. Encrypt the file, rename it, write its metadata, and apply the retention.
+ * This member as the source of a backup (snapshot-pipeline.ts). It copies a pinned image of the database, and concurrently
+ * computes its HashKV at the image's revision. A child process restores and encrypts the copy. If the child does not fit
+ * the memory limit, the member hashes and encrypts the copy itself.
  *
  * The event loop reads, hashes and writes in small chunks with pauses. The file is fsynced every
  * {@link unsyncedBytesMax} bytes, so that WAL fsyncs do not wait long for it.
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";
+import { reading } from "../base/waits.ts";
 import { formatId } from "../membership/member.ts";
-import type { KeyValueHash } from "../mvcc/hash.ts";
-import { formatTimestamp } from "../platform/node/stderr-logger.ts";
+import type { HashJob, HashSource, KeyValueHash } from "../mvcc/hash.ts";
 import { slicerOf } from "../platform/slicer.ts";
-import { tryRemoveAsync } from "../platform/try-remove.ts";
 import type { Member } from "../server/contract/member.ts";
-import type { SnapshotImage } from "../storage/backend/backend.ts";
-import { readConsistentIndex } from "../storage/backend/schema.ts";
+import { Backend, type SnapshotImage } from "../storage/backend/backend.ts";
+import { readConsistentIndex, readFinishedCompact, readScheduledCompact } from "../storage/backend/schema.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { backupName, type BackupMetadata, removeStaleTempFiles, type Retention } from "./catalog.ts";
-import type { FileDigest } from "./encrypt.ts";
-import { publishInDirectory } from "./publish-snapshot.ts";
-import type { RetentionJob } from "./snapshot-retention.ts";
-import type { BackupTool } from "./backup-tool.ts";
+import type { BackupTool, VerifyOutput } from "./backup-tool.ts";
+import { MemoryLimitError } from "./child-memory.ts";
+import { createEncrypter, digestFile, encryptFile, type FileDigest } from "./encrypt.ts";
+import {
+  type SavedBackup,
+  saveSnapshot,
+  type SnapshotCopy,
+  type SnapshotJob,
+  type SnapshotSource,
+} from "./snapshot-pipeline.ts";
 
-export interface BackupJob extends Pick<RetentionJob, "schedule"> {
+export interface BackupJob extends SnapshotJob {
   readonly member: Member;
   readonly tool: BackupTool;
-  readonly directory: string;
-  /** age recipients; empty disables encryption. */
-  readonly recipients: readonly string[];
-  readonly retention: Retention;
-  /** See {@link BackupMetadata.unconfirmed}. */
-  readonly isUnconfirmed?: boolean;
   /** Aborts the backup. */
   readonly signal: AbortSignal;
-  /** Called once the restored copy has passed the comparison. */
-  readonly onVerified?: () => void;
 }
 
 /** The Raft log position of a snapshot, read from the snapshot itself. */
@@ -47,11 +41,16 @@ interface ImagePosition {
   readonly timeMs: number;
 }
 
-export interface TakenBackup extends ImagePosition {
-  readonly name: string;
-  readonly facts: BackupMetadata;
-  readonly removed: readonly string[];
+export type TakenBackup = SavedBackup & ImagePosition;
+
+interface WrittenImage {
+  /** The member's HashKV; undefined after a concurrent compaction. */
+  readonly hash: KeyValueHash | undefined;
+  readonly digest: FileDigest;
+  readonly position: ImagePosition;
 }
+
+type MemberCopy = SnapshotCopy & Pick<WrittenImage, "position">;
 
 /** Takes about a millisecond to hash, followed by an equally long pause. */
 const chunkBytes = 512 * 1024;
@@ -59,52 +58,30 @@ const hashRowsPerStep = 1000;
 const unsyncedBytesMax = 8 << 20;
 /** Left free for the member, whose WAL may be on the same device. */
 const reserveBytes = 128 << 20;
-/** A concurrent compaction makes the hashes incomparable, and the backup is retried. */
-const attemptsMax = 3;
+const copyCacheBytes = 1 << 20;
 
 /** @throws {Error} if no verified backup was produced. Only earlier backups remain in the directory then. */
 export async function takeBackup(job: BackupJob): Promise<TakenBackup> {
-  const { member, directory, recipients, tool, signal } = job;
-  const { disk, clock, log } = member.platform;
-  await disk.makeDirectoryAsync(directory);
-  // The name is unique to this member, which takes one backup at a time, so existing files are left over from a killed
-  // backup.
-  const part = join(directory, `.saving-${formatId(member.memberId)}.part`);
-  const encrypted = `${part}.age`;
-  const scratch = `${part}.scratch`;
-  const tempFiles = [part, encrypted, scratch];
-  for (const path of tempFiles) await disk.removeAsync(path, { recursive: true });
-  await removeStaleTempFiles(member.platform, directory, clock.now());
-  try {
-    const { hash, digest: plain, position } = await writeVerified(job, part, scratch);
-    job.onVerified?.();
-    const digest =
-      recipients.length === 0 ? plain : await tool.encrypt({ source: part, target: encrypted }, recipients, signal);
-    const now = clock.now();
-    const verifiedAt = formatTimestamp(now);
-    const clusterId = formatId(member.clusterId);
-    const name = await unusedName(job, hash.revision, now);
-    const facts: BackupMetadata = {
-      clusterId,
-      createdAt: verifiedAt,
-      revision: hash.revision,
-      hash: hash.hash,
-      compactRevision: hash.compactRevision,
-      ...digest,
-      recipients,
-      verifiedAt,
-      endpoint: member.config.advertiseClientUrls[0] ?? member.config.name,
-      ...(job.isUnconfirmed === true && { unconfirmed: true }),
-    };
-    const path = recipients.length === 0 ? part : encrypted;
-    return {
-      name,
-      ...position,
-      ...(await publishInDirectory(member.platform, { directory, path }, { ...job, name, facts })),
-    };
-  } finally {
-    for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });
-  }
+  const { member, tool, recipients, signal } = job;
+  const { config, membership } = member;
+  const source: SnapshotSource<MemberCopy> = {
+    name: "the member",
+    id: formatId(member.memberId),
+    take: (part, scratch) =>
+      orWithoutChild(member, takeWithChild(job, part, scratch), () => takeWithoutChild(job, part, scratch)),
+    onMismatch: () => member.integrity.check(),
+    compareWithPeers: (hash) => compareWithPeers(member, hash),
+    describe: () =>
+      Promise.resolve({
+        clusterId: formatId(member.clusterId),
+        endpoint: config.advertiseClientUrls[0] ?? config.name,
+        peerUrls: membership.members().flatMap(({ peerUrls }) => peerUrls),
+      }),
+    encrypt: (files) =>
+      orWithoutChild(member, tool.encrypt(files, recipients, signal), () => encryptWithoutChild(job, files)),
+  };
+  const { taken, ...saved } = await saveSnapshot(member.platform, source, job);
+  return { ...saved, ...taken.position };
 }
 
 /** Where a backup is verified and encrypted before its upload. etcd ignores other names in `member`. */
@@ -112,53 +89,84 @@ export function scratchDirOf({ config }: Member, purpose: "base" | "scheduled"):
   return join(config.dataDir, "member", `backup-${purpose}.tmp`);
 }
 
-/** Members that share a directory may finish in the same second; the later backup is then named after the next second. */
-async function unusedName(
-  { member, directory, recipients }: BackupJob,
-  revision: number,
-  now: number,
-): Promise<string> {
-  for (let at = now; ; at += 1000) {
-    const createdAt = new Date(at).toISOString();
-    const name = backupName(formatId(member.clusterId), createdAt, revision, recipients.length > 0);
-    if ((await member.platform.disk.statAsync(join(directory, name))) === undefined) return name;
+function orWithoutChild<T>({ platform }: Member, withChild: Promise<T>, withoutChild: () => Promise<T>): Promise<T> {
+  return withChild.catch((error: unknown) => {
+    if (!(error instanceof MemoryLimitError)) throw error;
+    platform.log
+      .withCaller("backup/take-backup.ts")
+      .info("continuing the backup without a child process", { reason: error.message });
+    return withoutChild();
+  });
+}
+
+async function takeWithChild(job: BackupJob, part: string, scratch: string): Promise<MemberCopy> {
+  job.tool.requireMemory?.();
+  return verify(job, await writePart(job, part), () => job.tool.verify(part, scratch, job.signal));
+}
+
+async function takeWithoutChild(job: BackupJob, part: string, scratch: string): Promise<MemberCopy> {
+  const { member } = job;
+  // A killed child has left its copy.
+  await member.platform.disk.removeAsync(scratch, { recursive: true });
+  let hashing: HashJob | undefined;
+  try {
+    // The member's key index shows which compacted rows count. The job keeps that index from being compacted further.
+    const written = await writePart(job, part, (revision) => (hashing = startHash(member, revision, "file")));
+    return await verify(job, written, () => hashCopy(job, part, written.digest, hashing));
+  } finally {
+    hashing?.close();
   }
 }
 
-async function writeVerified(
-  job: BackupJob,
+async function verify(
+  { member, signal }: BackupJob,
+  { hash, digest, position }: WrittenImage,
+  read: () => Promise<VerifyOutput>,
+): Promise<MemberCopy> {
+  signal.throwIfAborted();
+  const copy = await read().catch(async (error: unknown) => {
+    // The copy of a corrupt file may not restore at all.
+    if (!signal.aborted && !(error instanceof MemoryLimitError)) await member.integrity.check();
+    throw error;
+  });
+  return { copy, original: hash, digest: () => Promise.resolve(digest), position };
+}
+
+/** Reads the file back, and opens it as a database. @param hashing - undefined if the member has no hash to compare either. */
+async function hashCopy(
+  { member, signal }: BackupJob,
   part: string,
-  scratch: string,
-): Promise<{ hash: KeyValueHash; digest: FileDigest; position: ImagePosition }> {
-  const { disk, log } = job.member.platform;
-  for (let attempt = 1; ; attempt++) {
-    const { hash, digest, position } = await writePart(job, part);
-    job.signal.throwIfAborted();
-    await disk.makeDirectoryAsync(scratch);
-    const copy = await job.tool.verify(part, scratch, job.signal).catch(async (error: unknown) => {
-      // The copy of a corrupt file may not restore at all.
-      if (!job.signal.aborted) await job.member.integrity.check();
-      throw error;
-    });
-    const isComparable = copy.hashRevision === hash?.revision && copy.compactRevision === hash.compactRevision;
-    if (isComparable && copy.hash === hash.hash) {
-      await compareWithPeers(job.member, hash);
-      return { hash, digest, position };
-    }
-    if (isComparable) {
-      await job.member.integrity.check();
-      throw new Error(
-        `the restored copy differs from the member: HashKV at revision ${hash.revision} is ${copy.hash} in the ` +
-          `copy and ${hash.hash} in the member`,
-      );
-    }
-    if (attempt === attemptsMax) {
-      throw new Error(
-        `the member was compacted during each of ${attemptsMax} attempts; the hashes could not be compared`,
-      );
-    }
-    log.withCaller("backup/take-backup.ts").warn("the store was compacted during the backup; retrying", { attempt });
+  written: FileDigest,
+  hashing: HashJob | undefined,
+): Promise<VerifyOutput> {
+  const { disk, clock, log } = member.platform;
+  if ((await digestFile(disk, part, signal)).sha256 !== written.sha256)
+    throw new Error(`${part} differs from what was written`);
+  const copy = await Backend.open(disk, clock, log, part, { readOnly: true, pageCacheBytes: copyCacheBytes });
+  try {
+    const readRevisions = (): Omit<VerifyOutput, "hash"> => {
+      const compactRevision = Math.max(readScheduledCompact(copy) ?? -1, readFinishedCompact(copy) ?? -1);
+      return { compactRevision, hashRevision: Math.max(copy.lastRow()?.main ?? 0, compactRevision, 1) };
+    };
+    const revisions = await slicerOf(clock).run("backup", reading(readRevisions));
+    hashing?.readFrom(copy.pin());
+    return { ...revisions, hash: hashing === undefined ? 0 : (await finishHash(member, hashing, signal)).hash };
+  } finally {
+    await copy.close();
   }
+}
+
+async function encryptWithoutChild(
+  { member, recipients, signal }: BackupJob,
+  { source, target }: { readonly source: string; readonly target: string },
+): Promise<FileDigest> {
+  const { disk } = member.platform;
+  // A killed child has left a part of it.
+  await disk.removeAsync(target, { recursive: true });
+  return encryptFile(disk, createEncrypter(recipients), source, target, () => {
+    signal.throwIfAborted();
+    return pause(member, 1);
+  });
 }
 
 /** Detects corruption in pages that the member has not cached. The backup is kept unless a majority has a different hash. */
@@ -172,13 +180,11 @@ async function compareWithPeers({ integrity }: Member, hash: KeyValueHash): Prom
 }
 
 /**
- * Writes the image and its SHA-256, like `snapshot save`. The returned `hash` is the member's HashKV, or undefined
- * after a concurrent compaction.
+ * Writes the image and its SHA-256, like `snapshot save`.
+ *
+ * @param onRevision - called with the image's revision when the member begins to hash it.
  */
-async function writePart(
-  job: BackupJob,
-  part: string,
-): Promise<{ hash: KeyValueHash | undefined; digest: FileDigest; position: ImagePosition }> {
+async function writePart(job: BackupJob, part: string, onRevision?: (revision: number) => void): Promise<WrittenImage> {
   const { member } = job;
   const image = await member.backend.snapshot();
   const position = { index: readConsistentIndex(image), timeMs: member.platform.clock.now() };
@@ -188,7 +194,11 @@ async function writePart(
   // The revision of a snapshot file is computed as the same maximum.
   const hashing = slicerOf(member.platform.clock)
     .run("backup", image.lastRow())
-    .then((last) => hashMember(member, Math.max(last?.main ?? 0, compactRevision, 1), signal));
+    .then((last) => {
+      const revision = Math.max(last?.main ?? 0, compactRevision, 1);
+      onRevision?.(revision);
+      return hashMember(member, revision, signal);
+    });
   // It may fail before it is awaited below.
   hashing.catch(() => undefined);
   try {
@@ -260,13 +270,20 @@ export async function hashMember(
   revision: number,
   signal: AbortSignal,
 ): Promise<KeyValueHash | undefined> {
-  const { store, platform } = member;
+  // The copy is read from the file, so a hash of the file would match even when the file is corrupt.
+  const job = startHash(member, revision, "cache");
+  return job && finishHash(member, job, signal);
+}
+
+function startHash({ store }: Member, revision: number, source: HashSource): HashJob | undefined {
   // For the compaction revision the store returns the hash from before the compaction. Revision 0 makes it compute the
   // current hash.
   const requested = revision === store.currentRevision ? 0 : revision;
-  if (requested !== 0 && requested < store.compactRevision) return undefined;
-  // The copy is read from the file, so a hash of the file would match even when the file is corrupt.
-  const job = store.hashKv(requested, "cache");
+  return requested !== 0 && requested < store.compactRevision ? undefined : store.hashKv(requested, source);
+}
+
+async function finishHash(member: Member, job: HashJob, signal: AbortSignal): Promise<KeyValueHash> {
+  const { platform } = member;
   try {
     for (;;) {
       signal.throwIfAborted();

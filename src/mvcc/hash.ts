@@ -124,6 +124,13 @@ export class HashJob {
     return this.#result;
   }
 
+  /** Hashes the rows of a copy of this database instead. Call it before the first step. The job releases `view`. */
+  readFrom(view: PinnedView): void {
+    if (this.#view === undefined) return view.release();
+    this.#view.release();
+    this.#view = view;
+  }
+
   /** Like {@link advance}, with blocking reads. */
   step(maxRows: number): boolean {
     return runToCompletion(this.advance(maxRows));

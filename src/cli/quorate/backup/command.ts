@@ -6,7 +6,8 @@ import { badArguments } from "../../shared/failure.ts";
 import { humanSize } from "../../../base/human-size.ts";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
-import { publishInBucket } from "../../../backup/publish-snapshot.ts";
+import type { SavedBackup } from "../../../backup/snapshot-pipeline.ts";
+import type { ObjectStore } from "../../../backup/store/object-store.ts";
 import { wantsJson } from "../output-format.ts";
 import { adoptCommand } from "./adopt-command.ts";
 import { baseCommand } from "./base-command.ts";
@@ -14,7 +15,7 @@ import { encryptCommand } from "./encrypt-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
 import { locationOf, s3WriteFlags, withRepository } from "./repository-flags.ts";
-import { saveBackup, type Saved } from "./save.ts";
+import { saveBackup } from "./save.ts";
 import { withScratch } from "./scratch.ts";
 import { verifyCommand } from "./verify-command.ts";
 
@@ -71,8 +72,8 @@ async function save(invocation: Invocation): Promise<void> {
   }
   const log = new ConsoleLogger(terminal.error, "backup/save.ts");
   const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };
-  const keep = Number(flags.integer("keep"));
-  const saveTo = async (directory: string): Promise<Saved> =>
+  const retention = { count: Number(flags.integer("keep")), ageMs: 0 };
+  const saveTo = async (directory: string, bucket?: ObjectStore): Promise<SavedBackup> =>
     request(
       saveBackup(host, {
         client: await connect(),
@@ -80,22 +81,16 @@ async function save(invocation: Invocation): Promise<void> {
         endpoint: endpoints[0],
         directory,
         recipients,
-        keep,
+        bucket,
+        retention,
         timeoutMs,
       }),
     );
-  const upload = (): Promise<Saved> =>
+  const upload = (): Promise<SavedBackup> =>
     withRepository(flags.text("dir"), flags, host, async ({ store }) => {
       // A wrong bucket or credential fails here, before the snapshot is taken.
       await store.children("");
-      return withScratch(flags.text("scratch-dir"), async (directory) => {
-        const saved = await saveTo(directory);
-        const retention = { count: keep, ageMs: 0 };
-        return {
-          ...saved,
-          ...(await publishInBucket(store, { disk: host.disk, directory }, { ...saved, retention, log })),
-        };
-      });
+      return withScratch(flags.text("scratch-dir"), (directory) => saveTo(directory, store));
     });
   const { name, facts, removed } = await (location.kind === "s3" ? upload() : saveTo(location.path));
   if (wantsJson(flags)) return terminal.output.write(`${JSON.stringify({ name, ...facts, removed })}\n`);

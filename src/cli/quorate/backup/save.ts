@@ -1,96 +1,57 @@
-/**
- * `quorate backup save`. The file gets its final name only after every step has succeeded:
- *
- *     1. Download a snapshot to `*.part`.
- *     2. Restore it into a scratch directory, and compare the copy's HashKV with the member's.
- *     3. Encrypt the file, rename it, write its metadata, and apply the retention.
- */
-import { quorumSize } from "../../../base/quorum.ts";
+/** `quorate backup save`: a remote member as the source of a backup (backup/snapshot-pipeline.ts). */
 import { join } from "node:path";
+import { memberVerdict } from "../../../base/corruption-verdicts.ts";
 import type { Client } from "../../../client/tools/client.ts";
 import { hashAtRevision } from "../../../client/tools/hash-kv.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Member } from "../../../wire/gen/etcdserverpb/rpc.ts";
-import { formatTimestamp } from "../../../platform/node/stderr-logger.ts";
 import { tryRemove } from "../../../platform/try-remove.ts";
 import type { RestoreHost } from "../../../offline/restore/restore.ts";
 import { downloadSnapshot } from "../../../client/tools/snapshot-download.ts";
 import { withCleanup } from "../../shared/clean-up.ts";
 import { hex } from "../../shared/go-number.ts";
-import type { FileHash } from "../../../offline/inspect/hash-kv.ts";
-import { backupName, type BackupMetadata, listBackups, removeStaleTempFiles } from "../../../backup/catalog.ts";
-import { publishInDirectory } from "../../../backup/publish-snapshot.ts";
+import type { KeyValueHash } from "../../../mvcc/hash.ts";
+import { listBackups } from "../../../backup/catalog.ts";
+import {
+  type SavedBackup,
+  saveSnapshot,
+  type SnapshotCopy,
+  type SnapshotJob,
+  type SnapshotSource,
+  tempFilesOf,
+} from "../../../backup/snapshot-pipeline.ts";
 import { NodeRandom } from "../../../platform/node/random.ts";
 import { drill } from "../../../offline/restore/drill.ts";
 import { createEncrypter, digestFile, encryptFile } from "../../../backup/encrypt.ts";
 
-export interface SaveOptions {
+export interface SaveOptions extends Pick<SnapshotJob, "directory" | "bucket" | "recipients" | "retention"> {
   readonly client: Client;
   readonly endpoint: string;
   /** Connects to another member of the cluster. */
   readonly connect: (endpoints: readonly string[]) => Promise<Client>;
-  readonly directory: string;
-  /** age recipients; empty disables encryption. */
-  readonly recipients: readonly string[];
-  /** Verified backups of this cluster to keep; 0 = all. */
-  readonly keep: number;
   /** The timeout of short requests. */
   readonly timeoutMs: number;
 }
 
-export interface Saved {
-  readonly name: string;
-  readonly facts: BackupMetadata;
-  readonly removed: readonly string[];
-}
-
-/** A compaction between the download and the comparison makes the hashes incomparable, and the backup is retried. */
-const attemptsMax = 3;
-
 /** @throws {Error} if no verified backup was produced. Only earlier backups remain in the directory then. */
-export async function saveBackup(host: RestoreHost, options: SaveOptions): Promise<Saved> {
+export async function saveBackup(host: RestoreHost, options: SaveOptions): Promise<SavedBackup> {
   const { disk } = host;
-  const { directory, recipients, endpoint } = options;
-  const encrypter = recipients.length === 0 ? undefined : createEncrypter(recipients);
+  const { directory, endpoint } = options;
+  const source = remoteSource(host, options);
   disk.makeDirectory(directory);
-  await removeStaleTempFiles(host, directory, host.clock.now());
-  // The name is unique to this process, so that concurrent saves do not write to the same file.
-  const part = join(directory, `.saving-${process.pid}.part`);
-  const encrypted = `${part}.age`;
-  const tempFiles = [part, encrypted, scratchOf(part)];
+  const tempFiles = tempFilesOf(directory, source.id);
   const cleanUp = (): void => tempFiles.forEach((path) => void tryRemove(disk, path, host.log, { recursive: true }));
   // A member that writes its backups here must be able to read and prune a backup that root adds.
   const earlier = process.geteuid?.() === 0 ? listBackups(disk, directory).at(-1) : undefined;
   const stopInheriting = earlier && disk.inheritOwner(join(directory, earlier.name), [directory]);
   return withCleanup(cleanUp, async () => {
-    const isConfirmed = await confirm(options);
-    const hash = await downloadVerified(host, options, part);
-    if (!isConfirmed)
+    const isUnconfirmed = !(await confirm(options));
+    const saved = await saveSnapshot({ ...host, random: new NodeRandom() }, source, { ...options, isUnconfirmed });
+    if (isUnconfirmed)
       host.log.warn("the backup may be stale; no quorum confirmed it, so it replaces no confirmed backup", {
         endpoint,
       });
-    await compareWithPeers(host, options, hash);
-    const { header } = await options.client.call(methods.status, {}, { timeoutMs: options.timeoutMs });
-    const clusterId = hex(header?.clusterId ?? 0n);
-    const verifiedAt = formatTimestamp();
-    const digest =
-      encrypter === undefined ? await digestFile(disk, part) : await encryptFile(disk, encrypter, part, encrypted);
-    const name = backupName(clusterId, verifiedAt, hash.hashRevision, encrypter !== undefined);
-    const facts: BackupMetadata = {
-      clusterId,
-      createdAt: verifiedAt,
-      revision: hash.hashRevision,
-      hash: hash.hash,
-      compactRevision: hash.compactRevision,
-      ...digest,
-      recipients,
-      verifiedAt,
-      endpoint,
-      ...(!isConfirmed && { unconfirmed: true }),
-    };
-    const file = { directory, path: encrypter === undefined ? part : encrypted };
-    const job = { name, facts, retention: { count: options.keep, ageMs: 0 } };
-    return { name, ...(await publishInDirectory({ ...host, random: new NodeRandom() }, file, job)) };
+    return saved;
   }).finally(stopInheriting);
 }
 
@@ -102,36 +63,35 @@ function confirm({ client, timeoutMs }: SaveOptions): Promise<boolean> {
   );
 }
 
-/** The directory of the test restore. */
-function scratchOf(part: string): string {
-  return `${part}.drill`;
-}
-
-async function downloadVerified(host: RestoreHost, options: SaveOptions, part: string): Promise<FileHash> {
-  const { endpoint } = options;
-  for (let attempt = 1; ; attempt++) {
-    await download(host, options, part);
-    const copy = await drill(host, part, scratchOf(part));
-    const member = await hashAtRevision(options.client, copy.hashRevision);
-    const isComparable = Number(member.compactRevision) === copy.compactRevision;
-    if (isComparable && member.hash === copy.hash) return copy;
-    if (isComparable) {
-      throw new Error(
-        `the restored copy differs from ${endpoint}: HashKV at revision ${copy.hashRevision} is ${copy.hash} in ` +
-          `the copy and ${member.hash} at the member`,
-      );
-    }
-    if (attempt === attemptsMax) {
-      throw new Error(
-        `${endpoint} was compacted during each of ${attemptsMax} attempts; the hashes could not be compared`,
-      );
-    }
-    host.log.warn("the store was compacted during the backup; retrying", { endpoint, attempt });
-  }
+/** @throws {Error} for an invalid recipient. */
+function remoteSource(host: RestoreHost, options: SaveOptions): SnapshotSource<SnapshotCopy> {
+  const { client, endpoint, timeoutMs } = options;
+  const encrypter = createEncrypter(options.recipients);
+  return {
+    name: endpoint,
+    id: String(process.pid),
+    async take(part, scratch) {
+      await download(host, options, part);
+      const copy = await drill(host, part, join(scratch, "drill"));
+      const { hash, compactRevision } = await hashAtRevision(client, copy.hashRevision);
+      const original = { hash, revision: copy.hashRevision, compactRevision: Number(compactRevision) };
+      return { copy, original, digest: () => digestFile(host.disk, part) };
+    },
+    compareWithPeers: (hash) => compareWithPeers(host, options, hash),
+    async describe() {
+      const { header, members } = await client.call(methods.memberList, {}, { timeoutMs });
+      return {
+        clusterId: hex(header?.clusterId ?? 0n),
+        endpoint,
+        peerUrls: members.flatMap(({ peerURLs }) => peerURLs),
+      };
+    },
+    encrypt: ({ source, target }) => encryptFile(host.disk, encrypter, source, target),
+  };
 }
 
 /** The member hashes the file that it sent, so only its peers can reveal corruption on its disk. Unreachable peers are skipped. */
-async function compareWithPeers({ log }: RestoreHost, options: SaveOptions, copy: FileHash): Promise<void> {
+async function compareWithPeers({ log }: RestoreHost, options: SaveOptions, copy: KeyValueHash): Promise<void> {
   const { client, endpoint, timeoutMs } = options;
   const { header, members } = await client.call(methods.memberList, {}, { timeoutMs });
   const peers = members.filter(
@@ -148,24 +108,26 @@ async function compareWithPeers({ log }: RestoreHost, options: SaveOptions, copy
   const differing = responses.filter((hash) => hash !== undefined && hash !== copy.hash);
   if (differing.length === 0) return;
   const advice = "compare `etcdctl endpoint hashkv --cluster`";
-  if (differing.some((hash) => differing.filter((other) => other === hash).length >= quorumSize(peers.length + 1))) {
+  const votesFor = (hash: number | undefined): number => responses.filter((each) => each === hash).length;
+  const votes = { agreeing: votesFor(copy.hash), differing: [...new Set(differing)].map(votesFor) };
+  if (memberVerdict({ ...votes, members: peers.length + 1, isVerified: true }) === "peers") {
     throw new Error(
-      `${endpoint} is corrupt: its HashKV at revision ${copy.hashRevision} differs from that of a majority; back up another member, and ${advice}`,
+      `${endpoint} is corrupt: its HashKV at revision ${copy.revision} differs from that of a majority; back up another member, and ${advice}`,
     );
   }
-  log.warn("the members' data differs", { revision: copy.hashRevision, advice });
+  log.warn("the members' data differs", { revision: copy.revision, advice });
 }
 
 async function hashOfPeer(
   { connect, timeoutMs }: SaveOptions,
   { ID, clientURLs }: Member,
-  copy: FileHash,
+  copy: KeyValueHash,
 ): Promise<number> {
   const client = await connect(clientURLs);
   try {
     const { header } = await client.call(methods.status, {}, { timeoutMs });
     if (header?.memberId !== ID) throw new Error("its client URL leads to another member");
-    const { hash, compactRevision } = await hashAtRevision(client, copy.hashRevision);
+    const { hash, compactRevision } = await hashAtRevision(client, copy.revision);
     if (Number(compactRevision) !== copy.compactRevision) throw new Error("its compact revision differs");
     return hash;
   } finally {

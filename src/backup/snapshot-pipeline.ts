@@ -1,0 +1,156 @@
+/**
+ * The steps of every saved, scheduled and base backup. The file gets its final name only after all have succeeded:
+ *
+ *     1. The source writes a snapshot to `*.part`, and hashes both that copy and the member.
+ *     2. The hashes are compared with each other and with the peers.
+ *     3. The file is encrypted, and published with its record. The retention is applied.
+ */
+import { join } from "node:path";
+import type { KeyValueHash } from "../mvcc/hash.ts";
+import { formatTimestamp } from "../platform/node/stderr-logger.ts";
+import { tryRemoveAsync } from "../platform/try-remove.ts";
+import type { VerifyOutput } from "./backup-tool.ts";
+import { type BackupMetadata, backupName, removeStaleTempFiles } from "./catalog.ts";
+import type { FileDigest } from "./encrypt.ts";
+import { type Published, publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
+import type { RetentionJob } from "./snapshot-retention.ts";
+import type { DirectoryHost } from "./store/directory-store.ts";
+import type { ObjectStore } from "./store/object-store.ts";
+
+export interface SnapshotCopy {
+  readonly copy: VerifyOutput;
+  /** The member's HashKV at the revision of the copy; undefined if it was compacted meanwhile. */
+  readonly original: KeyValueHash | undefined;
+  readonly digest: () => Promise<FileDigest>;
+}
+
+/** A member in this process, or one that a client reaches. */
+export interface SnapshotSource<Copy extends SnapshotCopy> {
+  /** For messages. */
+  readonly name: string;
+  /** Names the temporary files. No concurrent backup to the same directory has it. */
+  readonly id: string;
+  /** Replaces and fsyncs `part`. @param scratch - an empty directory. */
+  take(part: string, scratch: string): Promise<Copy>;
+  onMismatch?(): Promise<unknown>;
+  /** @throws {Error} if a majority has another hash. */
+  compareWithPeers(hash: KeyValueHash): Promise<void>;
+  describe(): Promise<Pick<BackupMetadata, "clusterId" | "endpoint" | "peerUrls">>;
+  encrypt(files: { readonly source: string; readonly target: string }): Promise<FileDigest>;
+}
+
+export interface SnapshotJob extends Pick<RetentionJob, "retention" | "schedule" | "signal"> {
+  /** The destination or, with a bucket, a scratch directory that the caller removes. */
+  readonly directory: string;
+  readonly bucket?: ObjectStore | undefined;
+  /** age recipients; empty disables encryption. */
+  readonly recipients: readonly string[];
+  /** See {@link BackupMetadata.unconfirmed}. */
+  readonly isUnconfirmed?: boolean;
+  /** Called once the copy has passed the comparisons. */
+  readonly onVerified?: () => void;
+}
+
+export interface SavedBackup extends Published {
+  readonly name: string;
+}
+
+/** A concurrent compaction makes the hashes incomparable, and the backup is retried. */
+const attemptsMax = 3;
+
+export function tempFilesOf(directory: string, id: string): [part: string, encrypted: string, scratch: string] {
+  const part = join(directory, `.saving-${id}.part`);
+  return [part, `${part}.age`, `${part}.scratch`];
+}
+
+/** @throws {Error} if no verified backup was produced. Only earlier backups remain in the destination then. */
+export async function saveSnapshot<Copy extends SnapshotCopy>(
+  host: DirectoryHost,
+  source: SnapshotSource<Copy>,
+  job: SnapshotJob,
+): Promise<SavedBackup & { readonly taken: Copy }> {
+  const { disk, clock, log } = host;
+  const { directory, recipients } = job;
+  const tempFiles = tempFilesOf(directory, source.id);
+  const [part, encrypted, scratch] = tempFiles;
+  await disk.makeDirectoryAsync(directory);
+  // Left over from a killed backup.
+  for (const path of tempFiles) await disk.removeAsync(path, { recursive: true });
+  await removeStaleTempFiles(host, directory, clock.now());
+  try {
+    const { taken, hash } = await takeVerified(host, source, part, scratch);
+    await source.compareWithPeers(hash);
+    job.onVerified?.();
+    const { clusterId, ...member } = await source.describe();
+    const isEncrypted = recipients.length > 0;
+    const digest = await (isEncrypted ? source.encrypt({ source: part, target: encrypted }) : taken.digest());
+    const verifiedAt = formatTimestamp(clock.now());
+    const facts: BackupMetadata = {
+      clusterId,
+      createdAt: verifiedAt,
+      revision: hash.revision,
+      hash: hash.hash,
+      compactRevision: hash.compactRevision,
+      ...digest,
+      recipients,
+      verifiedAt,
+      ...member,
+      ...(job.isUnconfirmed === true && { unconfirmed: true }),
+    };
+    return { taken, ...(await publish(host, job, isEncrypted ? encrypted : part, facts)) };
+  } finally {
+    for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });
+  }
+}
+
+async function takeVerified<Copy extends SnapshotCopy>(
+  { disk, log }: DirectoryHost,
+  source: SnapshotSource<Copy>,
+  part: string,
+  scratch: string,
+): Promise<{ readonly taken: Copy; readonly hash: KeyValueHash }> {
+  for (let attempt = 1; ; attempt++) {
+    await disk.makeDirectoryAsync(scratch);
+    const taken = await source.take(part, scratch);
+    const { copy, original } = taken;
+    if (copy.hashRevision === original?.revision && copy.compactRevision === original.compactRevision) {
+      if (copy.hash === original.hash) return { taken, hash: original };
+      await source.onMismatch?.();
+      throw new Error(
+        `the restored copy differs from ${source.name}: HashKV at revision ${original.revision} is ${copy.hash} in ` +
+          `the copy and ${original.hash} in the member`,
+      );
+    }
+    if (attempt === attemptsMax) {
+      throw new Error(
+        `${source.name} was compacted during each of ${attemptsMax} attempts; the hashes could not be compared`,
+      );
+    }
+    log
+      .withCaller("backup/snapshot-pipeline.ts")
+      .warn("the store was compacted during the backup; retrying", { attempt });
+  }
+}
+
+async function publish(
+  host: DirectoryHost,
+  job: SnapshotJob,
+  path: string,
+  facts: BackupMetadata,
+): Promise<SavedBackup> {
+  const { disk, log } = host;
+  const { directory, bucket } = job;
+  const name = await unusedName(host, directory, facts);
+  const named = { ...job, name, facts, log };
+  if (bucket === undefined) return { name, ...(await publishInDirectory(host, { directory, path }, named)) };
+  await disk.renameAsync(path, join(directory, name));
+  return { name, ...(await publishInBucket(bucket, { disk, directory }, named)) };
+}
+
+/** Backups to one directory may finish in the same second; the later one is then named after the next second. */
+async function unusedName({ disk }: DirectoryHost, directory: string, facts: BackupMetadata): Promise<string> {
+  for (let at = Date.parse(facts.createdAt); ; at += 1000) {
+    const name = backupName(facts.clusterId, new Date(at).toISOString(), facts.revision, facts.recipients.length > 0);
+    if ((await disk.statAsync(join(directory, name))) === undefined) return name;
+  }
+}
