@@ -52,7 +52,7 @@ export class RenewalQueue {
   #isFinished = false;
   #isClosed = false;
   #permissionCheck: Job | undefined;
-  #job: Job | undefined;
+  #isScheduled = false;
 
   constructor(context: ServiceContext, call: StreamCall) {
     this.#context = context;
@@ -89,18 +89,16 @@ export class RenewalQueue {
   }
 
   #schedule(): void {
-    this.#job ??= slicerOf(this.#context.member.platform.clock).defer(
-      "lease renewal",
-      this.#advance(),
-      () => undefined,
-    );
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    slicerOf(this.#context.member.platform.clock).defer("lease renewal", this.#advance(), () => undefined);
   }
 
   *#advance(): Steps<void> {
     while (!this.#isClosed && (this.#respondToOldest() || this.#startParked())) {
       if (this.#context.meter.spend()) yield;
     }
-    this.#job = undefined;
+    this.#isScheduled = false;
     if (this.#isFinished && this.#window.length === 0) this.#call.end();
   }
 
