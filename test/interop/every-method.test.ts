@@ -199,7 +199,12 @@ describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "every method
       await cluster.join("upstream", { isLearner: true, command: etcd }),
     ];
     await waitForVersion37(learners);
-    await compare(learners);
+    // Only quorate defragments a learner.
+    await compare(
+      learners,
+      undefined,
+      requests.filter(([name]) => name !== "defragment"),
+    );
   });
 
   test("a member without a leader, for a client that requires one", async () => {
