@@ -15,7 +15,8 @@ import {
 
 export type DirectoryHost = Pick<Platform, "disk" | "random" | "clock" | "log">;
 
-const chunkBytes = 1 << 20;
+/** Each chunk is a new buffer. Larger ones accumulate faster than a member near its memory limit collects them. */
+const chunkBytes = 128 << 10;
 /** Bounds how long an fsync of the WAL on the same device waits for this file. */
 const unsyncedBytesMax = 8 << 20;
 const renameAttemptsMax = 5;
