@@ -1,7 +1,7 @@
 /** The member's backup repositories, as the reason not to bootstrap an empty cluster and as the source of a restore. */
 import { describePoint } from "../backup/repository/repository.ts";
 import { summarizeTimelines, type TimelineSummary } from "../backup/repository/timeline-summary.ts";
-import type { ObjectStore } from "../backup/store/object-store.ts";
+import { type ObjectStore, StoreError } from "../backup/store/object-store.ts";
 import { messageOf } from "../base/errors.ts";
 import { formatId } from "../membership/member.ts";
 import { planRestore, type RestorePlan } from "../offline/restore/restore-plan.ts";
@@ -90,7 +90,7 @@ export class BackupSource {
       // An unreadable file fails before the download.
       await this.#options.identities();
       return this.#select(urls, choice).catch(async (error: unknown) => {
-        if (error instanceof Wait) throw error;
+        if (error instanceof Wait || error instanceof StoreError) throw error;
         throw new Wait(`cannot select the latest state: ${messageOf(error)}`, await this.#advise(urls[0], choice));
       });
     });
