@@ -83,6 +83,7 @@ const suites = [
   },
   {
     ...common,
+    ...sampled,
     name: "s3",
     include: ["test/s3/*.test.ts"],
     globalSetup: ["test/s3/install-programs.ts"],
@@ -106,7 +107,7 @@ const suites = [
     include: ["test/console/*.test.ts"],
     globalSetup: ["test/console/install-programs.ts"],
   },
-  { ...sequential, name: "upgrade", include: ["test/upgrade/*.test.ts"] },
+  { ...sequential, ...sampled, name: "upgrade", include: ["test/upgrade/*.test.ts"] },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];
 

@@ -41,4 +41,8 @@ export const nightlyFiles: readonly string[] = [
   // test/helm/compatibility.test.ts, test/helm/templates.test.ts
   "test/helm/installations.test.ts",
   "test/helm/rehearsal.test.ts",
+  // sim/auto-join/restores.test.ts
+  "test/s3/rehearsal.test.ts",
+  // test/backup/format.test.ts
+  "test/upgrade/backup.test.ts",
 ];
