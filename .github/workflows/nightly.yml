@@ -24,13 +24,13 @@ jobs:
           - differential-full
           - upstream-full
           - simulator-full mutations-full
-          - interop-full upgrade-oldest
+          - interop-full upgrade-full upgrade-oldest
           - runbooks-full
           - long-full tests-26
           - long-oldest interop-oldest
           - kubernetes
           - installation-full node-24 node-newest
-          - s3 control-plane helm-full console
+          - s3-full control-plane helm-full console
           - fuzz-full torture-full
           - soak
           - audit
