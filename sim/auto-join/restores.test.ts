@@ -1,6 +1,7 @@
 /** Which backup empty members restore, what they advise otherwise, and the lineage of the restored cluster. */
 import { expect, test, vi } from "vitest";
 import type { Timeline } from "../../src/backup/repository/timeline.ts";
+import { StoreError } from "../../src/backup/store/object-store.ts";
 import { initialClusterOf } from "../run/recover-machines.ts";
 import type { Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
@@ -54,11 +55,71 @@ function manifests(objects: ReadonlyMap<string, Uint8Array>): Timeline[] {
   );
 }
 
+/** Replaces the peer URLs of timeline 1. Release 0.3 writes none. */
+function recordUrls(objects: Map<string, Uint8Array>, peerUrls: string[] | undefined): void {
+  const [first] = manifests(objects);
+  objects.set(`timelines/${first.id}/timeline.json`, Buffer.from(JSON.stringify({ ...first, peerUrls })));
+}
+
+test.each([true, false])(
+  "new machines restore an upgraded deployment; its first URLs are known: %s",
+  async (isKnown) => {
+    const { fleet, m1, objects } = await backedUp();
+    recordUrls(objects, undefined);
+    await serveEmpty(fleet, m1);
+    const [, second] = manifests(objects);
+    const parent = { ...second.parent, peerUrls: undefined };
+    if (!isKnown)
+      objects.set(`timelines/${second.id}/timeline.json`, Buffer.from(JSON.stringify({ ...second, parent })));
+    const stale = fleet.addMachine();
+    const wait = await waitEmpty(
+      fleet,
+      stale,
+      `--initial-cluster=${initialClusterOf([stale])}`,
+      "--quorate-auto-join-timeline=1",
+    );
+    expect(advisedFlags(wait)).toEqual([expect.stringContaining(second.id)]);
+    fleet.halt(stale);
+    await serveEmpty(fleet, fleet.addMachine());
+    expect(manifests(objects)[2].parent?.timeline).toBe(second.id);
+    await fleet.finish();
+  },
+);
+
+test("the uploader adds missing peer URLs to the manifest, and bounds the former ones", async () => {
+  const { fleet, m1, objects } = await backedUp();
+  fleet.start(m1);
+  const former = Array.from({ length: 500 }, (_, count) => `http://former-${count}:2380`);
+  for (const recorded of [undefined, former]) {
+    recordUrls(objects, recorded);
+    await fleet.runFor(35_000);
+    const { peerUrls = [] } = manifests(objects)[0];
+    expect([peerUrls[0], peerUrls.at(-1)]).toEqual([recorded?.[0] ?? m1.peerUrl, m1.peerUrl]);
+    expect(peerUrls.length).toBeLessThan(100);
+  }
+  await fleet.finish();
+});
+
+test("a moved cluster is restored twice, although the store denies overwrites", async () => {
+  const { fleet, m1, objects } = await backedUp();
+  recordUrls(objects, ["http://former:2380"]);
+  let denied = 0;
+  fleet.world.backupStore.onPut = (key, bytes) => {
+    if (!key.endsWith("/timeline.json") || !objects.has(key)) return bytes;
+    denied++;
+    throw new StoreError("access denied", false);
+  };
+  fleet.start(m1);
+  await fleet.runFor(65_000);
+  expect(denied).toBe(1);
+  expect((await fleet.metricsOf(m1)).value("quorate_backup_failures_total")).toBe(0);
+  for (let count = 0; count < 2; count++) await serveEmpty(fleet, m1);
+  await fleet.finish();
+});
+
 test.each([true, false])("production does not restore a rehearsal; its manifest has peer URLs: %s", async (hasUrls) => {
   const { fleet, m1, objects } = await backedUp();
-  const [first] = manifests(objects);
-  if (!hasUrls)
-    objects.set(`timelines/${first.id}/timeline.json`, Buffer.from(JSON.stringify({ ...first, peerUrls: undefined })));
+  if (!hasUrls) recordUrls(objects, undefined);
   expect(await serveEmpty(fleet, fleet.addMachine())).toMatch(/m1-.*m2-/);
   const wait = await waitEmpty(fleet, m1);
   expect(wait).toContain("several deployments");

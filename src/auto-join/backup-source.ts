@@ -155,7 +155,7 @@ export class BackupSource {
     const { source, timeline: selected } = this.#options;
     const cluster = choice.describeCluster(clusterId);
     const newest = choice.timelines.at(-1)?.timeline.id;
-    if (source === undefined && !choice.isLocal(clusterId))
+    if (source === undefined && choice.isForeign(clusterId))
       yield `this deployment will write to the repository of ${cluster}; a rehearsal must use --quorate-auto-join-restore-url instead`;
     if (selected === undefined && choice.mayBeCopy(clusterId))
       yield `the latest state is of ${cluster}; check that it was not a rehearsal`;

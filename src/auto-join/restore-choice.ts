@@ -4,7 +4,7 @@
  *     no timeline is selected    the latest state, if all backups are of one deployment
  *     a timeline is selected     that timeline, unless a restorable timeline of the same deployment continues it
  */
-import { deploymentOf, recordedPeerUrls, type Writer } from "../backup/repository/deployment.ts";
+import { otherDeployments, recordedPeerUrls, type Writer, writersOf } from "../backup/repository/deployment.ts";
 import { mayHaveRestartedEmpty, relate } from "../backup/repository/lineage.ts";
 import { getMetadata } from "../backup/repository/snapshots.ts";
 import { describeLastWrite, summarizeTimelines, type TimelineSummary } from "../backup/repository/timeline-summary.ts";
@@ -23,7 +23,7 @@ export interface RepositoryContents {
 /** Of the saved snapshots, it reads the record of each cluster's newest. */
 export async function readContents(store: ObjectStore): Promise<RepositoryContents> {
   const { summaries } = await summarizeTimelines(store);
-  const writers: Writer[] = summaries.map(({ timeline }) => timeline);
+  const writers = writersOf(summaries.map(({ timeline }) => timeline));
   const newest = new Map((await listSavedSnapshots(store)).map(({ clusterId, key }) => [clusterId, key]));
   for (const [clusterId, key] of newest) {
     const record = await getMetadata(store, key).catch(unlessPermanent);
@@ -47,12 +47,11 @@ export class RestoreChoice {
 
   /** @throws {Error} that names two of them. */
   requireOneDeployment(): void {
-    const first = this.#writers.at(0)?.clusterId ?? localCluster;
-    const deployment = this.#deploymentOf(first);
-    const other = this.#writers.findLast(({ clusterId }) => !deployment.has(clusterId));
+    const first = this.#writers.find(({ peerUrls }) => peerUrls !== undefined)?.clusterId ?? localCluster;
+    const other = this.#othersThan(first).findLast((id) => id !== localCluster);
     if (other === undefined) return;
     throw new Error(
-      `the backups are of several deployments: ${this.describeCluster(first)}, and ${this.describeCluster(other.clusterId)}`,
+      `the backups are of several deployments: ${this.describeCluster(first)}, and ${this.describeCluster(other)}`,
     );
   }
 
@@ -60,17 +59,21 @@ export class RestoreChoice {
   successorOf(id: string | undefined): Timeline | undefined {
     const selected = this.timelines.find(({ timeline }) => timeline.id === id);
     if (selected === undefined) return undefined;
-    const deployment = this.#deploymentOf(selected.timeline.clusterId);
+    const others = this.#othersThan(selected.timeline.clusterId);
     return this.timelines.findLast((later) => {
       const { clusterId } = later.timeline;
-      const isSameDeployment = deployment.has(clusterId) || this.isLocal(clusterId);
+      const isSameDeployment = !others.includes(clusterId) || this.isLocal(clusterId);
       return later.bases.length > 0 && isSameDeployment && this.#continues(later, selected);
     })?.timeline;
   }
 
-  /** A cluster that has recorded no peer URLs counts as one of this deployment. */
+  /** A cluster with unknown peer URLs is neither local nor foreign. */
   isLocal(clusterId: string): boolean {
-    return this.#deploymentOf(localCluster).has(clusterId);
+    return this.#urlsOf(clusterId) !== undefined && !this.isForeign(clusterId);
+  }
+
+  isForeign(clusterId: string): boolean {
+    return this.#othersThan(localCluster).includes(clusterId);
   }
 
   /** Whether the cluster shares the repository, and nothing shows where it ran. */
@@ -92,8 +95,8 @@ export class RestoreChoice {
     return this.#writers.findLast(({ clusterId, peerUrls }) => clusterId === id && peerUrls !== undefined)?.peerUrls;
   }
 
-  #deploymentOf(clusterId: string): Set<string> {
-    return deploymentOf(clusterId, [...this.#writers, { clusterId: localCluster }], this.#localUrls);
+  #othersThan(clusterId: string): string[] {
+    return otherDeployments(clusterId, [...this.#writers, { clusterId: localCluster, peerUrls: this.#localUrls }]);
   }
 
   #continues(later: TimelineSummary, selected: TimelineSummary): boolean {

@@ -2,10 +2,12 @@
 import type { BackupProblem } from "../../server/contract/backup-counters.ts";
 import type { BackupMetadata } from "../catalog.ts";
 import { type BasesFolder, listBasesFolder, recipientsDigest, writeNote } from "../repository/bases.ts";
+import { boundedPeerUrls } from "../repository/deployment.ts";
 import { type Base, type Note, noteKey } from "../repository/keys.ts";
 import { getMetadata } from "../repository/snapshots.ts";
 import { readManifest, type Timeline, writeTimeline } from "../repository/timeline.ts";
 import { readVerification, type Verification } from "../repository/verification.ts";
+import { isPermanent } from "../store/object-store.ts";
 import { BaseAges } from "./base-ages.ts";
 import type { BackupContext } from "./context.ts";
 
@@ -23,6 +25,8 @@ export class TimelineState {
   /** Of the intact bases with the highest index. */
   #records = new Map<string, BackupMetadata & { readonly digest: string }>();
   #listing: Promise<unknown> = Promise.resolve();
+  /** The peer URLs with which the store has denied an overwrite of the manifest. */
+  #deniedUrls = "";
 
   constructor(context: BackupContext, timeline: Timeline) {
     this.#context = context;
@@ -108,11 +112,14 @@ export class TimelineState {
     });
   }
 
-  /** Picks up `quorate backup adopt`, and replaces a manifest that is missing or corrupt. */
+  /** Picks up `quorate backup adopt`, adds new peer URLs, and replaces a manifest that is missing or corrupt. */
   async maintainManifest(): Promise<void> {
     const { store, log } = this.#context;
     const stored = await readManifest(store, this.timeline.id, this.signal);
-    if (stored !== undefined) return void (this.timeline = stored);
+    if (stored !== undefined) {
+      this.timeline = stored;
+      return this.#recordPeerUrls();
+    }
     await writeTimeline(store, this.timeline, this.signal);
     log.warn("replaced the missing or corrupt manifest of the backup timeline", { timeline: this.timeline.id });
   }
@@ -123,6 +130,23 @@ export class TimelineState {
 
   get #hasOnlyNotes(): boolean {
     return this.#folder.keys.size === this.notes.length;
+  }
+
+  /** A failure does not stop the backup. The oldest URLs stay, because they connect the cluster with its predecessor. */
+  async #recordPeerUrls(): Promise<void> {
+    const { store, member, log } = this.#context;
+    const { id, peerUrls: recorded = [] } = this.timeline;
+    const current = member.membership.members().flatMap(({ peerUrls }) => peerUrls);
+    if (current.every((url) => recorded.includes(url)) || current.join() === this.#deniedUrls) return;
+    const timeline = { ...this.timeline, peerUrls: [...new Set([...boundedPeerUrls(recorded), ...current])] };
+    try {
+      await writeTimeline(store, timeline, this.signal);
+      this.timeline = timeline;
+    } catch (error) {
+      this.signal.throwIfAborted();
+      if (isPermanent(error)) this.#deniedUrls = current.join();
+      log.warn("failed to record the peer URLs in the backup timeline", { timeline: id, error });
+    }
   }
 
   /** Keeps a slow listing from replacing newer knowledge. */

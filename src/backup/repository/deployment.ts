@@ -15,25 +15,43 @@ export function recordedPeerUrls(value: unknown): string[] | undefined {
   return Array.isArray(value) && value.length > 0 && value.every((url) => typeof url === "string") ? value : undefined;
 }
 
+/** The first URLs that fit a record. Earlier releases read at most 4 KiB of `restored-from.json`. */
+export function boundedPeerUrls(urls: readonly string[]): string[] {
+  let bytes = 0;
+  return urls.filter((url) => (bytes += Buffer.byteLength(JSON.stringify(url))) <= 2048);
+}
+
+interface TimelineWriter extends Writer {
+  readonly id: string;
+  readonly parent: { readonly timeline: string; readonly peerUrls?: unknown } | null;
+}
+
+/** A timeline's URLs are in its own manifest, and in those of the timelines that were restored from it. */
+export function writersOf(timelines: readonly TimelineWriter[]): Writer[] {
+  return timelines.flatMap((timeline) => [
+    timeline,
+    ...timelines
+      .filter(({ parent }) => parent?.timeline === timeline.id)
+      .map(({ parent }) => ({ clusterId: timeline.clusterId, peerUrls: recordedPeerUrls(parent?.peerUrls) })),
+  ]);
+}
+
 /**
- * The IDs of the clusters that share a peer URL with `clusterId`, directly or through other clusters.
- *
- * @param assumedUrls - stand in for those of a cluster that has recorded none.
+ * The IDs of the clusters that share no peer URL with `clusterId`, directly or through other clusters, in the order of
+ * `writers`. A cluster with unknown URLs differs from none.
  */
-export function deploymentOf(
-  clusterId: string,
-  writers: readonly Writer[],
-  assumedUrls: readonly string[],
-): Set<string> {
-  const urlsOf = (id: string): readonly string[] => {
-    const urls = writers.flatMap((writer) => (writer.clusterId === id ? (writer.peerUrls ?? []) : []));
-    return urls.length > 0 ? urls : assumedUrls;
-  };
-  const ids = new Set([clusterId]);
-  for (const id of ids) {
-    const urls = urlsOf(id);
-    for (const other of writers)
-      if (urlsOf(other.clusterId).some((url) => urls.includes(url))) ids.add(other.clusterId);
+export function otherDeployments(clusterId: string, writers: readonly Writer[]): string[] {
+  const others = new Map<string, readonly string[]>();
+  for (const { clusterId: id, peerUrls } of writers)
+    if (peerUrls !== undefined) others.set(id, [...(others.get(id) ?? []), ...peerUrls]);
+  if (!others.has(clusterId)) return [];
+  const shared = new Set(others.get(clusterId));
+  for (const url of shared) {
+    for (const [id, urls] of others) {
+      if (!urls.includes(url)) continue;
+      others.delete(id);
+      for (const each of urls) shared.add(each);
+    }
   }
-  return ids;
+  return [...others.keys()];
 }

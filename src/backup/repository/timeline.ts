@@ -20,7 +20,7 @@ export interface Timeline {
   readonly supersedes?: Readonly<Record<string, number>> | undefined;
   /** Earlier timelines with the same cluster ID and another Raft log. Manifests of release 0.3 and earlier lack it. */
   readonly otherHistories?: readonly string[] | undefined;
-  /** The peer URLs of all members when the timeline began; see deployment.ts. */
+  /** The peer URLs that the members have had, oldest first; see deployment.ts. */
   readonly peerUrls?: readonly string[] | undefined;
 }
 
@@ -31,6 +31,8 @@ export interface TimelineParent {
   readonly revision: number;
   /** `gap`: the history continued, but some entries had not reached the repository. */
   readonly reason: "restore" | "gap";
+  /** Of the members in the restored database. The parent's own manifest may lack them. */
+  readonly peerUrls?: readonly string[] | undefined;
 }
 
 /** The cluster ID of a timeline that has lost its manifest and has no base record. */

@@ -1,8 +1,10 @@
 /** `quorate restore`: creates a member of a new cluster at a restore point. */
 import { createHash } from "node:crypto";
+import { boundedPeerUrls } from "../../backup/repository/deployment.ts";
 import { writeOrigin } from "../../backup/repository/origin.ts";
 import type { Point, Repository } from "../../backup/repository/repository.ts";
 import { clearCheckpoints } from "../../lease/lease-rows.ts";
+import { Membership } from "../../membership/membership.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
@@ -49,26 +51,29 @@ export async function restorePoint(
   const { cluster, point } = await createMember(platform, options, async ({ memberDir, databasePath: path }) => {
     const point = await materialize(platform, repository, plan, { ...options, path });
     const { index, revision } = point;
-    const parent = plan.timeline && ({ timeline: plan.timeline.id, index, revision, reason: "restore" } as const);
+    const { cluster, peerUrls } = await replaceCluster(platform, path, plan, { ...options, point });
+    const parent =
+      plan.timeline && ({ timeline: plan.timeline.id, index, revision, reason: "restore", peerUrls } as const);
     const origin = parent === undefined ? { clusterId: plan.clusterId } : { parent, parentClusterId: plan.clusterId };
     writeOrigin(platform.disk, memberDir, origin);
-    return {
-      cluster: await replaceCluster(platform, path, { ...options, point, source: plan.timeline?.id ?? plan.base.key }),
-      point,
-    };
+    return { cluster, point };
   });
   const startRevision = point.revision + options.bumpRevision;
   return { point, startRevision, clusterId: cluster.clusterId, memberCount: cluster.members.length };
 }
 
+/** @returns the new cluster, and the peer URLs of the replaced one if it wrote a timeline. */
 async function replaceCluster(
   { disk, clock, log }: Platform,
   path: string,
-  options: RestorePointOptions & { readonly point: Point; readonly source: string },
-): Promise<NewCluster> {
-  const { point, source } = options;
+  { timeline, base }: RestorePlan,
+  options: RestorePointOptions & { readonly point: Point },
+): Promise<{ readonly cluster: NewCluster; readonly peerUrls: readonly string[] }> {
+  const { point } = options;
+  const source = timeline?.id ?? base.key;
   const backend = await Backend.open(disk, clock, log, path, { batchIntervalMs: 3_600_000, noSync: true });
   try {
+    const replaced = timeline === undefined ? [] : Membership.open(backend, Infinity).members();
     trimMembers(backend, log);
     // The alarms name old members. New members raise their own.
     clearBucket(backend, buckets.alarm);
@@ -80,7 +85,7 @@ async function replaceCluster(
     addMembers(backend, cluster, log);
     writeConfState(backend, cluster.confState);
     await backend.commit();
-    return cluster;
+    return { cluster, peerUrls: boundedPeerUrls(replaced.flatMap(({ peerUrls }) => peerUrls)) };
   } finally {
     await backend.close();
   }

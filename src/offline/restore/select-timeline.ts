@@ -11,7 +11,7 @@
  *     possiblyReplaced     warning    the time is past the end of a timeline that another cluster has replaced
  *     otherDeployment      warning    the chosen timeline has other peer URLs than the first, as after a rehearsal
  */
-import { deploymentOf } from "../../backup/repository/deployment.ts";
+import { otherDeployments, writersOf } from "../../backup/repository/deployment.ts";
 import { familyOf, mayHaveRestartedEmpty, relate } from "../../backup/repository/lineage.ts";
 import { describePoint, type Repository } from "../../backup/repository/repository.ts";
 import { compareHistories } from "../../backup/repository/same-history.ts";
@@ -141,10 +141,11 @@ function possiblyReplaced({ target, all, summaries, chosen }: Selection): string
 function otherDeployment({ all, chosen, others }: Selection): string | undefined {
   const { id, clusterId, peerUrls } = chosen.timeline;
   if (peerUrls === undefined) return undefined;
-  const timelines = all.map(({ timeline }) => timeline);
-  const deployment = deploymentOf(clusterId, timelines, peerUrls);
-  if (deployment.has(timelines[0].clusterId)) return undefined;
-  const other = others.findLast(({ timeline }) => !deployment.has(timeline.clusterId));
+  const writers = writersOf(all.map(({ timeline }) => timeline));
+  const foreign = otherDeployments(clusterId, writers);
+  const first = writers.find((writer) => writer.peerUrls !== undefined) ?? chosen.timeline;
+  if (!foreign.includes(first.clusterId)) return undefined;
+  const other = others.findLast(({ timeline }) => foreign.includes(timeline.clusterId));
   if (other === undefined) return undefined;
   return `timeline ${id} was written at ${peerUrls.join(",")}, by another deployment than an earlier timeline; if that was a rehearsal, give --timeline ${other.timeline.id}`;
 }
