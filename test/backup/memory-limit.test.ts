@@ -101,6 +101,11 @@ test.runIf(process.platform === "linux")(
       await server.waitForLine("uploaded a base backup");
       await execute("etcdctl --endpoints $URL put a b; quorate backup base --endpoints $URL", { URL: server.endpoint });
       expect(await server.waitForLine("postponed the replay")).toBe(true);
+
+      const doctor = "quorate doctor --endpoints $URL || true";
+      expect(await execute(doctor, { URL: server.endpoint })).toContain(
+        "verification of the continuous backup is postponed",
+      );
     } finally {
       clearInterval(sampler);
       await server.stop();

@@ -38,8 +38,8 @@ export class BaseKeeper {
   /** The keys of the last base that this member took, and of the last one whose verification had a result. */
   #takenKey = "";
   #verifiedKey = "";
-  /** The last base whose replay did not fit the memory limit. */
-  #postponedKey = "";
+  /** The last base whose replay did not fit the memory limit, and the time of the verification before that. */
+  #postponed: { readonly key: string; readonly attemptedMs: number } | undefined;
   /** The time of the last failed verification that led to a full check. */
   #examinedFailureMs = 0;
   #running: Promise<unknown> | undefined;
@@ -64,6 +64,11 @@ export class BaseKeeper {
   get isUnreadable(): boolean {
     const { anchor } = this;
     return typeof anchor !== "string" && anchor.key === this.#checker.unreadableKey;
+  }
+
+  /** A verification from another machine ends this too. */
+  get isVerificationPostponed(): boolean {
+    return this.#postponed?.attemptedMs === this.#state.verification.attemptedMs;
   }
 
   /** This member has become the uploader, or the set of timelines has changed. */
@@ -150,6 +155,7 @@ export class BaseKeeper {
         () => true,
       );
       const isVerified = await this.#verifyNewest();
+      if (isVerified) this.#postponed = undefined;
       operation = "retention";
       if (anchor() !== undefined) await this.#prune(isVerified);
       operation = "base";
@@ -278,8 +284,8 @@ export class BaseKeeper {
   }
 
   #reportPostponed(key: string, error: MemoryLimitError): void {
-    if (key === this.#postponedKey) return;
-    this.#postponedKey = key;
+    if (key === this.#postponed?.key) return;
+    this.#postponed = { key, attemptedMs: this.#state.verification.attemptedMs };
     const { log, member } = this.#context;
     const advice = "raise the memory limit, or run `quorate backup verify` regularly on another machine";
     log.warn("postponed the replay of the backup until it fits the memory limit", { error, advice });

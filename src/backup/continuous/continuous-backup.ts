@@ -104,6 +104,10 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     return this.#role?.state.verification ?? { attemptedMs: 0, succeededMs: 0 };
   }
 
+  get isVerificationPostponed(): boolean {
+    return this.#role?.isUploader === true && this.#role.bases.isVerificationPostponed;
+  }
+
   start(): void {
     const { disk } = this.#member.platform;
     this.#parts.lag.start();

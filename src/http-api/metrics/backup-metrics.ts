@@ -53,6 +53,9 @@ function registerContinuous(registry: MetricsRegistry, backup: ContinuousBackupC
     "When a replay of the timeline last matched the recorded hashes; 0 if never.",
     () => seconds(backup.verification.succeededMs),
   );
+  gauge("verification_postponed", "1 while a replay of the timeline is due, but does not fit the memory limit.", () =>
+    backup.isVerificationPostponed ? 1 : 0,
+  );
   registry.counter("quorate_backup_failures_total", "Failed operations of the continuous backup.", () =>
     (["base", "changes", "retention"] as const).map((operation) => ({
       labels: { operation },

@@ -39,6 +39,8 @@ export interface ContinuousBackupCounters {
   readonly problems: readonly BackupProblem[];
   readonly lastBaseAt: number;
   readonly verification: { readonly attemptedMs: number; readonly succeededMs: number };
+  /** A replay is due, but does not fit the memory limit. */
+  readonly isVerificationPostponed: boolean;
   readonly totals: {
     readonly failures: Readonly<Record<"base" | "changes" | "retention", number>>;
     readonly gaps: number;

@@ -571,6 +571,16 @@ groups:
           summary: The last verification of the continuous backup of {{ $labels.job }} failed.
           runbook_url: docs/operations/troubleshooting.md#quoratebackupverificationfailed
 
+      - alert: QuorateBackupVerificationPostponed
+        expr: |
+          max by (cluster, namespace, job) (quorate_backup_verification_postponed) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The verification of the continuous backup of {{ $labels.job }} does not fit the memory limit.
+          runbook_url: docs/operations/troubleshooting.md#quoratebackupverificationpostponed
+
       - alert: QuorateScheduledBackupFailed
         expr: |
           increase(quorate_backup_runs_total{result="failure"}[1h]) > 0

@@ -40,6 +40,12 @@ const problemTexts = {
   },
 };
 
+const postponedTexts = {
+  summary: "The verification of the continuous backup is postponed",
+  evidence: ["the replay does not fit the memory limit; the server log shows how much it needs"],
+  advice: "Raise the memory limit, or run quorate backup verify --newest on another machine after each base.",
+};
+
 export function checkBackups(observation: Observation, options: BackupOptions): Draft[] {
   const { maxBackupAgeMs = defaultBackupAgeMs, backupDirectory } = options;
   const reporting = (name: string): ObservedMember[] =>
@@ -90,7 +96,8 @@ function checkContinuous(members: readonly ObservedMember[], observation: Observ
     return [{ ...finding, summary, steps: [...steps, change("low", thisMachine, again, consequence)] }];
   }
   const isEmpty = latest("window_end_timestamp_seconds") === 0 && latest("failures_total") > 0;
-  return isEmpty ? [{ ...finding, summary: "The continuous backup has nothing to restore", steps }] : [];
+  if (isEmpty) return [{ ...finding, summary: "The continuous backup has nothing to restore", steps }];
+  return latest("verification_postponed") === 1 ? [{ ...finding, ...postponedTexts }] : [];
 }
 
 function baseStep(observation: Observation): Step {
