@@ -1,4 +1,4 @@
-import { createServer, type AddressInfo } from "node:net";
+import { connect, createServer, type AddressInfo } from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { WebSocketClient } from "../../../test/gateway-transcripts/web-socket.ts";
 import { GrpcServer } from "../../grpc/server.ts";
@@ -65,4 +65,22 @@ test("a request may come in thousands of frames, and a large response is one fra
   ]);
   expect(JSON.parse(frames.map(({ payload }) => payload.toString()).join(""))).toHaveProperty("kvs.length", kvs.length);
   client.close();
+});
+
+test("the last ping of a client with a large backlog gets its pong", async () => {
+  const socket = connect(Number(new URL(await start()).port), "127.0.0.1");
+  const ping = (fill: string): Buffer =>
+    Buffer.concat([Uint8Array.of(0x89, 0x80 | 125, 0, 0, 0, 0), Buffer.alloc(125, fill)]);
+  socket.write(
+    "GET /v3/kv/range HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
+      "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n",
+  );
+  socket.write(Buffer.alloc(131 * 150_000, ping("-")));
+  socket.write(ping("!"));
+  // Unsolicited pongs exceed the kernel's buffers, so the server has read the ping when they are written.
+  await new Promise((resolve) => socket.write(Buffer.alloc(131 * 100_000, ping("-").fill(0x8a, 0, 1)), resolve));
+  let hasPong = false;
+  socket.on("data", (chunk: Buffer) => (hasPong ||= chunk.includes("!")));
+  await expect.poll(() => hasPong, { timeout: 30_000 }).toBe(true);
+  socket.destroy();
 });

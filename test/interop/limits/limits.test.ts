@@ -1,0 +1,59 @@
+/**
+ * Runs a well-behaved client just above each limit and at ten times it, on quorate and on upstream etcd. Either the result is
+ * upstream's, or it is the error that docs/reference/limits.md names. `QUORATE_SAMPLE=1` selects the quick rows.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { eventually } from "../../support/eventually.ts";
+import { program, root } from "../../support/process.ts";
+import { requireUpstreamEtcd, titleFor, upstreamEtcd } from "../upstream-etcd.ts";
+import { connectionRows } from "./connection-rows.ts";
+import { gatewayRows } from "./gateway-rows.ts";
+import { requestRows } from "./request-rows.ts";
+import type { Row } from "./row.ts";
+import { Target } from "./target.ts";
+
+const rows = [...connectionRows, ...requestRows, ...gatewayRows];
+const cells = rows.flatMap((row) =>
+  (row.factors ?? [1.1, 10])
+    .filter((_, index) => process.env["QUORATE_SAMPLE"] !== "1" || (row.isQuick === true && index === 0))
+    .map((factor) => [row.name, Math.ceil(row.limit * factor), row] as const),
+);
+
+/** @returns "ok", or the client's distinct errors. */
+async function outcomesOf(etcd: string, row: Row, amount: number): Promise<string[]> {
+  const target = new Target(etcd, row);
+  onTestFinished(() => target.stop());
+  await target.start();
+  const outcome = await row.run(target, amount).then(() => "ok", String);
+  await eventually("a new client is served", () => target.client().put("new", 1));
+  await target.stop();
+  return outcome.split("\n");
+}
+
+describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "limits"), () => {
+  test.for(cells)("%s: %i", async ([, amount, row], { annotate }) => {
+    const quorate = await outcomesOf(program("etcd"), row, amount);
+    await annotate(quorate.join("; "), "quorate");
+    const upstream = await outcomesOf(requireUpstreamEtcd("3.7").etcd, row, amount);
+    await annotate(upstream.join("; "), "upstream");
+    const unexpected = (outcomes: string[], allowed: string | RegExp | undefined): string[] =>
+      outcomes.filter(
+        (text) => !(row.sharedError ?? /^ok$/).test(text) && (allowed === undefined || !text.match(allowed)),
+      );
+    expect({ quorate: unexpected(quorate, row.ownError), upstream: unexpected(upstream, row.upstreamError) }).toEqual({
+      quorate: [],
+      upstream: [],
+    });
+  });
+});
+
+test.each(rows.filter(({ ownError }) => ownError !== undefined))(
+  "the reference names the error of $name",
+  ({ name, ownError = "" }) => {
+    const lines = readFileSync(join(root, "docs/reference/limits.md"), "utf8").split("\n");
+    const line = lines.find((text) => text.startsWith(`| ${name} |`));
+    for (const error of ownError.split("|")) expect(line).toContain(error);
+  },
+);
