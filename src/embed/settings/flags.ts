@@ -178,7 +178,12 @@ export const flags = {
     0xffff_ffff,
     "Maximum number of concurrent streams on one client connection.",
   ),
-  "grpc-keepalive-min-time": flag("Member", duration, 5000, "Minimum interval between keepalive pings from a client."),
+  "grpc-keepalive-min-time": flag(
+    "Member",
+    duration,
+    5000,
+    "Minimum interval between keepalive pings from a client, except on a TLS port that also serves HTTP.",
+  ),
   "grpc-keepalive-interval": flag(
     "Member",
     duration,
