@@ -141,7 +141,7 @@ export const connectionRows: readonly Row[] = [
       }
       // Streams are counted once a second.
       await sleep(2000);
-      await concurrently(finishers.length, (index) => finishers[index]());
+      while (finishers.length > 0) await concurrently(256, () => finishers.pop()!());
     },
   },
   {

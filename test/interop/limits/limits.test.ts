@@ -33,7 +33,7 @@ async function outcomesOf(etcd: string, row: Row, amount: number): Promise<strin
 }
 
 describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "limits"), () => {
-  test.for(cells)("%s: %i", async ([, amount, row], { annotate }) => {
+  test.for(cells)("%s: %i", { timeout: 900_000 }, async ([, amount, row], { annotate }) => {
     const quorate = await outcomesOf(program("etcd"), row, amount);
     await annotate(quorate.join("; "), "quorate");
     const upstream = await outcomesOf(requireUpstreamEtcd("3.7").etcd, row, amount);

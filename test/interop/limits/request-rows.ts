@@ -233,10 +233,8 @@ export const requestRows: readonly Row[] = [
     async run(target, seconds) {
       await target.member.stop();
       const restart = sleep(seconds * 1000).then(() => target.startMember());
-      await target
-        .client()
-        .call(methods.put, { key }, { "grpc-timeout": "200S" })
-        .finally(() => restart);
+      const put = target.client().call(methods.put, { key }, { "grpc-timeout": "200S" });
+      await concurrently(2, (index) => [restart, put][index]);
     },
   },
 ];
