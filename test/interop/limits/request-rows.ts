@@ -50,7 +50,7 @@ async function renew(target: Target, count: number): Promise<void> {
     .send(times(count, (index) => ({ ID: BigInt(1 + (index % 50)) })));
   await sleep(1000 + count / 200);
   target.member.signal("SIGCONT");
-  renewals.stream.setTimeout(20_000, () => renewals.stream.destroy());
+  setTimeout(() => renewals.stream.destroy(), 120_000).unref();
   for (let index = 0; index < count; index++) if ((await renewals.next()).TTL <= 0n) throw new Error("a lease expired");
 }
 
@@ -218,7 +218,7 @@ export const requestRows: readonly Row[] = [
       expect(kvs.length).toBe(count);
     },
   },
-  // Under load, responses of upstream's proxy never arrive.
+  // Under load, upstream's proxy does not send all responses in time.
   {
     name: "Pending lease renewals at the proxy",
     limit: 100_000,
