@@ -84,7 +84,7 @@ export class Tenant implements ProposalWindow {
       const mayWait = this.share.isContended && (kind === "read" || kind === "write");
       if (mustWait && mayWait && this.#makeSpace(queue, call, bytes.length)) {
         const start = (owned: Uint8Array): void => method.attempt(call, () => method.handle(call, owned));
-        queue.add(call.connection, { parked: this.#account.park(call, bytes), start });
+        queue.add(call.connection, { parked: this.#account.parkInSpare(call, bytes), start });
         return this.#serve(queue);
       }
       if (kind === "write") this.releaseWrites(call);

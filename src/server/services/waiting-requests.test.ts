@@ -24,10 +24,18 @@ test("flow control slows only the tenant that fills the account, until its reque
   parked.push(waiting.park(fakeCall(heavy).call, request));
   waiting.park(fakeCall(light, "10.0.0.3").call, request);
   expect([heavy.isHeld, light.isHeld]).toEqual([true, false]);
-  for (const each of parked.slice(0, 21)) each.take();
+  parked[0].take();
   expect(heavy.isHeld).toBe(true);
-  parked[21].take();
+  parked[1].take();
   expect(heavy.isHeld).toBe(false);
+});
+
+test("requests that only wait for their turn cause no flow control", () => {
+  const waiting = waitingRequests(160_000);
+  const connection = new FakeConnection();
+  while (waiting.hasSpare(request.length)) waiting.parkInSpare(fakeCall(connection).call, request);
+  times(20, () => waiting.park(fakeCall(connection).call, request));
+  expect([waiting.bytes, connection.isHeld]).toEqual([100_000, false]);
 });
 
 test("a tenant with many connections is rejected before another one is", () => {

@@ -14,7 +14,6 @@ import { identityOf, type IdentitySource } from "../contract/client-identity.ts"
 const overheadBytes = 128;
 /** Parts of the limit. A tenant is heavy while it holds more than `lightShare`. */
 const lightShare = 1 / 16;
-const resumeShare = 1 / 8;
 const holdShare = 1 / 4;
 const heavyShare = 7 / 8;
 
@@ -30,6 +29,8 @@ interface Backlog {
 export class WaitingRequests {
   bytes = 0;
   readonly limitBytes: number;
+  /** The part of `bytes` that waits for a turn. */
+  #optionalBytes = 0;
   readonly #auth: IdentitySource;
   readonly #backlogs = new Map<string, Backlog>();
 
@@ -53,10 +54,20 @@ export class WaitingRequests {
     const { tenant } = identityOf(call, this.#auth);
     const parked = new Parked((change) => this.#account(tenant, call.connection, change));
     parked.add(borrowed);
-    if (outlivesCall) return parked;
-    if ("onCancel" in call) call.onCancel(() => parked.release());
-    else call.onClose(() => parked.release());
-    return parked;
+    return outlivesCall ? parked : releasedWith(call, parked);
+  }
+
+  /**
+   * Copies a request for which {@link hasSpare} holds. It never causes flow control, which would also delay the lease
+   * renewals on its connection.
+   */
+  parkInSpare(call: ClientCall, borrowed: Uint8Array): Parked {
+    const parked = new Parked((change) => {
+      this.bytes += change;
+      this.#optionalBytes += change;
+    });
+    parked.add(borrowed);
+    return releasedWith(call, parked);
   }
 
   #account(tenant: string, connection: ClientConnection | undefined, change: number): void {
@@ -68,14 +79,20 @@ export class WaitingRequests {
     backlog.bytes += change;
     if (backlog.bytes === 0) this.#backlogs.delete(tenant);
     else this.#backlogs.set(tenant, backlog);
-    if (!isHeavy || share <= resumeShare) {
+    if (!isHeavy || this.bytes - this.#optionalBytes <= this.limitBytes * holdShare) {
       for (const held of backlog.held) held.holdWindow(backlog, false);
       backlog.held.clear();
-    } else if (change > 0 && share > holdShare && connection !== undefined) {
+    } else if (change > 0 && connection !== undefined) {
       connection.holdWindow(backlog, true);
       backlog.held.add(connection);
     }
   }
+}
+
+function releasedWith(call: ClientCall, parked: Parked): Parked {
+  if ("onCancel" in call) call.onCancel(() => parked.release());
+  else call.onClose(() => parked.release());
+  return parked;
 }
 
 /** The waiting request of a call, or the waiting messages of a stream in order. It is empty once the call has ended. */
