@@ -5,7 +5,6 @@ import { copyBytes } from "../../base/bytes.ts";
 import { ClientError } from "../../client/client-error.ts";
 import type { ServerStreamHandler, StreamCall, UnaryCall, UnaryHandler } from "../../grpc/calls.ts";
 import { GrpcError } from "../../grpc/status.ts";
-import { isReserved } from "../../http2/client-budget.ts";
 import { Code, EtcdError } from "../../wire/errors.ts";
 import { callerOf, type Caller, type Upstream } from "./upstream.ts";
 
@@ -30,13 +29,8 @@ export function asyncUnaryHandler(handle: (request: Uint8Array, caller: Caller) 
   return (call, request) => {
     const cancellation = new AbortController();
     call.onCancel(() => cancellation.abort());
-    const heldBytes = isReserved(request.length) ? 0 : request.length;
-    call.hold(heldBytes);
     handle(copyBytes(request), callerOf(call, cancellation.signal)).then(
-      (response) => {
-        call.hold(-heldBytes);
-        call.respond(response);
-      },
+      (response) => call.respond(response),
       (error: unknown) => failCall(call, error),
     );
   };
