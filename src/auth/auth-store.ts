@@ -337,14 +337,14 @@ export class AuthStore implements AuthState {
     return name === rootRole ? [rootPermission] : keyPermission;
   }
 
-  /** Whether {@link grantPermission} would leave a duplicate for the same range that allows something that `perm` does not. */
+  /** Whether {@link grantPermission} would leave a READWRITE permission for the same range in place. */
   *wouldKeepAccess(name: string, perm: Permission): Steps<boolean> {
     const role = yield* readRole(this.#backend, name, this.meter);
     let isFirstOfKey = true;
     for (const stored of role?.keyPermission ?? []) {
       if (this.meter.spend()) yield;
       if (!equalBytes(stored.key, perm.key)) continue;
-      if (!isFirstOfKey && hasSameRange(stored, perm) && allowsMore(stored.permType, perm.permType)) return true;
+      if (!isFirstOfKey && hasSameRange(stored, perm) && stored.permType === PermissionType.READWRITE) return true;
       isFirstOfKey = false;
     }
     return false;
@@ -390,11 +390,6 @@ export class AuthStore implements AuthState {
 
 function hasSameRange(permission: Permission, { key, rangeEnd }: Pick<Permission, "key" | "rangeEnd">): boolean {
   return equalBytes(permission.key, key) && equalBytes(permission.rangeEnd, rangeEnd);
-}
-
-function allowsMore(type: PermissionType, other: PermissionType): boolean {
-  const { READ, WRITE, READWRITE } = PermissionType;
-  return type !== other && other !== READWRITE && (type === READ || type === WRITE || type === READWRITE);
 }
 
 /** Compares bytewise, like Go strings. */

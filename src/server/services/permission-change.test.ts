@@ -1,4 +1,4 @@
-/** A grant either leaves exactly the granted access to its range, or fails and changes nothing. */
+/** A grant that would leave `readwrite` in place fails and changes nothing. */
 import { expect, test } from "vitest";
 import { outcomeOf, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { methods } from "../../client/methods.ts";
@@ -21,7 +21,7 @@ test.each([
       await leader.call(methods.roleAdd, { name });
       expect([await grant(first, from), await grant(second, from), await grant(first, to)]).toEqual(["ok", "ok", "ok"]);
       const { revision } = leader.member.auth;
-      const isEffective = from === to || to === READWRITE;
+      const isEffective = from !== READWRITE || to === READWRITE;
       expect(await grant(second, to), name).toMatch(isEffective ? /^ok$/ : /revoke-permission/);
       expect(leader.member.auth.revision).toBe(revision + Number(isEffective));
       await leader.call(methods.roleRevokePermission, { role: name, ...second });
