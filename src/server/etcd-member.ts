@@ -373,8 +373,8 @@ export class EtcdMember implements Member {
     return this.#background.leases.tryRenew(leaseId);
   }
 
-  renewLease(leaseId: bigint, callback: RenewCallback): void {
-    this.#background.leases.renew(leaseId, callback);
+  renewLease(leaseId: bigint, callback: RenewCallback, stream?: object): void {
+    this.#background.leases.renew(leaseId, callback, stream);
   }
 
   leaseTimeToLive(leaseId: bigint, withKeys: boolean): Promise<LeaseRemaining> {

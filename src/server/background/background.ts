@@ -20,7 +20,7 @@ export interface BackgroundParts {
   /** Outgoing snapshots, whose receivers need the Raft log after them. */
   readonly snapshotSource: { readonly heldIndex: number };
   /** Forwards lease renewals to the leader. */
-  readonly leaseRequests: { renew(id: bigint, renewLocally: () => Promise<number>): Promise<number> };
+  readonly leaseRequests: { renew(id: bigint, renewLocally: () => Promise<number>, stream?: object): Promise<number> };
 }
 
 export class Background {
@@ -68,7 +68,7 @@ export class Background {
         const vetoes = kind === "leaseRevoke" ? () => vetoIfCorrupt() ?? veto?.() : veto;
         consensus.proposeAsLeader(kind, request, callback, auth.isEnabled ? root() : undefined, vetoes);
       },
-      forward: (id, renewLocally) => leaseRequests.renew(id, renewLocally),
+      forward: (id, renewLocally, stream) => leaseRequests.renew(id, renewLocally, stream),
       readIndex: (callback) => consensus.readIndex(callback),
       confirmLeader: (callback) => consensus.confirmLeader(callback),
       hasLeaderLease: () => consensus.hasLeaderLease(),

@@ -31,7 +31,7 @@ export interface LeaseExpiryParts extends LeaseRevokerParts {
   readonly checkpoints: boolean;
   readonly failpoints: FailpointSlots;
   /** Renews on the primary. @param renewLocally - called if this member becomes the primary. */
-  readonly forward: (id: bigint, renewLocally: () => Promise<number>) => Promise<number>;
+  readonly forward: (id: bigint, renewLocally: () => Promise<number>, stream?: object) => Promise<number>;
   /** Confirms leadership with a quorum, regardless of the applied index. */
   readonly confirmLeader: (callback: ReadCallback) => void;
   /** Whether the leader lease is valid; if false, a quorum must confirm leadership. */
@@ -109,8 +109,8 @@ export class LeaseExpiry {
   }
 
   /** @see Member.renewLease */
-  renew(id: bigint, callback: RenewCallback): void {
-    this.#renew({ id, callback, onNotPrimary: () => void this.#forward(id, callback) });
+  renew(id: bigint, callback: RenewCallback, stream?: object): void {
+    this.#renew({ id, callback, onNotPrimary: () => void this.#forward(id, callback, stream) });
   }
 
   /** Handles a renewal forwarded by a peer. Fails with `notPrimaryLessor` if the peer must find the current primary. */
@@ -197,12 +197,12 @@ export class LeaseExpiry {
     this.#waitingForRevoke.set(id, waiting);
   }
 
-  async #forward(id: bigint, callback: RenewCallback): Promise<void> {
-    const renewLocally = (): Promise<number> => promised<number>((done) => this.renew(id, done));
+  async #forward(id: bigint, callback: RenewCallback, stream: object | undefined): Promise<void> {
+    const renewLocally = (): Promise<number> => promised<number>((done) => this.renew(id, done, stream));
     let ttlSeconds = 0;
     let failure: EtcdError | undefined;
     try {
-      ttlSeconds = await this.#parts.forward(id, renewLocally);
+      ttlSeconds = await this.#parts.forward(id, renewLocally, stream);
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
       failure = error;

@@ -30,11 +30,11 @@ export class LeaseRequests {
   }
 
   /** Renews a lease on the leader. @param renewLocally - called if this member becomes the primary. */
-  renew(id: bigint, renewLocally: () => Promise<number>): Promise<number> {
+  renew(id: bigint, renewLocally: () => Promise<number>, stream?: object): Promise<number> {
     const { lessor, leaderRequests } = this.#parts;
     return leaderRequests.send({
       serveLocally: () => (lessor.isPrimary ? renewLocally() : undefined),
-      forward: (url) => this.#forwarderTo(url).renew(id),
+      forward: (url) => this.#forwarderTo(url).renew(id, stream),
       isFinal: ({ reason }) => reason === "leaseNotFound",
     });
   }

@@ -9,8 +9,11 @@ import { notRenewed, renewalBatchMax } from "../../peer/renewal-batch.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
 
-/** Each single request in flight takes a connection. */
-const singlesInFlightMax = 32;
+/**
+ * Each single request in flight takes a connection. A stream may always have one, as in etcd, because the leader holds the renewal of
+ * an expired lease until its revocation. All streams together may have this many more.
+ */
+const extraSinglesMax = 32;
 
 export interface RenewalForwarderParts {
   readonly client: PeerClient;
@@ -19,6 +22,7 @@ export interface RenewalForwarderParts {
 }
 
 interface Waiter {
+  readonly stream: object | undefined;
   readonly resolve: (ttlSeconds: number) => void;
   readonly reject: (error: Error) => void;
 }
@@ -26,11 +30,17 @@ interface Waiter {
 /** By lease ID, oldest first. */
 type Queue = Map<bigint, Waiter[]>;
 
+/** The single requests of one stream. */
+interface Singles {
+  readonly queue: Queue;
+  inFlight: number;
+}
+
 export class RenewalForwarder {
   readonly #parts: RenewalForwarderParts;
   readonly #url: string;
   readonly #batched: Queue = new Map();
-  readonly #singles: Queue = new Map();
+  readonly #singles = new Map<object | undefined, Singles>();
   readonly #inFlight = new Set<Waiter[]>();
   #singlesInFlight = 0;
   #isBatching = false;
@@ -42,10 +52,10 @@ export class RenewalForwarder {
   }
 
   /** @see PeerClient.renewLease */
-  renew(id: bigint): Promise<number> {
+  renew(id: bigint, stream?: object): Promise<number> {
     return new Promise((resolve, reject) => {
-      if (!this.#hasBatchEndpoint) return this.#addSingle(id, [{ resolve, reject }]);
-      enqueue(this.#batched, id, [{ resolve, reject }]);
+      if (!this.#hasBatchEndpoint) return this.#addSingle(id, { stream, resolve, reject });
+      enqueue(this.#batched, id, { stream, resolve, reject });
       if (this.#isBatching) return;
       this.#isBatching = true;
       this.#parts.clock.nextIteration(() => void this.#sendBatches());
@@ -55,7 +65,7 @@ export class RenewalForwarder {
   /** Fails all renewals, without waiting for the responses of those in flight. */
   failAll(error: Error): void {
     this.#failQueued(this.#batched, error);
-    this.#failQueued(this.#singles, error);
+    for (const { queue } of this.#singles.values()) this.#failQueued(queue, error);
     for (const waiters of this.#inFlight) this.#settle(waiters, error);
   }
 
@@ -73,7 +83,7 @@ export class RenewalForwarder {
         for (const [at, [id, waiters]] of batch.entries()) {
           const ttl = ttls?.[at] ?? notRenewed;
           if (ttl !== notRenewed) this.#settle(waiters, ttl === 0 ? new EtcdError("leaseNotFound") : ttl);
-          else if (this.#inFlight.delete(waiters)) this.#addSingle(id, waiters);
+          else if (this.#inFlight.delete(waiters)) for (const waiter of waiters) this.#addSingle(id, waiter);
         }
       } catch (error) {
         for (const [, waiters] of batch) this.#settle(waiters, asError(error));
@@ -83,21 +93,28 @@ export class RenewalForwarder {
     this.#isBatching = false;
   }
 
-  #addSingle(id: bigint, waiters: Waiter[]): void {
-    enqueue(this.#singles, id, waiters);
-    if (this.#singlesInFlight < singlesInFlightMax) void this.#sendSingles();
+  #addSingle(id: bigint, waiter: Waiter): void {
+    const { stream } = waiter;
+    const singles: Singles = this.#singles.get(stream) ?? { queue: new Map(), inFlight: 0 };
+    this.#singles.set(stream, singles);
+    enqueue(singles.queue, id, waiter);
+    const extras = this.#singlesInFlight - this.#singles.size;
+    if (singles.inFlight === 0 || extras < extraSinglesMax) void this.#sendSingles(stream, singles);
   }
 
-  async #sendSingles(): Promise<void> {
+  async #sendSingles(stream: object | undefined, singles: Singles): Promise<void> {
     const { client, timeoutMs } = this.#parts;
+    const { queue } = singles;
     this.#singlesInFlight++;
-    while (this.#singles.size > 0) {
-      const [[id, waiters]] = this.#take(this.#singles, 1);
+    singles.inFlight++;
+    while (queue.size > 0) {
+      const [[id, waiters]] = this.#take(queue, 1);
       const result = await client.renewLease(this.#url, id, timeoutMs).catch(asError);
       this.#settle(waiters, result);
-      if (result instanceof Error && !(result instanceof EtcdError)) this.#failQueued(this.#singles, result);
+      if (result instanceof Error && !(result instanceof EtcdError)) this.#failQueued(queue, result);
     }
     this.#singlesInFlight--;
+    if (--singles.inFlight === 0) this.#singles.delete(stream);
   }
 
   #take(queue: Queue, countMax: number): [bigint, Waiter[]][] {
@@ -125,8 +142,8 @@ export class RenewalForwarder {
   }
 }
 
-function enqueue(queue: Queue, id: bigint, waiters: Waiter[]): void {
+function enqueue(queue: Queue, id: bigint, waiter: Waiter): void {
   const queued = queue.get(id);
-  if (queued === undefined) queue.set(id, waiters);
-  else for (const waiter of waiters) queued.push(waiter);
+  if (queued === undefined) queue.set(id, [waiter]);
+  else queued.push(waiter);
 }

@@ -249,8 +249,10 @@ export interface Member {
   /**
    * Renews a lease on the primary lessor without a Raft proposal; calls back with its TTL in seconds. Reasons:
    * `leaseNotFound`, `noLeader`, `timeout`, `stopped`.
+   *
+   * @param stream - the renewals of one stream never wait for those of another.
    */
-  renewLease(leaseId: bigint, callback: RenewCallback): void;
+  renewLease(leaseId: bigint, callback: RenewCallback, stream?: object): void;
 
   /**
    * The remaining TTL of a lease according to the leader. Rejects with `leaseNotFound`, `noLeader`, `timeout`,

@@ -17,6 +17,7 @@ import {
   writeLeaseKeepAliveResponse,
 } from "../../wire/hot/lease-keep-alive.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
+import type { RenewCallback } from "../contract/member.ts";
 import type { EndSpan } from "../contract/stream-tracer.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { Parked } from "./waiting-requests.ts";
@@ -164,11 +165,12 @@ export class RenewalQueue {
     renewal.renewedMs = clock.monotonic();
     renewal.result = member.tryRenewLease(renewal.id);
     if (renewal.result !== undefined) return;
-    member.renewLease(renewal.id, (error, ttlSeconds) => {
+    const renewed: RenewCallback = (error, ttlSeconds) => {
       renewal.result = error?.reason === "leaseNotFound" ? 0 : (error ?? ttlSeconds);
       renewal.renewedMs = clock.monotonic();
       this.#schedule();
-    });
+    };
+    member.renewLease(renewal.id, renewed, this);
   }
 
   /** @returns false if the oldest request has no result. */
