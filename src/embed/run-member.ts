@@ -218,8 +218,13 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     routes.complete({ member, services, grpc, backups });
     logServing(log);
     servers.openClients(routes, grpc, log);
-    const stop = (): Promise<void> =>
-      shutDown({ ...options, servers, grpc, health, member, backups, log }).finally(() => teardown.release());
+    const stop = async (): Promise<void> => {
+      try {
+        await shutDown({ ...options, servers, grpc, health, member, backups, log });
+      } finally {
+        await teardown.release();
+      }
+    };
     return { member, backups, stop: once(stop), abandon: () => teardown.abandon() };
   } catch (error) {
     await teardown.release();

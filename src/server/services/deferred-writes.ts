@@ -1,5 +1,4 @@
 /** Resumes writes that wait until it is known whether they fit: for the commit of writes in flight, or for a compaction. */
-import type { Timer } from "../../platform/clock.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import type { Member } from "../contract/member.ts";
@@ -23,7 +22,7 @@ export class DeferredWrites {
   /** With their deadlines, in order of arrival. */
   readonly #writes = new Map<DeferredWrite, number>();
   /** Set until the poll has finished. */
-  #timer: Timer | undefined;
+  #isScheduled = false;
 
   constructor(member: Member) {
     this.#member = member;
@@ -36,13 +35,14 @@ export class DeferredWrites {
   }
 
   #schedule(): void {
-    if (this.#writes.size === 0) return;
+    if (this.#writes.size === 0 || this.#isScheduled) return;
+    this.#isScheduled = true;
     const { clock } = this.#member.platform;
     const done = (): void => {
-      this.#timer = undefined;
+      this.#isScheduled = false;
       this.#schedule();
     };
-    this.#timer ??= clock.setTimer(() => slicerOf(clock).start("request admission", this.#poll(), done), pollMs);
+    clock.setTimer(() => slicerOf(clock).start("request admission", this.#poll(), done), pollMs);
   }
 
   *#poll(): Steps<void> {

@@ -2,4 +2,4 @@
 tls:
   mode: certManager
   certManager:
-    issuerRef: {name: quorate-ca, kind: Issuer}
+    issuerRef: { name: quorate-ca, kind: Issuer }
