@@ -366,7 +366,6 @@ const together = [
     "http2/session-owner.ts",
     "http2/session-streams.ts",
     "http2/send-scheduler.ts",
-    "http2/stream-table.ts",
     "http2/stream.ts",
   ],
   ["grpc/server-connection.ts", "grpc/server-call.ts"],

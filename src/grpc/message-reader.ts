@@ -47,11 +47,6 @@ export class MessageReader {
     return this.#buffer.length;
   }
 
-  /** Size of the current message, including its prefix. Valid while {@link partial}. */
-  get declaredBytes(): number {
-    return prefixSize + this.#length;
-  }
-
   /** Bytes received of the current message, including its prefix. */
   get partialBytes(): number {
     return this.#prefixBytesRead + this.#bytesRead;

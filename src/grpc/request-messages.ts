@@ -12,7 +12,6 @@ import { slicerOf } from "../platform/slicer.ts";
 import { Code, EtcdError } from "../wire/errors.ts";
 import { normalizeRequest, widthOf } from "../wire/wide-request.ts";
 import type { MethodStats } from "./calls.ts";
-import type { LargeRequests } from "./large-requests.ts";
 import { MessageReader, type MessageSink, prefixSize } from "./message-reader.ts";
 
 /** Work units for decoding and dispatching a message, and for setting up its decompression. */
@@ -21,12 +20,7 @@ const gunzipUnits = 16;
 
 /** The receiving side of a server call. */
 export interface ReceivingCall extends Http2Stream, MessageSink {
-  readonly connection: {
-    readonly clock: Clock;
-    readonly maxReceiveBytes: number;
-    readonly largeRequests: LargeRequests;
-    countReceived(size: number): void;
-  };
+  readonly connection: { readonly clock: Clock; readonly maxReceiveBytes: number; countReceived(size: number): void };
   readonly method: MethodStats;
   readonly isGzip: boolean;
   readonly isSettled: boolean;
@@ -102,9 +96,6 @@ function chargePartial(call: ReceivingCall, reader: MessageReader): void {
   const change = size - call.partialBytes;
   call.partialBytes = size;
   if (call.isSettled) call.reader = undefined;
-  const { largeRequests } = call.connection;
-  if (call.isSettled || !reader.partial) largeRequests.remove(call);
-  else if (call.method.type === "unary") largeRequests.add(call, reader.declaredBytes);
   call.hold(change);
 }
 

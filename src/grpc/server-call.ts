@@ -316,7 +316,6 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
     if (this.#isReleased) return;
     this.#isReleased = true;
     this.connection.deadlines.remove(this);
-    if (this.reader !== undefined) this.connection.largeRequests.remove(this);
     this.reader = undefined;
     this.method.handled[code] = (this.method.handled[code] ?? 0) + 1;
     if (this.isSending) this.connection.onSent?.(this, this.connection.clock.monotonic() - this.#startedMs);

@@ -21,7 +21,6 @@ import type {
 } from "./calls.ts";
 import type { DeadlineQueue } from "./deadline-queue.ts";
 import type { HttpStreams } from "./http-streams.ts";
-import { LargeRequests } from "./large-requests.ts";
 import { PingPolicy } from "./ping-policy.ts";
 import { RequestHeaders, contentSubtype } from "./request-headers.ts";
 import { type HttpStatus, ResponseBlocks } from "./response-blocks.ts";
@@ -82,7 +81,6 @@ const gracefulStop = "graceful_stop";
 
 export class ServerConnection implements SessionOwner {
   readonly session: Http2Session;
-  readonly largeRequests: LargeRequests;
   readonly blocks = new ResponseBlocks();
   readonly deadlines: DeadlineQueue;
   readonly maxReceiveBytes: number;
@@ -112,7 +110,6 @@ export class ServerConnection implements SessionOwner {
     this.clock = shared.clock;
     this.onHandled = shared.onHandled;
     this.onSent = shared.onSent;
-    this.largeRequests = new LargeRequests(shared.limits.streamWindow, shared.sending.budget.limitBytes);
     this.#pings = new PingPolicy(shared.keepaliveMinTimeMs);
     this.session = new Http2Session(connection, {
       role: "server",

@@ -23,7 +23,6 @@ import type {
   UnaryHandler,
 } from "./calls.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
-import { streamWindowFor } from "./large-requests.ts";
 import { type ConnectionService, type Route, ServerConnection, type ServerShared } from "./server-connection.ts";
 import { limitStreams } from "./stream-limit.ts";
 
@@ -95,10 +94,9 @@ export class GrpcServer {
   #isLimitingStreams = false;
 
   constructor(options: GrpcServerOptions) {
+    const limits: Http2Limits = { ...defaultLimits, ...options.limits };
     this.budget = new ClientBudget(options.clock, options.maxHeldBytes ?? defaultMaxHeldBytes);
     this.budget.onEvicted = options.onEvicted;
-    const streamWindow = streamWindowFor(this.budget.limitBytes);
-    const limits: Http2Limits = { ...defaultLimits, streamWindow, ...options.limits };
     this.#measuresHandling = options.measuresHandling ?? false;
     const intervalMs = options.keepaliveIntervalMs ?? 0;
     const timeoutMs = options.keepaliveTimeoutMs ?? 0;

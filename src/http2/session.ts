@@ -244,17 +244,6 @@ export class Http2Session extends FrameWriter {
     stream.consumedBytes = 0;
   }
 
-  /** Keeps {@link consumed} from replenishing a stream's window for `size` bytes. {@link grant} does that instead. */
-  withhold(stream: Http2Stream, size: number): void {
-    stream.consumedBytes -= size;
-  }
-
-  grant(stream: Http2Stream, size: number): void {
-    if (stream.receivedEnd || stream.closed || this.closing) return;
-    this.control.windowUpdate(stream.id, size);
-    stream.receivedBytes -= size;
-  }
-
   // ---- The connection --------------------------------------------------------------------------------------------
 
   /** Sends a PING whose payload starts with `word`. */
