@@ -35,10 +35,7 @@ export interface Http2Limits {
   readonly emptyData: Rate;
   /** PRIORITY, WINDOW_UPDATE, GOAWAY and unknown frames. */
   readonly idleFrames: Rate;
-  /**
-   * A client closes a connection with more queued bytes than this. A server has a `ClientBudget` instead. It exceeds the
-   * largest budget, so that the proxy evicts single calls first.
-   */
+  /** A client closes a connection with more queued bytes than this. A server has a `ClientBudget` instead. */
   readonly maxQueuedBytes: number;
   /** Bytes not subject to flow control (headers, acknowledgements) that wait for the socket; above it the connection is closed. */
   readonly maxUnsentBytes: number;
