@@ -105,6 +105,7 @@ export class BackupSource {
     }
     const latest = plans.reduce((best, plan) => (plan.end.revision > best.end.revision ? plan : best));
     const { url, end, timeline, clusterId, base } = latest;
+    if (selected === undefined && this.#options.source === undefined) choice.requireNoUnknownPredecessor(clusterId);
     const rival = plans.find((plan) => plan.end.timeMs > end.timeMs && plan.clusterId !== clusterId);
     if (rival !== undefined) {
       throw new Wait(

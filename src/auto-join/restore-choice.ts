@@ -55,6 +55,20 @@ export class RestoreChoice {
     );
   }
 
+  /**
+   * A restore from a snapshot of release 0.3 does not record where that cluster ran, so it may have been this deployment.
+   *
+   * @throws {Error} if another deployment's cluster would be restored instead of such a one.
+   */
+  requireNoUnknownPredecessor(latestId: string): void {
+    const hasTimeline = (id: string): boolean => this.timelines.some(({ timeline }) => timeline.clusterId === id);
+    const unknown = this.#writers.find(({ clusterId: id }) => this.#urlsOf(id) === undefined && !hasTimeline(id));
+    if (unknown === undefined || !this.isForeign(latestId)) return;
+    throw new Error(
+      `${this.describeCluster(latestId)} may be a rehearsal of ${this.describeCluster(unknown.clusterId)}`,
+    );
+  }
+
   /** The newest timeline whose writes would be discarded by a flag that was left in place after an earlier restore. */
   successorOf(id: string | undefined): Timeline | undefined {
     const selected = this.timelines.find(({ timeline }) => timeline.id === id);
