@@ -63,10 +63,11 @@ async function expectConnection(tls: TlsOptions | undefined, to = endpoints): Pr
   expect(await client.get("missing")).toBeUndefined();
 }
 
-/** Polls, because the handshake may take longer than a short deadline on a busy machine. */
+/** Doubles the deadline, because each attempt may read the system's roots, which takes long on a busy machine. */
 async function expectUntrusted(tls: TlsOptions | undefined): Promise<void> {
+  let timeoutMs = 100;
   const attempt = (): Promise<unknown> =>
-    connect({ endpoints: openEndpoint, tls, timeoutMs: 200 }).then((client) => client.close(), String);
+    connect({ endpoints: openEndpoint, tls, timeoutMs: (timeoutMs *= 2) }).then((client) => client.close(), String);
   await expect.poll(attempt, { timeout: defaultTimeoutMs }).toContain(unknownAuthority);
 }
 

@@ -28,9 +28,11 @@ export const allowedSkips: readonly AllowedSkip[] = [
     reason: "the system is not Linux",
     applies: () => process.platform !== "linux" || !existsSync("/dev/full"),
     files: [
+      "src/backup/backup-tool.integration.test.ts",
       "src/platform/node/directory-lock.integration.test.ts",
       "src/platform/node/non-blocking-write.integration.test.ts",
       "src/server/bootstrap/data-dir-lock.integration.test.ts",
+      "test/backup/memory-limit.test.ts",
       "test/installation/release.test.ts",
       "test/process/installer-scripts.test.ts",
       "test/process/log.test.ts",
@@ -92,6 +94,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
     "test/tls/kubernetes-guide.long.test.ts",
     "test/tls/long-commands.test.ts",
     "test/tls/one-port.test.ts",
+    "test/tls/pipes.test.ts",
     "test/tls/recipe.test.ts",
   ]),
   without("script", "--version", [
