@@ -8,7 +8,7 @@ import { Flag, FrameType } from "../../../src/http2/frame.ts";
 import { HpackEncoder } from "../../../src/http2/hpack-encoder.ts";
 import { eventually } from "../../support/eventually.ts";
 import { frame, message, parseFrames, preface, requestFields, settings, uint32 } from "../../support/raw-http2.ts";
-import { concurrently, KiB, type Row, smallMemoryLimit, times } from "./row.ts";
+import { concurrently, KiB, overloaded, type Row, smallMemoryLimit, times } from "./row.ts";
 import type { Target } from "./target.ts";
 
 const key = Buffer.from("k");
@@ -68,6 +68,30 @@ function withEachStream(control: (id: number) => Uint8Array): Row["run"] {
       if (socket.destroyed) throw new Error("connection closed");
     }
   };
+}
+
+function connectBriefly(target: Target, count: number): Promise<void> {
+  return concurrently(count, async () => {
+    const client = target.client();
+    await client.put("k", 1);
+    await sleep(500);
+    client.session.destroy();
+  });
+}
+
+async function connectBeforeReady(target: Target, count: number): Promise<void> {
+  const puts: Promise<unknown>[] = [];
+  await target.withoutLeader(async () => {
+    await target.member.kill();
+    await target.startMember("now serving peer/client/metrics");
+    while (puts.length < count) {
+      const batch = times(Math.min(100, count - puts.length), () => target.client().put("k", 1));
+      puts.push(...batch);
+      await Promise.race([Promise.allSettled(batch), sleep(20)]);
+    }
+    await Promise.race([...puts, sleep(5000)]).catch(() => undefined);
+  });
+  await concurrently(count, (index) => puts[index]);
 }
 
 export const connectionRows: readonly Row[] = [
@@ -149,13 +173,29 @@ export const connectionRows: readonly Row[] = [
     limit: 200,
     fileLimit: 400,
     ownError: "connection closed",
-    run: (target, count) =>
-      concurrently(count, async () => {
-        const client = target.client();
-        await client.put("k", 1);
-        await sleep(500);
-        client.session.destroy();
-      }),
+    run: connectBriefly,
+  },
+  {
+    name: "Connections at the TCP gateway",
+    limit: 175,
+    fileLimit: 400,
+    hasTcpGateway: true,
+    ownError: "connection closed",
+    requiresOwnError: true,
+    upstreamError: /connection closed/,
+    run: connectBriefly,
+  },
+  {
+    name: "Connections before the member is ready",
+    limit: 4096,
+    // Ten times as many would exceed the range of ephemeral ports.
+    factors: [1.1, 2],
+    isFollower: true,
+    flags: ["--election-timeout=2000"],
+    ownError: "connection closed",
+    requiresOwnError: true,
+    upstreamError: overloaded,
+    run: connectBeforeReady,
   },
   ...[
     { name: "TLS handshakes without a memory limit" },

@@ -8,13 +8,15 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { program, root } from "../../support/process.ts";
 import { requireUpstreamEtcd, titleFor, upstreamEtcd } from "../upstream-etcd.ts";
+import { authRows } from "./auth-rows.ts";
 import { connectionRows } from "./connection-rows.ts";
 import { gatewayRows } from "./gateway-rows.ts";
+import { queueRows } from "./queue-rows.ts";
 import { requestRows } from "./request-rows.ts";
 import type { Row } from "./row.ts";
 import { Target } from "./target.ts";
 
-const rows = [...connectionRows, ...requestRows, ...gatewayRows];
+const rows = [...connectionRows, ...requestRows, ...queueRows, ...authRows, ...gatewayRows];
 const cells = rows.flatMap((row) =>
   (row.factors ?? [1.1, 10])
     .filter((_, index) => process.env["QUORATE_SAMPLE"] !== "1" || (row.isQuick === true && index === 0))
@@ -27,7 +29,8 @@ async function outcomesOf(etcd: string, row: Row, amount: number): Promise<strin
   onTestFinished(() => target.stop());
   await target.start();
   const outcome = await row.run(target, amount).then(() => "ok", String);
-  await eventually("a new client is served", () => target.client().put("new", 1));
+  // Upstream does not survive every row.
+  if (target.isQuorate) await eventually("a new client is served", () => target.client().put("new", 1));
   await target.stop();
   return outcome.split("\n");
 }
@@ -46,14 +49,15 @@ describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "limits"), ()
       quorate: [],
       upstream: [],
     });
+    if (row.requiresOwnError === true) expect(quorate.join("\n")).toMatch(new RegExp(row.ownError!));
   });
 });
 
 test.each(rows.filter(({ ownError }) => ownError !== undefined))(
   "the reference names the error of $name",
-  ({ name, ownError = "" }) => {
+  ({ name, documentedAs = name, ownError = "" }) => {
     const lines = readFileSync(join(root, "docs/reference/limits.md"), "utf8").split("\n");
-    const line = lines.find((text) => text.startsWith(`| ${name} |`));
+    const line = lines.find((text) => text.startsWith(`| ${documentedAs} |`));
     for (const error of ownError.split("|")) expect(line).toContain(error);
   },
 );

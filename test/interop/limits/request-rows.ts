@@ -4,11 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { methods } from "../../../src/client/methods.ts";
 import type { PlainClient } from "./client.ts";
-import { concurrently, MiB, type Row, smallMemoryLimit, times } from "./row.ts";
+import { concurrently, MiB, overloaded, type Row, smallMemoryLimit, times } from "./row.ts";
 import type { Target } from "./target.ts";
 
 const key = Buffer.from("k");
-const overloaded = /too many requests|request timed out|deadline exceeded/;
 const all = { key, rangeEnd: Buffer.from("l") };
 
 async function fill(client: PlainClient, mebibytes: number): Promise<void> {
@@ -89,6 +88,39 @@ export const requestRows: readonly Row[] = [
     },
   },
   {
+    name: "Keys in a transaction's ranges",
+    limit: 4_000_000,
+    // Upstream holds the whole response in memory.
+    factors: [1.1],
+    // Extends the request timeout.
+    flags: ["--election-timeout=30000"],
+    ownError: "too many keys in txn response",
+    requiresOwnError: true,
+    async run(target, count) {
+      const client = target.client(1 << 30);
+      client.receiveBytesMax = Infinity;
+      const [ranges, batch] = [100, 100];
+      for (let first = 0; first < count / ranges; first += batch) {
+        const success = times(batch, (index) => ({ requestPut: { key: Buffer.from(`k${first + index}`) } }));
+        await client.call(methods.txn, { success });
+      }
+      const written = { key: Buffer.from("written") };
+      const success = [...times(ranges, () => ({ requestRange: all })), { requestPut: written }];
+      try {
+        // Decodes only the header.
+        await client.call({ ...methods.txn, response: methods.compact.response }, { success });
+      } finally {
+        expect((await client.call(methods.range, written)).kvs).toHaveLength(1);
+      }
+    },
+  },
+  {
+    name: "Lease TTL",
+    limit: 9_000_000_000,
+    sharedError: /too large lease TTL/,
+    run: (target, seconds) => target.client().call(methods.leaseGrant, { TTL: BigInt(seconds) }),
+  },
+  {
     name: "Peer URLs in a request",
     limit: 16_384,
     ownError: "member URLs are invalid",
@@ -119,10 +151,9 @@ export const requestRows: readonly Row[] = [
     },
   },
   {
-    name: "Client budget",
+    name: "Concurrent puts of 1 MiB on a connection",
     limit: 32,
     memoryLimit: smallMemoryLimit,
-    ownError: "the stream was evicted",
     upstreamError: overloaded,
     async run(target, count) {
       const client = target.client();
@@ -156,12 +187,11 @@ export const requestRows: readonly Row[] = [
   },
   { name: "Pending lease renewals at a follower", limit: 10_000, isFollower: true, run: renew },
   {
-    name: "Queued proposals",
+    name: "Concurrent small puts on a connection",
     limit: 5000,
     memoryLimit: smallMemoryLimit,
     // More calls would exceed the limit on open streams.
     factors: [1.1, 3],
-    ownError: "too many requests",
     upstreamError: overloaded,
     async run(target, count) {
       const client = target.client();
@@ -169,11 +199,12 @@ export const requestRows: readonly Row[] = [
     },
   },
   {
-    name: "Waiting requests",
+    name: "MiB of wide transactions on a connection",
     limit: 32,
     memoryLimit: smallMemoryLimit,
-    flags: ["--max-txn-ops=4096"],
     ownError: "too many requests",
+    documentedAs: "Waiting requests",
+    flags: ["--max-txn-ops=4096"],
     async run(target, mebibytes) {
       const client = target.client();
       const failure = times(2048, () => ({ requestRange: { key: Buffer.alloc(512, 1) } }));

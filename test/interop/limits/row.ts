@@ -5,6 +5,8 @@ export const KiB = 1024;
 export const MiB = 1024 * KiB;
 /** Makes the client budget 32 MiB. */
 export const smallMemoryLimit = "128MiB";
+export const timedOut = /request timed out|deadline exceeded/;
+export const overloaded = /too many requests|request timed out|deadline exceeded/;
 
 export interface Row extends Setup {
   readonly name: string;
@@ -18,6 +20,10 @@ export interface Row extends Setup {
   readonly sharedError?: RegExp;
   /** quorate may fail with this error (alternatives are separated by `|`), which the row of this name in docs/reference/limits.md must quote. */
   readonly ownError?: string;
+  /** The row of that page, if its name differs. */
+  readonly documentedAs?: string;
+  /** At least one call must get `ownError`. */
+  readonly requiresOwnError?: boolean;
   /** Upstream may fail with this error where quorate must not. */
   readonly upstreamError?: RegExp;
   /** Rejects unless the client got everything that it requested. */

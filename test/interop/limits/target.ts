@@ -1,10 +1,12 @@
-/** A member or a cluster, optionally with a gRPC proxy of the same implementation in front of it. */
-import { readFileSync } from "node:fs";
+/** A member or a cluster, optionally with a gRPC proxy or TCP gateway of the same implementation in front of it. */
+import { readFileSync, writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { methods } from "../../../src/client/methods.ts";
 import { CertificateAuthority } from "../../support/certificates.ts";
+import { eventually } from "../../support/eventually.ts";
+import { metricLines } from "../../support/metrics.ts";
 import {
   freePorts,
   memberFlags,
@@ -19,9 +21,13 @@ export interface Setup {
   readonly flags?: readonly string[];
   /** For quorate's member; upstream has no such setting. */
   readonly memoryLimit?: string;
+  /** For the process to which clients connect. */
   readonly fileLimit?: number;
   readonly hasTls?: boolean;
+  readonly hasJwt?: boolean;
   readonly hasProxy?: boolean;
+  /** Without TLS. */
+  readonly hasTcpGateway?: boolean;
   /** Clients connect to a follower in a cluster of three, without TLS or a proxy. */
   readonly isFollower?: boolean;
 }
@@ -37,6 +43,7 @@ export class Target {
   readonly #processes: ServerProcess[] = [];
   readonly #sockets: Socket[] = [];
   #memberFlags: string[] = [];
+  #memberPort = 0;
   #ca: Buffer | undefined;
 
   constructor(etcd: string, setup: Setup) {
@@ -44,11 +51,16 @@ export class Target {
     this.#setup = setup;
   }
 
+  get isQuorate(): boolean {
+    return this.#etcd === program("etcd");
+  }
+
   async start(): Promise<void> {
     if (this.#setup.isFollower === true) return this.#startCluster();
-    const { flags = [], memoryLimit = "off", hasTls = false, hasProxy = false } = this.#setup;
+    const { hasTls = false, hasProxy = false, hasTcpGateway = false } = this.#setup;
     const [port, peerPort, proxyPort] = await freePorts(3);
-    this.port = hasProxy ? proxyPort : port;
+    this.port = hasProxy || hasTcpGateway ? proxyPort : port;
+    this.#memberPort = port;
     const tlsFlags = hasTls ? this.#issueCertificate() : [];
     const clientUrl = `${hasTls && !hasProxy ? "https" : "http"}://127.0.0.1:${port}`;
     const peerUrl = `http://127.0.0.1:${peerPort}`;
@@ -60,13 +72,16 @@ export class Target {
         peerUrl,
         initialCluster: `m=${peerUrl}`,
       }),
-      "--unsafe-no-fsync",
-      "--bcrypt-cost=4",
-      ...(this.#etcd === program("etcd") ? [`--quorate-memory-limit=${memoryLimit}`] : []),
       ...(hasProxy ? [] : tlsFlags),
-      ...flags,
+      ...this.#commonFlags(),
     ];
     await this.startMember();
+    if (hasTcpGateway) {
+      await this.#spawn(
+        ["gateway", "start", `--endpoints=127.0.0.1:${port}`, `--listen-addr=127.0.0.1:${proxyPort}`],
+        "ready to proxy client requests",
+      );
+    }
     if (!hasProxy) return;
     const addresses = ["listen-addr", "advertise-client-url"].map((name) => `--${name}=127.0.0.1:${proxyPort}`);
     await this.#spawn(
@@ -75,8 +90,27 @@ export class Target {
     );
   }
 
-  async startMember(): Promise<void> {
-    this.member = await this.#spawn(this.#memberFlags, "serving client traffic");
+  async startMember(readyLine = "serving client traffic"): Promise<void> {
+    this.member = await this.#spawn(this.#memberFlags, readyLine, this.#memberPort);
+  }
+
+  /** Suspends the follower's peers, and runs the action once it has lost its leader. */
+  async withoutLeader(action: () => Promise<unknown>): Promise<void> {
+    const peers = this.#processes.filter((server) => server !== this.member);
+    for (const peer of peers) peer.signal("SIGSTOP");
+    try {
+      await eventually(
+        "there is no leader",
+        async () => {
+          const [line] = await metricLines(this.member.endpoint, "etcd_server_has_leader");
+          return line.endsWith(" 0");
+        },
+        { pauseMs: 100 },
+      );
+      await action();
+    } finally {
+      for (const peer of peers) peer.signal("SIGCONT");
+    }
   }
 
   tcp(port = this.port): Socket {
@@ -117,16 +151,26 @@ export class Target {
         peerUrl: url(peerPorts[index]),
         initialCluster,
       });
-      const server = await this.#spawn(
-        [...flags, "--unsafe-no-fsync", "--election-timeout=5000"],
-        "serving client traffic",
-        port,
-      );
+      flags.push("--election-timeout=5000", ...this.#commonFlags());
+      const server = await this.#spawn(flags, "serving client traffic", port);
       const { header, leader } = await this.client(undefined, this.tcp(port)).call(methods.status, {});
       if (header?.memberId === leader) this.leader = server;
-      else [this.member, this.port] = [server, port];
+      else [this.member, this.port, this.#memberPort, this.#memberFlags] = [server, port, port, flags];
     });
     await Promise.all(starts);
+  }
+
+  #commonFlags(): string[] {
+    const { flags = [], memoryLimit = "off", hasJwt = false } = this.#setup;
+    const jwtKey = join(this.#folder, "jwt.key");
+    if (hasJwt) writeFileSync(jwtKey, "k".repeat(32));
+    return [
+      "--unsafe-no-fsync",
+      "--bcrypt-cost=4",
+      ...(this.isQuorate ? [`--quorate-memory-limit=${memoryLimit}`] : []),
+      ...(hasJwt ? [`--auth-token=jwt,sign-method=HS256,priv-key=${jwtKey}`] : []),
+      ...flags,
+    ];
   }
 
   #issueCertificate(): string[] {
@@ -140,7 +184,7 @@ export class Target {
   }
 
   async #spawn(args: readonly string[], readyLine: string, port = this.port): Promise<ServerProcess> {
-    const { fileLimit } = this.#setup;
+    const fileLimit = port === this.port ? this.#setup.fileLimit : undefined;
     const script = `${fileLimit === undefined ? "" : `ulimit -n ${fileLimit} && `}exec "$0" "$@"`;
     const flags = ["-c", script, this.#etcd, ...args];
     const server = ServerProcess.spawn({
