@@ -73,6 +73,7 @@ const suites = [
   },
   {
     ...sequential,
+    ...sampled,
     name: "control-plane",
     include: ["test/control-plane/*.test.ts"],
     globalSetup: ["test/control-plane/install-programs.ts"],

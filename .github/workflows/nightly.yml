@@ -30,7 +30,7 @@ jobs:
           - long-oldest interop-oldest
           - kubernetes
           - installation-full node-24 node-newest
-          - s3-full control-plane helm-full console
+          - s3-full control-plane-full helm-full console
           - fuzz-full torture-full
           - soak
           - audit

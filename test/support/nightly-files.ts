@@ -45,4 +45,15 @@ export const nightlyFiles: readonly string[] = [
   "test/s3/rehearsal.test.ts",
   // test/backup/format.test.ts
   "test/upgrade/backup.test.ts",
+  // test/interop/mixed-versions.test.ts, test/interop/promotion-quota.test.ts
+  "test/interop/mixed-rolling.test.ts",
+  "test/interop/trial.test.ts",
+  // test/interop/client-library.test.ts, test/interop/proxies.test.ts
+  "test/interop/client-fronts.test.ts",
+  // test/interop/discovery.test.ts
+  "test/cluster/discovery.long.test.ts",
+  // test/helm/lifecycle.test.ts, sim/auto-join
+  "test/tls/auto-join.long.test.ts",
+  // test/control-plane/undelete-addresses.test.ts, test/control-plane/stored-formats.test.ts
+  "test/control-plane/undelete.test.ts",
 ];
