@@ -202,12 +202,12 @@ export class KvService {
     const { proposer, tenants } = this.#context;
     const request = decodeRequest(decodePutRequest, bytes);
     this.#statistics.noteKey(call, request.key);
-    call.request = summaryOf(request);
     const callback: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
       respondPut(this.#context, call, result as PutResult);
     };
-    proposer.write({ call, callback, owner: tenants.ownerOf(call) }, { kind: "put", request, bytes });
+    const by = { call, callback, owner: tenants.ownerOf(call), retained: summaryOf(request) };
+    proposer.write(by, { kind: "put", request, bytes });
   }
 
   #deleteRange(call: UnaryCall, bytes: Uint8Array): void {
@@ -232,13 +232,15 @@ export class KvService {
     const bytes = isOwned ? copyShortLived(borrowed) : borrowed;
     const request = decodeRequest(decodeTxnRequest, bytes);
     this.#statistics.noteTxn(call, request);
-    if (isOwned) call.request = bytes;
+    const retained = isOwned ? bytes : undefined;
     if (isReadOnly(request)) {
       checkTxn(request, member.config.maxTxnOps);
+      call.request = retained;
       return this.#readTxn(call, isOwned ? request : decodeTxnRequest(copyBytes(bytes)));
     }
     const owner = tenants.isContended(call) ? runToCompletion(this.#ownerOfTxn(call, request)) : call;
-    proposer.write({ call, callback: this.#txnResponder(call), owner }, { kind: "txn", request, bytes, isOwned });
+    const by = { call, callback: this.#txnResponder(call), owner, retained };
+    proposer.write(by, { kind: "txn", request, bytes, isOwned });
   }
 
   #queueWideTxn(call: UnaryCall, borrowed: Uint8Array): void {

@@ -62,14 +62,10 @@ export class LeaseService {
   }
 
   #grant(request: LeaseGrantRequest, reply: (response: LeaseGrantResponse) => void, call: UnaryCall): void {
-    call.request = request;
-    this.#context.proposer.grantLease(
-      call,
-      request,
-      this.#context.settle(call, "leaseGrant", ({ leaseId, ttlSeconds, revision }) =>
-        reply({ header: this.#context.coldHeader(revision), ID: leaseId, TTL: BigInt(ttlSeconds), error: "" }),
-      ),
+    const callback = this.#context.settle(call, "leaseGrant", ({ leaseId, ttlSeconds, revision }) =>
+      reply({ header: this.#context.coldHeader(revision), ID: leaseId, TTL: BigInt(ttlSeconds), error: "" }),
     );
+    this.#context.proposer.grantLease({ call, callback, retained: request }, request);
   }
 
   #revoke(request: LeaseRevokeRequest, reply: (response: LeaseRevokeResponse) => void, call: UnaryCall): void {

@@ -116,7 +116,7 @@ export class LocalClient {
   async grant(ttlSeconds: number): Promise<bigint> {
     this.#context.callers.require(this.#call);
     const { leaseId } = await resultOf<LeaseGrantResult>((callback) =>
-      this.#context.proposer.grantLease(this.#call, { ID: 0n, TTL: BigInt(ttlSeconds) }, callback),
+      this.#context.proposer.grantLease({ call: this.#call, callback }, { ID: 0n, TTL: BigInt(ttlSeconds) }),
     );
     return leaseId;
   }

@@ -56,6 +56,8 @@ export interface Submitter {
   readonly callback: ProposalCallback;
   /** Without it, the request is proposed even if the call has ended. */
   readonly owner?: RequestOwner | undefined;
+  /** Becomes `call.request` once a write is admitted and valid. As in etcd, only such a write is traced. */
+  readonly retained?: unknown;
 }
 
 /** A request as the client sent it. It is borrowed unless `isOwned` is set. */
@@ -101,9 +103,11 @@ export class Proposer {
     }
     if (kind === "put") {
       checkPut(request);
+      by.call.request = by.retained;
       return this.#submit(by, kind, canonicalPutRequest(bytes, request), this.#checks.onLocalState(by.call, request));
     }
     checkTxn(request, this.#member.config.maxTxnOps);
+    by.call.request = by.retained;
     const canonical = canonicalTxnRequest(bytes, request);
     if (!this.#checks.mustPrepare(request))
       return this.#submit(by, kind, canonical, this.#checks.onLocalState(by.call, request));
@@ -119,13 +123,14 @@ export class Proposer {
   }
 
   /** Chooses the lease's ID if the client did not, and another one if that is in use. @throws {EtcdError} */
-  grantLease(call: ClientCall, request: LeaseGrantRequest, callback: ProposalCallback): void {
-    const retry = (): void => this.grantLease(call, request, callback);
+  grantLease(by: Omit<Submitter, "owner">, request: LeaseGrantRequest): void {
+    const { call, callback } = by;
+    const retry = (): void => this.grantLease(by, request);
     const rejection = this.#checkSpace();
     if (rejection !== undefined) {
-      const by = { call, callback, owner: call };
-      return runToCompletion(this.#deferOrReject(by, { rejection, bytes: emptyBytes, retry }));
+      return runToCompletion(this.#deferOrReject({ ...by, owner: call }, { rejection, bytes: emptyBytes, retry }));
     }
+    call.request = by.retained;
     const ID = request.ID === 0n ? this.#member.nextLeaseId() : request.ID;
     const granted: ProposalCallback = (error, result) => {
       if (error?.reason === "leaseExists" && request.ID === 0n) attempt(callback, retry);
