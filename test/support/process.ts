@@ -1,10 +1,12 @@
 /** Runs the built programs and upstream etcd's as child processes. Tests and benchmarks start servers with {@link ServerProcess}. */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { createWriteStream, existsSync, mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { freePorts } from "./free-ports.ts";
+
+export { freePorts };
 
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
@@ -69,35 +71,6 @@ export function runAsync(
   return new Promise((resolve, reject) => {
     child.once("error", reject);
     child.once("close", (code) => resolve({ code, stdout, stderr }));
-  });
-}
-
-/** Below the ephemeral port range, so that no outgoing connection takes the port of a stopped member. */
-const [portsFrom, portsTo] = [10_000, 32_000];
-/**
- * Test files run in parallel workers. Each worker allocates from its own part of the range, round robin, so that no other
- * worker picks a port between its allocation and its use.
- */
-const shares = 16;
-const portsOfShare = Math.floor((portsTo - portsFrom) / shares);
-const share = Number(process.env["VITEST_POOL_ID"] ?? process.pid) % shares;
-let portsTaken = Math.floor(Math.random() * portsOfShare);
-
-/** Allocates ports that are currently unused. */
-export async function freePorts(count: number): Promise<number[]> {
-  const found: number[] = [];
-  while (found.length < count) {
-    const port = portsFrom + share * portsOfShare + (portsTaken++ % portsOfShare);
-    if (await isFree(port)) found.push(port);
-  }
-  return found;
-}
-
-function isFree(port: number): Promise<boolean> {
-  const server = createServer();
-  return new Promise((resolve) => {
-    server.once("error", () => resolve(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
   });
 }
 
