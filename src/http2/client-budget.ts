@@ -13,6 +13,7 @@ import type { Address } from "../platform/address.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import { type Share, type Slicer, slicerOf } from "../platform/slicer.ts";
+import { EvictionQueue } from "./eviction-queue.ts";
 
 /** The resource that the holder withheld from other clients: memory, database pages, or a stream slot. */
 export const evictionReasons = ["memory", "database", "streams"] as const;
@@ -93,8 +94,8 @@ export class ClientBudget {
   #ticker: Timer | undefined;
   #isChecking = false;
   #isEnforcing = false;
-  /** The next streams to evict at the ceiling, last first. Each check discards it. */
-  #victims: Holder[] = [];
+  /** Built when the ceiling is exceeded. Each check discards it. */
+  #victims: EvictionQueue<Holder> | undefined;
 
   constructor(clock: Clock, limitBytes: number) {
     this.#clock = clock;
@@ -154,6 +155,7 @@ export class ClientBudget {
       this.#ticker ??= this.#clock.setTicker(() => this.#startCheck(), checkPeriodMs);
     }
     this.#charge(holder, account, holder.heldBytes);
+    this.#victims?.update(holder);
     if (holder.path !== undefined && this.#exceedsCeiling) this.#enforceCeiling(holder);
   }
 
@@ -203,7 +205,7 @@ export class ClientBudget {
   }
 
   #startCheck(): void {
-    this.#victims = [];
+    this.#victims = undefined;
     if (this.#accounts.size === 0) {
       this.#ticker?.cancel();
       this.#ticker = undefined;
@@ -248,10 +250,8 @@ export class ClientBudget {
   }
 
   *#evictWhile(holders: Iterable<Holder>, isNeeded: (next: Holder) => boolean): Steps<void> {
-    for (const holder of this.#ranked(holders)) {
-      // It may have ended meanwhile.
-      if (!this.#accounts.has(holder)) continue;
-      if (!isNeeded(holder)) return;
+    const queue = this.#ranked(holders);
+    for (let holder = queue.take(); holder !== undefined && isNeeded(holder); holder = queue.take()) {
       this.evict(holder, "memory");
       if (this.#slicer.meter.spend(evictionUnits)) yield;
     }
@@ -263,34 +263,34 @@ export class ClientBudget {
     this.#isEnforcing = true;
     // Evicting others could not make it fit.
     if (sizeOf(grown) > this.#ceilingBytes && grown !== this.#exempt?.holder) this.evict(grown, "memory");
-    if (this.#victims.length === 0) {
+    if (this.#victims === undefined) {
       for (const [holder, account] of this.#accounts) this.#charge(holder, account, holder.heldBytes);
-      this.#victims = this.#ranked(this.#accounts.keys()).reverse();
+      this.#victims = this.#ranked(this.#accounts.keys());
     }
-    while (this.#victims.length > 0 && this.#exceedsCeiling) {
-      const holder = this.#victims.pop()!;
-      if (holder.path !== undefined && this.#accounts.has(holder)) this.evict(holder, "memory");
+    while (this.#exceedsCeiling) {
+      const holder = this.#victims.take();
+      if (holder === undefined) break;
+      if (holder.path !== undefined) this.evict(holder, "memory");
     }
     this.#isEnforcing = false;
   }
 
+  /** Takes linear time. */
+  #ranked(holders: Iterable<Holder>): EvictionQueue<Holder> {
+    return new EvictionQueue(holders, (holder) => this.#rankOf(holder));
+  }
+
   /**
    * The order of eviction: stalled holders first; within them and within the rest, streams, connections, then small holders;
-   * then the idlest, the largest and the newest, so that under overload the older responses complete. It takes linear time.
+   * then the largest and the newest, so that under overload the older responses complete. Each idle check doubles a
+   * holder's weight. A single one is weak evidence, because the holder may have started just before it.
    */
-  #ranked(holders: Iterable<Holder>): Holder[] {
-    const ranks = new Map<number, Holder[]>();
-    for (const holder of holders) {
-      if (holder === this.#exempt?.holder) continue;
-      const bytes = sizeOf(holder);
-      const untilStalledMs = Math.max(0, stallMs - this.#idleMs(holder));
-      const group = (untilStalledMs > 0 ? 3 : 0) + (isReserved(bytes) ? 2 : Number(holder.path === undefined));
-      const rank = (group * 2 * stallMs + untilStalledMs) * 64 + Math.clz32(bytes);
-      const equals = ranks.get(rank);
-      if (equals === undefined) ranks.set(rank, [holder]);
-      else equals.push(holder);
-    }
-    return [...ranks].sort(([a], [b]) => a - b).flatMap(([, equals]) => equals.reverse());
+  #rankOf(holder: Holder): number | undefined {
+    if (!this.#accounts.has(holder) || holder === this.#exempt?.holder) return undefined;
+    const bytes = sizeOf(holder);
+    const checksUntilStalled = Math.max(0, stallMs - this.#idleMs(holder)) / checkPeriodMs;
+    const group = (checksUntilStalled > 0 ? 3 : 0) + (isReserved(bytes) ? 2 : Number(holder.path === undefined));
+    return group * 64 + checksUntilStalled + Math.clz32(bytes);
   }
 }
 

@@ -1,0 +1,67 @@
+import { expect, test } from "vitest";
+import { ManualClock } from "../../test/support/manual-clock.ts";
+import { ClientBudget, type Holder } from "./client-budget.ts";
+
+const KiB = 1024;
+const MiB = 1024 * KiB;
+
+/** Its ceiling is 48 MiB. */
+function createBudget() {
+  const clock = new ManualClock();
+  const budget = new ClientBudget(clock, 32 * MiB);
+  const evicted = new Set<string>();
+  const hold = (path: string, heldBytes: number, progressBytes = Infinity) => {
+    const holder = {
+      remote: { host: "127.0.0.1", port: 1 },
+      tls: undefined,
+      path,
+      heldBytes,
+      queuedBytes: 0,
+      takeProgress: () => progressBytes,
+      terminate: () => void evicted.add(path),
+    } satisfies Holder;
+    budget.update(holder);
+    return holder;
+  };
+  const burst = (count: number): void => {
+    for (let index = 0; index < count; index++) hold("burst", MiB);
+    expect(budget.bytes).toBeLessThanOrEqual(48 * MiB);
+  };
+  return { clock, budget, evicted, hold, burst };
+}
+
+test("a burst of ten times the budget between two checks evicts no smaller stream", () => {
+  const { evicted, hold, burst } = createBudget();
+  hold("put", 100 * KiB);
+  hold("watch", KiB);
+  burst(320);
+  expect([...evicted]).toEqual(["burst"]);
+});
+
+test("a request that was incomplete at one check is not evicted before much larger streams", async () => {
+  const { clock, evicted, hold, burst } = createBudget();
+  hold("put", 100 * KiB, 16 * KiB);
+  await clock.advanceAsync(150);
+  burst(48);
+  expect([...evicted]).toEqual(["burst"]);
+});
+
+test("a stream that stays idle is evicted before larger active ones", async () => {
+  const { clock, evicted, hold, burst } = createBudget();
+  hold("idle", 100 * KiB, 0);
+  await clock.advanceAsync(550);
+  burst(48);
+  expect([...evicted]).toEqual(["idle"]);
+});
+
+test("streams are evicted by their current size", () => {
+  const { budget, evicted, hold, burst } = createBudget();
+  const [growing, draining] = [hold("growing", KiB), hold("draining", 4 * MiB)];
+  hold("largest", 8 * MiB);
+  burst(36);
+  draining.heldBytes = KiB;
+  growing.heldBytes = 2 * MiB;
+  budget.update(growing);
+  burst(20);
+  expect([...evicted]).toEqual(["largest", "growing", "burst"]);
+});
