@@ -105,7 +105,8 @@ export class BackupSource {
     }
     const latest = plans.reduce((best, plan) => (plan.end.revision > best.end.revision ? plan : best));
     const { url, end, timeline, clusterId, base } = latest;
-    if (selected === undefined && this.#options.source === undefined) choice.requireNoUnknownPredecessor(clusterId);
+    if (selected === undefined && this.#options.source === undefined)
+      choice.requireNoUnknownPredecessor(clusterId, timeline?.id);
     const rival = plans.find((plan) => plan.end.timeMs > end.timeMs && plan.clusterId !== clusterId);
     if (rival !== undefined) {
       throw new Wait(
