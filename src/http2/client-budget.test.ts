@@ -10,11 +10,12 @@ function createBudget() {
   const clock = new ManualClock();
   const budget = new ClientBudget(clock, 32 * MiB);
   const evicted = new Set<string>();
-  const hold = (path: string, heldBytes: number, progressBytes = Infinity) => {
+  const hold = (path: string, heldBytes: number, progressBytes = Infinity, session?: object) => {
     const holder = {
       remote: { host: "127.0.0.1", port: 1 },
       tls: undefined,
       path,
+      session,
       heldBytes,
       queuedBytes: 0,
       takeProgress: () => progressBytes,
@@ -64,4 +65,14 @@ test("streams are evicted by their current size", () => {
   budget.update(growing);
   burst(20);
   expect([...evicted]).toEqual(["largest", "growing", "burst"]);
+});
+
+test("a connection's burst of small requests evicts no larger stream of another connection", () => {
+  const { budget, evicted, hold } = createBudget();
+  const [reader, writer] = [{}, {}];
+  for (let index = 0; index < 10; index++) budget.remove(hold("completed", 14 * MiB, Infinity, reader));
+  hold("list", 14 * MiB, Infinity, reader);
+  for (let index = 0; index < 3000; index++) hold("burst", 100 * KiB, Infinity, writer);
+  hold("put", MiB, Infinity, {});
+  expect([...evicted]).toEqual(["burst"]);
 });

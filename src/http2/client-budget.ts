@@ -24,6 +24,8 @@ export interface Holder {
   readonly tls: TlsIdentity | undefined;
   /** The method or URL path. Undefined for a connection, which is evicted only after streams. */
   readonly path: string | undefined;
+  /** Identifies the HTTP/2 connection of a stream. */
+  readonly session?: object | undefined;
   /** The identity that is charged for producing and sending its response. Without one, that work never waits for a turn. */
   share?: Share | undefined;
   /** The memory that {@link ClientBudget.update} charges. */
@@ -42,6 +44,10 @@ export type EvictionListener = (holder: Holder, reason: EvictionReason, heldByte
 
 interface Account {
   chargedBytes: number;
+  /** Held and queued, at the last charge. */
+  sizeBytes: number;
+  /** The sum of `sizeBytes` over the streams of its session, whose accounts share this object. */
+  readonly total: { bytes: number };
   /** Since `idleChecks` was last reset. */
   progressBytes: number;
   /** Counted instead of time, so that a pause of this process is not attributed to clients. */
@@ -85,6 +91,7 @@ export class ClientBudget {
   readonly #slicer: Slicer;
   readonly #ceilingBytes: number;
   readonly #accounts = new Map<Holder, Account>();
+  readonly #sessionTotals = new WeakMap<object, Account["total"]>();
   readonly #references = new Map<Uint8Array, number>();
   /** The part of `bytes` in socket buffers. Each connection has its own limit, so the ceiling excludes it. */
   #connectionBytes = 0;
@@ -151,7 +158,7 @@ export class ClientBudget {
     let account = this.#accounts.get(holder);
     if (account === undefined) {
       if (sizeOf(holder) === 0) return;
-      this.#accounts.set(holder, (account = { chargedBytes: 0, progressBytes: 0, idleChecks: 0 }));
+      this.#accounts.set(holder, (account = this.#newAccount(holder)));
       this.#ticker ??= this.#clock.setTicker(() => this.#startCheck(), checkPeriodMs);
     }
     this.#charge(holder, account, holder.heldBytes);
@@ -164,7 +171,7 @@ export class ClientBudget {
     if (this.#exempt?.holder === holder) this.#exempt = undefined;
     const account = this.#accounts.get(holder);
     if (account === undefined) return;
-    this.#charge(holder, account, 0);
+    this.#charge(holder, account, 0, 0);
     this.#accounts.delete(holder);
   }
 
@@ -197,7 +204,15 @@ export class ClientBudget {
     return this.#countedBytes - this.#connectionBytes > this.#ceilingBytes;
   }
 
-  #charge(holder: Holder, account: Account, bytes: number): void {
+  #newAccount({ session }: Holder): Account {
+    const total = (session && this.#sessionTotals.get(session)) ?? { bytes: 0 };
+    if (session !== undefined) this.#sessionTotals.set(session, total);
+    return { chargedBytes: 0, sizeBytes: 0, total, progressBytes: 0, idleChecks: 0 };
+  }
+
+  #charge(holder: Holder, account: Account, bytes: number, sizeBytes = bytes + holder.queuedBytes): void {
+    account.total.bytes += sizeBytes - account.sizeBytes;
+    account.sizeBytes = sizeBytes;
     const change = bytes - account.chargedBytes;
     account.chargedBytes = bytes;
     this.bytes += change;
@@ -282,15 +297,19 @@ export class ClientBudget {
 
   /**
    * The order of eviction: stalled holders first; within them and within the rest, streams, connections, then small holders;
-   * then the largest and the newest, so that under overload the older responses complete. Each idle check doubles a
-   * holder's weight. A single one is weak evidence, because the holder may have started just before it.
+   * then by weight, the largest and the newest, so that under overload the older responses complete.
+   *
+   * Until a stream stalls, its weight is that of its whole connection, so that a burst evicts its own streams. Each idle
+   * check doubles the weight. A single one is weak evidence, because the holder may have started just before it.
    */
   #rankOf(holder: Holder): number | undefined {
-    if (!this.#accounts.has(holder) || holder === this.#exempt?.holder) return undefined;
+    const account = this.#accounts.get(holder);
+    if (account === undefined || holder === this.#exempt?.holder) return undefined;
     const bytes = sizeOf(holder);
     const checksUntilStalled = Math.max(0, stallMs - this.#idleMs(holder)) / checkPeriodMs;
     const group = (checksUntilStalled > 0 ? 3 : 0) + (isReserved(bytes) ? 2 : Number(holder.path === undefined));
-    return group * 64 + checksUntilStalled + Math.clz32(bytes);
+    const weight = checksUntilStalled > 0 ? Math.min(account.total.bytes, 2 ** 31) : bytes;
+    return (group * 64 + checksUntilStalled + Math.clz32(weight)) * 33 + Math.clz32(bytes);
   }
 }
 

@@ -3,10 +3,10 @@ export class EvictionQueue<Item> {
   readonly #rankOf: (item: Item) => number | undefined;
   readonly #ranks = new Map<Item, number>();
   /** An entry is stale if `#ranks` has another rank for its item. */
-  readonly #buckets: Item[][] = [];
-  #lowestRank = 0;
+  readonly #buckets = new Map<number, Item[]>();
+  #lowestRank = Infinity;
 
-  /** @param rankOf - a small non-negative integer, or undefined to omit the item. */
+  /** @param rankOf - returns undefined to omit the item. */
   constructor(items: Iterable<Item>, rankOf: (item: Item) => number | undefined) {
     this.#rankOf = rankOf;
     for (const item of items) this.update(item);
@@ -18,17 +18,19 @@ export class EvictionQueue<Item> {
     if (rank === undefined) return void this.#ranks.delete(item);
     if (rank === this.#ranks.get(item)) return;
     this.#ranks.set(item, rank);
-    while (this.#buckets.length <= rank) this.#buckets.push([]);
-    this.#buckets[rank].push(item);
+    const bucket = this.#buckets.get(rank);
+    if (bucket === undefined) this.#buckets.set(rank, [item]);
+    else bucket.push(item);
     this.#lowestRank = Math.min(this.#lowestRank, rank);
   }
 
   take(): Item | undefined {
-    while (this.#lowestRank < this.#buckets.length) {
+    while (this.#buckets.size > 0) {
       const rank = this.#lowestRank;
-      const item = this.#buckets[rank].pop();
+      const item = this.#buckets.get(rank)!.pop();
       if (item === undefined) {
-        this.#lowestRank++;
+        this.#buckets.delete(rank);
+        this.#lowestRank = Math.min(...this.#buckets.keys());
       } else if (this.#ranks.get(item) === rank) {
         this.update(item);
         if (this.#ranks.get(item) !== rank) continue;
