@@ -95,7 +95,8 @@ async function run(members: readonly Member[], chosen: readonly Cell[], scale: n
   };
   try {
     await prepare(writer);
-    const before = await heldResources(leader);
+    // The last response may stay charged to its connection until the next check.
+    const before = { ...(await heldResources(leader)), clientBytes: 0 };
     for (const peer of peers) await peer.join(writer);
     let written = 0;
     const round = async (): Promise<void> => {
