@@ -4,7 +4,8 @@
  * since before the first list; it is also measured for a client that reads 32 MB per second.
  */
 import type { Job, Result } from "./load.ts";
-import { median, print } from "./report.ts";
+import { median } from "./quantiles.ts";
+import { print } from "./report.ts";
 import { type Contender, RunningServer } from "./servers.ts";
 
 export interface ListsOptions {

@@ -2,7 +2,8 @@
  * npm run bench: quorate and upstream etcd alternately on the same disk and cores, at the same priority and under the same load
  * generator. Prints the medians of the rounds. The default is three members with mutual TLS.
  *
- *     npm run bench -- [--generator quorate|etcd] [--only LOAD,...] [--quick] [--rounds N] [--tail] [--other-node PATH]
+ *     npm run bench -- [--megabytes 350] [--rounds 3] [--baseline ETCD] [--quick]
+ *     npm run bench -- --generator quorate|etcd [--only LOAD,...] [--quick] [--rounds N] [--tail] [--other-node PATH]
  *     npm run bench -- --matrix [--members N] [--tls] [--only put,range,...] [--streams 1,100] [--connections N|each] [--split]
  *                      [--seconds N] [--warm-up SECONDS] [--keys N]
  *     npm run bench -- --nodes 5000 [--members N] [--beside 0,2,10] [--seconds N] [--rounds N]
@@ -42,6 +43,8 @@ import { compareStalls } from "./stalls/compare.ts";
 import { compareTriggers } from "./stalls/compare-triggers.ts";
 import { operations } from "./stalls/operations.ts";
 import { triggers } from "./stalls/triggers.ts";
+import { compareKubernetes } from "./kubernetes/compare.ts";
+import type { Server } from "./samples.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -55,7 +58,9 @@ const { values: options } = parseArgs({
     capacity: { type: "string" },
     members: { type: "string" },
     matrix: { type: "boolean", default: false },
-    generator: { type: "string", default: "quorate" },
+    generator: { type: "string" },
+    megabytes: { type: "string" },
+    baseline: { type: "string" },
     tail: { type: "boolean", default: false },
     "other-node": { type: "string" },
     heartbeats: { type: "string" },
@@ -369,6 +374,15 @@ if (options.nodes !== undefined) {
   printTable(rows);
   printFailOvers(failOvers);
   if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(rows, null, 1));
+} else if (
+  !options.tail &&
+  (options.generator ?? options.only ?? options["other-node"] ?? options.json) === undefined
+) {
+  const servers = contenders().map((contender): Server => [contender.name, contender]);
+  if (options.baseline !== undefined)
+    servers.push(["baseline", atEqualPriority({ name: "quorate", command: options.baseline, args: [] })]);
+  const megabytes = Number(options.megabytes ?? (options.quick ? 35 : 350));
+  await compareKubernetes({ servers, root: options.root, folder, rounds, megabytes });
 } else {
   const samples = await compareProduction({
     contenders: contenders(),
@@ -378,7 +392,7 @@ if (options.nodes !== undefined) {
     rounds,
     only: options.only?.split(","),
     scale: options.quick ? 0.25 : 1,
-    generator: options.generator,
+    generator: options.generator ?? "quorate",
     tracesTail: options.tail,
     drive: (job) => runGenerator("production-load.mjs", job),
   });

@@ -9,7 +9,8 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { PutRequest, TxnRequest, WatchRequest } from "../src/wire/gen/etcdserverpb/rpc.ts";
 import { RawClient } from "./raw-client.ts";
-import { median, print } from "./report.ts";
+import { median } from "./quantiles.ts";
+import { print } from "./report.ts";
 import { keyOf, list, put, range } from "./requests.ts";
 import { atEqualPriority, RunningServer } from "./servers.ts";
 

@@ -1,5 +1,6 @@
 /** The tables of the benchmark. Figures are medians over rounds; a ratio above 1 means that quorate is better. */
 import type { Result } from "./load.ts";
+import { median } from "./quantiles.ts";
 
 export interface Row {
   readonly name: string;
@@ -22,11 +23,6 @@ export interface CapacityRow {
   /** Growth of the resident memory while one client slowly read a list of all keys. */
   readonly slowListRss: number;
   readonly slowListSeconds: number;
-}
-
-export function median(values: readonly number[]): number {
-  const sorted = [...values].sort((a, b) => a - b);
-  return sorted.length === 0 ? NaN : sorted[Math.floor(sorted.length / 2)];
 }
 
 const figures = {
@@ -125,7 +121,7 @@ export function printFailOvers(times: ReadonlyMap<string, readonly number[]>): v
   ]);
 }
 
-function mebibytes(bytes: number): string {
+export function mebibytes(bytes: number): string {
   return String(Math.round(bytes / 2 ** 20));
 }
 
@@ -142,4 +138,15 @@ export function print(lines: readonly (readonly string[])[]): void {
         .join("  "),
     );
   }
+}
+
+/** @param lines - the header, then the rows. */
+export function markdownTable(lines: readonly (readonly string[])[]): string {
+  const [header, ...rows] = lines.map((cells) => `| ${cells.join(" | ")} |`);
+  return [header, `|${"---|".repeat(lines[0].length)}`, ...rows].join("\n");
+}
+
+export function format(value: number): string {
+  if (!Number.isFinite(value)) return "-";
+  return value.toFixed(value < 10 ? 2 : value < 100 ? 1 : 0);
 }

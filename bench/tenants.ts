@@ -14,7 +14,8 @@ import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { RunningCluster } from "./cluster.ts";
-import { median, print } from "./report.ts";
+import { median } from "./quantiles.ts";
+import { print } from "./report.ts";
 import { type TlsFiles, makeCertificate } from "./servers.ts";
 import { type TenantJob, type TenantResult, lightOperations, runTenant } from "./tenant-load.ts";
 

@@ -5,7 +5,8 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
 import { RunningCluster } from "../cluster.ts";
-import { median, print } from "../report.ts";
+import { median } from "../quantiles.ts";
+import { print } from "../report.ts";
 import { type Contender, makeCertificate, type TlsFiles } from "../servers.ts";
 import type { NodesJob, NodesResult } from "./load.ts";
 

@@ -1,9 +1,11 @@
-/** The default benchmark: three members with mutual TLS on the client and peer ports, and 2 KiB values. */
+/** A small database: three members with mutual TLS on the client and peer ports, and 2 KiB values. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RunningCluster } from "../cluster.ts";
-import { median, print } from "../report.ts";
+import { median } from "../quantiles.ts";
+import { format, print } from "../report.ts";
+import { alternate, type Sample, type Server, summary, valuesOf } from "../samples.ts";
 import { atEqualPriority, type Contender, makeCertificate } from "../servers.ts";
 import { buildEtcdGenerator, runEtcdGenerator } from "./etcd-generator.ts";
 import { type LoadJob, type LoadResult, loads } from "./loads.ts";
@@ -12,7 +14,6 @@ import { TailTrace } from "./tail.ts";
 const settleMs = 2_000;
 const idleSeconds = 5;
 
-type Server = readonly [label: string, contender: Contender];
 type Generator = (job: LoadJob) => Promise<LoadResult>;
 
 interface ProductionOptions {
@@ -31,14 +32,6 @@ interface ProductionOptions {
   readonly drive: Generator;
 }
 
-interface Sample {
-  readonly load: string;
-  /** `quorate`, `etcd`, or `quorate on vX.Y.Z`. */
-  readonly server: string;
-  /** By the names in {@link figures}. */
-  readonly values: Readonly<Record<string, number>>;
-}
-
 const figures = ["requests/s", "p50 ms", "p99 ms", "CPU µs/request", "CPU % of a core", "resident MB"] as const;
 
 export async function compareProduction(options: ProductionOptions): Promise<Sample[]> {
@@ -46,17 +39,7 @@ export async function compareProduction(options: ProductionOptions): Promise<Sam
   const unknown = options.only?.find((name) => !names.includes(name));
   if (unknown !== undefined) throw new Error(`unknown load "${unknown}"; choose from ${names.join(",")}`);
   const generate = generatorOf(options);
-  const samples: Sample[] = [];
-  const servers = serversOf(options);
-  for (let round = 0; round < options.rounds; round++) {
-    for (const server of round % 2 === 0 ? servers : servers.toReversed()) {
-      for await (const sample of runRound(options, server, generate)) {
-        const values = Object.entries(sample.values).map(([name, value]) => `${format(value)} ${name}`);
-        console.log(`round ${round + 1}/${options.rounds}, ${sample.server}, ${sample.load}: ${values.join(", ")}`);
-        samples.push(sample);
-      }
-    }
-  }
+  const samples = await alternate(serversOf(options), options.rounds, (server) => runRound(options, server, generate));
   printMedians(samples);
   return samples;
 }
@@ -121,23 +104,12 @@ function printMedians(samples: readonly Sample[]): void {
   );
   const rows = [...new Set(samples.map(({ load }) => load))].flatMap((load) =>
     figures.flatMap((figure) => {
-      const valuesOf = (server: Sample["server"]): number[] =>
-        samples.flatMap((each) => (each.load === load && each.server === server ? (each.values[figure] ?? []) : []));
-      const [quorate, upstream] = [valuesOf("quorate"), valuesOf("etcd")];
+      const values = (server: string): number[] => valuesOf(samples, server, load, figure);
+      const [quorate, upstream] = [values("quorate"), values("etcd")];
       if (quorate.length + upstream.length === 0) return [];
       const ratio = format(median(quorate) / median(upstream));
-      return [[`${load}, ${figure}`, summary(quorate), summary(upstream), ratio, ...others.map(valuesOf).map(summary)]];
+      return [[`${load}, ${figure}`, summary(quorate), summary(upstream), ratio, ...others.map(values).map(summary)]];
     }),
   );
   print([["median (range)", "quorate", "etcd", "quorate/etcd", ...others], ...rows]);
-}
-
-function summary(values: readonly number[]): string {
-  const range = values.length > 1 ? ` (${format(Math.min(...values))}-${format(Math.max(...values))})` : "";
-  return format(median(values)) + range;
-}
-
-function format(value: number): string {
-  if (Number.isNaN(value)) return "-";
-  return value.toFixed(value < 10 ? 2 : value < 100 ? 1 : 0);
 }

@@ -1,4 +1,4 @@
-/** The loads of the default benchmark, in the order in which one cluster runs them. */
+/** The loads of the production scenario, in the order in which one cluster runs them. */
 import type { TlsFiles } from "../servers.ts";
 
 export interface Load {

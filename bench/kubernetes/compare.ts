@@ -1,0 +1,80 @@
+/** The default benchmark: three members with mutual TLS, and the objects and requests of a Kubernetes cluster. */
+import { availableParallelism } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
+import { RunningCluster } from "../cluster.ts";
+import { median, percentile } from "../quantiles.ts";
+import { alternate, type Sample, type Server } from "../samples.ts";
+import { makeCertificate } from "../servers.ts";
+import { buildGenerator, Generator } from "./generator.ts";
+import { loadsFor, objectCounts } from "./loads.ts";
+import { comparisonTable } from "./table.ts";
+
+const compactionPollMs = 250;
+const compactionTimeoutMs = 1_800_000;
+
+interface KubernetesOptions {
+  readonly servers: readonly Server[];
+  readonly root: string;
+  readonly folder: string;
+  readonly rounds: number;
+  readonly megabytes: number;
+}
+
+export async function compareKubernetes(options: KubernetesOptions): Promise<Sample[]> {
+  const { servers, rounds, megabytes } = options;
+  const executable = buildGenerator(options.root);
+  const samples = await alternate(servers, rounds, (server) => runRound(options, executable, server));
+  console.log(`\n${comparisonTable(samples)}\n`);
+  console.log(
+    `Three members with mutual TLS, ${megabytes} MB of objects, ${availableParallelism()} cores, Node.js ${process.versions.node}. ` +
+      `${rounds === 1 ? "One round" : `Median and range of ${rounds} rounds`}. A bold ratio is better than etcd.`,
+  );
+  for (const { server, load, values } of samples) {
+    if ("retries" in values) console.log(`${server}, ${load}: ${values["retries"]} requests failed and were retried.`);
+  }
+  return samples;
+}
+
+async function* runRound(
+  { folder, megabytes }: KubernetesOptions,
+  executable: string,
+  [server, contender]: Server,
+): AsyncGenerator<Sample> {
+  const tls = makeCertificate(folder);
+  const cluster = await RunningCluster.start(contender, folder, 3, { tls, isMutual: true, isSplit: false });
+  const generator = new Generator(executable, cluster.ports, tls, objectCounts(megabytes));
+  try {
+    for (const load of loadsFor(megabytes)) {
+      const cpuBefore = cluster.cpuSeconds();
+      const { seconds, latenciesMs, retries } = await generator.run(load);
+      if (load.operation === "compact") await Promise.all(cluster.metricsPorts.map(waitForCompaction));
+      const cpuSeconds = cluster.cpuSeconds() - cpuBefore;
+      const memory = cluster.memory();
+      const values = {
+        "requests/s": load.total / seconds,
+        "p50 ms": median(latenciesMs),
+        "p99 ms": percentile(latenciesMs, 0.99),
+        "CPU s": cpuSeconds,
+        "CPU µs/request": (cpuSeconds * 1e6) / load.total,
+        "resident MiB": memory.now / 2 ** 20,
+        "anonymous MiB": memory.anonymous / 2 ** 20,
+        ...(retries > 0 && { retries }),
+      };
+      yield { load: load.name, server, values };
+    }
+  } finally {
+    generator.stop();
+    await cluster.stop("SIGKILL");
+  }
+}
+
+/** The response to a physical compaction waits only for the member that received the request. */
+async function waitForCompaction(metricsPort: number): Promise<void> {
+  const finished = /^etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count [1-9]/m;
+  const deadline = performance.now() + compactionTimeoutMs;
+  while (performance.now() < deadline) {
+    await sleep(compactionPollMs);
+    if (finished.test(await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text())) return;
+  }
+  throw new Error("a member did not finish its compaction");
+}
