@@ -2,10 +2,10 @@
  * Reports the code of the apply path that no run reached. The members run a bundle with a source map and write V8's
  * block coverage when they exit; so they are stopped gracefully where a plan kills them.
  */
-import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { SourceMap, type SourceMapPayload } from "node:module";
 import { join, relative, resolve } from "node:path";
+import { bundleServer } from "../support/bundle-server.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import type { Instrumented } from "./deployment.ts";
 import { reasonNotReached } from "./unreachable.ts";
@@ -42,17 +42,7 @@ export class Coverage {
   readonly #isReached: Uint8Array;
 
   constructor() {
-    const script = `
-      import { buildSync } from "esbuild";
-      import { bundleOptions } from "./scripts/bundle-options.mjs";
-      const entry = { entryPoints: ["src/cli/etcd/main.ts"], outfile: process.argv[1] };
-      buildSync({ ...bundleOptions, ...entry, sourcemap: "external", supported: { "dynamic-import": false } });`;
-    const built = spawnSync(process.execPath, ["--input-type=module", "-e", script, this.#bundle], {
-      stdio: "inherit",
-    });
-    if (built.status !== 0) throw new Error("the bundle for coverage could not be built");
-    const command = join(this.#folder, "etcd");
-    writeFileSync(command, '#!/usr/bin/env node\nrequire("./etcd.cjs").main();\n', { mode: 0o755 });
+    const command = bundleServer("src/cli/etcd/main.ts", this.#folder);
     this.instrumented = { command, env: { NODE_V8_COVERAGE: this.#output } };
     this.#text = withShortSteps(readFileSync(this.#bundle, "utf8"));
     writeFileSync(this.#bundle, this.#text);

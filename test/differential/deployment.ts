@@ -107,7 +107,7 @@ export class Deployment {
       command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : requireUpstreamEtcd(release).etcd,
       flags: [...this.#flagsOf(member), ...flags],
       // Upstream's verification takes a stack trace at every lock, which is slow.
-      env: isQuorate ? (this.#instrumented?.env ?? {}) : { ETCD_VERIFY: "" },
+      env: isQuorate ? { QUORATE_POISON_BUFFERS: "1", ...this.#instrumented?.env } : { ETCD_VERIFY: "" },
       port: Number(new URL(member.clientUrl).port),
       peerUrl: member.peerUrl,
     });
@@ -130,7 +130,8 @@ export class Deployment {
 
   stop(member: Member, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
     // V8 writes coverage only at a normal exit.
-    return member.stop(this.#instrumented !== undefined && member.program === "quorate" ? "SIGTERM" : signal);
+    const hasCoverage = this.#instrumented?.env["NODE_V8_COVERAGE"] !== undefined;
+    return member.stop(hasCoverage && member.program === "quorate" ? "SIGTERM" : signal);
   }
 
   async close(): Promise<void> {

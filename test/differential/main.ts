@@ -8,7 +8,7 @@ import { type Release, releases, requireUpstreamEtcd } from "../interop/upstream
 import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanOptions } from "./generator/generate.ts";
 import { type Difference, type Mode, type Plan, readPlan, writePlan } from "./plan.ts";
-import { runPlan } from "./run.ts";
+import { runPlan, smallCache } from "./run.ts";
 import { shrink } from "./shrink.ts";
 
 const usage = `Usage: npm run test:differential -- [OPTIONS]
@@ -21,6 +21,7 @@ const usage = `Usage: npm run test:differential -- [OPTIONS]
   --seconds N           start runs for this long; default: one run per mode and version
   --steps N             steps per run; default 1500
   --tls                 use mutual TLS in every run; default: the seed decides
+  --small-cache         use a page cache that is a fraction of the database; a run without misses fails
   --coverage            report the code of the apply path that the runs did not reach
   --shrink-seconds N    time limit for shrinking each kind of failure; default 120
   --out DIRECTORY       where replay files are written; default: in the temporary directory`;
@@ -37,6 +38,7 @@ const { values: options } = parseArgs({
     seconds: { type: "string" },
     steps: { type: "string", default: "1500" },
     tls: { type: "boolean" },
+    "small-cache": { type: "boolean", default: false },
     coverage: { type: "boolean" },
     "shrink-seconds": { type: "string", default: "120" },
     out: { type: "string", default: join(tmpdir(), "quorate-differential") },
@@ -53,10 +55,10 @@ interface Job {
 
 const replayFolder = "test/differential/replays";
 
-/** Between them, these seeds draw JWTs, Raft snapshots and a small quota. */
-const ciRuns = [
+/** Between them, these seeds draw JWTs, Raft snapshots and a small quota, which a small cache excludes. */
+const ciRuns = (version: Release): Omit<PlanOptions, "mode" | "version">[] => [
   { seed: 5, steps: 400, tls: true },
-  { seed: 6, steps: 600 },
+  version === "3.6" ? { seed: 6, steps: 600 } : { seed: 6, steps: 450, smallCache: true },
 ];
 
 const targets: readonly { mode: Mode; version: Release }[] = [
@@ -75,7 +77,8 @@ function replayJob(path: string): Job {
 
 function generatedJob(plan: PlanOptions): Job {
   const { mode, version, seed, steps, tls } = plan;
-  const title = `--mode ${mode} --version ${version} --seed ${seed} --steps ${steps}${tls === true ? " --tls" : ""}`;
+  const switches = `${tls === true ? " --tls" : ""}${plan.smallCache === true ? " --small-cache" : ""}`;
+  const title = `--mode ${mode} --version ${version} --seed ${seed} --steps ${steps}${switches}`;
   return { title, plan: generatePlan(plan), fileName: `${mode}-${version}-${seed}` };
 }
 
@@ -90,7 +93,7 @@ function* jobs(): Generator<Job> {
       name.endsWith(".json"),
     );
     yield* files.sort().map((name) => replayJob(join(replayFolder, name)));
-    for (const target of targets) yield* ciRuns.map((run) => generatedJob({ ...target, ...run }));
+    for (const target of targets) yield* ciRuns(target.version).map((run) => generatedJob({ ...target, ...run }));
     return;
   }
   const deadline = performance.now() + wholeNumber(options.seconds ?? "0") * 1000;
@@ -98,7 +101,7 @@ function* jobs(): Generator<Job> {
     for (const target of targets) {
       if (options.seconds === undefined ? round > 0 : performance.now() > deadline) return;
       const seed = options.seed === undefined ? randomInt(2 ** 32) : wholeNumber(options.seed) + round;
-      yield generatedJob({ ...target, seed, steps, tls: options.tls });
+      yield generatedJob({ ...target, seed, steps, tls: options.tls, smallCache: options["small-cache"] });
     }
   }
 }
@@ -129,6 +132,7 @@ async function saveReplay(
 
 async function main(): Promise<number> {
   if (targets.length === 0) throw new Error(`no such mode and version\n${usage}`);
+  if (options.coverage === true && options["small-cache"]) throw new Error("--coverage excludes --small-cache");
   // The test runs as a bundle, whose location does not identify the checkout.
   process.env["QUORATE_BIN"] ??= resolve("bin");
   process.env["QUORATE_PEERS"] ??= resolve("node_modules/.cache/peers");
@@ -141,10 +145,14 @@ async function main(): Promise<number> {
     const failures = failuresOf(job.plan, await runPlan(job.plan, coverage?.instrumented));
     coverage?.collect();
     const seconds = ((performance.now() - start) / 1000).toFixed(1);
-    console.log(`${failures.length === 0 ? "ok  " : "FAIL"} ${job.title} (${seconds} s)`);
+    const misses = job.plan.setup.smallCache === true ? smallCache().misses() : undefined;
+    // A shrunk plan may be too short to miss.
+    const lacksMisses = misses?.hasBothKinds === false && job.plan.description === undefined;
+    const hasFailed = failures.length > 0 || lacksMisses;
+    console.log(`${hasFailed ? "FAIL" : "ok  "} ${job.title} (${seconds} s${misses ? `, ${misses.summary}` : ""})`);
     total.runs++;
     total.steps += job.plan.steps.length;
-    if (failures.length > 0) total.failed++;
+    if (hasFailed) total.failed++;
     for (const [at, failure] of failures.entries()) {
       console.log(`  step ${failure.step}: ${failure.kind}\n  ${failure.detail}`);
       const kind = `${job.plan.setup.mode} ${job.plan.setup.version}: ${failure.kind}`;

@@ -4,7 +4,7 @@
  *
  * Bytes and strings are Latin-1 text, one character per byte. An integer is a number, a decimal string, or a symbol
  * such as `revision-1` that is resolved when the request is sent. A list writes its field once per item, also if the
- * field is not repeated. `$raw` appends hexadecimal bytes, and `{ $length: n }` stands for n bytes.
+ * field is not repeated. `$raw` appends hexadecimal bytes, and `{ $length: n }` stands for n bytes, which repeat `$fill`.
  */
 import { methodTypes } from "../../src/wire/gen/schema.ts";
 import { type Field, type MessageType, messageType } from "../../src/wire/message-type.ts";
@@ -105,7 +105,9 @@ function encodeField(field: Field, value: Value, symbols: Symbols): Buffer[] {
   if (field.kind === "message") {
     bytes = encode(field.type, value as Message, symbols);
   } else if (field.kind === "bytes" || field.kind === "string") {
-    bytes = isMessage(value) ? Buffer.alloc(numberOf(value, "$length"), "x") : Buffer.from(value as string, "latin1");
+    bytes = isMessage(value)
+      ? Buffer.alloc(numberOf(value, "$length"), textOf(value, "$fill") || "x")
+      : Buffer.from(value as string, "latin1");
   } else {
     const isSymbol = typeof value === "string" && /^[a-z]/.test(value);
     return [varint(tag), varint(isSymbol ? symbols(value) : BigInt(value as number | boolean | string))];

@@ -18,6 +18,8 @@ export interface Setup {
   readonly tls?: boolean;
   /** JWTs, which carry the auth revision, instead of simple tokens. */
   readonly jwt?: boolean;
+  /** quorate's page cache is a fraction of the database. */
+  readonly smallCache?: boolean;
   /** Mixed only: several requests are in flight. */
   readonly concurrent?: boolean;
   /** Mixed only: frequent Raft snapshots, so that a restarted member receives one. */

@@ -1,11 +1,19 @@
 /** Runs a plan on new server processes and returns the differences. */
+import { SmallCache } from "../small-cache/small-cache.ts";
 import { Deployment, type Instrumented } from "./deployment.ts";
 import { MixedRun } from "./mixed-run.ts";
 import { PairRun } from "./pair-run.ts";
 import type { Difference, Plan } from "./plan.ts";
 
+let built: SmallCache | undefined;
+
+/** The program for plans with `smallCache`. It has the misses of the last such plan. */
+export const smallCache = (): SmallCache => (built ??= new SmallCache(16 << 10));
+
 export async function runPlan(plan: Plan, instrumented?: Instrumented): Promise<Difference[]> {
-  const deployment = new Deployment(plan.setup, instrumented);
+  const small = plan.setup.smallCache === true ? smallCache() : undefined;
+  small?.reset();
+  const deployment = new Deployment(plan.setup, small ?? instrumented);
   let run: PairRun | MixedRun | undefined;
   let failure: Difference | undefined;
   try {

@@ -31,7 +31,7 @@ export async function shrink(failure: Failure, seconds: number): Promise<Failure
   await keeping((_, at) => at === best.plan.steps.length - 1);
   await keeping((step, at) => at === best.difference.step || ("call" in step && step.call.startsWith("Auth")));
   for (const group of ["replace", "restart", "check", "watch"]) await keeping((step) => !(group in step));
-  for (const option of ["concurrent", "tls", "snapshots", "smallQuota", "jwt"] as const) {
+  for (const option of ["concurrent", "tls", "snapshots", "smallQuota", "smallCache", "jwt"] as const) {
     if (best.plan.setup[option] === true) await attempt({ setup: { ...best.plan.setup, [option]: false } });
   }
   for (const group of [/^Auth/, /^(Cluster|Lock|Election)/, /^Maintenance/, /^Lease/, /^KV\/(Txn|Range|Delete)/]) {

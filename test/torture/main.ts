@@ -1,10 +1,11 @@
 /**
- * npm run torture -- [--seconds 60] [--members 3] [--go COUNT --peers DIR] [--seed N] [--heal-limit MS]
+ * npm run torture -- [--seconds 60] [--members 3] [--go COUNT --peers DIR] [--seed N] [--heal-limit MS] [--small-cache]
  *
  * Runs real processes under seeded faults: kill -9 and SIGSTOP, and as root also partitions (two-way, one-way,
  * flapping), 5 % packet loss and 200 ms delay. The clients record a history, which the simulator's checkers verify, and
  * at the end all members must have the same HashKV. After each fault the cluster must serve again within the limit (by
- * default two election timeouts). `--go 1` runs one member as upstream etcd.
+ * default two election timeouts). `--go 1` runs one member as upstream etcd. With `--small-cache`, the database is
+ * several times the page cache, and a run without misses fails.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,6 +19,7 @@ import type { Request } from "../../sim/history/history.ts";
 import { methods } from "../../src/client/methods.ts";
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import { generator } from "../fuzz/random.ts";
+import { SmallCache } from "../small-cache/small-cache.ts";
 import { connect } from "../support/client.ts";
 import { freePorts } from "../support/process.ts";
 import { TorturedMember } from "./members.ts";
@@ -31,6 +33,7 @@ const { values: options } = parseArgs({
     peers: { type: "string", default: join("node_modules", ".cache", "peers") },
     seed: { type: "string", default: String(Date.now() % 1_000_000) },
     "heal-limit": { type: "string", default: "2000" },
+    "small-cache": { type: "boolean" },
   },
 });
 const count = Number(options.members);
@@ -48,11 +51,13 @@ const pauseMs = 60;
 const leaseRules = { clockDrift: 0.01, quietSince: Infinity, slackMs: 0 };
 const keys = ["a", "b", "c", "d", "e"];
 
+const smallCache = options["small-cache"] === true ? new SmallCache(16 << 10) : undefined;
+const quorate = smallCache ?? { command: join("bin", "etcd") };
 const network = await openNetwork(count);
 const folder = mkdtempSync(join(tmpdir(), "quorate-torture-"));
 const ports = await freePorts(count * 2);
 const members = Array.from({ length: count }, (_, number) => {
-  const program = number < Number(options.go) ? join(options.peers, "etcd36") : join("bin", "etcd");
+  const program = number < Number(options.go) ? { command: join(options.peers, "etcd36") } : quorate;
   return new TorturedMember(number, program, folder, { network, ports });
 });
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -72,7 +77,8 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
 
 function request(): Request {
   const key = keys[random(keys.length)];
-  const value = `v${++written}`;
+  const label = `v${++written}`;
+  const value = smallCache === undefined ? label : label.padEnd(random(8_000), label);
   switch (random(8)) {
     case 0:
     case 1:
@@ -324,6 +330,9 @@ try {
   console.log(`${recording.watches.length} watches, ${events} messages with events`);
   if (slow.length > 0) console.log(`recovery took longer than ${healLimitMs} ms:\n  ${slow.join("\n  ")}`);
   if (violations.length > 0 || isUndecided || slow.length > 0) failed = true;
+  const misses = smallCache?.misses();
+  if (misses !== undefined) console.log(misses.summary);
+  if (misses?.hasBothKinds === false) failed = true;
 } catch (error) {
   failed = true;
   console.log(error);

@@ -5,6 +5,11 @@ import { peerPort, type Network } from "./network.ts";
 
 const clientPort = 2379;
 
+interface Program {
+  readonly command: string;
+  readonly env?: Record<string, string>;
+}
+
 export class TorturedMember {
   readonly number: number;
   readonly endpoint: string;
@@ -12,7 +17,7 @@ export class TorturedMember {
   #process: ServerProcess | undefined;
 
   /** @param setup.ports - a client port and a peer port per member. In network namespaces, members use etcd's default ports instead. */
-  constructor(number: number, program: string, folder: string, setup: { network: Network; ports: readonly number[] }) {
+  constructor(number: number, program: Program, folder: string, setup: { network: Network; ports: readonly number[] }) {
     const { network, ports } = setup;
     const peerPortOf = (member: number): number => (network.canCut ? peerPort : ports[member * 2 + 1]);
     const peerUrlOf = (member: number): string => `http://${network.peerAddressOf(member)}:${peerPortOf(member)}`;
@@ -25,7 +30,7 @@ export class TorturedMember {
     this.endpoint = `http://${host}:${port}`;
     const [command, ...flags] = [
       ...network.commandOf(number),
-      program,
+      program.command,
       ...memberFlags({
         name,
         dataDir: join(folder, name),
@@ -37,7 +42,8 @@ export class TorturedMember {
       "--snapshot-count=200",
       "--experimental-snapshot-catchup-entries=50",
     ];
-    this.#options = { command, flags, env: inheritedEnv, host, port, peerUrl, logFile: join(folder, `${name}.log`) };
+    const env = { ...inheritedEnv, QUORATE_POISON_BUFFERS: "1", ...program.env };
+    this.#options = { command, flags, env, host, port, peerUrl, logFile: join(folder, `${name}.log`) };
   }
 
   get isUp(): boolean {

@@ -7,7 +7,7 @@ import { AuthRequests, unusualNames, users } from "./auth.ts";
 import { alarm, concurrencyRequest, maintenanceRequest, membershipRequest } from "./cluster.ts";
 import { Dice, type Request, type Weighted } from "./dice.ts";
 import { reencode, withUnusualField } from "./encodings.ts";
-import { compaction, key, keyRequest, largeWrite, leaseId, leaseRequest, watchCreation } from "./keys.ts";
+import { compaction, enlarged, key, keyRequest, largeWrite, leaseId, leaseRequest, watchCreation } from "./keys.ts";
 
 export interface PlanOptions {
   readonly mode: Mode;
@@ -16,12 +16,13 @@ export interface PlanOptions {
   readonly steps: number;
   /** Default: drawn from the seed. */
   readonly tls?: boolean | undefined;
+  readonly smallCache?: boolean;
 }
 
-export function generatePlan({ mode, version, seed, steps, tls }: PlanOptions): Plan {
+export function generatePlan({ mode, version, seed, steps, tls, smallCache = false }: PlanOptions): Plan {
   const dice = new Dice(seed);
   const drawsTls = dice.chance(0.35);
-  const common = { mode, version, tls: tls ?? drawsTls, jwt: dice.chance(0.35) };
+  const common = { mode, version, tls: tls ?? drawsTls, jwt: dice.chance(0.35), smallCache };
   const setup: Setup =
     mode === "pair"
       ? { ...common, members: ["quorate", "upstream"] }
@@ -31,10 +32,12 @@ export function generatePlan({ mode, version, seed, steps, tls }: PlanOptions): 
           concurrent: true,
           snapshots: dice.chance(0.5),
           // A member raises NOSPACE at an unknown time, which would expose the alarm defects of 3.5.
-          smallQuota: dice.chance(0.2) && version !== "3.5",
+          smallQuota: dice.chance(0.2) && version !== "3.5" && !smallCache,
         };
+  const plan = { setup, steps: new Generator(dice, setup).steps(steps) };
+  const enlarge = (field: string, value: unknown): unknown => (field === "value" ? enlarged(dice, value) : value);
   // The round trip removes undefined fields, so a plan equals its replay file.
-  return JSON.parse(JSON.stringify({ setup, steps: new Generator(dice, setup).steps(steps) })) as Plan;
+  return JSON.parse(JSON.stringify(plan, smallCache ? enlarge : undefined)) as Plan;
 }
 
 class Generator {

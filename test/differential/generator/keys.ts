@@ -5,6 +5,7 @@ import type { Dice, Request } from "./dice.ts";
 
 const commonKeys = ["a", "b", "c", "d", "e", "f"];
 const rareKeys = ["a\0", "a/1", "a/2", "ab", "b/1", "c\xff", "g", "h", "i", "j", "z", "\0", "\0\0", "\xff", "\xff\xff"];
+const comparedValues = ["", "1", "2", "\xff"];
 
 const int64Max = "9223372036854775807";
 const int64Min = "-9223372036854775808";
@@ -47,6 +48,12 @@ function value(dice: Dice): Value {
   return dice.pick(["", "1", "2", "3", "10", "\0", "\xff\xfe"]);
 }
 
+/** Makes the values that no comparison uses distinct, and large enough to spread the few keys over many pages. */
+export function enlarged(dice: Dice, original: unknown): unknown {
+  if (typeof original !== "string" || comparedValues.includes(original)) return original;
+  return { $length: dice.below(dice.pick([2000, 6000, 12_000])), $fill: `${dice.below(1e6)} ` };
+}
+
 function put(dice: Dice): Message {
   const [ignoreValue, ignoreLease] = [dice.flag(0.08), dice.flag(0.08)];
   return {
@@ -87,7 +94,7 @@ function compare(dice: Dice): Message {
     () => ({ version: dice.chance(0.9) ? dice.below(4) : dice.pick(extremes) }),
     () => ({ create_revision: dice.chance(0.4) ? 0 : revision(dice) }),
     () => ({ mod_revision: dice.chance(0.3) ? 0 : revision(dice) }),
-    () => ({ value: dice.pick(["", "1", "2", "\xff"]) }),
+    () => ({ value: dice.pick(comparedValues) }),
     () => ({ lease: dice.chance(0.4) ? 0 : leaseId(dice) }),
   ];
   const operand = dice.weighted<Message>([
