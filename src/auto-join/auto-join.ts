@@ -8,9 +8,10 @@ import { PeerClient } from "../peer/client.ts";
 import type { PeerServer } from "../peer/server.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
+import { sleep } from "../platform/sleep.ts";
 import { LogMismatchError } from "../raft/errors.ts";
 import { promoteWhenReady } from "../repair/auto-promotion.ts";
-import { type ClusterAccess, pause } from "../repair/cluster-health.ts";
+import type { ClusterAccess } from "../repair/cluster-health.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
 import type { SecondClusterPeer } from "../server/contract/second-cluster.ts";
@@ -92,7 +93,7 @@ export class AutoJoin {
           directory.markRemoved();
         } else if ("admission" in decision && error instanceof StartError && !directory.hasWal) {
           this.#report(error);
-          await pause(platform.clock, retryAfterMs);
+          await sleep(platform.clock, retryAfterMs);
           retryAfterMs = Math.min(2 * retryAfterMs, failedStartRetryMs.max);
         } else {
           throw error;
@@ -158,7 +159,7 @@ export class AutoJoin {
     if (isVoter() || this.#directory.record.wasAdmitted !== true) return;
     promoteWhenReady(member, { ...promotion, fallback: () => this.#promoteAsClient(member) });
     while (!isVoter()) {
-      await pause(member.platform.clock, voterPollMs);
+      await sleep(member.platform.clock, voterPollMs);
       if (lifecycle.isStopping) throw new Error("the member stopped before its promotion");
     }
     // The ID in the alarm does not prove which member was wrong, so it is not disarmed automatically.
@@ -199,10 +200,10 @@ export class AutoJoin {
     } catch (error) {
       const unchangedMs = this.#report(error);
       if (error instanceof RevertedAdmission) {
-        await pause(platform.clock, this.#revertedRetryMs);
+        await sleep(platform.clock, this.#revertedRetryMs);
         this.#revertedRetryMs = Math.min(2 * this.#revertedRetryMs, revertedRetryMs.max);
       } else {
-        await pause(platform.clock, Math.min(retryMs.first + unchangedMs / 10, retryMs.max));
+        await sleep(platform.clock, Math.min(retryMs.first + unchangedMs / 10, retryMs.max));
       }
       return undefined;
     }

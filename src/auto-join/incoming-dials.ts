@@ -5,7 +5,7 @@
 import type { Exchange } from "../http1/server-connection.ts";
 import { peerIdentityOf, tryParseId } from "../peer/peer-headers.ts";
 import type { Clock } from "../platform/clock.ts";
-import { pause } from "../repair/cluster-health.ts";
+import { sleep } from "../platform/sleep.ts";
 
 /** A disconnected member dials several times a second. */
 const validMs = 5_000;
@@ -41,7 +41,7 @@ export class IncomingDials {
     const endMs = this.#clock.monotonic() + timeoutMs;
     while (!this.recent().some(({ to }) => to === memberId)) {
       if (this.#clock.monotonic() >= endMs) return false;
-      await pause(this.#clock, pollMs);
+      await sleep(this.#clock, pollMs);
     }
     return true;
   }

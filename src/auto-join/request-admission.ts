@@ -9,7 +9,8 @@ import type { Client } from "../client/tools/client.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
 import type { ClusterMembers } from "../peer/client.ts";
 import type { Clock } from "../platform/clock.ts";
-import { type ClusterAccess, pause, withClient as withEndpoints } from "../repair/cluster-health.ts";
+import { sleep } from "../platform/sleep.ts";
+import { type ClusterAccess, withClient as withEndpoints } from "../repair/cluster-health.ts";
 import { removeThenAdd } from "../repair/readmit.ts";
 import type { Admission, MemberConfig } from "../server/contract/config.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -53,7 +54,7 @@ export async function requestAdmission(parts: AdmissionParts, cluster: LiveClust
   // Checked first, because the predecessor's volume could still return until it is removed.
   if (learners.length >= parts.config.maxLearners) throw rejection("the cluster", new EtcdError("tooManyLearners"));
   // An ID is derived from the URLs and the current second, and a removed ID cannot be added again.
-  if (!predecessors.every(isPublished)) await pause(parts.clock, 1_000);
+  if (!predecessors.every(isPublished)) await sleep(parts.clock, 1_000);
   for (const predecessor of predecessors) await checkNotServing(parts, predecessor);
   const voters = cluster.members.filter((member) => !member.isLearner && !predecessors.includes(member));
   const capable = cluster.peers.flatMap(({ url, status }) =>

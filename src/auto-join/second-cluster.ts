@@ -7,7 +7,7 @@ import { quorumSize } from "../base/quorum.ts";
 import { type ClusterMember, formatId } from "../membership/member.ts";
 import { formatUrlsMap } from "../membership/peer-urls.ts";
 import type { PeerServer } from "../peer/server.ts";
-import { pause } from "../repair/cluster-health.ts";
+import { sleep } from "../platform/sleep.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
 import { type ClusterReport, isSameDeployment, parseClusterReport } from "./cluster-report.ts";
@@ -80,7 +80,7 @@ export class SecondClusterCheck {
       if (other === undefined || this.isServing) return;
       const reason = `this member has data of cluster ${formatId(clusterId)}, but cluster ${formatId(other.clusterId)} has a quorum at ${other.member}`;
       onWait(new Wait(reason, secondClusterAdvice));
-      await pause(platform.clock, retryMs);
+      await sleep(platform.clock, retryMs);
     }
   }
 

@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { reading } from "../base/waits.ts";
 import { formatId } from "../membership/member.ts";
 import type { HashJob, HashSource, KeyValueHash } from "../mvcc/hash.ts";
+import { sleep } from "../platform/sleep.ts";
 import { slicerOf } from "../platform/slicer.ts";
 import type { Member } from "../server/contract/member.ts";
 import { Backend, type SnapshotImage } from "../storage/backend/backend.ts";
@@ -298,7 +299,5 @@ async function finishHash(member: Member, job: HashJob, signal: AbortSignal): Pr
 
 /** Pauses for as long as the work took, leaving the event loop to other tasks. */
 function pause({ platform: { clock } }: Member, workedMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    clock.setTimer(resolve, Math.ceil(workedMs));
-  });
+  return sleep(clock, Math.ceil(workedMs));
 }

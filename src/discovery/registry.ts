@@ -16,6 +16,7 @@ import { methods } from "../client/methods.ts";
 import { Watches } from "../client/tools/watches.ts";
 import { formatUrlsMap, type NamedUrls, parseUrlsMap } from "../membership/peer-urls.ts";
 import type { Logger } from "../platform/logger.ts";
+import { sleep } from "../platform/sleep.ts";
 import { DiscoveryError } from "./discovery-error.ts";
 
 const REGISTRY = "/_etcd/registry";
@@ -205,7 +206,7 @@ class Registry {
         this.#failures++;
         const seconds = 2 ** Math.min(this.#failures, BACKOFF_EXPONENT_MAX);
         log.warn("retry connecting to discovery service", { reason: step, backoff: `${seconds}s`, error });
-        await new Promise<void>((resolve) => void clock.setTimer(resolve, seconds * 1_000));
+        await sleep(clock, seconds * 1_000);
       }
     }
   }

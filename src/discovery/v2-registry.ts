@@ -14,6 +14,7 @@ import { Url } from "../base/url.ts";
 import { formatUrlsMap, type NamedUrls, parseUrlsMap } from "../membership/peer-urls.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
+import { sleep } from "../platform/sleep.ts";
 import { DiscoveryError } from "./discovery-error.ts";
 import { KeysError, type Node, NotKeysServiceError, UnavailableError, V2Keys } from "./v2-keys.ts";
 
@@ -196,7 +197,7 @@ class V2Registry {
         const seconds = 2 ** Math.min(++this.#failures, BACKOFF_EXPONENT_MAX);
         const fields = { url: this.#url, reason: step, backoff: `${seconds}s` };
         this.#log.info("retry connecting to discovery service", fields);
-        await new Promise<void>((resolve) => void this.#platform.clock.setTimer(resolve, seconds * 1_000));
+        await sleep(this.#platform.clock, seconds * 1_000);
       }
     }
   }

@@ -3,6 +3,7 @@ import { quorumSize } from "../base/quorum.ts";
 import type { Client } from "../client/tools/client.ts";
 import { methods } from "../client/methods.ts";
 import type { Clock } from "../platform/clock.ts";
+import { sleep } from "../platform/sleep.ts";
 import type { Member, StatusResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import type { ClusterHealth, MemberHealth } from "./replacement.ts";
 
@@ -51,12 +52,8 @@ export async function inspectCluster(access: ClusterAccess): Promise<ClusterRepo
     const report = await pollOnce(access);
     const isSettled = report.members.every(({ isUp, status }) => isUp === (status !== undefined));
     if (isSettled || poll === pollsMax) return report;
-    await pause(access.clock, pollMs);
+    await sleep(access.clock, pollMs);
   }
-}
-
-export function pause(clock: Clock, ms: number): Promise<void> {
-  return new Promise((resolve) => void clock.setTimer(resolve, ms));
 }
 
 /** Runs `action` with a client of `endpoints`, then closes the client. */

@@ -7,6 +7,7 @@ import { ClientError } from "../client/client-error.ts";
 import type { Client } from "../client/tools/client.ts";
 import { methods } from "../client/methods.ts";
 import { formatId, isPublished } from "../membership/member.ts";
+import { sleep } from "../platform/sleep.ts";
 import { QUOTA_BYTES_DEFAULT } from "../server/apply/quota.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import {
@@ -14,7 +15,6 @@ import {
   type ClusterReport,
   inspectCluster,
   type MemberReport,
-  pause,
   readHttp,
   withClient,
 } from "./cluster-health.ts";
@@ -113,7 +113,7 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
     if (step.kind === "refused") {
       // The plan was feasible at the start, so a member may just have missed one poll.
       if (++retries > retriesMax) throw new ReplacementError(step.reason);
-      await pause(access.clock, pollMs);
+      await sleep(access.clock, pollMs);
       continue;
     }
     if (step.kind === "start" && job.isStartedByCaller === true) return;
@@ -125,7 +125,7 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
       const isOutdated = concurrentChanges.some(({ message }) => isReason(error, message));
       if (!(error instanceof UnknownOutcome) && !isOutdated) throw error;
       if (++retries > retriesMax) throw new ReplacementError(messageOf(error), { cause: error });
-      await pause(access.clock, pollMs);
+      await sleep(access.clock, pollMs);
     }
   }
 }
@@ -194,7 +194,7 @@ async function inspectWithRetry(access: ClusterAccess): Promise<ClusterReport> {
     } catch (error) {
       if (tries > retriesMax) throw error;
     }
-    await pause(access.clock, pollMs);
+    await sleep(access.clock, pollMs);
   }
 }
 
@@ -301,7 +301,7 @@ async function waitUntilStarted({ id }: MemberHealth, cluster: ClusterReport, jo
         ? "has not been started yet"
         : `does not respond at ${member.clientUrls.join(",") || "any client URL"}`;
     reportProgress(`${name} ${(await checkLeader(current)) ?? state}`);
-    await pause(access.clock, pollMs);
+    await sleep(access.clock, pollMs);
   }
 }
 
@@ -372,7 +372,7 @@ async function waitUntilCaughtUp(
     }
     const state = indexes === undefined ? "does not respond" : progress.describe(now);
     reportProgress(`${replacement.name} ${obstacle ?? state}`);
-    await pause(access.clock, pollMs);
+    await sleep(access.clock, pollMs);
   }
 }
 
@@ -443,7 +443,7 @@ async function sendChange<T>(
       if (!isEarly && isUnavailable(cause)) throw new UnknownOutcome(messageOf(cause), { cause });
       if (!isEarly || clock.monotonic() >= deadlineMs) throw new ReplacementError(messageOf(cause), { cause });
     }
-    await pause(clock, pollMs);
+    await sleep(clock, pollMs);
   }
 }
 

@@ -3,8 +3,9 @@ import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
 import { methods } from "../client/methods.ts";
 import { formatId } from "../membership/member.ts";
+import { sleep } from "../platform/sleep.ts";
 import { Code, reasons } from "../wire/errors.ts";
-import { type ClusterAccess, type ClusterReport, inspectCluster, pause, withClient } from "./cluster-health.ts";
+import { type ClusterAccess, type ClusterReport, inspectCluster, withClient } from "./cluster-health.ts";
 import type { PlannedStep } from "./replace-member.ts";
 import { type MemberHealth, nameOf } from "./replacement.ts";
 import { planScaleIn, type ScaleInStep } from "./scale-in-plan.ts";
@@ -51,7 +52,7 @@ export async function scaleIn(job: ScaleInJob): Promise<void> {
       if (step.kind === "remove") deadlineMs = clock.monotonic() + stalledMsMax;
     } catch (cause) {
       if (!isTransient(cause) || clock.monotonic() >= deadlineMs) throw new ScaleInError(messageOf(cause), { cause });
-      await pause(clock, pollMs);
+      await sleep(clock, pollMs);
     }
   }
 }

@@ -3,9 +3,10 @@ import { sourceVerdict } from "../base/corruption-verdicts.ts";
 import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
 import { hashAtRevision } from "../client/tools/hash-kv.ts";
+import { sleep } from "../platform/sleep.ts";
 import { Code } from "../wire/errors.ts";
 import { HealthRequest, HealthResponse } from "../wire/gen/quoratepb/statistics.ts";
-import { type ClusterAccess, inspectCluster, type MemberReport, pause, withClient } from "./cluster-health.ts";
+import { type ClusterAccess, inspectCluster, type MemberReport, withClient } from "./cluster-health.ts";
 
 /** A concurrent compaction makes hashes incomparable. */
 const attemptsMax = 5;
@@ -48,7 +49,7 @@ export async function findCorruptVoters(access: ClusterAccess): Promise<readonly
           : new Error(`cannot compare the members' data: ${messageOf(cause)}`, { cause });
       }
     }
-    await pause(access.clock, retryMs);
+    await sleep(access.clock, retryMs);
   }
 }
 

@@ -16,6 +16,7 @@ import { resolveSettings, type Settings } from "../embed/settings/settings.ts";
 import { createNodePlatform, createStderrLogger, ProcessHold } from "../platform/node/index.ts";
 import type { LogLevel } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
+import { sleep } from "../platform/sleep.ts";
 import { VirtualDrive } from "../platform/virtual/index.ts";
 import { isDataDirInUse } from "../embed/data-dir-in-use.ts";
 import { PublicClients, type TestConnectOptions } from "./public-clients.ts";
@@ -206,7 +207,7 @@ async function waitForDataDir(dataDir: string, { disk, clock }: Platform): Promi
         `Cannot start an etcd in ${dataDir}: another etcd is using it; close it or choose another dataDir`,
       );
     }
-    await new Promise<void>((resolve) => void clock.setTimer(resolve, pollIntervalMs));
+    await sleep(clock, pollIntervalMs);
   }
 }
 

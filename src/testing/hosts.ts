@@ -7,6 +7,7 @@ import type { Connection, Listener, Network } from "../platform/network.ts";
 import type { Logger } from "../platform/logger.ts";
 import { createNodePlatform, ProcessHold } from "../platform/node/index.ts";
 import type { Platform } from "../platform/platform.ts";
+import { sleep } from "../platform/sleep.ts";
 import {
   createVirtualPlatform,
   Scheduler,
@@ -131,7 +132,7 @@ export function realHosts({ internet, log }: HostsOptions): Hosts {
     triggersFirstElection: true,
     newHold: () => new ProcessHold(),
     advance(milliseconds) {
-      const elapsed = new Promise<void>((resolve) => client.clock.setTimer(resolve, milliseconds));
+      const elapsed = sleep(client.clock, milliseconds);
       return hold.during(elapsed, milliseconds + 1_000);
     },
     run: (promise) => promise,

@@ -7,6 +7,7 @@ import { messageOf } from "../../base/errors.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { methods } from "../../client/methods.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { sleep } from "../../platform/sleep.ts";
 
 export interface LoadStats {
   readonly requests: number;
@@ -52,7 +53,7 @@ export async function runLoad(clock: Clock, load: Load): Promise<LoadStats> {
         const at = Math.max(now, nextAt);
         if (at >= end) return;
         nextAt = at + intervalMs;
-        if (at > now) await pause(clock, at - now);
+        if (at > now) await sleep(clock, at - now);
         const sentAt = clock.monotonic();
         try {
           await client.call(methods.put, { key: randomKey(load), value });
@@ -87,8 +88,4 @@ function randomKey({ prefix, keySize }: Load): Uint8Array {
   key.write(prefix, "latin1");
   for (let index = 0; index < 10; index++) key[prefix.length + index] = Math.floor(Math.random() * 256);
   return key;
-}
-
-function pause(clock: Clock, ms: number): Promise<void> {
-  return new Promise((resolve) => void clock.setTimer(resolve, ms));
 }

@@ -10,6 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { commandOf } from "../../platform/node/own-program.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { type Command, type Invocation, type Program, takesNoArguments } from "../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../shared/failure.ts";
 import type { FlagSet, FlagSpec } from "../shared/flags.ts";
@@ -228,7 +229,7 @@ async function waitUntilReady(
     if (isStopping() || [...running.values()].some((child) => child.exitCode !== null)) return false;
     const results = await Promise.all(members.map(isHealthy));
     if (results.every(Boolean)) return true;
-    await new Promise<void>((resolve) => void clock.setTimer(resolve, readyPollMs));
+    await sleep(clock, readyPollMs);
   }
   return false;
 }

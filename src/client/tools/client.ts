@@ -6,6 +6,7 @@ import { quorumSize } from "../../base/quorum.ts";
 import type { Metadata } from "../../grpc/client.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import type { Timer } from "../../platform/clock.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { diagnosticHeader } from "../../wire/diagnostic-header.ts";
 import { auditRefusalMessage } from "../../wire/audit-refusal.ts";
 import { Code, reasons } from "../../wire/errors.ts";
@@ -255,7 +256,7 @@ export class Client {
   #backoffBefore(attempt: number): Promise<void> | undefined {
     const quorum = quorumSize(this.endpoints.length);
     if (attempt === 0 || attempt % quorum !== 0) return undefined;
-    return new Promise((resolve) => this.channel.clock.setTimer(resolve, retryPauseMs));
+    return sleep(this.channel.clock, retryPauseMs);
   }
 
   #reportFailure(path: string, attempt: number, error: unknown): void {

@@ -1,5 +1,6 @@
 /** Keeps a lease alive with a request every third of its TTL, on a stream that is reopened when it is lost. */
 import type { Timer } from "../../platform/clock.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { Client, StreamOpener } from "./client.ts";
@@ -39,7 +40,7 @@ export async function keepAliveOnce(
       const { code } = clientError(error);
       const isTransient = code === Code.Unavailable || code === Code.Internal;
       if (!isTransient || clock.monotonic() + retryMs >= deadline) throw error;
-      await new Promise<void>((resolve) => clock.setTimer(resolve, retryMs));
+      await sleep(clock, retryMs);
     }
   }
 }

@@ -10,6 +10,7 @@ import { methods } from "../../client/methods.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { reasons } from "../../wire/errors.ts";
 import { memberList, memberListPath } from "./cluster.ts";
@@ -165,7 +166,7 @@ export class GrpcProxy {
       const problem = await this.problem();
       if (problem === undefined) return;
       log.warn("ordering recovery failed, retrying in 1s", { error: problem });
-      await new Promise<void>((resolve) => clock.setTimer(resolve, orderRetryMs));
+      await sleep(clock, orderRetryMs);
     }
   }
 

@@ -6,6 +6,7 @@ import { Channel, type ChannelOptions } from "../../client/channel.ts";
 import { methods } from "../../client/methods.ts";
 import type { CallOptions, ClientStream, GrpcClient, Metadata } from "../../grpc/client.ts";
 import { GrpcError } from "../../grpc/status.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { Code } from "../../wire/errors.ts";
 
 /** The `client-api-version` that the proxy sends to members. */
@@ -120,7 +121,7 @@ export class Upstream {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => this.#options.clock.setTimer(resolve, retryPauseMs));
+    return sleep(this.#options.clock, retryPauseMs);
   }
 }
 

@@ -11,6 +11,7 @@ import type { Clock, Timer } from "../../platform/clock.ts";
 import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { isAtPath } from "../../platform/is-at-path.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { sleep } from "../../platform/sleep.ts";
 import type { DatabaseLock } from "../../storage/backend/database-lock.ts";
 import { invalidateMetaPages } from "../../storage/bbolt/meta-pages.ts";
 import { listSegments, walExists } from "../../storage/wal/segment.ts";
@@ -119,7 +120,7 @@ export class DataDirLock implements DatabaseLock {
         log.info("db file is flocked by another process, or taking too long", { path, took: formatDuration(tookMs) });
       }
       previousMs = tookMs;
-      await new Promise<void>((resolve) => void clock.setTimer(resolve, RETRY_MS));
+      await sleep(clock, RETRY_MS);
     }
   }
 

@@ -10,6 +10,7 @@ import { PeerClient } from "../../peer/client.ts";
 import type { EntryChecksum } from "../../peer/history-handler.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { sleep } from "../../platform/sleep.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -81,7 +82,7 @@ export async function confirmWithPeers(member: WaitingMember): Promise<Confirmat
         const advice = "start the other members; if they cannot form a quorum, stop all and run `quorate recover`";
         log.warn("the database is ahead of the WAL; waiting for healthy peers", { failures, advice });
       }
-      await new Promise<void>((resolve) => void clock.setTimer(resolve, RETRY_MS));
+      await sleep(clock, RETRY_MS);
     }
   } finally {
     client.close();

@@ -13,6 +13,7 @@ import { Url } from "../../base/url.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Resolver } from "../../platform/resolver.ts";
+import { sleep } from "../../platform/sleep.ts";
 
 const RETRY_MS = 1_000;
 /** Shared by all names of one check. */
@@ -90,7 +91,7 @@ export class UrlEquality {
           throw new Error(`failed to resolve ${JSON.stringify(url)} (${reason})`, { cause: error });
         }
         log.warn("failed to resolve URL Host", fields);
-        await new Promise<void>((resolve) => void clock.setTimer(resolve, RETRY_MS));
+        await sleep(clock, RETRY_MS);
       }
     }
   }

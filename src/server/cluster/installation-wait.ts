@@ -2,6 +2,7 @@
  * Keeps a received snapshot from Raft while an earlier one is being installed. Raft would accept and queue every one, so a
  * member that waits for its disk would fill it with databases.
  */
+import { sleep } from "../../platform/sleep.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 
 /** The leader sends the database again as soon as it is rejected, so this also paces the transfers. */
@@ -20,6 +21,6 @@ export async function waitForInstallation({
   while (consensus.node.firstIndex > applied.index + 1) {
     if (lifecycle.isStopping || clock.monotonic() >= deadlineMs)
       throw new Error("an earlier snapshot is being installed");
-    await new Promise<void>((resolve) => void clock.setTimer(resolve, config.heartbeatIntervalMs));
+    await sleep(clock, config.heartbeatIntervalMs);
   }
 }

@@ -7,6 +7,7 @@ import { formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { sleep } from "../../platform/sleep.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { Peers } from "./peers.ts";
@@ -54,7 +55,7 @@ export class LeaderTransfer {
     while (node.lead !== target) {
       if (clock.monotonic() - startedMs >= timeoutMs || isStopping()) throw new EtcdError("timeoutLeaderTransfer");
       if (shouldAbort()) throw new EtcdError("unhealthy");
-      await new Promise<void>((resolve) => void clock.setTimer(resolve, heartbeatIntervalMs));
+      await sleep(clock, heartbeatIntervalMs);
     }
     log.info("leadership transfer finished", {
       ...local,

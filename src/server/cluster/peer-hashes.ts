@@ -8,6 +8,7 @@ import type { RevisionHash } from "../../peer/handlers.ts";
 import { databaseScanMs } from "../../peer/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 
@@ -127,7 +128,7 @@ export async function compareWithPeers(
   const requestWithRetry = async (peer: ClusterMember): Promise<PeerHash> => {
     const response = await request(peer);
     if (!(response.error instanceof EtcdError && response.error.reason === "futureRevision")) return response;
-    await new Promise<void>((resolve) => void parts.clock.setTimer(resolve, LAG_RETRY_MS));
+    await sleep(parts.clock, LAG_RETRY_MS);
     return request(peer);
   };
   return compareHashes(local, await Promise.all(peers.map(requestWithRetry)));

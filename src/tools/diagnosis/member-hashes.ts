@@ -1,6 +1,7 @@
 /** Requests HashKV from members over their client ports. */
 import { methods } from "../../client/methods.ts";
 import { formatId } from "../../membership/member.ts";
+import { sleep } from "../../platform/sleep.ts";
 import type { Connections } from "./connections.ts";
 
 /** A slow disk: 20 MB/s. */
@@ -60,5 +61,5 @@ export async function hashAll(
 
 /** The delay between two attempts to compare. */
 export function pause({ access }: Connections): Promise<void> {
-  return new Promise((resolve) => void access.clock.setTimer(resolve, pauseMs));
+  return sleep(access.clock, pauseMs);
 }

@@ -7,6 +7,7 @@ import { emptyBytes, equalBytes } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { ClientError, isClientError } from "../../client/client-error.ts";
 import { methods } from "../../client/methods.ts";
+import { sleep } from "../../platform/sleep.ts";
 import { Code, reasons } from "../../wire/errors.ts";
 import { Compare_CompareResult, Compare_CompareTarget, TxnRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { largestBurst, type Limits, makeBatches, totalSize } from "./batches.ts";
@@ -67,7 +68,7 @@ export class Writer {
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#client.channel.clock.setTimer(resolve, ms));
+    return sleep(this.#client.channel.clock, ms);
   }
 
   /** @returns false if the plan is out of date. */
