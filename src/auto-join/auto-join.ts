@@ -1,5 +1,6 @@
 /** `--quorate-auto-join`: starts a member on whatever its data directory holds, and brings it to the state of a voter. */
 import { AlarmType } from "../alarm/alarm-store.ts";
+import { Backoff } from "../base/backoff.ts";
 import { messageOf } from "../base/errors.ts";
 import { methods } from "../client/methods.ts";
 import { formatId } from "../membership/member.ts";
@@ -58,7 +59,7 @@ export class AutoJoin {
   readonly #directory: MemberDirectory;
   #waiting: WaitingMember | undefined;
   #secondCluster: SecondClusterCheck | undefined;
-  #revertedRetryMs = revertedRetryMs.first;
+  readonly #revertedBackoff = new Backoff(revertedRetryMs);
   #isManualLearner = false;
   #logged = { reason: "", sinceMs: 0, atMs: 0 };
 
@@ -76,7 +77,8 @@ export class AutoJoin {
   async start(start: (config: MemberConfig) => Promise<Member>): Promise<Member> {
     const { config, platform } = this.#options;
     const directory = this.#directory;
-    for (let retryAfterMs = failedStartRetryMs.first; ;) {
+    const backoff = new Backoff(failedStartRetryMs);
+    for (;;) {
       const contents = directory.inspect();
       const decision = contents.kind === "data" ? { plan: directory.record.plan } : await this.#decide(contents);
       if (decision === undefined) continue;
@@ -93,8 +95,7 @@ export class AutoJoin {
           directory.markRemoved();
         } else if ("admission" in decision && error instanceof StartError && !directory.hasWal) {
           this.#report(error);
-          await sleep(platform.clock, retryAfterMs);
-          retryAfterMs = Math.min(2 * retryAfterMs, failedStartRetryMs.max);
+          await sleep(platform.clock, backoff.nextMs());
         } else {
           throw error;
         }
@@ -200,8 +201,7 @@ export class AutoJoin {
     } catch (error) {
       const unchangedMs = this.#report(error);
       if (error instanceof RevertedAdmission) {
-        await sleep(platform.clock, this.#revertedRetryMs);
-        this.#revertedRetryMs = Math.min(2 * this.#revertedRetryMs, revertedRetryMs.max);
+        await sleep(platform.clock, this.#revertedBackoff.nextMs());
       } else {
         await sleep(platform.clock, Math.min(retryMs.first + unchangedMs / 10, retryMs.max));
       }

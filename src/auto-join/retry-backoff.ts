@@ -1,20 +1,21 @@
 /** Backs off an expensive step without pausing the waiting member, which may meanwhile join a cluster. */
+import { Backoff, type BackoffRange } from "../base/backoff.ts";
 import type { Clock } from "../platform/clock.ts";
 
 export class RetryBackoff {
   readonly #clock: Clock;
-  readonly #delayMs: { readonly first: number; readonly max: number };
-  #failure: { readonly error: unknown; readonly atMs: number; readonly delayMs: number } | undefined;
+  readonly #backoff: Backoff;
+  #failure: { readonly error: unknown; readonly dueMs: number } | undefined;
 
-  constructor(clock: Clock, delayMs: { readonly first: number; readonly max: number }) {
+  constructor(clock: Clock, range: BackoffRange) {
     this.#clock = clock;
-    this.#delayMs = delayMs;
+    this.#backoff = new Backoff(range);
   }
 
   /** @throws the last error until the next attempt is due. */
   requireDue(): void {
     const failure = this.#failure;
-    if (failure !== undefined && this.#clock.monotonic() < failure.atMs + failure.delayMs) throw failure.error;
+    if (failure !== undefined && this.#clock.monotonic() < failure.dueMs) throw failure.error;
   }
 
   async attempt<T>(step: () => Promise<T>): Promise<T> {
@@ -22,11 +23,10 @@ export class RetryBackoff {
     try {
       const result = await step();
       this.#failure = undefined;
+      this.#backoff.reset();
       return result;
     } catch (error) {
-      const { first, max } = this.#delayMs;
-      const delayMs = this.#failure === undefined ? first : Math.min(2 * this.#failure.delayMs, max);
-      this.#failure = { error, atMs: this.#clock.monotonic(), delayMs };
+      this.#failure = { error, dueMs: this.#clock.monotonic() + this.#backoff.nextMs() };
       throw error;
     }
   }

@@ -1,4 +1,5 @@
 /** The connection to one endpoint, which is dialed again with exponential backoff whenever it fails. */
+import { Backoff } from "../base/backoff.ts";
 import { GrpcClient } from "../grpc/client.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
@@ -9,8 +10,7 @@ import { dialText } from "./dial-text.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** Reconnection backoff: doubles from the first value to the second, with ±20% jitter. */
-const backoffMsMin = 100;
-const backoffMsMax = 5000;
+const reconnectMs = { first: 100, max: 5000 };
 /** The dial timeout doubles after each failure up to this, which allows a TLS handshake over a satellite link. */
 const dialTimeoutMsMax = 8000;
 /** How often a replaced connection is checked for open calls. */
@@ -87,7 +87,7 @@ export class Link {
   readonly #draining = new Set<GrpcClient>();
   #state: LinkState = { kind: "closed" };
   #dialedMs = 0;
-  #backoffMs = backoffMsMin;
+  readonly #backoff = new Backoff(reconnectMs);
   #dialMs: number;
   /** The last failure that was logged. */
   #lastLoggedFailure = "";
@@ -125,7 +125,7 @@ export class Link {
   resetBackoff(): void {
     if (this.#state.kind !== "waiting") return;
     this.#state.timer.cancel();
-    this.#backoffMs = backoffMsMin;
+    this.#backoff.reset();
     this.#connect();
   }
 
@@ -224,7 +224,7 @@ export class Link {
     const { client, timer } = this.#state;
     timer?.cancel();
     this.#state = { kind: "ready", client };
-    this.#backoffMs = backoffMsMin;
+    this.#backoff.reset();
     this.#dialMs = this.#options.dialTimeoutMs;
     this.#lastLoggedFailure = "";
     this.#failure = undefined;
@@ -257,8 +257,7 @@ export class Link {
 
   #retryLater(): void {
     const { clock, random } = this.#options;
-    const pauseMs = this.#backoffMs * (0.8 + 0.4 * random.float());
-    this.#backoffMs = Math.min(this.#backoffMs * 2, backoffMsMax);
+    const pauseMs = this.#backoff.nextMs() * (0.8 + 0.4 * random.float());
     this.#dialMs = Math.max(this.#dialMs, Math.min(this.#dialMs * 2, dialTimeoutMsMax));
     this.#state = { kind: "waiting", timer: clock.setTimer(() => this.#connect(), pauseMs) };
   }

@@ -9,6 +9,7 @@
  * server/etcdserver/api/v3discovery/discovery.go.
  */
 import { posix } from "node:path";
+import { Backoff } from "../base/backoff.ts";
 import { asError } from "../base/errors.ts";
 import { asBuffer, prefixEnd } from "../base/bytes.ts";
 import { Client, type ClientOptions } from "../client/tools/client.ts";
@@ -20,8 +21,8 @@ import { sleep } from "../platform/sleep.ts";
 import { DiscoveryError } from "./discovery-error.ts";
 
 const REGISTRY = "/_etcd/registry";
-/** The backoff doubles up to 2^8 seconds. As in etcd, the number of retries is unlimited. */
-const BACKOFF_EXPONENT_MAX = 8;
+/** As in etcd, the number of retries is unlimited. */
+const RETRY_MS = { first: 2_000, max: 256_000 };
 const WATCH_RETRY_MS = 1_000;
 
 export interface RegistryOptions extends Omit<ClientOptions, "log"> {
@@ -77,7 +78,7 @@ class Registry {
   readonly #sizeKey: string;
   readonly #membersPrefix: string;
   readonly #ownKey: string;
-  #failures = 0;
+  readonly #backoff = new Backoff(RETRY_MS);
 
   private constructor(options: RegistryOptions, memberId: bigint) {
     this.#options = options;
@@ -199,14 +200,13 @@ class Registry {
     for (;;) {
       try {
         const result = await attempt();
-        this.#failures = 0;
+        this.#backoff.reset();
         return result;
       } catch (error) {
         if (error instanceof PermanentError) throw error;
-        this.#failures++;
-        const seconds = 2 ** Math.min(this.#failures, BACKOFF_EXPONENT_MAX);
-        log.warn("retry connecting to discovery service", { reason: step, backoff: `${seconds}s`, error });
-        await sleep(clock, seconds * 1_000);
+        const delayMs = this.#backoff.nextMs();
+        log.warn("retry connecting to discovery service", { reason: step, backoff: `${delayMs / 1_000}s`, error });
+        await sleep(clock, delayMs);
       }
     }
   }

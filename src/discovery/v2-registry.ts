@@ -9,6 +9,7 @@
  * 3.6. Source: etcd server/etcdserver/api/v2discovery/discovery.go.
  */
 import { posix } from "node:path";
+import { Backoff } from "../base/backoff.ts";
 import { quote } from "../base/quote.ts";
 import { Url } from "../base/url.ts";
 import { formatUrlsMap, type NamedUrls, parseUrlsMap } from "../membership/peer-urls.ts";
@@ -18,8 +19,8 @@ import { sleep } from "../platform/sleep.ts";
 import { DiscoveryError } from "./discovery-error.ts";
 import { KeysError, type Node, NotKeysServiceError, UnavailableError, V2Keys } from "./v2-keys.ts";
 
-/** The backoff doubles up to 2^8 seconds. As in etcd, the number of retries is unlimited. */
-const BACKOFF_EXPONENT_MAX = 8;
+/** As in etcd, the number of retries is unlimited. */
+const RETRY_MS = { first: 2_000, max: 256_000 };
 const NODE_EXISTS = 105;
 
 export interface V2RegistryOptions {
@@ -99,7 +100,7 @@ class V2Registry {
   readonly #url: string;
   readonly #directory: string;
   readonly #ownKey: string;
-  #failures = 0;
+  readonly #backoff = new Backoff(RETRY_MS);
 
   constructor(platform: Platform, log: Logger, at: { url: Url; proxy: Url | undefined }, memberId: bigint) {
     this.#platform = platform;
@@ -194,10 +195,10 @@ class V2Registry {
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error;
         this.#log.warn("failed to get from discovery server", { "discovery-url": this.#url, error });
-        const seconds = 2 ** Math.min(++this.#failures, BACKOFF_EXPONENT_MAX);
-        const fields = { url: this.#url, reason: step, backoff: `${seconds}s` };
+        const delayMs = this.#backoff.nextMs();
+        const fields = { url: this.#url, reason: step, backoff: `${delayMs / 1_000}s` };
         this.#log.info("retry connecting to discovery service", fields);
-        await sleep(this.#platform.clock, seconds * 1_000);
+        await sleep(this.#platform.clock, delayMs);
       }
     }
   }

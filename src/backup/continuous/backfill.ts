@@ -3,6 +3,7 @@
  * timeline that a member without those entries has left. Every member tries, because their WALs differ.
  */
 import { InvariantError } from "../../base/assert.ts";
+import { Backoff } from "../../base/backoff.ts";
 import { type Note, noteKey, type Segment } from "../repository/keys.ts";
 import { isSegmentIntact } from "../repository/read-segment.ts";
 import type { Point } from "../repository/repository.ts";
@@ -15,7 +16,7 @@ import type { TimelineState } from "./timeline-state.ts";
 
 /** How long a member leaves a range to a member of lower rank, or to one that makes progress on it. */
 const yieldMs = 10_000;
-const retryMs = { min: 5_000, max: 600_000 };
+const retryMs = { first: 5_000, max: 600_000 };
 
 export class Backfill {
   readonly #context: BackupContext;
@@ -28,7 +29,7 @@ export class Backfill {
   #isParentFinished: boolean;
   #running: Promise<void> | undefined;
   #dueMs: number | undefined;
-  #retryMs = retryMs.min;
+  readonly #backoff = new Backoff(retryMs);
 
   constructor(context: BackupContext, state: TimelineState, writer: SegmentWriter, journal: ApplyJournal) {
     this.#context = context;
@@ -59,14 +60,13 @@ export class Backfill {
     try {
       const isFinished = gap?.kind === "gap" ? await this.#closeGap(gap, head) : await this.#completeParent();
       this.#dueMs = isFinished ? undefined : member.platform.clock.monotonic() + yieldMs;
-      this.#retryMs = retryMs.min;
+      this.#backoff.reset();
     } catch (error) {
       if (error instanceof InvariantError) throw error;
       if (this.#state.signal.aborted) return;
       counters.failures.changes++;
       log.warn("failed to upload missing changes to the backup repository; retrying", { error });
-      this.#dueMs = member.platform.clock.monotonic() + this.#retryMs;
-      this.#retryMs = Math.min(2 * this.#retryMs, retryMs.max);
+      this.#dueMs = member.platform.clock.monotonic() + this.#backoff.nextMs();
     }
   }
 

@@ -1,6 +1,7 @@
 /** The uploader's background work on one timeline: checks it, takes bases, and applies the retention. */
 import { join } from "node:path";
 import { InvariantError } from "../../base/assert.ts";
+import { Backoff } from "../../base/backoff.ts";
 import { formatId } from "../../membership/member.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, TakenBase } from "../../server/contract/backup-counters.ts";
@@ -23,7 +24,7 @@ import type { TimelineState } from "./timeline-state.ts";
 /** A new base is due when a restore would replay this much. The byte limit grows with the database. */
 const replayMax = { entries: 2_000_000, segments: 25_000, bytes: 256 << 20 };
 const checkIntervalMs = 600_000;
-const retryMs = { min: 2_000, max: 600_000 };
+const retryMs = { first: 2_000, max: 600_000 };
 
 export class BaseKeeper {
   /** The IDs of the timelines because of which a restore would ask for `--timeline`. */
@@ -45,7 +46,7 @@ export class BaseKeeper {
   #running: Promise<unknown> | undefined;
   #checkDueMs = 0;
   #notBeforeMs = 0;
-  #retryMs = retryMs.min;
+  readonly #backoff = new Backoff(retryMs);
 
   constructor(context: BackupContext, state: TimelineState, finder: TimelineFinder) {
     this.#context = context;
@@ -160,7 +161,7 @@ export class BaseKeeper {
       if (anchor() !== undefined) await this.#prune(isVerified);
       operation = "base";
       if (hasFailed === true) await taking;
-      this.#retryMs = retryMs.min;
+      this.#backoff.reset();
     } catch (error) {
       this.#checkDueMs = 0;
       this.#failed(operation, error);
@@ -173,8 +174,7 @@ export class BaseKeeper {
     this.#context.counters.failures[operation]++;
     const message = operation === "base" ? "failed to take a base backup" : "failed to delete expired backups";
     reportProblem(this.#context, message, { error });
-    this.#notBeforeMs = this.#context.member.platform.clock.monotonic() + this.#retryMs;
-    this.#retryMs = Math.min(2 * this.#retryMs, retryMs.max);
+    this.#notBeforeMs = this.#context.member.platform.clock.monotonic() + this.#backoff.nextMs();
   }
 
   async #noteRivals(timelines: readonly TimelineSummary[]): Promise<void> {

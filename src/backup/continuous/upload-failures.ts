@@ -1,9 +1,10 @@
 /** Consecutive failures of the backup loop: their backoff, and a log line at most once a minute. */
 import { InvariantError } from "../../base/assert.ts";
+import { backoffMs } from "../../base/backoff.ts";
 import { type BackupContext, reportProblem } from "./context.ts";
 import type { LagTracker } from "./lag-tracker.ts";
 
-const retryMs = { min: 200, max: 5_000 };
+const retryMs = { first: 200, max: 5_000 };
 const repeatedErrorMs = 60_000;
 
 export class UploadFailures {
@@ -39,7 +40,7 @@ export class UploadFailures {
     if (this.#context.signal.aborted) return;
     const nowMs = this.#context.member.platform.clock.monotonic();
     this.#context.counters.failures.changes++;
-    this.#retryAtMs = nowMs + Math.min(retryMs.min * 2 ** this.#inARow++, retryMs.max);
+    this.#retryAtMs = nowMs + backoffMs(retryMs, this.#inARow++);
     if (nowMs - this.#loggedMs < repeatedErrorMs) return;
     this.#loggedMs = nowMs;
     reportProblem(this.#context, "failed to upload changes to the backup repository; retrying", {

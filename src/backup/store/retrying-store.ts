@@ -1,4 +1,5 @@
 /** Repeats the requests of a store after transient errors, with exponential backoff and jitter. */
+import { backoffMs } from "../../base/backoff.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import {
@@ -171,7 +172,7 @@ class RetryingStore implements ObjectStore {
       throw new GaveUpError(`${error.message.replace(/\.$/, "")}. ${advice}`, true, this.#hasResponse);
     }
     onRetry?.({ error, remainingMs });
-    const ceilingMs = Math.min(pauseMs.max, pauseMs.first * 2 ** (failures.count - 1));
+    const ceilingMs = backoffMs(pauseMs, failures.count - 1);
     await this.#pause(Math.ceil(Math.min(remainingMs, (ceilingMs * (1 + random.float())) / 2)), signal);
     if (isCanceled()) throw error;
   }

@@ -1,4 +1,5 @@
 /** Classifies gRPC failures: whether the request had an effect, and whether another attempt can succeed. */
+import { backoffMs } from "../../base/backoff.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import { Code, codeName, reasons } from "../../wire/errors.ts";
 import { CompactedError, type ErrorCode, EtcdError } from "./errors.ts";
@@ -96,10 +97,9 @@ export function statusOfCancelReason(reason: string): GrpcError {
   );
 }
 
-const firstPauseMs = 10;
-const longestPauseMs = 250;
+const pauseMs = { first: 10, max: 250 };
 
 /** Exponential backoff with jitter. @param random - in `[0, 1)`. */
 export function retryPauseMs(failures: number, random: number): number {
-  return Math.min(longestPauseMs, firstPauseMs * 2 ** (failures - 1)) * (0.5 + random / 2);
+  return backoffMs(pauseMs, failures - 1) * (0.5 + random / 2);
 }

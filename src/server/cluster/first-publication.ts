@@ -5,6 +5,7 @@
  *   - A quorum has the same data. Members restored from different snapshots have equal Raft logs, so only their
  *     databases show the difference. A member that was added later has all its data from the leader and skips this.
  */
+import { backoffMs } from "../../base/backoff.ts";
 import { quorumSize } from "../../base/quorum.ts";
 import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
@@ -50,7 +51,7 @@ export class FirstPublication {
     for (let attempt = 0; !lifecycle.isStopping; attempt++) {
       const errors: unknown[] = [];
       if (await this.#isConfirmed(errors)) return;
-      const delayMs = Math.min(2 ** attempt * config.heartbeatIntervalMs, RETRY_MS_MAX);
+      const delayMs = backoffMs({ first: config.heartbeatIntervalMs, max: RETRY_MS_MAX }, attempt);
       if (delayMs === RETRY_MS_MAX) {
         log.warn("not serving clients until a quorum confirms the data of this member", {
           "confirming-peer-ids": [...this.#agreeing].map(formatId),

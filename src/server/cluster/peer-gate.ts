@@ -6,6 +6,7 @@
  *         ▲                                        ├─► isolated: messages are dropped
  *         └──────── the peer does not respond ─────┘
  */
+import { backoffMs } from "../../base/backoff.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Message } from "../../wire/raft/types.ts";
 
@@ -135,7 +136,7 @@ export class PeerGate {
     return link;
   }
 
-  async #check(peerId: bigint, link: Link, retryMs = RETRY_MS): Promise<void> {
+  async #check(peerId: bigint, link: Link, rechecks = 0): Promise<void> {
     if (link.isChecking) return;
     const { clock, after, check } = this.#parts;
     let admission: Admission;
@@ -158,8 +159,8 @@ export class PeerGate {
     else link.state = admission;
     // No message triggers the check of an isolated peer, and its streams may stay open forever.
     if (admission === "unreachable" && link.state === "isolated") {
-      after(retryMs, () => {
-        if (link.checks === checks) void this.#check(peerId, link, Math.min(2 * retryMs, RECHECK_MS_MAX));
+      after(backoffMs({ first: RETRY_MS, max: RECHECK_MS_MAX }, rechecks), () => {
+        if (link.checks === checks) void this.#check(peerId, link, rechecks + 1);
       });
     }
     this.#release(link, admission === "open");
