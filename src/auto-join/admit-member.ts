@@ -4,6 +4,7 @@ import { readOrigin } from "../backup/repository/origin.ts";
 import { promised } from "../base/promised.ts";
 import { formatId } from "../membership/member.ts";
 import type { PeerServer } from "../peer/server.ts";
+import { peerClientOptions } from "../server/cluster/peer-client.ts";
 import type { Admission } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
 import { removeThenAdd } from "../repair/readmit.ts";
@@ -17,7 +18,7 @@ import {
   servePost,
   serveStatus,
 } from "./protocol.ts";
-import { membersAt, peerClientOptions, survey } from "./survey.ts";
+import { membersAt, survey } from "./survey.ts";
 
 export function registerJoinEndpoints(
   server: PeerServer,

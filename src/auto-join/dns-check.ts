@@ -6,9 +6,10 @@ import { messageOf } from "../base/errors.ts";
 import { normalizeAddress } from "../base/ip.ts";
 import { peerUrlOf } from "../peer/url-picker.ts";
 import type { Platform } from "../platform/platform.ts";
+import { peerClientOptions } from "../server/cluster/peer-client.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import { JoinClient } from "./protocol.ts";
-import { peerClientOptions, survey } from "./survey.ts";
+import { survey } from "./survey.ts";
 import { Wait } from "./wait.ts";
 
 export interface DnsCheck {

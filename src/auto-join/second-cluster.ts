@@ -8,12 +8,12 @@ import { type ClusterMember, formatId } from "../membership/member.ts";
 import { formatUrlsMap } from "../membership/peer-urls.ts";
 import type { PeerServer } from "../peer/server.ts";
 import { sleep } from "../platform/sleep.ts";
+import { peerClientOptions } from "../server/cluster/peer-client.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { Member } from "../server/contract/member.ts";
 import { type ClusterReport, isSameDeployment, parseClusterReport } from "./cluster-report.ts";
 import { JoinClient, paths, probeTimeoutMs, servePost } from "./protocol.ts";
 import { RecentReports, secondClusterAdvice } from "./recent-reports.ts";
-import { peerClientOptions } from "./survey.ts";
 import { Wait } from "./wait.ts";
 
 const intervalMs = 5_000;

@@ -1,11 +1,7 @@
 /** Asks the peers for their state. A peer that does not respond is `silent`, which never counts as empty. */
 import { messageOf } from "../base/errors.ts";
 import type { ClusterMember } from "../membership/member.ts";
-import type { ClusterMembers, PeerClient, PeerClientOptions } from "../peer/client.ts";
-import type { Platform } from "../platform/platform.ts";
-import { peerDial } from "../server/cluster/peer-dial.ts";
-import { peerDialTimeoutMs } from "../server/cluster/peers.ts";
-import type { MemberConfig } from "../server/contract/config.ts";
+import type { ClusterMembers, PeerClient } from "../peer/client.ts";
 import { type JoinClient, type MemberStatus, probeTimeoutMs, type WaitingStatus } from "./protocol.ts";
 
 export interface RunningPeer {
@@ -51,9 +47,4 @@ export async function currentMembers(client: PeerClient, url: string): Promise<C
 /** The members that have one of the peer URLs. */
 export function membersAt(members: readonly ClusterMember[], urls: readonly string[]): ClusterMember[] {
   return members.filter(({ peerUrls }) => peerUrls.some((url) => urls.includes(url)));
-}
-
-/** @param ip - the address to dial, in place of a lookup of the URL's host. */
-export function peerClientOptions(config: MemberConfig, platform: Platform, ip?: string): PeerClientOptions {
-  return { platform, dialTimeoutMs: peerDialTimeoutMs(config), dial: peerDial(config, platform, undefined, ip) };
 }

@@ -15,11 +15,12 @@ import { shellQuote } from "../base/shell-quote.ts";
 import { asString } from "../membership/json.ts";
 import { formatId, isPublished } from "../membership/member.ts";
 import { formatUrlsMap } from "../membership/peer-urls.ts";
-import { type ClusterMembers, PeerClient } from "../peer/client.ts";
+import type { ClusterMembers, PeerClient } from "../peer/client.ts";
 import { PeerServer, respondError } from "../peer/server.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { ClusterAccess } from "../repair/cluster-health.ts";
+import { createPeerClient, peerClientOptions } from "../server/cluster/peer-client.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import { type BackupSource, manualRestoreAdvice } from "./backup-source.ts";
 import type { BootstrapPlan, PinnedRestore } from "./bootstrap-plan.ts";
@@ -38,7 +39,7 @@ import {
 } from "./protocol.ts";
 import { type LiveCluster, requestAdmission } from "./request-admission.ts";
 import { RetryBackoff } from "./retry-backoff.ts";
-import { currentMembers, membersAt, peerClientOptions, type PeerState, survey } from "./survey.ts";
+import { currentMembers, membersAt, type PeerState, survey } from "./survey.ts";
 import { checkNotUnstartedVoter } from "./unstarted-voter.ts";
 import { Wait } from "./wait.ts";
 
@@ -85,7 +86,7 @@ export class WaitingMember {
     this.#parts = parts;
     this.#log = platform.log.withCaller("auto-join/waiting-member.ts");
     this.#client = new JoinClient(peerClientOptions(config, platform));
-    this.#peerClient = new PeerClient(peerClientOptions(config, platform));
+    this.#peerClient = createPeerClient(config, platform);
     this.#dials = new IncomingDials(platform.clock);
     this.#restores = new RetryBackoff(platform.clock, restoreRetryMs);
     this.#processId = this.#randomId();

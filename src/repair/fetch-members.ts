@@ -1,10 +1,9 @@
 /** Requests to the peer ports from a member that has not started. */
 import { messageOf } from "../base/errors.ts";
-import { type ClusterMembers, PeerClient } from "../peer/client.ts";
+import type { ClusterMembers, PeerClient } from "../peer/client.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
-import { peerDial } from "../server/cluster/peer-dial.ts";
-import { peerDialTimeoutMs } from "../server/cluster/peers.ts";
+import { createPeerClient } from "../server/cluster/peer-client.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 
 const timeoutMs = 10_000;
@@ -46,7 +45,6 @@ export function withPeerClient<T>(
   { config, platform }: PeerAccess,
   use: (client: PeerClient) => Promise<T>,
 ): Promise<T> {
-  const dial = peerDial(config, platform);
-  const client = new PeerClient({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
+  const client = createPeerClient(config, platform);
   return use(client).finally(() => client.close());
 }

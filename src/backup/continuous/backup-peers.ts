@@ -14,8 +14,7 @@ import { smallBodyBytesMax } from "../../peer/limits.ts";
 import { clusterIdMismatchText } from "../../peer/peer-headers.ts";
 import { onlyMethod, type PeerServer, respondError } from "../../peer/server.ts";
 import { peerUrlOf } from "../../peer/url-picker.ts";
-import { peerDial } from "../../server/cluster/peer-dial.ts";
-import { peerDialTimeoutMs } from "../../server/cluster/peers.ts";
+import { peerClientOptions } from "../../server/cluster/peer-client.ts";
 import type { TakenBase } from "../../server/contract/backup-counters.ts";
 import type { Member } from "../../server/contract/member.ts";
 import { parseSegmentKey, type Segment } from "../repository/keys.ts";
@@ -51,11 +50,7 @@ export class BackupPeers {
   constructor(member: Member) {
     const { platform, config } = member;
     this.#member = member;
-    this.#dialer = new HttpDialer({
-      platform,
-      dialTimeoutMs: peerDialTimeoutMs(config),
-      dial: peerDial(config, platform),
-    });
+    this.#dialer = new HttpDialer(peerClientOptions(config, platform));
   }
 
   serve(server: PeerServer, { report, takeBase }: BackupEndpoint): void {

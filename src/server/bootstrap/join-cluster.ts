@@ -6,7 +6,7 @@
  * Source: etcd server/etcdserver/bootstrap.go, cluster_util.go, api/membership/cluster.go
  * (`ValidateClusterAndAssignIDs`).
  */
-import { peerDial } from "../cluster/peer-dial.ts";
+import { createPeerClient } from "../cluster/peer-client.ts";
 import { formatId, type ClusterMember, isPublished } from "../../membership/member.ts";
 import type { NamedUrls } from "../../membership/peer-urls.ts";
 import {
@@ -19,14 +19,13 @@ import {
   defaultVersion,
   type Version,
 } from "../../membership/version.ts";
-import { type ClusterMembers, PeerClient } from "../../peer/client.ts";
+import type { ClusterMembers, PeerClient } from "../../peer/client.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { NONE } from "../../wire/raft/types.ts";
 import { type Admission, type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 import { deriveMemberId } from "../consensus/ids.ts";
 import { type InitialCluster, ownMember } from "./initial-cluster.ts";
-import { peerDialTimeoutMs } from "../cluster/peers.ts";
 import { StartError, UsedIdError } from "../contract/start-error.ts";
 import { haveSameStrings, UrlEquality } from "./url-equality.ts";
 
@@ -90,11 +89,7 @@ export async function rejectIfBootstrapped(config: MemberConfig, platform: Platf
 }
 
 function createContext(config: MemberConfig, platform: Platform): JoinContext {
-  const client = new PeerClient({
-    platform,
-    dialTimeoutMs: peerDialTimeoutMs(config),
-    dial: peerDial(config, platform),
-  });
+  const client = createPeerClient(config, platform);
   return { config, platform, client, log: platform.log.withCaller("server/bootstrap/join-cluster.ts") };
 }
 

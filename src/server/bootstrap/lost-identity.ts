@@ -6,10 +6,8 @@
 import { messageOf } from "../../base/errors.ts";
 import type { MemberTable } from "../../membership/member-table.ts";
 import { type ClusterMember, formatId } from "../../membership/member.ts";
-import { PeerClient } from "../../peer/client.ts";
 import type { Platform } from "../../platform/platform.ts";
-import { peerDial } from "../cluster/peer-dial.ts";
-import { peerDialTimeoutMs } from "../cluster/peers.ts";
+import { createPeerClient } from "../cluster/peer-client.ts";
 import { deriveClusterId, deriveMemberId } from "../consensus/ids.ts";
 import type { MemberConfig } from "../contract/config.ts";
 
@@ -63,11 +61,7 @@ async function fetchClusterId(
   own: ClusterMember,
   members: readonly ClusterMember[],
 ): Promise<bigint> {
-  const client = new PeerClient({
-    platform,
-    dialTimeoutMs: peerDialTimeoutMs(config),
-    dial: peerDial(config, platform),
-  });
+  const client = createPeerClient(config, platform);
   const reasons: string[] = [];
   try {
     for (const url of members.filter(({ id }) => id !== own.id).flatMap(({ peerUrls }) => peerUrls)) {

@@ -6,7 +6,7 @@
 import { messageOf } from "../../base/errors.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
-import { PeerClient } from "../../peer/client.ts";
+import type { PeerClient } from "../../peer/client.ts";
 import type { EntryChecksum } from "../../peer/history-handler.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -14,8 +14,7 @@ import { sleep } from "../../platform/sleep.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import { peerDial } from "../cluster/peer-dial.ts";
-import { peerDialTimeoutMs } from "../cluster/peers.ts";
+import { createPeerClient } from "../cluster/peer-client.ts";
 import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 
 /** Long enough for machines that were restored together to boot. */
@@ -51,8 +50,7 @@ export async function confirmWithPeers(member: WaitingMember): Promise<Confirmat
   // The other of two voters has every committed entry, and cannot serve a linearizable read alone.
   const needsRead = peers.length >= quorum;
   const needed = Math.min(quorum, peers.length);
-  const dial = peerDial(config, platform);
-  const client = new PeerClient({ platform, dialTimeoutMs: peerDialTimeoutMs(config), dial });
+  const client = createPeerClient(config, platform);
   let term = 0;
   const failureOf = async ({ name, peerUrls }: ClusterMember): Promise<{ name: string; reason: string }[]> => {
     try {

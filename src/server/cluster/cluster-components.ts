@@ -4,7 +4,7 @@
  */
 import { failpointsOff } from "../../base/failpoints.ts";
 import { isPublished } from "../../membership/member.ts";
-import { PeerClient } from "../../peer/client.ts";
+import type { PeerClient } from "../../peer/client.ts";
 import { registerHandlers } from "../../peer/handlers.ts";
 import { registerHistoryHandler } from "../../peer/history-handler.ts";
 import type { PeerServer } from "../../peer/server.ts";
@@ -19,12 +19,12 @@ import { knownPeers } from "./initial-members.ts";
 import { LeaderRequests } from "./leader-requests.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
 import { LeaseRequests } from "./lease-requests.ts";
+import { createPeerClient } from "./peer-client.ts";
 import { Reconfiguration } from "./reconfiguration.ts";
-import { peerDial } from "./peer-dial.ts";
 import { peerServices } from "./peer-services.ts";
 import { OwnVersion } from "./own-version.ts";
 import { waitForInstallation } from "./installation-wait.ts";
-import { Peers, peerDialTimeoutMs } from "./peers.ts";
+import { Peers } from "./peers.ts";
 import { serverVersionsOf } from "./server-versions.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 import { SnapshotVerifier } from "./snapshot-verifier.ts";
@@ -59,8 +59,7 @@ export class ClusterComponents {
     const { node } = consensus;
     const timeoutMs = requestTimeoutMs(config);
     this.#parts = parts;
-    const dialTimeoutMs = peerDialTimeoutMs(config);
-    const client = new PeerClient({ platform, dialTimeoutMs, dial: peerDial(config, platform) });
+    const client = createPeerClient(config, platform);
     this.#client = client;
     const isIsolated = (id: bigint): boolean => this.history.gate.isIsolated(id);
     this.#verifier = new SnapshotVerifier({
