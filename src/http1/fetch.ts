@@ -1,7 +1,8 @@
 /** Sends a request and buffers its whole response. */
 import { joinBytes } from "../base/bytes.ts";
+import type { Platform } from "../platform/platform.ts";
 import { reusedResponseTimeoutMs } from "./limits.ts";
-import type { HttpDialer, HttpRequest } from "./client.ts";
+import { type Dial, HttpDialer, type HttpRequest } from "./client.ts";
 import { HttpSyntaxError, type ResponseHead } from "./head.ts";
 
 export interface HttpResponse {
@@ -54,4 +55,18 @@ export function fetchWhole(dialer: HttpDialer, request: HttpRequest, limits: Fet
       : limits.timeoutMs;
     if (timeoutMs !== undefined) exchange.expireIn(timeoutMs, "context deadline exceeded");
   });
+}
+
+export interface SingleGet extends Pick<HttpRequest, "base" | "host" | "path"> {
+  readonly dial: Dial;
+  readonly timeoutMs: number;
+}
+
+/** Enough for a member's metrics. */
+const singleGetBytesMax = 64 << 20;
+
+/** A GET on a connection of its own, for callers without a dialer. */
+export function getOnce(platform: Platform, { dial, timeoutMs, ...target }: SingleGet): Promise<HttpResponse> {
+  const dialer = new HttpDialer({ platform, dialTimeoutMs: timeoutMs, dial });
+  return fetchWhole(dialer, { method: "GET", ...target, fields: [] }, { timeoutMs, bodyBytesMax: singleGetBytesMax });
 }

@@ -1,11 +1,9 @@
 /** A GET request to an HTTP endpoint of a member, such as `/health`. */
 import { Url } from "../../base/url.ts";
-import { type Dial, HttpDialer } from "../../http1/client.ts";
-import { fetchWhole, type HttpResponse } from "../../http1/fetch.ts";
+import type { Dial } from "../../http1/client.ts";
+import { getOnce, type HttpResponse } from "../../http1/fetch.ts";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import type { ClientSecurity } from "../../client/channel.ts";
-
-const bodyBytesMax = 64 << 20;
 
 export interface HttpGetOptions {
   readonly timeoutMs: number;
@@ -24,6 +22,5 @@ export function httpGet(
   const tls = { verifiesServer: true, ...security, serverName, alpn: ["http/1.1"], log: platform.log };
   const dial: Dial = ({ scheme }, address) =>
     platform.network.connect(address, { timeoutMs, proxy: "http", tls: scheme === "https" ? tls : undefined });
-  const dialer = new HttpDialer({ platform, dialTimeoutMs: timeoutMs, dial });
-  return fetchWhole(dialer, { method: "GET", base, path, fields: [] }, { timeoutMs, bodyBytesMax });
+  return getOnce(platform, { base, path, dial, timeoutMs });
 }

@@ -24,7 +24,7 @@ import type { ServerTls } from "../../../platform/tls.ts";
 import { discoverEndpoints } from "../../../proxy/discover-endpoints.ts";
 import { GrpcProxy } from "../../../proxy/grpc/grpc-proxy.ts";
 import { proxyHandlers } from "../../../proxy/grpc/http-handlers.ts";
-import { httpGet } from "../../../proxy/http-get.ts";
+import { fetchMemberMetrics } from "../../../proxy/member-metrics.ts";
 import { memoryBudget } from "../../../server/contract/memory-budget.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { CommandFailure } from "../../shared/failure.ts";
@@ -125,7 +125,7 @@ async function serve(given: FlagSet, platform: Platform): Promise<void> {
     memberMetrics: () => {
       const { endpoints } = proxy;
       const endpoint = endpoints[Math.floor(platform.random.float() * endpoints.length)];
-      return httpGet(endpoint, "/metrics", platform, memberHttpTls);
+      return fetchMemberMetrics(endpoint, platform, memberHttpTls);
     },
     ownProblem: () => selfCheck.problem(),
   });
