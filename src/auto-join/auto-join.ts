@@ -25,7 +25,7 @@ import type { JoinAdmission } from "./protocol.ts";
 import { withClient } from "./request-admission.ts";
 import { SecondClusterCheck } from "./second-cluster.ts";
 import { currentMembers } from "./survey.ts";
-import { RevertedAdmission, Wait } from "./wait.ts";
+import { RevertedAdmission, JoinBlockedError } from "./join-blocked.ts";
 import { type Decision, rejoinDelayMs, WaitingMember } from "./waiting-member.ts";
 
 /** The pause between attempts grows with the time for which the reason has been the same. */
@@ -216,7 +216,7 @@ export class AutoJoin {
     const isNew = reason !== this.#logged.reason;
     if (isNew || nowMs - this.#logged.atMs >= reminderMs) {
       this.#logged = { reason, sinceMs: isNew ? nowMs : this.#logged.sinceMs, atMs: nowMs };
-      const advice = error instanceof Wait ? error.advice : undefined;
+      const advice = error instanceof JoinBlockedError ? error.advice : undefined;
       this.#log.warn("waiting to join a cluster", advice === undefined ? { reason } : { reason, advice });
     }
     return nowMs - this.#logged.sinceMs;
@@ -252,13 +252,18 @@ export class AutoJoin {
       if (!knowsPeers && member.integrity.isolatedMemberIds.length === 0) return lifecycle.removed(0);
       const advice = `if that peer's volume is an older copy, empty it; if this member was removed, move ${this.#directory.paths} away and restart it`;
       this.#report(
-        new Wait("a peer with a quorum does not list this member, and has not reported its removal", advice),
+        new JoinBlockedError(
+          "a peer with a quorum does not list this member, and has not reported its removal",
+          advice,
+        ),
       );
     }
     const foreign = lists.find((list) => list !== undefined && list.clusterId !== clusterId);
     if (foreign !== undefined) {
       const reason = `this member has data of cluster ${formatId(clusterId)}, but its peers form ${formatId(foreign.clusterId)}`;
-      this.#report(new Wait(reason, `to join them, move ${this.#directory.paths} away and restart this member`));
+      this.#report(
+        new JoinBlockedError(reason, `to join them, move ${this.#directory.paths} away and restart this member`),
+      );
     }
     lifecycle.after(orphanCheckMs, () => void this.#checkOrphan(member));
   }

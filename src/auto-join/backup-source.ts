@@ -11,7 +11,7 @@ import type { Platform } from "../platform/platform.ts";
 import type { PinnedRestore } from "./bootstrap-plan.ts";
 import { readContents, RestoreChoice } from "./restore-choice.ts";
 import { RetryBackoff } from "./retry-backoff.ts";
-import { Wait } from "./wait.ts";
+import { JoinBlockedError } from "./join-blocked.ts";
 
 /** After a failure, which plans the restore of each advised timeline. */
 const selectionRetryMs = { first: 2_000, max: 30_000 };
@@ -61,27 +61,30 @@ export class BackupSource {
     if (source === undefined) return own;
     // The flag may be left from the restore with which this deployment began.
     if (own.length > 0) {
-      throw new Wait(
+      throw new JoinBlockedError(
         `--quorate-auto-join-restore-url is set, but this cluster's own repository ${own[0]} holds data`,
         "to restore that data, remove the flag and any --quorate-auto-join-timeline; otherwise give the members an empty backup repository",
       );
     }
     const urls = await urlsWithData([source]);
     if (urls.length > 0) return urls;
-    throw new Wait("--quorate-auto-join-restore-url holds no backup", "correct the URL, or mount the directory");
+    throw new JoinBlockedError(
+      "--quorate-auto-join-restore-url holds no backup",
+      "correct the URL, or mount the directory",
+    );
   }
 
-  /** Call if a restore was requested and no repository holds data. @throws {Wait} if a timeline was named. */
+  /** Call if a restore was requested and no repository holds data. @throws {JoinBlockedError} if a timeline was named. */
   noteNothingToRestore(): void {
     const { timeline } = this.#options;
     if (timeline === undefined) return this.#warn("no repository holds a backup, so nothing is restored");
-    throw new Wait(
+    throw new JoinBlockedError(
       `--quorate-auto-join-timeline selects ${timeline}, but no repository holds a backup`,
       "correct the backup repository; for an empty cluster, remove the flag and any --initial-cluster-state=existing",
     );
   }
 
-  /** Selects the latest state in the repositories. @throws {Wait} */
+  /** Selects the latest state in the repositories. @throws {JoinBlockedError} */
   pin(urls: readonly string[]): Promise<Selection> {
     return this.#selections.attempt(async () => {
       const contents = [];
@@ -90,8 +93,11 @@ export class BackupSource {
       // An unreadable file fails before the download.
       await this.#options.identities();
       return this.#select(urls, choice).catch(async (error: unknown) => {
-        if (error instanceof Wait || error instanceof StoreError) throw error;
-        throw new Wait(`cannot select the latest state: ${messageOf(error)}`, await this.#advise(urls[0], choice));
+        if (error instanceof JoinBlockedError || error instanceof StoreError) throw error;
+        throw new JoinBlockedError(
+          `cannot select the latest state: ${messageOf(error)}`,
+          await this.#advise(urls[0], choice),
+        );
       });
     });
   }
@@ -109,7 +115,7 @@ export class BackupSource {
       choice.requireNoUnknownPredecessor(clusterId, timeline?.id);
     const rival = plans.find((plan) => plan.end.timeMs > end.timeMs && plan.clusterId !== clusterId);
     if (rival !== undefined) {
-      throw new Wait(
+      throw new JoinBlockedError(
         `${url} has the highest revision, but ${rival.url} has a later backup of another cluster`,
         "configure only the repository that is to be restored",
       );
@@ -201,7 +207,7 @@ export class BackupSource {
         store.close();
       }
     }
-    throw new Wait(`the cluster is restored from ${url}, which is not a backup repository of this member`);
+    throw new JoinBlockedError(`the cluster is restored from ${url}, which is not a backup repository of this member`);
   }
 }
 

@@ -10,7 +10,7 @@ import { peerClientOptions } from "../server/cluster/peer-client.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import { JoinClient } from "./protocol.ts";
 import { survey } from "./survey.ts";
-import { Wait } from "./wait.ts";
+import { JoinBlockedError } from "./join-blocked.ts";
 
 export interface DnsCheck {
   readonly config: MemberConfig;
@@ -24,7 +24,7 @@ export interface DnsCheck {
  * Requires that every address of the name belongs to a listed member, and that one leads to this process. The second
  * condition rejects a cached response that is older than this member's address.
  *
- * @throws {Wait}
+ * @throws {JoinBlockedError}
  */
 export async function requireOnlyListedAddresses(check: DnsCheck): Promise<void> {
   const { config, platform, dnsName } = check;
@@ -38,7 +38,7 @@ export async function requireOnlyListedAddresses(check: DnsCheck): Promise<void>
   const listed = new Set(listedHosts.flatMap((host) => addressesOf.get(host) ?? []));
   const unlisted = found.filter((address) => !listed.has(address));
   if (unlisted.length > 0) {
-    throw new Wait(
+    throw new JoinBlockedError(
       `${dnsName} resolves to ${unlisted.join(", ")}, where a member that is not in --initial-cluster may have data`,
       "a cached address expires, and a cluster with a quorum admits this member. Otherwise add those members to " +
         "--initial-cluster and restart the empty members",
@@ -49,7 +49,7 @@ export async function requireOnlyListedAddresses(check: DnsCheck): Promise<void>
       if (await leadsToThisProcess(check, url, address)) return;
     }
   }
-  throw new Wait(
+  throw new JoinBlockedError(
     `no address of ${dnsName} leads to this member`,
     "wait until cached DNS records have expired, or correct --quorate-auto-join-dns-name",
   );
@@ -60,7 +60,7 @@ async function lookup({ resolver }: Platform, host: string): Promise<string[]> {
   try {
     return (await resolver.lookupAddresses(host)).map(normalizeAddress).sort();
   } catch (error) {
-    throw new Wait(
+    throw new JoinBlockedError(
       `cannot check for members that are not in --initial-cluster: ${messageOf(error)}`,
       "--quorate-auto-join-dns-name and every listed member must resolve, also while the members are not ready",
     );

@@ -4,7 +4,7 @@ import { formatUrlsMap, type NamedUrls } from "../membership/peer-urls.ts";
 import type { MemberConfig } from "../server/contract/config.ts";
 import type { WaitingStatus } from "./protocol.ts";
 import { membersAt, type PeerState } from "./survey.ts";
-import { Wait } from "./wait.ts";
+import { JoinBlockedError } from "./join-blocked.ts";
 
 export interface EmptyPeer {
   readonly url: string;
@@ -32,19 +32,22 @@ export function isListedCluster({ name, initialCluster }: MemberConfig, members:
  *
  * @param peers - the responses of the listed members, and of any other known member. None has a quorum.
  * @returns the other listed members.
- * @throws {Wait}
+ * @throws {JoinBlockedError}
  */
 export function requireAllEmpty({ name, initialCluster }: MemberConfig, peers: readonly PeerState[]): EmptyPeer[] {
   const running = peers.filter(({ kind }) => kind === "running").map(({ url }) => url);
   if (running.length > 0) {
-    throw new Wait(
+    throw new JoinBlockedError(
       `the cluster at ${running.join(", ")} has no quorum`,
       "start the members that still have their data. If a quorum is permanently lost, stop all members, the empty ones first, and run " +
         "`quorate recover` with the remaining data directories and any backup repository, which may be newer",
     );
   }
   if (!initialCluster.some((member) => member.name === name)) {
-    throw new Wait("no cluster responds, and this member is not in --initial-cluster", "start the listed members");
+    throw new JoinBlockedError(
+      "no cluster responds, and this member is not in --initial-cluster",
+      "start the listed members",
+    );
   }
   const list = formatUrlsMap(initialCluster);
   const empty: EmptyPeer[] = [];
@@ -61,7 +64,7 @@ export function requireAllEmpty({ name, initialCluster }: MemberConfig, peers: r
     empty.push(peer);
   }
   if (silent.length === 0) return empty;
-  throw new Wait(
+  throw new JoinBlockedError(
     `no response from ${silent.join(", ")}, which may have data`,
     "start every member of --initial-cluster with --quorate-auto-join. If a member with data is permanently lost, " +
       "start it with an empty data directory; if only its disk is left, run `quorate recover` with it and any backup repository",
@@ -69,16 +72,16 @@ export function requireAllEmpty({ name, initialCluster }: MemberConfig, peers: r
 }
 
 function checkEmpty(name: string, { url, status }: EmptyPeer, list: string): void {
-  if (status.name !== name) throw new Wait(`${url} is listed as ${name}, but leads to ${status.name}`);
-  if (status.state === "starting") throw new Wait(`${name} is starting or restoring a backup`);
+  if (status.name !== name) throw new JoinBlockedError(`${url} is listed as ${name}, but leads to ${status.name}`);
+  if (status.state === "starting") throw new JoinBlockedError(`${name} is starting or restoring a backup`);
   if (status.state === "removed") {
-    throw new Wait(
+    throw new JoinBlockedError(
       `${name} has the data of a removed member`,
       `to keep that data, stop ${name} and run \`quorate recover --from DATA_DIR --initial-cluster ${name}=${url}\` there, with another --from for any backup repository; otherwise move the data and WAL directories of ${name} away and restart it`,
     );
   }
   if (status.initialCluster !== list) {
-    throw new Wait(
+    throw new JoinBlockedError(
       `${name} has another --initial-cluster, ${status.initialCluster}`,
       "restart the members with the same list",
     );

@@ -14,12 +14,12 @@ import { BoltDb } from "../storage/bbolt/db.ts";
 import { markers, records, type Superseded } from "../storage/member/file-kinds.ts";
 import { MemberFiles } from "../storage/member/member-files.ts";
 import { hasJoinRecord, type JoinRecord, readJoinRecord, writeJoinRecord } from "./join-record.ts";
-import { Wait } from "./wait.ts";
+import { JoinBlockedError } from "./join-blocked.ts";
 
 export type UnusableContents =
   | { readonly kind: "empty" }
   | { readonly kind: "removed"; readonly rejoinAtMs: number }
-  | { readonly kind: "superseded"; readonly error: Wait };
+  | { readonly kind: "superseded"; readonly error: JoinBlockedError };
 
 export class MemberDirectory {
   readonly memberDir: string;
@@ -65,7 +65,7 @@ export class MemberDirectory {
     revertWalRename(disk, { dataDir: this.#dataDir, walDir: this.#walDir });
     rejectUnfinishedRestore(disk, this.#dataDir);
     const superseded = this.#files.list(markers.superseded).at(0);
-    if (superseded !== undefined) return { kind: "superseded", error: this.#supersededWait(superseded) };
+    if (superseded !== undefined) return { kind: "superseded", error: this.#supersededError(superseded) };
     const rejoinAtMs = this.#files.list(markers.removed).at(0);
     if (rejoinAtMs !== undefined) return { kind: "removed", rejoinAtMs };
     if (this.hasWal) return { kind: "data" };
@@ -128,10 +128,10 @@ export class MemberDirectory {
   }
 
   /** Only earlier releases write the marker. It is honored so that an upgrade revives no cluster. */
-  #supersededWait(superseded: Superseded): Wait {
+  #supersededError(superseded: Superseded): JoinBlockedError {
     const { clusterId, wasServing } = superseded;
     const loss = wasServing ? " while that was open to clients, and may lack its last writes" : "";
-    return new Wait(
+    return new JoinBlockedError(
       `cluster ${clusterId} has superseded this member's cluster${loss}`,
       `check that ${clusterId} runs and has the data that you want; then move ${this.paths} away or replace the volume, and ` +
         `restart this member. To keep this data instead, stop all members of ${clusterId}, move their data away, and ` +

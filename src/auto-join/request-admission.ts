@@ -17,7 +17,7 @@ import { EtcdError } from "../wire/errors.ts";
 import type { IncomingDials } from "./incoming-dials.ts";
 import { type JoinAdmission, type JoinClient, probeTimeoutMs } from "./protocol.ts";
 import { membersAt, type PeerState, type RunningPeer, survey } from "./survey.ts";
-import { RevertedAdmission, Wait } from "./wait.ts";
+import { RevertedAdmission, JoinBlockedError } from "./join-blocked.ts";
 
 const changeTimeoutMs = 10_000;
 /** The voters dial a new member as soon as they have applied its addition. */
@@ -45,7 +45,7 @@ export async function requestAdmission(parts: AdmissionParts, cluster: LiveClust
   const predecessors = membersAt(cluster.members, peerUrls);
   const namesake = cluster.members.find((member) => member.name === name && !predecessors.includes(member));
   if (namesake !== undefined) {
-    throw new Wait(
+    throw new JoinBlockedError(
       `the member named ${name} has another peer URL, ${namesake.peerUrls.join(",")}`,
       `correct --name or --initial-advertise-peer-urls; if that member is permanently lost, run \`etcdctl member remove ${formatId(namesake.id)}\``,
     );
@@ -84,7 +84,7 @@ export async function requestAdmission(parts: AdmissionParts, cluster: LiveClust
 function checkNoStartedLearner(predecessors: readonly ClusterMember[]): void {
   const learner = predecessors.find((member) => member.isLearner && isPublished(member));
   if (learner === undefined) return;
-  throw new Wait(
+  throw new JoinBlockedError(
     `member ${formatId(learner.id)} at this peer URL is a learner, and its replacement would become a voter`,
     `to allow that, run \`etcdctl member remove ${formatId(learner.id)}\`; to keep a learner, stop this member, remove ` +
       "and add it with etcdctl, and start it without --quorate-auto-join",
@@ -101,7 +101,7 @@ function checkNoSecondLearner(
   predecessors: readonly ClusterMember[],
 ): void {
   if (learners.length === 0 || predecessors.some(({ isLearner }) => isLearner)) return;
-  throw new Wait(
+  throw new JoinBlockedError(
     `member ${formatId(learners[0].id)} is a learner, and the voters without --quorate-auto-join may not allow another`,
     `this ends when it is promoted or removed; if every member runs with --max-learners=${config.maxLearners}, run ${manualCommands(config, predecessors)}`,
   );
@@ -125,7 +125,7 @@ async function checkOwnUrls({ config, client, processId }: AdmissionParts): Prom
   const foreign = responses.find((peer) => peer.kind !== "silent" && !isOwn(peer));
   if (foreign === undefined && responses.some(isOwn)) return;
   const errors = responses.flatMap((peer) => (peer.kind === "silent" ? `${peer.url}: ${peer.error}` : []));
-  throw new Wait(
+  throw new JoinBlockedError(
     foreign === undefined
       ? `this member cannot reach its own peer URL (${errors.join("; ")})`
       : `another process responds at this member's peer URL, ${foreign.url}`,
@@ -141,7 +141,7 @@ async function checkNotServing(parts: AdmissionParts, { id, clientUrls }: Cluste
       client.call(methods.status, {}, { timeoutMs: probeTimeoutMs }),
     ).catch(() => undefined);
     if (status?.header?.memberId !== id) continue;
-    throw new Wait(
+    throw new JoinBlockedError(
       `member ${formatId(id)} has this peer URL and still responds at ${url}`,
       "stop that member, or give this one its own --initial-advertise-peer-urls",
     );
@@ -152,7 +152,7 @@ async function checkNotServing(parts: AdmissionParts, { id, clientUrls }: Cluste
 function checkDialedBy({ dials }: AdmissionParts, leaderId: bigint, predecessors: readonly ClusterMember[]): void {
   for (const { id } of predecessors) {
     if (dials.recent().some(({ from, to }) => from === leaderId && to === id)) continue;
-    throw new Wait(
+    throw new JoinBlockedError(
       `the leader may still be connected to member ${formatId(id)}, which has this peer URL`,
       "stop that member if it runs elsewhere, and check that the leader can reach this member's peer URL",
     );
@@ -169,7 +169,8 @@ async function changeMembership(
   const options = { timeoutMs: changeTimeoutMs };
   try {
     const { header, leader } = await client.call(methods.status, {}, options);
-    if (header?.clusterId !== clusterId) throw new Wait("a client URL of the cluster leads to another cluster");
+    if (header?.clusterId !== clusterId)
+      throw new JoinBlockedError("a client URL of the cluster leads to another cluster");
     checkDialedBy(parts, leader, predecessors);
     const readmission = { members, predecessors, maxLearners: parts.config.maxLearners };
     const added = await removeThenAdd(readmission, {
@@ -192,31 +193,31 @@ async function changeMembership(
     }));
     return { clusterId, memberId: added.member.ID, members: current };
   } catch (error) {
-    if (error instanceof Wait) throw error;
+    if (error instanceof JoinBlockedError) throw error;
     if (!deniedPattern.test(messageOf(error))) throw rejection("the client API", error);
     // An operator has added this member. A learner has no vote to lose.
     const prepared = predecessors.find((member) => member.isLearner && !isPublished(member));
     if (prepared !== undefined) return { clusterId, memberId: prepared.id, members };
-    throw new Wait(
+    throw new JoinBlockedError(
       `no voter runs with --quorate-auto-join, and the client API denies the change: ${messageOf(error)}`,
       `grant the role root to the common name of this member's client certificate, or run as root: ${manualCommands(parts.config, predecessors)}`,
     );
   }
 }
 
-function rejection(source: string, error: unknown): Wait {
+function rejection(source: string, error: unknown): JoinBlockedError {
   const text = messageOf(error);
   const reason = `${source} did not add this member: ${text}`;
   if (text.includes("too many learner")) {
     const advice =
       "this ends when the other learner is promoted; if it is permanently lost, remove it with `etcdctl member remove`";
-    return new Wait(reason, advice);
+    return new JoinBlockedError(reason, advice);
   }
-  if (!/unhealthy cluster|not enough started/.test(text)) return new Wait(reason);
+  if (!/unhealthy cluster|not enough started/.test(text)) return new JoinBlockedError(reason);
   const advice =
     "this ends when enough voters have been connected for five seconds; start those that are down, or remove them " +
     "with `etcdctl member remove`";
-  return new Wait(reason, advice);
+  return new JoinBlockedError(reason, advice);
 }
 
 export async function withClient<T>(
@@ -224,6 +225,6 @@ export async function withClient<T>(
   endpoints: readonly string[],
   use: (client: Client) => Promise<T>,
 ): Promise<T> {
-  if (endpoints.length === 0) throw new Wait("no voter has published a client URL yet");
+  if (endpoints.length === 0) throw new JoinBlockedError("no voter has published a client URL yet");
   return withEndpoints({ connect }, endpoints, use);
 }

@@ -11,7 +11,7 @@ import { describeLastWrite, summarizeTimelines, type TimelineSummary } from "../
 import type { Timeline } from "../backup/repository/timeline.ts";
 import { type ObjectStore, unlessPermanent } from "../backup/store/object-store.ts";
 import { listSavedSnapshots } from "../offline/restore/select-snapshot.ts";
-import { Wait } from "./wait.ts";
+import { JoinBlockedError } from "./join-blocked.ts";
 
 /** In place of the ID of the cluster that the waiting members will form. */
 const localCluster = "local";
@@ -59,7 +59,7 @@ export class RestoreChoice {
   /**
    * A restore from a snapshot of release 0.3 does not record where that cluster ran, so it may have been this deployment.
    *
-   * @throws {Wait} if another deployment's cluster would be restored instead of such a one.
+   * @throws {JoinBlockedError} if another deployment's cluster would be restored instead of such a one.
    */
   requireNoUnknownPredecessor(latestId: string, latestTimeline: string | undefined): void {
     const hasTimeline = (id: string): boolean => this.timelines.some(({ timeline }) => timeline.clusterId === id);
@@ -69,7 +69,7 @@ export class RestoreChoice {
       latestTimeline === undefined
         ? `move the snapshots of cluster ${unknown.clusterId} out of the repository`
         : `restart the members with --quorate-auto-join-timeline=${latestTimeline}`;
-    throw new Wait(
+    throw new JoinBlockedError(
       `${this.describeCluster(latestId)} may be a rehearsal of ${this.describeCluster(unknown.clusterId)}`,
       `if cluster ${latestId} was a rehearsal, move its timelines and snapshots out of the repository; if it was production, ${restoreLatest}`,
     );

@@ -14,7 +14,7 @@ import type { Member } from "../server/contract/member.ts";
 import { type ClusterReport, isSameDeployment, parseClusterReport } from "./cluster-report.ts";
 import { JoinClient, paths, probeTimeoutMs, servePost } from "./protocol.ts";
 import { RecentReports, secondClusterAdvice } from "./recent-reports.ts";
-import { Wait } from "./wait.ts";
+import { JoinBlockedError } from "./join-blocked.ts";
 
 const intervalMs = 5_000;
 /** Between rounds while another cluster delays the start. */
@@ -62,7 +62,7 @@ export class SecondClusterCheck {
    *
    * @throws {Error} if the member stops first.
    */
-  async pass(onWait: (wait: Wait) => void): Promise<void> {
+  async pass(onWait: (wait: JoinBlockedError) => void): Promise<void> {
     const { platform, lifecycle } = this.#member;
     const peerServes = new Promise<number>((resolve) => (this.#onPeerServing = resolve));
     const isAlone = this.#waitForOtherQuorums(onWait).then(() => platform.clock.now());
@@ -72,14 +72,14 @@ export class SecondClusterCheck {
   }
 
   /** Each decision follows a new round, so that of two clusters that start together, at least one finds the other's quorum. */
-  async #waitForOtherQuorums(onWait: (wait: Wait) => void): Promise<void> {
+  async #waitForOtherQuorums(onWait: (wait: JoinBlockedError) => void): Promise<void> {
     const { lifecycle, platform, clusterId } = this.#member;
     while (!lifecycle.isStopping) {
       await this.#exchangeWithAll();
       const other = this.reports.findQuorum();
       if (other === undefined || this.isServing) return;
       const reason = `this member has data of cluster ${formatId(clusterId)}, but cluster ${formatId(other.clusterId)} has a quorum at ${other.member}`;
-      onWait(new Wait(reason, secondClusterAdvice));
+      onWait(new JoinBlockedError(reason, secondClusterAdvice));
       await sleep(platform.clock, retryMs);
     }
   }

@@ -41,7 +41,7 @@ import { type LiveCluster, requestAdmission } from "./request-admission.ts";
 import { RetryBackoff } from "./retry-backoff.ts";
 import { currentMembers, membersAt, type PeerState, survey } from "./survey.ts";
 import { checkNotUnstartedVoter } from "./unstarted-voter.ts";
-import { Wait } from "./wait.ts";
+import { JoinBlockedError } from "./join-blocked.ts";
 
 /** A member that was removed while it served is probably about to be shut down. */
 export const rejoinDelayMs = 10 * 60_000;
@@ -148,7 +148,7 @@ export class WaitingMember {
     if (failure !== undefined) throw failure;
     await this.#checkNotAwaited(peers);
     if (rejoinAtMs !== undefined) {
-      throw new Wait(
+      throw new JoinBlockedError(
         "this member was removed from its cluster or has an outdated volume, and no cluster with a quorum responds",
         `start the other members, or run \`quorate recover\` if their quorum is permanently lost; to take part in a new cluster instead, move ${directory.paths} away and restart`,
       );
@@ -192,7 +192,7 @@ export class WaitingMember {
     if (cluster === undefined) {
       const at = all.findIndex((list) => list !== undefined);
       if (at < 0) return undefined;
-      throw new Wait(
+      throw new JoinBlockedError(
         `the cluster at ${running[at].url} has none of the other members of --initial-cluster, by name and URL`,
         "if it is this member's cluster, update the list; otherwise remove this peer URL from it with " +
           "`etcdctl member remove`, or use another address, and restart this member",
@@ -200,7 +200,7 @@ export class WaitingMember {
     }
     const other = lists.find((list) => list !== undefined && list.clusterId !== cluster.clusterId);
     if (other !== undefined) {
-      throw new Wait(
+      throw new JoinBlockedError(
         `two clusters respond, ${formatId(cluster.clusterId)} and ${formatId(other.clusterId)}`,
         "correct --initial-cluster, or stop the cluster that is not wanted",
       );
@@ -222,7 +222,8 @@ export class WaitingMember {
     };
     const parts = { config, clock, connect, processId: this.#processId, client: this.#client, dials: this.#dials };
     const admission = await requestAdmission(parts, cluster);
-    if (directory.record.claim !== claim) throw new Wait("the cluster has lost its data while it added this member");
+    if (directory.record.claim !== claim)
+      throw new JoinBlockedError("the cluster has lost its data while it added this member");
     this.#state = "starting";
     this.#log.info("joining the cluster as a learner", {
       "cluster-id": formatId(admission.clusterId),
@@ -234,7 +235,7 @@ export class WaitingMember {
   #checkMayRejoin({ members }: LiveCluster, rejoinAtMs: number): void {
     const { name, initialAdvertisePeerUrls: urls } = this.#parts.config;
     if (this.#parts.directory.record.wasManualLearner === true) {
-      throw new Wait(
+      throw new JoinBlockedError(
         "this member was removed as a learner that an operator had added, and would rejoin as a voter",
         `stop it if it is no longer needed; to make it a voter, move ${this.#parts.directory.paths} away and restart it`,
       );
@@ -244,7 +245,7 @@ export class WaitingMember {
     if (remainingMs <= 0 || remainingMs > rejoinDelayMs) return;
     // An operator has added it. That is recorded, because the admission removes the unstarted member.
     if (membersAt(members, urls).some((member) => !isPublished(member))) return this.#parts.directory.markRemoved();
-    throw new Wait(
+    throw new JoinBlockedError(
       `this member was removed while it was running, and rejoins ${formatDuration(rejoinDelayMs)} after that`,
       `stop it if it is no longer needed; to rejoin now, run \`etcdctl member add ${shellQuote(name)} --learner --peer-urls=${shellQuote(urls.join(","))}\``,
     );
@@ -260,13 +261,13 @@ export class WaitingMember {
     this.#source = description;
     this.#checkNoCluster();
     const first = firstMember(config.initialCluster);
-    if (first !== config.name) throw new Wait(`all members are empty, and ${first} bootstraps the cluster`);
+    if (first !== config.name) throw new JoinBlockedError(`all members are empty, and ${first} bootstraps the cluster`);
     for (const { status } of others) {
       if (status.source === undefined) {
-        throw new Wait(`${status.name} has not agreed to a bootstrap yet; its server log has the reason`);
+        throw new JoinBlockedError(`${status.name} has not agreed to a bootstrap yet; its server log has the reason`);
       }
       if (status.source === description) continue;
-      throw new Wait(
+      throw new JoinBlockedError(
         `this member would start from ${description}, but ${status.name} from ${status.source}`,
         "give all members the same repository, or copy the newest backup to each member's directory",
       );
@@ -286,29 +287,32 @@ export class WaitingMember {
     if (dnsName !== undefined)
       await requireOnlyListedAddresses({ config, platform, dnsName, processId: this.#processId });
     const urls = await backups.findData().catch((error: unknown) => {
-      if (error instanceof Wait) throw error;
+      if (error instanceof JoinBlockedError) throw error;
       const advice = "make the repository readable; it may hold the only copy of the data";
-      throw new Wait(`all members are empty, and the backup repository cannot be read: ${messageOf(error)}`, advice);
+      throw new JoinBlockedError(
+        `all members are empty, and the backup repository cannot be read: ${messageOf(error)}`,
+        advice,
+      );
     });
     if (urls.length === 0) {
       if (mayRestore) backups.noteNothingToRestore();
       if (config.initialClusterState === "new") return { description: "no backup" };
-      throw new Wait(
+      throw new JoinBlockedError(
         "all members are empty and there is no backup, but --initial-cluster-state is existing",
         "correct the backup repository; for an empty cluster, restart the members without that flag, or without restore.enabled in the Helm chart",
       );
     }
     if (mayRestore) return backups.pin(urls);
-    throw new Wait(
+    throw new JoinBlockedError(
       `all members are empty, but the backup repository ${urls[0]} holds data`,
       "to restore it, restart the members with --quorate-auto-join-restore; for an empty cluster, give them an empty repository and no --initial-cluster-state=existing",
     );
   }
 
-  /** @throws {Wait} unless the directory is empty and now reserved for that cluster. */
+  /** @throws {JoinBlockedError} unless the directory is empty and now reserved for that cluster. */
   #claim(token: string): object {
     if (token === "") throw new SyntaxError("the token is missing");
-    if (this.#state !== "empty") throw new Wait(`${this.#parts.config.name} is no longer empty`);
+    if (this.#state !== "empty") throw new JoinBlockedError(`${this.#parts.config.name} is no longer empty`);
     this.#checkNoCluster();
     this.#parts.directory.record = { claim: token };
     return {};
@@ -319,18 +323,19 @@ export class WaitingMember {
     const { config, platform } = this.#parts;
     const urls = [...this.#unlistedUrls, ...this.#dials.recent().flatMap(({ peerUrls }) => peerUrls)];
     if (urls.length > 0) {
-      throw new Wait(
+      throw new JoinBlockedError(
         `${config.name} has seen a member with data at ${urls[0]}`,
         `to keep that data, stop the empty members and run \`quorate recover\` with it and any backup repository; to discard it, stop that member, and restart ${config.name} with an empty data directory`,
       );
     }
-    if (platform.clock.monotonic() - this.#startedMs < listenMs) throw new Wait(`${config.name} has just started`);
+    if (platform.clock.monotonic() - this.#startedMs < listenMs)
+      throw new JoinBlockedError(`${config.name} has just started`);
   }
 
   async #follow(plan: BootstrapPlan): Promise<Decision> {
     const { directory } = this.#parts;
     const { token, initialCluster, restore } = plan;
-    if (directory.record.claim !== token) throw new Wait("this member was claimed for another cluster");
+    if (directory.record.claim !== token) throw new JoinBlockedError("this member was claimed for another cluster");
     if (restore !== undefined) this.#restores.requireDue();
     this.#state = "starting";
     this.#log.info("bootstrapping a cluster, because all members are empty", { "initial-cluster": initialCluster });
@@ -371,7 +376,7 @@ export class WaitingMember {
 function throwFailedRestore(error: unknown): never {
   const text = messageOf(error);
   const retry = `the restore is retried within ${formatDuration(restoreRetryMs.max)}, and after a restart`;
-  throw new Wait(
+  throw new JoinBlockedError(
     `cannot restore the backup: ${text.replaceAll("--identity-file", "--quorate-auto-join-identity-file")}`,
     isIdentityProblem(text)
       ? `give every member the backup's age identity in --quorate-auto-join-identity-file; ${retry}`

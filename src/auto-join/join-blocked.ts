@@ -1,6 +1,6 @@
 /** A reason why a member can neither join nor bootstrap a cluster yet. */
-export class Wait extends Error {
-  override readonly name = "Wait";
+export class JoinBlockedError extends Error {
+  override readonly name = "JoinBlockedError";
   /** What ends the wait, if it does not end automatically. */
   readonly advice: string | undefined;
 
@@ -11,4 +11,4 @@ export class Wait extends Error {
 }
 
 /** The attempt added this member and removed it again, so it must not be repeated soon. */
-export class RevertedAdmission extends Wait {}
+export class RevertedAdmission extends JoinBlockedError {}
