@@ -118,29 +118,35 @@ export class ConnectionLimiter {
   }
 }
 
-/**
- * The slot with the longest weighted inactivity, if that is at least `minMs`. An inactive connection without requests is
- * preferred, because its client loses nothing.
- */
+interface Victim {
+  readonly slot: ConnectionSlot;
+  /** Weighted; see {@link establishedWeight}. */
+  readonly inactiveMs: number;
+  /** Inactive and without requests, so its client loses nothing. */
+  readonly isIdle: boolean;
+}
+
+/** Idle first, then longest inactive. */
+function isBetterVictim(candidate: Victim, best: Victim): boolean {
+  if (candidate.isIdle !== best.isIdle) return candidate.isIdle;
+  return candidate.inactiveMs >= best.inactiveMs;
+}
+
+/** The best victim among the slots whose weighted inactivity is at least `minMs`. */
 function leastActive(
   hosts: readonly ReadonlySet<ConnectionSlot>[],
   nowMs: number,
   minMs: number,
 ): ConnectionSlot | undefined {
-  let found: ConnectionSlot | undefined;
-  let longestMs = minMs;
-  let foundIdle = false;
+  let best: Victim | undefined;
   for (const slots of hosts) {
     let established = slots.size >> 1;
     for (const slot of slots) {
       const inactiveMs = (nowMs - slot.activeMs) * (established-- > 0 ? establishedWeight : 1);
-      if (slot.isExempt) continue;
-      const isIdle = inactiveMs >= inactiveMsMin && !slot.hasRequests();
-      if (isIdle === foundIdle ? inactiveMs < longestMs : foundIdle) continue;
-      foundIdle = isIdle;
-      found = slot;
-      longestMs = inactiveMs;
+      if (slot.isExempt || inactiveMs < minMs) continue;
+      const candidate = { slot, inactiveMs, isIdle: inactiveMs >= inactiveMsMin && !slot.hasRequests() };
+      if (best === undefined || isBetterVictim(candidate, best)) best = candidate;
     }
   }
-  return found;
+  return best?.slot;
 }

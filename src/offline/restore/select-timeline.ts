@@ -204,16 +204,18 @@ function competes(older: TimelineSummary, { target, all, diverging, chosen }: Se
   const hasDiverged = diverging.has(pairOf(older, chosen));
   // Revisions and indexes repeat after a restore or a new bootstrap.
   if (isPosition(target)) return hasDiverged || !isContinued;
-  if (hasDiverged || relation !== "same-log") return relation !== "superseded";
-  if (chosen.last.index < older.last.index || chosen.last.revision < older.last.revision) return true;
-  return mayHaveRestartedEmpty(chosen, older);
+  const sharesLog = relation === "same-log" && !hasDiverged;
+  if (!sharesLog) return relation !== "superseded";
+  const hasLaterWrites = older.last.index > chosen.last.index || older.last.revision > chosen.last.revision;
+  return hasLaterWrites || mayHaveRestartedEmpty(chosen, older);
 }
 
 /** Whether `next` continues `chosen`, and may lack writes from before `timeMs`. */
 function hasGapBetween(chosen: TimelineSummary, next: TimelineSummary, timeMs: number): boolean {
   const { id, parent, clusterId, createdAt } = next.timeline;
-  if (id <= chosen.timeline.id) return false;
-  if (parent?.timeline !== chosen.timeline.id && clusterId !== chosen.timeline.clusterId) return false;
+  const isLater = id > chosen.timeline.id;
+  const isRelated = parent?.timeline === chosen.timeline.id || clusterId === chosen.timeline.clusterId;
+  if (!isLater || !isRelated) return false;
   if (parent?.reason !== "gap") return Date.parse(createdAt) <= timeMs;
   // Another member may have closed the gap.
   return (next.bases.at(0) ?? next.last).revision > chosen.last.revision;

@@ -193,8 +193,10 @@ class RunBuilder {
 
   add({ index, term, type }: Entry): void {
     if (type === EntryType.Normal) this.#hasRequests = true;
-    if (!this.#isOpen && index === 1) this.#begin({ index: 0, term: 0 });
-    else if (!this.#isOpen || index > this.#last + 1 || index <= this.#first) {
+    const startsLog = !this.#isOpen && index === 1;
+    const extendsOrOverwritesRun = this.#isOpen && index > this.#first && index <= this.#last + 1;
+    if (startsLog) this.#begin({ index: 0, term: 0 });
+    else if (!extendsOrOverwritesRun) {
       this.end();
       this.#begin({ index, term });
       return;
@@ -210,10 +212,14 @@ class RunBuilder {
    */
   addSnapshot({ index, term }: WalPosition): void {
     if (index === 0) return;
-    if (index <= this.#last && !this.#hasRequests) this.#isOpen = false;
-    // Within the run, only a snapshot of another term was received: it replaced entries that were never committed.
-    else if (index <= this.#last && (this.#terms.findLast((each) => each.index <= index)?.term ?? term) === term)
-      return;
+    if (index <= this.#last) {
+      const isRestored = !this.#hasRequests;
+      const termInRun = this.#terms.findLast((each) => each.index <= index)?.term;
+      // A snapshot of another term has replaced entries that were never committed.
+      const isReceived = termInRun !== undefined && termInRun !== term;
+      if (isRestored) this.#discardRun();
+      else if (!isReceived) return;
+    }
     this.end();
     this.#begin({ index, term });
   }
@@ -221,6 +227,10 @@ class RunBuilder {
   end(): void {
     // A position without entries only marks where the next entries would follow.
     if (this.#isOpen) this.#done.push({ first: this.#first, last: this.#last, terms: this.#terms });
+    this.#discardRun();
+  }
+
+  #discardRun(): void {
     this.#isOpen = false;
     this.#last = -1;
   }

@@ -13,6 +13,7 @@ import { DatabaseCopy } from "../../repair/database-diff.ts";
 import { replayWal } from "../../repair/wal-replay.ts";
 import { markers } from "../../storage/member/file-kinds.ts";
 import { MemberFiles } from "../../storage/member/member-files.ts";
+import type { WalPosition } from "../../storage/wal/salvage.ts";
 import { selectSource } from "./select-source.ts";
 import { entriesOf } from "./planner.ts";
 import type { DatabaseInfo, Source } from "./source.ts";
@@ -33,6 +34,7 @@ interface Candidate {
   /** Undefined for the replayed WAL. */
   readonly database: DatabaseInfo | undefined;
   readonly copy: DatabaseCopy;
+  /** Undefined for a backup or an unverified snapshot, which is a copy of an unknown member's database. */
   readonly origin: string | undefined;
 }
 
@@ -100,14 +102,15 @@ class Comparer {
       verified: new Set<DatabaseInfo>(),
     };
     for (const candidate of this.#candidates) {
-      const { database, copy, origin } = candidate;
+      const { database, copy } = candidate;
       if (database === undefined) continue;
       const difference = confirmed.includes(candidate) ? undefined : vote.describe(copy);
       if (difference === undefined) {
-        const covers = (other: Candidate): boolean =>
-          other.origin !== undefined && other.origin !== origin && other.copy.revision >= copy.revision;
-        if (this.#candidates.some(covers)) result.verified.add(database);
-      } else if (confirmed.some((other) => vote.differ(copy, other.copy))) result.corrupt.set(database, difference);
+        if (this.#candidates.some((other) => isIndependentWitness(other, candidate))) result.verified.add(database);
+        continue;
+      }
+      const isOutvoted = confirmed.some((other) => vote.differ(copy, other.copy));
+      if (isOutvoted) result.corrupt.set(database, difference);
       else result.disputes.push(difference);
     }
     return result;
@@ -118,15 +121,21 @@ class Comparer {
   }
 }
 
+/** Whether `witness` has every revision of `candidate`, and cannot be a copy of it. */
+function isIndependentWitness(witness: Candidate, candidate: Candidate): boolean {
+  const isIndependent = witness.origin !== undefined && witness.origin !== candidate.origin;
+  return isIndependent && witness.copy.revision >= candidate.copy.revision;
+}
+
 /** Replays up to the newest entry that a database has applied, which is therefore committed. */
 async function replay(platform: Platform, sources: readonly Source[]): Promise<DatabaseCopy | undefined> {
   const databases = sources.flatMap((source) => source.databases);
   const fromWal = selectSource(sources.map((source) => ({ ...source, databases: [] })));
-  if (fromWal.best === undefined || databases.some(({ sizeBytes }) => sizeBytes > replayBytesMax)) return undefined;
+  const isTooLarge = databases.some(({ sizeBytes }) => sizeBytes > replayBytesMax);
+  if (fromWal.best === undefined || isTooLarge) return undefined;
   const entries = entriesOf(platform.disk, fromWal.best, fromWal);
-  const applied = databases
-    .map(({ position }) => position)
-    .filter(({ index, term }) => index > 0 && entries.at(index - 1)?.term === term);
+  const isInWal = ({ index, term }: WalPosition): boolean => index > 0 && entries.at(index - 1)?.term === term;
+  const applied = databases.map(({ position }) => position).filter(isInWal);
   if (applied.length === 0) return undefined;
   const disk = memoryDisk(new VirtualDrive({ seed: 0 }), platform.clock);
   return replayWal({ ...platform, disk }, entries.slice(0, Math.max(...applied.map(({ index }) => index))), "/db");
