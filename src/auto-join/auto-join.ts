@@ -1,5 +1,6 @@
 /** `--quorate-auto-join`: starts a member on whatever its data directory holds, and brings it to the state of a voter. */
 import { AlarmType } from "../alarm/alarm-store.ts";
+import { assert, InvariantError } from "../base/assert.ts";
 import { Backoff } from "../base/backoff.ts";
 import { messageOf } from "../base/errors.ts";
 import { methods } from "../client/methods.ts";
@@ -82,7 +83,7 @@ export class AutoJoin {
       const contents = directory.inspect();
       const decision = contents.kind === "data" ? { plan: directory.record.plan } : await this.#decide(contents);
       if (decision === undefined) continue;
-      if ("admission" in decision) this.#prepareToJoin(decision.admission, contents.kind === "removed");
+      if ("admission" in decision) this.#prepareToJoin(decision.admission, contents.kind);
       try {
         const member = await start(configFor(config, decision));
         // No Raft message has been sent yet: that takes an iteration of the event loop.
@@ -170,9 +171,10 @@ export class AutoJoin {
   }
 
   /** A disk error ends the process, like any other at startup. */
-  #prepareToJoin({ origin = {} }: JoinAdmission, hasOldData: boolean): void {
+  #prepareToJoin({ origin = {} }: JoinAdmission, contents: UnusableContents["kind"] | "data"): void {
+    assert(contents === "empty" || contents === "removed", "only an empty or removed member joins a cluster");
     const { joining } = this.#directory.record;
-    if (hasOldData) {
+    if (contents === "removed") {
       const fields = { "set-aside": this.#directory.quarantine() };
       this.#log.warn("the data of the removed member is quarantined and may be deleted", fields);
     }
@@ -199,6 +201,7 @@ export class AutoJoin {
     try {
       return await this.#waiting.decide(contents);
     } catch (error) {
+      if (error instanceof InvariantError) throw error;
       const unchangedMs = this.#report(error);
       if (error instanceof RevertedAdmission) {
         await sleep(platform.clock, this.#revertedBackoff.nextMs());

@@ -9,6 +9,7 @@
  * The argument is in docs/decisions/0017-auto-join.md.
  */
 import { isIdentityProblem } from "../backup/encrypt.ts";
+import { assert, InvariantError } from "../base/assert.ts";
 import { formatDuration } from "../base/duration.ts";
 import { asError, messageOf } from "../base/errors.ts";
 import { shellQuote } from "../base/shell-quote.ts";
@@ -139,6 +140,7 @@ export class WaitingMember {
     try {
       if (plan !== undefined) return await this.#follow(plan);
     } catch (error) {
+      if (error instanceof InvariantError) throw error;
       // If the other initial members have formed a quorum, this one can get the data from them.
       this.#state = "empty";
       failure = asError(error);
@@ -335,6 +337,7 @@ export class WaitingMember {
   async #follow(plan: BootstrapPlan): Promise<Decision> {
     const { directory } = this.#parts;
     const { token, initialCluster, restore } = plan;
+    assert(this.#state === "empty", "only an empty member bootstraps or restores a cluster");
     if (directory.record.claim !== token) throw new JoinBlockedError("this member was claimed for another cluster");
     if (restore !== undefined) this.#restores.requireDue();
     this.#state = "starting";

@@ -7,7 +7,7 @@
  * Rejoining requires `--quorate-repair`. Each repair runs at most once a day.
  */
 import { dirname, join } from "node:path";
-import { InvariantError } from "../base/assert.ts";
+import { assert, InvariantError } from "../base/assert.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import { messageOf } from "../base/errors.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
@@ -182,6 +182,7 @@ async function replaceDatabase(repair: SelfRepair): Promise<Repaired> {
   const access = accessTo(repair, await ownCluster(repair, self));
   const quarantinePath = join(directory, brokenName("db", clock));
   return withVerifiedCopy(repair, access, async ({ source, path, corrupt }) => {
+    assert(!isOwn(config, source) && !corrupt.includes(source), "a database is replaced only from an intact peer");
     const checkLog = (own: LogHistory): Promise<void> => checkSameHistory(repair, own, source);
     const { index } = await adoptDatabase({ config, platform, log, received: path, quarantinePath, checkLog });
     log.warn("replaced the database with a verified copy; the old file is quarantined and may be removed", {
@@ -288,7 +289,8 @@ async function rejoin(repair: SelfRepair): Promise<Repaired> {
   return { config: { ...joining, corruptPeerIds: corruptIds }, what: "membership" };
 }
 
-function quarantine({ config, platform, log }: SelfRepair): void {
+function quarantine({ config, platform, log, mayRejoin }: SelfRepair): void {
+  assert(mayRejoin, "repair quarantines a WAL only if the member may rejoin");
   log.warn("this member rejoins its cluster as a learner; its old data is quarantined and may be removed", {
     "set-aside": quarantineMember(platform.disk, platform.clock, config),
   });

@@ -2,7 +2,7 @@
 import type { Base } from "../../backup/repository/keys.ts";
 import { isDamage, type Point, type Repository } from "../../backup/repository/repository.ts";
 import { StoreError } from "../../backup/store/object-store.ts";
-import { InvariantError } from "../../base/assert.ts";
+import { assert, InvariantError } from "../../base/assert.ts";
 import { asError } from "../../base/errors.ts";
 import { DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -126,6 +126,8 @@ async function replayChanges(
   if (from.revision >= revision) return;
   for await (const link of readChain(repository, { timeline: timeline.id, from, toIndex, onWarning })) {
     await replay.apply(link, { index: toIndex, revision });
+    assert(replay.point.index <= Math.max(from.index, toIndex), "a restore applies no entry after its target");
+    assert(replay.point.revision <= revision, "a restore creates no revision after its target");
     const isDone = replay.point.revision >= revision;
     const total = toIndex - from.index;
     onProgress?.({ phase: "changes", done: isDone ? total : replay.point.index - from.index, total });

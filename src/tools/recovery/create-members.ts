@@ -4,6 +4,7 @@
  */
 import { basename, join } from "node:path";
 import { writeOrigin } from "../../backup/repository/origin.ts";
+import { assert } from "../../base/assert.ts";
 import { type Disk, DiskError } from "../../platform/disk.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { clearCheckpoints } from "../../lease/lease-rows.ts";
@@ -61,6 +62,11 @@ const oneBatch = { batchIntervalMs: 3_600_000, batchLimit: Infinity };
 /** Durable when the promise resolves. After a failure, either the old data is unchanged or the next recovery resumes. */
 export async function createMembers(context: CreationContext, plan: Plan, state: InitialState): Promise<void> {
   const { disk, log } = context.platform;
+  if (context.strategy === CopyStrategy.InPlace) {
+    const [{ dataDir, isInPlace }, ...others] = plan.members;
+    assert(isInPlace && others.length === 0, "a database is converted in place only for a sole local member");
+    assert(state.database === memberPaths(dataDir).database, "recovery overwrites no other source's database");
+  }
   try {
     await writeDatabases(context, plan, state);
     await completeMembers(context, plan);

@@ -1,5 +1,6 @@
 /** Builds the recovery plan from the selected state. */
 import { join } from "node:path";
+import { assert } from "../../base/assert.ts";
 import { formatId, type ClusterMember } from "../../membership/member.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { deriveClusterId } from "../../server/consensus/ids.ts";
@@ -76,6 +77,7 @@ export function planRecovery(disk: Disk, options: PlanOptions): Plan {
   });
   // An in-place member comes first, because the other databases are copied from the first.
   members.sort((a, b) => Number(b.isInPlace) - Number(a.isInPlace) || (a.name < b.name ? -1 : 1));
+  assert(to === "" || !members.some(({ isInPlace }) => isInPlace), "recovery with --to replaces no member directory");
   const [{ name }] = members;
   const cluster = newCluster({
     name,

@@ -3,6 +3,7 @@
  * When a key or a Service has appeared meanwhile, or the server's limits are lower than assumed, the remainder is planned again.
  * A key that exceeds the request limit in a transaction of its own is skipped.
  */
+import { assert } from "../../base/assert.ts";
 import { emptyBytes, equalBytes } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
 import { ClientError, isClientError } from "../../client/client-error.ts";
@@ -59,6 +60,7 @@ export class Writer {
     for (;;) {
       const plan = makePlan(candidates, this.#live, { ...this.#options, oversized: this.#oversized });
       const { contents, namespaces } = makeBatches(plan, this.#limits);
+      assertSafe(plan, [...contents, ...namespaces].flat(), this.#live);
       if (!(await this.#writeAll(contents, plan))) continue;
       if (namespaces.length > 0 && [...this.written].some(({ facts }) => facts?.hasStatus === true)) {
         await this.#pause(cacheDelayMs);
@@ -136,6 +138,17 @@ export class Writer {
     if (++this.#conflicts < conflictsMax) return false;
     throw new Error(`Services changed during each of ${conflictsMax} attempts to reserve an address`);
   }
+}
+
+function assertSafe({ restored }: Plan, batched: readonly Candidate[], live: LiveState): void {
+  const remaining = new Set(restored);
+  for (const candidate of batched) {
+    const isPlanned = remaining.delete(candidate);
+    assert(isPlanned, "undelete writes only planned keys, each once");
+    assert(candidate.value !== undefined, "undelete writes only values that it has read");
+    assert(!live.objects.has(candidate.key), "undelete writes no key that it knows to exist");
+  }
+  assert(remaining.size === 0, "undelete writes every planned key");
 }
 
 function isTooLarge(error: unknown): boolean {
