@@ -20,6 +20,9 @@ export { eventually };
 
 const callOptions = { timeoutMs: defaultTimeoutMs };
 
+/** Raft abandons a transfer after an election timeout, but upstream's MoveLeader waits until the caller's deadline. */
+const transferTimeoutMs = 3_000;
+
 /** The number of log lines per member that a failed step reports. */
 const lastLines = 12;
 
@@ -181,7 +184,7 @@ export class TestCluster {
       const leader = await this.leader();
       if (leader === to) return;
       await withClient(leader.endpoint, (client) =>
-        client.call(methods.moveLeader, { targetID: memberId }, callOptions),
+        client.call(methods.moveLeader, { targetID: memberId }, { timeoutMs: transferTimeoutMs }),
       );
       throw new Error("not agreed yet");
     });
