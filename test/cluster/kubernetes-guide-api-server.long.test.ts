@@ -158,7 +158,7 @@ async function waitForProgress(): Promise<void> {
 
 test("conditional updates and watches of three API servers continue while a member fails and is replaced", async () => {
   cluster = await GuideCluster.bootstrap(3);
-  const endpoints = [...cluster.members, cluster.newMember()].map(({ clientUrl }) => clientUrl);
+  const endpoints = [...cluster.members, cluster.newMember()].map(({ endpoint }) => endpoint);
   const [failed, , , added] = cluster.members;
   for (let number = 0; number < apiServers; number++) servers.push(new ApiServer(endpoints));
   await waitForProgress();

@@ -1,9 +1,10 @@
 /** The member procedures of the Kubernetes etcd guide, followed literally: start, failure, replacement and scaling out. */
 import { afterEach, expect, test } from "vitest";
+import type { ClusterMember } from "../support/cluster-member.ts";
 import { freePorts, program, ServerProcess } from "../support/process.ts";
 import { eventually } from "../support/cluster.ts";
 import { Writer } from "../support/writer.ts";
-import { GuideCluster, type GuideMember, printedEnvironment } from "./kubernetes-guide.ts";
+import { GuideCluster, printedEnvironment } from "./kubernetes-guide.ts";
 
 let cluster: GuideCluster | undefined;
 let writer: Writer | undefined;
@@ -26,7 +27,7 @@ async function finish(): Promise<void> {
 }
 
 /** Adds a member with etcdctl and starts it with the printed variables, as the guide does. */
-async function addMember(...flags: string[]): Promise<GuideMember> {
+async function addMember(...flags: string[]): Promise<ClusterMember> {
   const member = cluster!.newMember();
   const output = await eventually(`${member.name} may be added`, () =>
     cluster!.etcdctl("member", "add", member.name, `--peer-urls=${member.peerUrl}`, ...flags),
@@ -108,10 +109,10 @@ test("a failed member is replaced: member list, member remove, member add, start
   await failed.kill();
   await load.waitForProgress();
 
-  const endpoints = `${second.clientUrl},${third.clientUrl}`;
+  const endpoints = `${second.endpoint},${third.endpoint}`;
   const list = await cluster.etcdctl(`--endpoints=${endpoints}`, "member", "list");
   const row = list.split("\n").find((line) => line.includes("member1"));
-  expect(row).toMatch(new RegExp(`^[0-9a-f]{15,16}, started, member1, ${failed.peerUrl}, ${failed.clientUrl}, false$`));
+  expect(row).toMatch(new RegExp(`^[0-9a-f]{15,16}, started, member1, ${failed.peerUrl}, ${failed.endpoint}, false$`));
   const id = row!.split(",")[0];
   expect(await cluster.etcdctl("member", "remove", id)).toMatch(
     new RegExp(`^Member +${id} removed from cluster +[0-9a-f]+\n$`),

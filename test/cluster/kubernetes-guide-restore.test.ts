@@ -16,7 +16,7 @@ test("a lost cluster is recovered with snapshot save, snapshot status and snapsh
   cluster = await GuideCluster.bootstrap(3);
   await cluster.etcdctl("put", "before", "snapshot");
   const file = join(cluster.folder, "snapshotdb");
-  const saved = await cluster.etcdctl("--endpoints", cluster.members[0].clientUrl, "snapshot", "save", file);
+  const saved = await cluster.etcdctl("--endpoints", cluster.members[0].endpoint, "snapshot", "save", file);
   expect(saved).toContain(`Snapshot saved at ${file}`);
   await cluster.etcdctl("put", "after", "snapshot");
 
@@ -53,8 +53,8 @@ test("a lost cluster is recovered with snapshot save, snapshot status and snapsh
     ),
   );
   expect(cluster.members.map((member) => member.process?.pid)).not.toEqual(oldPids);
-  for (const { clientUrl } of cluster.members) {
-    const getArgs = ["--endpoints", clientUrl, "get", "--print-value-only"];
+  for (const { endpoint } of cluster.members) {
+    const getArgs = ["--endpoints", endpoint, "get", "--print-value-only"];
     expect(await cluster.etcdctl(...getArgs, "before")).toBe("snapshot\n");
     expect(await cluster.etcdctl(...getArgs, "after")).toBe("");
   }

@@ -6,78 +6,52 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
+import { ClusterMember, initialClusterOf } from "../support/cluster-member.ts";
 import { eventually } from "../support/cluster.ts";
 import {
   type RunResult,
   freePorts,
   defaultTimeoutMs,
+  type Ports,
   program,
   removeFolder,
   runAsync,
-  ServerProcess,
   temporaryFolder,
 } from "../support/process.ts";
 
 const callOptions = { timeoutMs: defaultTimeoutMs };
 
-export class GuideMember {
-  readonly name: string;
-  readonly clientUrl: string;
-  readonly peerUrl: string;
-  readonly dataDir: string;
-  process: ServerProcess | undefined;
-
-  constructor(name: string, clientUrl: string, peerUrl: string, dataDir: string) {
-    this.name = name;
-    this.clientUrl = clientUrl;
-    this.peerUrl = peerUrl;
-    this.dataDir = dataDir;
-  }
-
-  get endpoint(): string {
-    return this.clientUrl;
-  }
-
-  async kill(): Promise<void> {
-    await this.process?.kill();
-    this.process = undefined;
-  }
-}
-
 export class GuideCluster {
-  readonly members: GuideMember[] = [];
+  readonly members: ClusterMember[] = [];
   readonly folder = temporaryFolder();
-  readonly #clientPort: number;
-  readonly #peerPort: number;
+  readonly #ports: Ports;
   #count = 0;
 
-  private constructor(clientPort: number, peerPort: number) {
-    this.#clientPort = clientPort;
-    this.#peerPort = peerPort;
+  private constructor(ports: Ports) {
+    this.#ports = ports;
   }
 
   /** Allocates the members without starting them. */
   static async prepare(count: number): Promise<GuideCluster> {
     const [client, peer] = await freePorts(2);
-    const cluster = new GuideCluster(client, peer);
+    const cluster = new GuideCluster({ client, peer });
     for (let number = 1; number <= count; number++) cluster.newMember();
     return cluster;
   }
 
   static async bootstrap(count: number): Promise<GuideCluster> {
     const cluster = await GuideCluster.prepare(count);
-    const initialCluster = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
+    const initialCluster = initialClusterOf(cluster.members);
     const env = { ETCD_INITIAL_CLUSTER: initialCluster, ETCD_INITIAL_CLUSTER_STATE: "new" };
     await cluster.startAll(env);
     return cluster;
   }
 
   /** Allocates `member<N>` at the next address, without starting it or adding it to the cluster. */
-  newMember(): GuideMember {
+  newMember(): ClusterMember {
     const number = ++this.#count;
-    const url = (port: number): string => `http://127.0.0.${number}:${port}`;
     const name = `member${number}`;
-    const member = new GuideMember(name, url(this.#clientPort), url(this.#peerPort), join(this.folder, name));
+    const member = new ClusterMember(name, this.#ports, join(this.folder, name), { host: `127.0.0.${number}` });
     this.members.push(member);
     return member;
   }
@@ -87,29 +61,21 @@ export class GuideCluster {
   }
 
   /** Starts `etcd` with the member's addresses and `env`, and waits until it is ready. */
-  async start(member: GuideMember, env: Record<string, string>): Promise<void> {
-    const { hostname, port } = new URL(member.clientUrl);
-    member.process = ServerProcess.spawn({
-      command: program("etcd"),
-      flags: [],
+  async start(member: ClusterMember, env: Record<string, string>): Promise<void> {
+    const server = member.spawn({
       env: {
         ETCD_DATA_DIR: member.dataDir,
-        ETCD_LISTEN_CLIENT_URLS: member.clientUrl,
-        ETCD_ADVERTISE_CLIENT_URLS: member.clientUrl,
+        ETCD_LISTEN_CLIENT_URLS: member.endpoint,
+        ETCD_ADVERTISE_CLIENT_URLS: member.endpoint,
         ETCD_LISTEN_PEER_URLS: member.peerUrl,
         ETCD_INITIAL_ADVERTISE_PEER_URLS: member.peerUrl,
         ...env,
       },
-      port: Number(port),
-      host: hostname,
-      peerUrl: member.peerUrl,
     });
-    if (!(await member.process.waitUntilReady())) {
-      throw new Error(`${member.name} did not become ready:\n${member.process.lines.join("\n")}`);
-    }
+    await server.ready();
   }
 
-  get running(): readonly GuideMember[] {
+  get running(): readonly ClusterMember[] {
     return this.members.filter((member) => member.process !== undefined);
   }
 
@@ -124,7 +90,7 @@ export class GuideCluster {
     const env: Record<string, string> = { ETCDCTL_API: "3" };
     // As upstream, etcdctl rejects the flag and the variable together.
     if (!args.some((arg) => arg.startsWith("--endpoints"))) {
-      env["ETCDCTL_ENDPOINTS"] = this.running.map(({ clientUrl }) => clientUrl).join(",");
+      env["ETCDCTL_ENDPOINTS"] = this.running.map(({ endpoint }) => endpoint).join(",");
     }
     return runAsync(program("etcdctl"), args, env);
   }

@@ -196,7 +196,7 @@ export async function killReceiverInEach(points: readonly FailpointName[]): Prom
       const others = cluster.members.filter((member) => member !== follower);
       await Promise.all(others.map((member) => member.kill()));
       await Promise.all(others.map((member) => cluster.start(member)));
-      await cluster.launch(follower, { GOFAIL_FAILPOINTS: `${point}=panic` });
+      cluster.launch(follower, { env: { GOFAIL_FAILPOINTS: `${point}=panic` } });
       await follower.process?.exitWithinTimeout();
       expect(follower.process?.lines.join("\n")).toContain(`panic: failpoint panic: ${point}`);
       await cluster.start(follower);

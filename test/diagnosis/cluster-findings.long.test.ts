@@ -32,7 +32,7 @@ afterAll(() => cluster.close());
 
 async function restart(member: ClusterMember, env: Record<string, string>): Promise<void> {
   await member.kill();
-  await cluster.launch(member, env);
+  cluster.launch(member, { env });
   expect(await member.process?.waitUntilReady()).toBe(true);
 }
 

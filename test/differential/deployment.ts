@@ -4,9 +4,10 @@ import { createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { SecureContextOptions } from "node:tls";
 import { requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
-import { CertificateAuthority, type Pair } from "../support/certificates.ts";
+import { ClusterMember } from "../support/cluster-member.ts";
+import { type ClusterTls, issueCertificates } from "../support/cluster-tls.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { freePorts, type Ports, removeFolder, temporaryFolder } from "../support/process.ts";
 import { Connection } from "./connection.ts";
 import type { Program, Setup } from "./plan.ts";
 
@@ -22,38 +23,25 @@ export interface Instrumented {
   readonly env: Record<string, string>;
 }
 
-interface Certificates {
-  readonly authority: string;
-  readonly member: Pair;
-  readonly client: SecureContextOptions;
-}
-
-export class Member {
-  readonly name: string;
-  readonly clientUrl: string;
-  readonly peerUrl: string;
+export class Member extends ClusterMember {
   readonly connection: Connection;
   program: Program;
-  /** Undefined while the member is stopped on purpose. */
-  process: ServerProcess | undefined;
   /** Describes an exit that no step asked for. */
   crash: string | undefined;
   /** The member is being removed from the cluster, so it may exit. */
   isLeaving = false;
 
-  constructor(name: string, kind: Program, [clientUrl, peerUrl]: string[], tls: SecureContextOptions | undefined) {
-    this.name = name;
+  constructor(name: string, kind: Program, ports: Ports, folder: string, tls: ClusterTls | undefined) {
+    super(name, ports, join(folder, name), { tls });
     this.program = kind;
-    this.clientUrl = clientUrl;
-    this.peerUrl = peerUrl;
-    this.connection = new Connection(clientUrl, tls);
+    this.connection = new Connection(this.endpoint, tls && secureContextOf(tls));
   }
 
   get label(): string {
     return `${this.name} (${this.program})`;
   }
 
-  async stop(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
+  override async stop(signal: "SIGTERM" | "SIGKILL" = "SIGTERM"): Promise<void> {
     const { process } = this;
     this.process = undefined;
     if (signal === "SIGTERM") this.connection.close();
@@ -70,7 +58,6 @@ export class Deployment {
   readonly #instrumented: Instrumented | undefined;
   /** Stands in for added learners, so that the members dial only a port of this process. */
   readonly #learner = createServer((socket) => socket.destroy());
-  #certificates: Certificates | undefined;
 
   constructor(setup: Setup, instrumented: Instrumented | undefined) {
     this.setup = setup;
@@ -84,11 +71,10 @@ export class Deployment {
   async start(): Promise<void> {
     await new Promise<void>((resolve) => this.#learner.listen(0, "127.0.0.1", resolve));
     writeFileSync(join(this.folder, "jwt.key"), "the key that signs the tokens of this test", { mode: 0o600 });
-    if (this.setup.tls === true) this.#certificates = issueCertificates(this.folder);
-    const scheme = this.setup.tls === true ? "https" : "http";
+    const tls = this.setup.tls === true ? issueCertificates(this.folder, certificateUser) : undefined;
     for (const [position, kind] of this.setup.members.entries()) {
-      const urls = (await freePorts(2)).map((port) => `${scheme}://127.0.0.1:${port}`);
-      this.members.push(new Member(`m${position}`, kind, urls, this.#certificates?.client));
+      const [client, peer] = await freePorts(2);
+      this.members.push(new Member(`m${position}`, kind, { client, peer }, this.folder, tls));
     }
     await Promise.all(this.members.map((member) => this.launch(member)));
     // Before the cluster version is set, members apply by different rules.
@@ -103,15 +89,12 @@ export class Deployment {
   async launch(member: Member, flags: readonly string[] = []): Promise<void> {
     const isQuorate = member.program === "quorate";
     const release = this.setup.newer?.[this.members.indexOf(member)] ?? this.setup.version;
-    const server = ServerProcess.spawn({
-      command: isQuorate ? (this.#instrumented?.command ?? program("etcd")) : requireUpstreamEtcd(release).etcd,
+    const server = member.launch(this.setup.mode === "pair" ? [member] : this.members, {
+      command: isQuorate ? this.#instrumented?.command : requireUpstreamEtcd(release).etcd,
       flags: [...this.#flagsOf(member), ...flags],
       // Upstream's verification takes a stack trace at every lock, which is slow.
       env: isQuorate ? { QUORATE_POISON_BUFFERS: "1", ...this.#instrumented?.env } : { ETCD_VERIFY: "" },
-      port: Number(new URL(member.clientUrl).port),
-      peerUrl: member.peerUrl,
     });
-    member.process = server;
     member.isLeaving = false;
     const exited = server.exit().then((code) => {
       if (member.process === server && !member.isLeaving)
@@ -124,7 +107,7 @@ export class Deployment {
 
   /** Starts a member that was added to the cluster again, with an empty data directory. */
   rejoin(member: Member): Promise<void> {
-    removeFolder(join(this.folder, member.name));
+    removeFolder(member.dataDir);
     return this.launch(member, ["--initial-cluster-state=existing"]);
   }
 
@@ -142,16 +125,8 @@ export class Deployment {
 
   #flagsOf(member: Member): string[] {
     const { mode, version, jwt, snapshots, smallQuota } = this.setup;
-    const cluster = mode === "pair" ? [member] : this.members;
     const isUpstream35 = member.program === "upstream" && version === "3.5";
     const flags = [
-      `--name=${member.name}`,
-      `--data-dir=${join(this.folder, member.name)}`,
-      `--listen-client-urls=${member.clientUrl}`,
-      `--advertise-client-urls=${member.clientUrl}`,
-      `--listen-peer-urls=${member.peerUrl}`,
-      `--initial-advertise-peer-urls=${member.peerUrl}`,
-      `--initial-cluster=${cluster.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",")}`,
       `--max-request-bytes=${maxRequestBytes}`,
       "--bcrypt-cost=4",
       // The check depends on how long the members have been connected.
@@ -165,28 +140,12 @@ export class Deployment {
     if (snapshots === true) {
       flags.push("--snapshot-count=40", `--${isUpstream35 ? "experimental-" : ""}snapshot-catchup-entries=10`);
     }
-    if (this.#certificates !== undefined) {
-      const { authority, member: pair } = this.#certificates;
-      const tls = [
-        `cert-file=${pair.cert}`,
-        `key-file=${pair.key}`,
-        `trusted-ca-file=${authority}`,
-        "client-cert-auth",
-      ];
-      flags.push(...tls.flatMap((flag) => [`--${flag}`, `--peer-${flag}`]));
-    }
     return flags;
   }
 }
 
-function issueCertificates(folder: string): Certificates {
-  const authority = new CertificateAuthority(folder);
-  const { cert, key } = authority.sign(certificateUser);
-  return {
-    authority: authority.cert,
-    member: authority.sign("member", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] }),
-    client: { ca: readFileSync(authority.cert), cert: readFileSync(cert), key: readFileSync(key) },
-  };
+function secureContextOf({ authority, client }: ClusterTls): SecureContextOptions {
+  return { ca: readFileSync(authority.cert), cert: readFileSync(client.cert), key: readFileSync(client.key) };
 }
 
 function causeOfExit(lines: readonly string[]): string {

@@ -4,7 +4,6 @@ import { methods } from "../../src/client/methods.ts";
 import { AutoJoinCluster } from "../support/auto-join-cluster.ts";
 import { get, put } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/process.ts";
 import { releasesOr, requireUpstreamEtcd, titleFor, upstreamEtcd } from "./upstream-etcd.ts";
 
 let cluster: AutoJoinCluster;
@@ -23,12 +22,12 @@ for (const release of releasesOr("3.6")) {
 
     test("replaces a lost member, but not one that runs; upstream opens the result", async () => {
       const before = await cluster.list(0);
-      const [client, peer] = await freePorts(2);
       const flags = [
+        "--name=m2",
         `--initial-advertise-peer-urls=${cluster.peerUrl(2)}`,
         `--advertise-client-urls=${cluster.endpoint(2)}`,
       ];
-      const twin = await cluster.launch(3, { name: "m2", ports: [client, peer], flags });
+      const twin = cluster.launch(3, { flags });
       expect(await twin.waitForLine("the leader may still be connected")).toBe(true);
       await twin.kill();
       expect(await cluster.list(0)).toEqual(before);
@@ -49,7 +48,7 @@ for (const release of releasesOr("3.6")) {
     test("with authentication, it needs a certificate with the role root, and says so", async () => {
       await cluster.enableAuth();
       await cluster.wipe(2);
-      const member = await cluster.launch(2);
+      const member = cluster.launch(2);
       expect(await member.waitForLine("grant the role root")).toBe(true);
       const root = cluster.connect(0);
       await eventually("the user is added", () =>

@@ -94,7 +94,7 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "one data dir
       for (let count = 0; count < 300; count++) await put(client, "key", "value");
     });
     for (const peer of peers) peer.process?.signal("SIGSTOP");
-    await cluster.launch(lagging, {});
+    cluster.launch(lagging);
     await lagging.process?.waitForLine("restarting local member");
     const waiter = await launchWaiter(requireUpstreamEtcd("3.6").etcd, lagging.dataDir);
     for (const peer of peers) peer.process?.signal("SIGCONT");

@@ -1,10 +1,10 @@
 /** Kills a cluster under load, and starts the members that `quorate recover` creates from its directories. */
-import { join } from "node:path";
 import { expect } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, defaultTimeoutMs, runSync, ServerProcess } from "../support/process.ts";
+import { defaultTimeoutMs, runSync, ServerProcess } from "../support/process.ts";
 
 export interface NewMember {
   readonly name: string;
@@ -35,27 +35,9 @@ export async function killUnderLoad(
   commands: readonly string[],
   flagsOf: (name: string) => readonly string[] = () => [],
 ): Promise<readonly string[]> {
-  const ports = await freePorts(6);
-  const urls = ports.map((port) => `http://127.0.0.1:${port}`);
-  const cluster = commands.map((_, at) => `m${at + 1}=${urls[at]}`).join();
-  const members = commands.map((command, at) =>
-    ServerProcess.spawn({
-      command,
-      env: {},
-      port: ports[at + 3],
-      peerUrl: urls[at],
-      flags: [
-        `--name=m${at + 1}`,
-        `--data-dir=${join(folder, `m${at + 1}`)}`,
-        `--listen-peer-urls=${urls[at]}`,
-        `--initial-advertise-peer-urls=${urls[at]}`,
-        `--listen-client-urls=${urls[at + 3]}`,
-        `--advertise-client-urls=${urls[at + 3]}`,
-        `--initial-cluster=${cluster}`,
-        "--snapshot-count=300",
-        ...flagsOf(`m${at + 1}`),
-      ],
-    }),
+  const cluster = await TestCluster.plan(commands.length, { folder, flags: ["--snapshot-count=300"] });
+  const members = cluster.members.map((member, at) =>
+    cluster.launch(member, { command: commands[at], flags: flagsOf(member.name) }),
   );
   servers.push(...members);
   await Promise.all(members.map((member) => member.waitUntilReady()));

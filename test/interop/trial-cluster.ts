@@ -2,10 +2,11 @@
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
-import { Client, type Credentials } from "../../src/client/tools/client.ts";
-import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
+import type { Client, Credentials } from "../../src/client/tools/client.ts";
+import { connect } from "../support/client.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, memberFlags, program, root, runAsync, type RunResult, ServerProcess } from "../support/process.ts";
+import { program, root, runAsync, type RunResult, type ServerProcess } from "../support/process.ts";
 import { TlsFixture } from "../support/tls-fixture.ts";
 import { type Release, requireUpstreamEtcd } from "./upstream-etcd.ts";
 
@@ -21,16 +22,15 @@ export class TrialCluster {
   readonly voters: ServerProcess[] = [];
   /** The root password, once the test has enabled authentication. */
   password: string | undefined;
-  readonly #tls = new TlsFixture();
+  readonly #tls: TlsFixture;
   readonly #release: Release;
-  readonly #ports: readonly number[];
-  readonly #flags: readonly string[];
+  readonly #cluster: TestCluster;
   readonly #processes: ServerProcess[] = [];
 
-  private constructor(release: Release, ports: readonly number[], flags: readonly string[]) {
+  private constructor(release: Release, tls: TlsFixture, cluster: TestCluster) {
     this.#release = release;
-    this.#ports = ports;
-    this.#flags = flags;
+    this.#tls = tls;
+    this.#cluster = cluster;
     const { folder, authority, server, client } = this.#tls;
     for (const name of ["pki", "path"]) mkdirSync(join(folder, name));
     const files = { "ca.crt": authority.cert, "trial.crt": server.cert, "trial.key": server.key };
@@ -42,7 +42,8 @@ export class TrialCluster {
   }
 
   static async plan(release: Release, flags: readonly string[]): Promise<TrialCluster> {
-    return new TrialCluster(release, await freePorts(8), flags);
+    const tls = new TlsFixture();
+    return new TrialCluster(release, tls, await TestCluster.plan(learnerAt + 1, { folder: tls.folder, tls, flags }));
   }
 
   get learnerDir(): string {
@@ -54,7 +55,7 @@ export class TrialCluster {
   }
 
   clientUrl(at: number): string {
-    return `https://127.0.0.1:${this.#ports[2 * at]}`;
+    return this.#cluster.members[at].endpoint;
   }
 
   async startVoter(at: number): Promise<void> {
@@ -69,7 +70,7 @@ export class TrialCluster {
   /** Runs the documented start command. @param env - further flags, as `ETCD_*` variables. */
   startLearner(env: Record<string, string>): Promise<ServerProcess> {
     const flags = ["-c", `exec ${this.#localize(start)}`];
-    return this.#spawn(learnerAt, "bash", flags, env);
+    return this.#ready(this.#cluster.members[learnerAt].spawn({ command: "bash", flags, env, cwd: this.#tls.folder }));
   }
 
   /** Runs a script in the operator's shell. */
@@ -95,30 +96,10 @@ export class TrialCluster {
 
   /** A client of the first voter. The caller closes it. */
   async connect(): Promise<Client> {
-    const { authority, client: pair } = this.#tls;
-    const log = createStderrLogger("fatal");
-    const { network, clock, random } = createNodePlatform({ log });
     const { password } = this;
     const credentials: Credentials | undefined = password === undefined ? undefined : { user: "root", password };
-    const limits = {
-      dialTimeoutMs: 20_000,
-      keepaliveTimeMs: 0,
-      keepaliveTimeoutMs: 0,
-      maxSendBytes: 0,
-      maxReceiveBytes: 0,
-    };
-    const security = { certFile: pair.cert, keyFile: pair.key, caFile: authority.cert, verifiesServer: true };
-    const client = new Client({
-      network,
-      clock,
-      random,
-      log,
-      endpoints: [this.clientUrl(0)],
-      credentials,
-      security,
-      ...limits,
-    });
-    await client.authenticate(limits.dialTimeoutMs);
+    const client = connect(this.clientUrl(0), credentials, this.#tls);
+    await client.authenticate(20_000);
     return client;
   }
 
@@ -128,7 +109,7 @@ export class TrialCluster {
   }
 
   #peerUrl(at: number): string {
-    return `https://127.0.0.1:${this.#ports[2 * at + 1]}`;
+    return this.#cluster.members[at].peerUrl;
   }
 
   /** Replaces the page's addresses and paths with this cluster's. */
@@ -143,31 +124,15 @@ export class TrialCluster {
     return local;
   }
 
-  #startUpstream(at: number, size: number, more: readonly string[]): Promise<ServerProcess> {
-    const name = `m${at + 1}`;
-    const initialCluster = Array.from({ length: size }, (_, each) => `m${each + 1}=${this.#peerUrl(each)}`).join(",");
-    const dataDir = join(this.#tls.folder, name);
-    const identity = memberFlags({
-      name,
-      dataDir,
-      clientUrl: this.clientUrl(at),
-      peerUrl: this.#peerUrl(at),
-      initialCluster,
-    });
-    const flags = [...identity, ...this.#tls.clientTlsFlags(), ...this.#tls.peerTlsFlags(), ...this.#flags, ...more];
-    return this.#spawn(at, requireUpstreamEtcd(this.#release).etcd, flags, {});
+  #startUpstream(at: number, size: number, flags: readonly string[]): Promise<ServerProcess> {
+    const { members } = this.#cluster;
+    const command = requireUpstreamEtcd(this.#release).etcd;
+    return this.#ready(this.#cluster.launch(members[at], { command, flags }, members.slice(0, size)));
   }
 
-  async #spawn(
-    at: number,
-    command: string,
-    flags: readonly string[],
-    env: Record<string, string>,
-  ): Promise<ServerProcess> {
-    const place = { port: this.#ports[2 * at], peerUrl: this.#peerUrl(at), cwd: this.#tls.folder };
-    const server = ServerProcess.spawn({ command, flags, env, ...place });
+  async #ready(server: ServerProcess): Promise<ServerProcess> {
     this.#processes.push(server);
-    if (!(await server.waitUntilReady())) throw new Error(`the member exited:\n${server.lines.slice(-20).join("\n")}`);
+    await server.ready();
     return server;
   }
 }

@@ -1,10 +1,13 @@
 /** Three quorate members with client and peer TLS, and certificates like kubeadm's. */
-import { writeFileSync } from "node:fs";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { join } from "node:path";
 import { CertificateAuthority, type Pair } from "../support/certificates.ts";
-import { freePorts, program, removeFolder, runAsync } from "../support/process.ts";
-import { clientFlags, httpsRequest, mutualTlsFlags, TlsMember } from "../support/tls-member.ts";
+import { initialClusterOf } from "../support/cluster-member.ts";
+import type { ClusterTls } from "../support/cluster-tls.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { program, removeFolder, runAsync, type ServerProcess } from "../support/process.ts";
+import { clientFlags, httpsRequest } from "../support/tls-member.ts";
 import { retryUntil } from "./retry-until.ts";
 
 const memberCount = 3;
@@ -22,23 +25,20 @@ export class Members {
   readonly authority: CertificateAuthority;
   /** The API server's client certificate and key. */
   readonly client: Pair;
-  readonly #folder: string;
-  readonly #ports: readonly number[];
+  readonly #cluster: TestCluster;
   readonly #flags: readonly string[];
   readonly #env: Readonly<Record<string, string>>;
   readonly #removed = new Set<number>();
   readonly #agent = new Agent({ keepAlive: true });
-  #running: TlsMember[] = [];
+  /** The latest process of each member. */
+  readonly #running: ServerProcess[] = [];
 
-  private constructor(folder: string, ports: readonly number[], flags: readonly string[], env: Record<string, string>) {
+  private constructor(cluster: TestCluster, tls: ClusterTls, flags: readonly string[], env: Record<string, string>) {
+    this.#cluster = cluster;
+    this.authority = tls.authority;
+    this.client = tls.client;
+    this.#flags = flags;
     this.#env = env;
-    this.#folder = folder;
-    this.#ports = ports;
-    this.authority = new CertificateAuthority(folder, "etcd-ca");
-    const names = ["DNS:localhost", "IP:127.0.0.1"];
-    const server = this.authority.sign("server", { usage: ["serverAuth", "clientAuth"], names });
-    this.#flags = [...mutualTlsFlags(server, this.authority), ...flags];
-    this.client = this.authority.sign("kube-apiserver-etcd-client");
   }
 
   /** @param flags - `{name}` in them stands for the name of each member. */
@@ -47,14 +47,19 @@ export class Members {
     flags: readonly string[] = [],
     env: Record<string, string> = {},
   ): Promise<Members> {
-    const members = new Members(folder, await freePorts(2 * memberCount), flags, env);
-    members.#running = await Promise.all(Array.from({ length: memberCount }, (_, index) => members.#launch(index)));
-    await Promise.all(members.#running.map((member) => member.ready()));
+    const authority = new CertificateAuthority(folder, "etcd-ca");
+    const names = ["DNS:localhost", "IP:127.0.0.1"];
+    const server = authority.sign("server", { usage: ["serverAuth", "clientAuth"], names });
+    const tls = { authority, server, client: authority.sign("kube-apiserver-etcd-client") };
+    const data = mkdtempSync(join(folder, "data-"));
+    const cluster = await TestCluster.plan(memberCount, { folder: data, tls, nameOf: (index) => `m${index}` });
+    const members = new Members(cluster, tls, flags, env);
+    await Promise.all(cluster.members.map((_, index) => members.restart(index)));
     return members;
   }
 
   get endpoints(): string[] {
-    return this.#running.filter((_, index) => !this.#removed.has(index)).map(({ endpoint }) => endpoint);
+    return this.#cluster.members.filter((_, index) => !this.#removed.has(index)).map(({ endpoint }) => endpoint);
   }
 
   /** The etcdctl flags for connecting to all members. */
@@ -70,7 +75,7 @@ export class Members {
       if (found === undefined || all.some(({ Status }) => Status.leader !== found.Status.leader)) {
         throw new Error("no agreed leader yet");
       }
-      return this.#running.findIndex(({ endpoint }) => endpoint === found.Endpoint);
+      return this.#cluster.members.findIndex(({ endpoint }) => endpoint === found.Endpoint);
     });
   }
 
@@ -104,12 +109,13 @@ export class Members {
 
   /** The log lines with this message, from the current process of each member. */
   logged(message: string): Record<string, unknown>[] {
-    return this.#running.flatMap((member) => member.lines(message));
+    return this.#running.flatMap((member) => member.logged(message));
   }
 
   /** Overwrites both meta pages of a stopped member's database. */
   corruptDatabase(index: number): void {
-    writeFileSync(join(this.#running[index].dataDir, "member", "snap", "db"), Buffer.alloc(8192, 0xee), { flag: "r+" });
+    const { dataDir } = this.#cluster.members[index];
+    writeFileSync(join(dataDir, "member", "snap", "db"), Buffer.alloc(8192, 0xee), { flag: "r+" });
   }
 
   /** Removes a member from the cluster and waits until it has exited. */
@@ -132,38 +138,26 @@ export class Members {
 
   /** Deletes a stopped member's data directory. @returns the flags that restore it. */
   eraseDisk(index: number): string[] {
-    const { dataDir, name, initialCluster, peerPort } = this.#running[index];
+    const { dataDir, name, peerUrl } = this.#cluster.members[index];
     removeFolder(dataDir);
     return [
       `--data-dir=${dataDir}`,
       `--name=${name}`,
-      `--initial-cluster=${initialCluster}`,
-      `--initial-advertise-peer-urls=https://127.0.0.1:${peerPort}`,
+      `--initial-cluster=${initialClusterOf(this.#cluster.members)}`,
+      `--initial-advertise-peer-urls=${peerUrl}`,
     ];
   }
 
   /** Restarts a stopped member on its data directory. */
   async restart(index: number): Promise<void> {
-    this.#running[index] = await this.#launch(index);
+    const member = this.#cluster.members[index];
+    const flags = this.#flags.map((flag) => flag.replace("{name}", member.name));
+    this.#running[index] = this.#cluster.launch(member, { flags, env: this.#env });
     await this.#running[index].ready();
   }
 
   async stop(): Promise<void> {
     this.#agent.destroy();
-    await Promise.all(this.#running.map((member) => member.kill()));
-  }
-
-  #launch(index: number): Promise<TlsMember> {
-    const portsOf = (index: number): [number, number] => [this.#ports[2 * index], this.#ports[2 * index + 1]];
-    const all = Array.from({ length: memberCount }, (_, index) => `m${index}=https://127.0.0.1:${portsOf(index)[1]}`);
-    return TlsMember.launch({
-      folder: this.#folder,
-      name: `m${index}`,
-      ports: portsOf(index),
-      peerScheme: "https",
-      initialCluster: all.join(","),
-      flags: this.#flags.map((flag) => flag.replace("{name}", `m${index}`)),
-      env: this.#env,
-    });
+    await this.#cluster.killAll();
   }
 }

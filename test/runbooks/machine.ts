@@ -1,5 +1,6 @@
 /** A machine of a runbook: its addresses, its data directory and its server process. */
 import { readdirSync, readFileSync } from "node:fs";
+import { initialClusterOf } from "../support/cluster-member.ts";
 import { eventually } from "../support/eventually.ts";
 import { memberFlags, type Ports, removeFolder, type ServerProcess } from "../support/process.ts";
 import { clientFlags } from "../support/tls-member.ts";
@@ -50,7 +51,7 @@ export class Machine {
 
   get serverFlags(): string[] {
     const { name, dataDir, clientUrl, peerUrl } = this;
-    const initialCluster = this.initialCluster.map((each) => `${each.name}=${each.peerUrl}`).join(",");
+    const initialCluster = initialClusterOf(this.initialCluster);
     const listenPeerUrl = `https://127.0.0.1:${this.ports.peer}`;
     return [...memberFlags({ name, dataDir, clientUrl, peerUrl, listenPeerUrl, initialCluster }), ...this.site.flags];
   }

@@ -1,11 +1,10 @@
 /** The members under test: one, or three with mutual TLS. */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { CertificateAuthority } from "../support/certificates.ts";
+import { issueCertificates, securityOf } from "../support/cluster-tls.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { metricLines } from "../support/metrics.ts";
-import { freePorts, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
-import { mutualTlsFlags } from "../support/tls-member.ts";
+import { freePorts, type ServerProcess, temporaryFolder } from "../support/process.ts";
 import type { Credentials, Target } from "./target.ts";
 
 export class Member {
@@ -43,26 +42,16 @@ export async function withMembers(
   use: (members: readonly Member[]) => Promise<void>,
 ): Promise<void> {
   const folder = temporaryFolder();
-  const { tls, tlsFlags } = count === 1 ? { tls: undefined, tlsFlags: [] } : mutualTls(folder);
-  const url = (port: number): string => `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
-  const all = await freePorts(3 * count);
-  const ports = Array.from({ length: count }, (_, index) => all.slice(3 * index, 3 * index + 3));
-  const members = ports.map(([port, peerPort, metricsPort], index) => {
-    const flags = [
-      `--name=m${index}`,
-      `--data-dir=${join(folder, `m${index}`)}`,
-      ...["listen", "advertise"].map((use) => `--${use}-client-urls=${url(port)}`),
-      ...["listen", "initial-advertise"].map((use) => `--${use}-peer-urls=${url(peerPort)}`),
-      `--listen-metrics-urls=http://127.0.0.1:${metricsPort}`,
-      `--initial-cluster=${ports.map(([, each], other) => `m${other}=${url(each)}`).join()}`,
-      ...tlsFlags,
-      ...commonFlags,
-    ];
-    const process = ServerProcess.spawn({ command: program("etcd"), flags, env: {}, port, peerUrl: url(peerPort) });
-    return new Member(process, ports[index], tls);
+  const tls = count === 1 ? undefined : issueCertificates(folder);
+  const cluster = await TestCluster.plan(count, { folder, tls, flags: commonFlags });
+  const metricsPorts = await freePorts(count);
+  const members = cluster.members.map((member, index) => {
+    const flags = [`--listen-metrics-urls=http://127.0.0.1:${metricsPorts[index]}`];
+    const ports = [member.ports.client, member.ports.peer, metricsPorts[index]];
+    return new Member(cluster.launch(member, { flags }), ports, tls && securityOf(tls));
   });
   try {
-    for (const { process } of members) if (!(await process.waitUntilReady())) throw new Error(process.lines.join("\n"));
+    for (const { process } of members) await process.ready();
     await eventually("a member leads", async () => {
       members.push(members.shift()!);
       return (await members[0].metric("etcd_server_is_leader")) === 1;
@@ -73,14 +62,6 @@ export async function withMembers(
     if (error instanceof Error) error.message += `\nThe leader logged:\n${lines.join("\n")}`;
     throw error;
   } finally {
-    await Promise.all(members.map(({ process }) => process.kill()));
-    removeFolder(folder);
+    await cluster.close();
   }
-}
-
-function mutualTls(folder: string): { tls: Credentials; tlsFlags: string[] } {
-  const authority = new CertificateAuthority(folder);
-  const pair = authority.sign("member", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
-  const tls = { certFile: pair.cert, keyFile: pair.key, caFile: authority.cert };
-  return { tls, tlsFlags: mutualTlsFlags(pair, authority) };
 }

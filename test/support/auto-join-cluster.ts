@@ -1,68 +1,58 @@
 /** Real members with mutual TLS for clients and peers, which share one `--initial-cluster`. */
-import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
-import { Client } from "../../src/client/tools/client.ts";
-import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
+import type { Client } from "../../src/client/tools/client.ts";
 import type { Member } from "../../src/wire/gen/etcdserverpb/rpc.ts";
-import { CertificateAuthority, type Pair } from "./certificates.ts";
+import { connect } from "./client.ts";
+import type { LaunchOptions } from "./cluster-member.ts";
+import { type ClusterTls, issueCertificates } from "./cluster-tls.ts";
+import { TestCluster } from "./cluster.ts";
 import { eventually } from "./eventually.ts";
-import { freePorts, removeFolder, temporaryFolder } from "./process.ts";
-import { mutualTlsFlags, TlsMember, type TlsMemberOptions } from "./tls-member.ts";
+import { removeFolder, type ServerProcess, temporaryFolder } from "./process.ts";
 
 /** The initial members, and one spare. */
 const slots = 4;
 
 export class AutoJoinCluster {
-  readonly folder = temporaryFolder();
-  readonly authority = new CertificateAuthority(this.folder);
-  readonly root = this.sign("root");
-  readonly memberPair = this.sign("member");
-  readonly members: (TlsMember | undefined)[] = [];
-  readonly #ports: readonly number[];
+  readonly folder: string;
+  readonly tls: ClusterTls;
+  /** The latest process of each member. */
+  readonly members: (ServerProcess | undefined)[] = [];
+  readonly #cluster: TestCluster;
   readonly #clients: Client[] = [];
 
-  private constructor(ports: readonly number[]) {
-    this.#ports = ports;
+  private constructor(cluster: TestCluster, tls: ClusterTls) {
+    this.#cluster = cluster;
+    this.folder = cluster.folder;
+    this.tls = tls;
   }
 
   static async create(): Promise<AutoJoinCluster> {
-    return new AutoJoinCluster(await freePorts(2 * slots));
-  }
-
-  sign(name: string): Pair {
-    return this.authority.sign(name, { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
+    const folder = temporaryFolder();
+    const tls = issueCertificates(folder, "root");
+    return new AutoJoinCluster(await TestCluster.plan(slots, { folder, tls, nameOf: (index) => `m${index}` }), tls);
   }
 
   endpoint(index: number): string {
-    return `https://127.0.0.1:${this.#ports[2 * index]}`;
+    return this.#cluster.members[index].endpoint;
   }
 
   peerUrl(index: number): string {
-    return `https://127.0.0.1:${this.#ports[2 * index + 1]}`;
+    return this.#cluster.members[index].peerUrl;
   }
 
   dataDir(index: number): string {
-    return join(this.folder, `m${index}`);
+    return this.#cluster.members[index].dataDir;
   }
 
   /** Without `command`, the member is quorate with `--quorate-auto-join`. */
-  async launch(index: number, options: Partial<TlsMemberOptions> & { pair?: Pair } = {}): Promise<TlsMember> {
-    const { command, flags = [], pair = this.memberPair } = options;
-    const own = command === undefined ? ["--quorate-auto-join"] : [];
-    return (this.members[index] = await TlsMember.launch({
-      folder: this.folder,
-      name: `m${index}`,
-      peerScheme: "https",
-      ports: [this.#ports[2 * index], this.#ports[2 * index + 1]],
-      dataDir: this.dataDir(index),
-      initialCluster: [0, 1, 2].map((each) => `m${each}=${this.peerUrl(each)}`).join(","),
-      ...options,
-      flags: [...mutualTlsFlags(pair, this.authority), ...own, ...flags],
-    }));
+  launch(index: number, options: LaunchOptions = {}): ServerProcess {
+    const { members } = this.#cluster;
+    const flags = [...(options.command === undefined ? ["--quorate-auto-join"] : []), ...(options.flags ?? [])];
+    return (this.members[index] = members[index].launch(members.slice(0, -1), { ...options, flags }));
   }
 
-  async start(indexes: readonly number[], options: Parameters<AutoJoinCluster["launch"]>[1] = {}): Promise<void> {
-    await Promise.all(indexes.map(async (index) => (await this.launch(index, options)).ready()));
+  async start(indexes: readonly number[], options: LaunchOptions = {}): Promise<void> {
+    await Promise.all(indexes.map((index) => this.launch(index, options).ready()));
   }
 
   async wipe(...indexes: number[]): Promise<void> {
@@ -72,17 +62,8 @@ export class AutoJoinCluster {
 
   /** A client with the certificate of root. It is closed with the cluster. */
   connect(...indexes: number[]): Client {
-    const log = createStderrLogger("fatal");
-    const client = new Client({
-      ...createNodePlatform({ log }),
-      endpoints: indexes.map((index) => this.endpoint(index)),
-      security: { certFile: this.root.cert, keyFile: this.root.key, caFile: this.authority.cert, verifiesServer: true },
-      dialTimeoutMs: 5_000,
-      keepaliveTimeMs: 0,
-      keepaliveTimeoutMs: 0,
-      maxSendBytes: 0,
-      maxReceiveBytes: 0,
-    });
+    const endpoints = indexes.map((index) => this.endpoint(index));
+    const client = connect(endpoints, undefined, this.tls);
     this.#clients.push(client);
     return client;
   }
@@ -106,7 +87,6 @@ export class AutoJoinCluster {
 
   async close(): Promise<void> {
     for (const client of this.#clients) client.close();
-    for (const member of this.members) await member?.kill();
-    removeFolder(this.folder);
+    await this.#cluster.close();
   }
 }

@@ -2,10 +2,11 @@
 import { Client, type Credentials } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
+import { type ClusterTls, securityOf } from "./cluster-tls.ts";
 import { defaultTimeoutMs } from "./process.ts";
 
 /** The caller closes it. */
-export function connect(endpoint: string | readonly string[], credentials?: Credentials): Client {
+export function connect(endpoint: string | readonly string[], credentials?: Credentials, tls?: ClusterTls): Client {
   const log = createStderrLogger("fatal");
   const { network, clock, random } = createNodePlatform({ log });
   return new Client({
@@ -15,6 +16,7 @@ export function connect(endpoint: string | readonly string[], credentials?: Cred
     log,
     endpoints: typeof endpoint === "string" ? [endpoint] : endpoint,
     credentials,
+    security: tls && { ...securityOf(tls), verifiesServer: true },
     dialTimeoutMs: 5_000,
     keepaliveTimeMs: 0,
     keepaliveTimeoutMs: 0,

@@ -4,19 +4,12 @@
  */
 import { join } from "node:path";
 import { methods } from "../../src/client/methods.ts";
-import { withClient } from "./client.ts";
+import { ClusterMember, type LaunchOptions } from "./cluster-member.ts";
+import type { ClusterTls } from "./cluster-tls.ts";
 import { eventually } from "./eventually.ts";
-import {
-  freePorts,
-  defaultTimeoutMs,
-  type Ports,
-  program,
-  removeFolder,
-  ServerProcess,
-  temporaryFolder,
-} from "./process.ts";
+import { freePorts, defaultTimeoutMs, program, removeFolder, type ServerProcess, temporaryFolder } from "./process.ts";
 
-export { eventually };
+export { ClusterMember, eventually };
 
 const callOptions = { timeoutMs: defaultTimeoutMs };
 
@@ -29,84 +22,37 @@ const lastLines = 12;
 /** A member's flags, which may depend on the program that it runs. */
 export type Flags = readonly string[] | ((command: string) => readonly string[]);
 
-export interface MemberStatus {
-  readonly name: string;
-  readonly memberId: bigint;
-  readonly leaderId: bigint;
-  readonly revision: number;
-  readonly isLearner: boolean;
-}
-
-export class ClusterMember {
-  readonly name: string;
-  readonly ports: Ports;
-  readonly dataDir: string;
-  readonly endpoint: string;
-  readonly peerUrl: string;
-  process: ServerProcess | undefined;
-  /** The log lines of its earlier processes. */
-  readonly #earlierLines: string[] = [];
-
-  constructor(name: string, ports: Ports, dataDir: string) {
-    this.name = name;
-    this.ports = ports;
-    this.dataDir = dataDir;
-    this.endpoint = `http://127.0.0.1:${ports.client}`;
-    this.peerUrl = `http://127.0.0.1:${ports.peer}`;
-  }
-
-  async status(): Promise<MemberStatus> {
-    const { header, leader, isLearner } = await withClient(this.endpoint, (client) =>
-      client.call(methods.status, {}, callOptions),
-    );
-    const { memberId = 0n, revision = 0n } = header ?? {};
-    return { name: this.name, memberId, leaderId: leader, revision: Number(revision), isLearner };
-  }
-
-  /** HashKV at `revision`, after the member has applied it. */
-  async hashKv(revision: number): Promise<{ hash: number; compactRevision: number }> {
-    return withClient(this.endpoint, async (client) => {
-      // A linearizable read waits until the member has applied all committed entries.
-      await client.call(methods.range, { key: Uint8Array.of(1) }, callOptions);
-      const { hash, compactRevision } = await client.call(methods.hashKv, { revision: BigInt(revision) }, callOptions);
-      return { hash, compactRevision: Number(compactRevision) };
-    });
-  }
-
-  /** The log lines of all its processes. */
-  get lines(): readonly string[] {
-    return [...this.#earlierLines, ...(this.process?.lines ?? [])];
-  }
-
-  async kill(): Promise<void> {
-    await this.process?.kill();
-    this.#archiveProcess();
-  }
-
-  async stop(): Promise<void> {
-    await this.process?.stop();
-    this.#archiveProcess();
-  }
-
-  #archiveProcess(): void {
-    this.#earlierLines.push(...(this.process?.lines ?? []));
-    this.process = undefined;
-  }
+export interface ClusterOptions {
+  readonly flags?: Flags;
+  readonly tls?: ClusterTls | undefined;
+  /** The parent of the data directories, which {@link TestCluster.close} removes. Default: a new one. */
+  readonly folder?: string;
+  /** Default: `m1`, `m2` and so on. */
+  readonly nameOf?: (position: number) => string;
 }
 
 export class TestCluster {
   readonly members: ClusterMember[] = [];
-  readonly folder = temporaryFolder();
-  readonly #flags: Flags;
+  readonly folder: string;
+  readonly #options: ClusterOptions;
 
-  private constructor(flags: Flags) {
-    this.#flags = flags;
+  private constructor(options: ClusterOptions) {
+    this.folder = options.folder ?? temporaryFolder();
+    this.#options = options;
+  }
+
+  /** Allocates the members without starting them. */
+  static async plan(count: number, options: ClusterOptions = {}): Promise<TestCluster> {
+    const cluster = new TestCluster(options);
+    for (let position = 0; position < count; position++) {
+      await cluster.#newMember(options.nameOf?.(position) ?? `m${position + 1}`);
+    }
+    return cluster;
   }
 
   /** Bootstraps a cluster. @param commands - the program of each member; undefined for quorate. */
   static async bootstrap(commands: readonly (string | undefined)[], flags: Flags = []): Promise<TestCluster> {
-    const cluster = new TestCluster(flags);
-    for (const position of commands.keys()) await cluster.#newMember(`m${position + 1}`);
+    const cluster = await TestCluster.plan(commands.length, { flags });
     try {
       await Promise.all(cluster.members.map((member, position) => cluster.start(member, commands[position])));
     } catch (error) {
@@ -124,7 +70,7 @@ export class TestCluster {
     const via = this.running();
     const member = await this.#newMember(name);
     await eventually(`${name} may be added`, () =>
-      withClient(via.endpoint, (client) =>
+      via.withClient((client) =>
         client.call(
           methods.memberAdd,
           { peerURLs: [member.peerUrl], isLearner: options.isLearner === true },
@@ -137,24 +83,15 @@ export class TestCluster {
   }
 
   /** Starts a member on its existing data, and waits until it serves. */
-  async start(member: ClusterMember, command = program("etcd"), more: readonly string[] = []): Promise<void> {
-    const args = [...this.#argsOf(member, command), ...more];
-    member.process = await ServerProcess.launch({ command, dataDir: member.dataDir, ports: member.ports, args });
-    if (!(await member.process.waitUntilReady())) {
-      throw new Error(`${member.name} did not become ready:\n${member.process.lines.join("\n")}`);
-    }
+  start(member: ClusterMember, command?: string, flags: readonly string[] = []): Promise<void> {
+    return this.launch(member, { command, flags }).ready();
   }
 
-  /** Starts a quorate member on its existing data, without waiting for it. */
-  async launch(member: ClusterMember, env: Record<string, string>): Promise<void> {
-    const args = this.#argsOf(member, program("etcd"));
-    member.process = await ServerProcess.launch({ dataDir: member.dataDir, ports: member.ports, args, env });
-  }
-
-  #argsOf({ name }: ClusterMember, command: string): string[] {
-    const initialCluster = this.members.map((member) => `${member.name}=${member.peerUrl}`).join(",");
-    const flags = typeof this.#flags === "function" ? this.#flags(command) : this.#flags;
-    return [`--name=${name}`, `--initial-cluster=${initialCluster}`, ...flags];
+  /** Starts a member on its existing data, without waiting for it. */
+  launch(member: ClusterMember, options: LaunchOptions = {}, initialMembers = this.members): ServerProcess {
+    const { flags = [] } = this.#options;
+    const common = typeof flags === "function" ? flags(options.command ?? program("etcd")) : flags;
+    return member.launch(initialMembers, { ...options, flags: [...common, ...(options.flags ?? [])] });
   }
 
   /** A running member that is not in `others`. */
@@ -183,7 +120,7 @@ export class TestCluster {
     await eventually(`${to.name} leads`, async () => {
       const leader = await this.leader();
       if (leader === to) return;
-      await withClient(leader.endpoint, (client) =>
+      await leader.withClient((client) =>
         client.call(methods.moveLeader, { targetID: memberId }, { timeoutMs: transferTimeoutMs }),
       );
       throw new Error("not agreed yet");
@@ -223,20 +160,22 @@ export class TestCluster {
 
   async remove(member: ClusterMember): Promise<void> {
     const { memberId } = await member.status();
-    await withClient(this.running(member).endpoint, (client) =>
-      client.call(methods.memberRemove, { ID: memberId }, callOptions),
-    );
+    await this.running(member).withClient((client) => client.call(methods.memberRemove, { ID: memberId }, callOptions));
     this.members.splice(this.members.indexOf(member), 1);
   }
 
-  async close(): Promise<void> {
+  async killAll(): Promise<void> {
     await Promise.all(this.members.map((member) => member.kill()));
+  }
+
+  async close(): Promise<void> {
+    await this.killAll();
     removeFolder(this.folder);
   }
 
   async #newMember(name: string): Promise<ClusterMember> {
     const [client, peer] = await freePorts(2);
-    const member = new ClusterMember(name, { client, peer }, join(this.folder, name));
+    const member = new ClusterMember(name, { client, peer }, join(this.folder, name), { tls: this.#options.tls });
     this.members.push(member);
     return member;
   }

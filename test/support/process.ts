@@ -245,6 +245,20 @@ export class ServerProcess {
     return this.child.pid ?? 0;
   }
 
+  /** Waits until the server is ready. @throws with its log if it exits first. */
+  async ready(): Promise<void> {
+    if (await this.waitUntilReady()) return;
+    throw new Error(`the server on port ${this.port} did not become ready:\n${this.lines.join("\n")}`);
+  }
+
+  /** The parsed log lines whose `msg` is `message`. */
+  logged(message: string): Record<string, unknown>[] {
+    return this.lines
+      .filter((line) => line.startsWith("{") && line.endsWith("}"))
+      .map((line) => JSON.parse(line) as Record<string, unknown>)
+      .filter((line) => line["msg"] === message);
+  }
+
   /** Resolves with false if the process exits first. */
   async waitUntilReady(): Promise<boolean> {
     return this.waitForLine("ready to serve client requests");

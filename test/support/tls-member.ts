@@ -64,8 +64,8 @@ export class TlsMember {
     return member;
   }
 
-  async ready(): Promise<void> {
-    if (!(await this.#process.waitUntilReady())) throw new Error(`the member did not become ready:\n${this.log()}`);
+  ready(): Promise<void> {
+    return this.#process.ready();
   }
 
   log(): string {
@@ -74,10 +74,7 @@ export class TlsMember {
 
   /** The parsed log lines whose `msg` is `message`. */
   lines(message: string): Record<string, unknown>[] {
-    return this.#process.lines
-      .filter((line) => line.startsWith("{") && line.endsWith("}"))
-      .map((line) => JSON.parse(line) as Record<string, unknown>)
-      .filter((line) => line["msg"] === message);
+    return this.#process.logged(message);
   }
 
   /** See {@link ServerProcess.waitForLine}. */

@@ -25,7 +25,10 @@ function backedUp(repository: string, revision: number): Promise<void> {
 }
 
 async function findingsAt(index: number): Promise<Diagnosis["findings"]> {
-  const connection = [`--endpoints=${cluster.endpoint(index)}`, ...clientFlags(cluster.authority, cluster.root)];
+  const connection = [
+    `--endpoints=${cluster.endpoint(index)}`,
+    ...clientFlags(cluster.tls.authority, cluster.tls.client),
+  ];
   const { stdout } = await runAsync(program("quorate"), ["doctor", "--write-out=json", ...connection]);
   return (JSON.parse(stdout) as Diagnosis).findings;
 }
@@ -37,14 +40,14 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
   afterEach(() => cluster.close());
 
   test("a member waits live but not ready, and only a peer certificate reaches it", async () => {
-    const { authority, memberPair: pair } = cluster;
-    const member = await cluster.launch(0);
+    const { authority, server: pair } = cluster.tls;
+    const member = cluster.launch(0);
     expect(await member.waitForLine("no response from m1")).toBe(true);
     const probe = (path: string) => httpsRequest({ port: member.port, path, authority, pair });
     expect([(await probe("/livez")).status, (await probe("/readyz")).status]).toEqual([200, 503]);
 
     const headers = { "Content-Type": "application/json" };
-    const claim = { port: member.peerPort, path: "/quorate/join/claim", authority, headers };
+    const claim = { port: Number(new URL(member.peerUrl).port), path: "/quorate/join/claim", authority, headers };
     const foreign = new CertificateAuthority(cluster.folder, "foreign").sign("member");
     for (const each of [undefined, foreign]) {
       await expect(httpsRequest({ ...claim, pair: each, body: '{"token":"t"}' })).rejects.toThrow();
@@ -52,7 +55,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     for (const body of ["{", "[]", "{}", '{"token":1}']) {
       expect((await httpsRequest({ ...claim, pair, body })).status).toBe(400);
     }
-    expect(readdirSync(member.dataDir)).not.toContain("member");
+    expect(readdirSync(cluster.dataDir(0))).not.toContain("member");
   });
 
   test("with authentication, members replace a lost volume, scale out, and rejoin after a removal", async () => {
@@ -62,7 +65,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     const before = await cluster.list(0);
 
     await cluster.wipe(0);
-    const interrupted = await cluster.launch(0);
+    const interrupted = cluster.launch(0);
     expect(await interrupted.waitForLine("joining the cluster as a learner")).toBe(true);
     await interrupted.kill();
     await cluster.start([0]);
@@ -91,7 +94,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     await cluster.start([0]);
     await put(cluster.connect(0), "key", "new");
 
-    const old = await Promise.all([1, 2].map((index) => cluster.launch(index)));
+    const old = [1, 2].map((index) => cluster.launch(index));
     for (const member of old) expect(await member.waitForLine("has a quorum at m0=")).toBe(true);
     const { header } = await cluster.connect(0).call(methods.status, {});
     const [oldId, newId] = [clusterId, formatId(header?.clusterId ?? 0n)];
@@ -104,7 +107,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
       expect(findings[0].evidence.join("\n")).toContain(evidence);
       expect(findings.flatMap(({ steps }) => steps.map(({ risk }) => risk))).not.toContain("destructive");
     }
-    for (const member of old) expect(member.lines("ready to serve client requests")).toEqual([]);
+    for (const member of old) expect(member.logged("ready to serve client requests")).toEqual([]);
 
     await cluster.wipe(1, 2);
     await cluster.start([1]);
@@ -123,15 +126,18 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     for (const member of cluster.members) await member?.kill();
     await cluster.start(all);
     await put(cluster.connect(0), "key", "new");
-    const connection = [`--endpoints=${cluster.endpoint(0)}`, ...clientFlags(cluster.authority, cluster.root)];
+    const connection = [
+      `--endpoints=${cluster.endpoint(0)}`,
+      ...clientFlags(cluster.tls.authority, cluster.tls.client),
+    ];
     const save = await runAsync(program("quorate"), ["backup", "save", `--dir=${saved}`, ...connection]);
     expect(save.code, save.stderr).toBe(0);
 
     await cluster.wipe(...all);
     const common = [continuous, "--quorate-auto-join-restore", "--quorate-backup-schedule=@yearly"];
-    const first = await cluster.launch(0, { flags: [...common, `--quorate-backup-dir=${saved}-missing`] });
+    const first = cluster.launch(0, { flags: [...common, `--quorate-backup-dir=${saved}-missing`] });
     const flags = [...common, `--quorate-backup-dir=${saved}`];
-    const others = await Promise.all([1, 2].map((index) => cluster.launch(index, { flags })));
+    const others = [1, 2].map((index) => cluster.launch(index, { flags }));
     expect(await first.waitForLine(`but m1 from ${saved}/etcd-`)).toBe(true);
     await first.kill();
     await cluster.start([0], { flags });
@@ -149,7 +155,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("--quorate-auto-join"
     await backedUp(repository, await put(cluster.connect(0), "key", "value"));
 
     await cluster.wipe(...all);
-    for (const member of await Promise.all(all.map((index) => cluster.launch(index, { flags })))) {
+    for (const member of all.map((index) => cluster.launch(index, { flags }))) {
       expect(await member.waitForLine("--quorate-auto-join-restore;")).toBe(true);
     }
     for (const member of cluster.members) await member?.kill();

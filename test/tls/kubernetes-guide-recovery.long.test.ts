@@ -5,77 +5,55 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
-import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
+import { certificatesMissing } from "../support/certificates.ts";
+import { type ClusterMember, initialClusterOf } from "../support/cluster-member.ts";
+import { type ClusterTls, issueCertificates } from "../support/cluster-tls.ts";
+import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts, program, removeFolder, runSync, temporaryFolder } from "../support/process.ts";
+import { program, runSync, temporaryFolder } from "../support/process.ts";
 import { titleOf } from "../support/tls-fixture.ts";
-import { clientFlags, mutualTlsFlags, TlsMember } from "../support/tls-member.ts";
+import { clientFlags } from "../support/tls-member.ts";
 
 /** The number of keys written before the snapshot. */
 const keys = 40;
 const bump = 1_000_000_000;
 
-type Scheme = "http" | "https";
-
-interface StartOptions {
-  readonly dataDir: string;
-  readonly initialCluster: string;
-  readonly flags?: readonly string[];
-}
-
 /** Members `member1` to `member4` with their ports. The tools run in the same temporary directory. */
 class GuideCluster {
-  readonly folder = temporaryFolder();
-  readonly #scheme: Scheme;
-  readonly #authority = new CertificateAuthority(this.folder);
-  readonly #pair: Pair;
-  readonly #ports: readonly number[];
-  readonly #running = new Map<number, TlsMember>();
+  readonly folder: string;
+  readonly #cluster: TestCluster;
+  readonly #tls: ClusterTls | undefined;
 
-  constructor(scheme: Scheme, ports: readonly number[]) {
-    this.#scheme = scheme;
-    this.#ports = ports;
-    this.#pair = this.#authority.sign("server", { usage: ["serverAuth", "clientAuth"], names: ["IP:127.0.0.1"] });
+  constructor(cluster: TestCluster, tls: ClusterTls | undefined) {
+    this.folder = cluster.folder;
+    this.#cluster = cluster;
+    this.#tls = tls;
   }
 
   peerUrl(number: number): string {
-    return `${this.#scheme}://127.0.0.1:${this.#portsOf(number)[1]}`;
+    return this.#member(number).peerUrl;
   }
 
   /** `--initial-cluster` of these members. */
   listOf(...numbers: number[]): string {
-    return numbers.map((number) => `member${number}=${this.peerUrl(number)}`).join(",");
+    return initialClusterOf(numbers.map((number) => this.#member(number)));
   }
 
   /** Does not wait for readiness, which needs a quorum. */
-  async start(number: number, { flags = [], ...options }: StartOptions): Promise<void> {
-    const files = this.#scheme === "https" ? mutualTlsFlags(this.#pair, this.#authority) : [];
-    const member = await TlsMember.launch({
-      folder: this.folder,
-      name: `member${number}`,
-      clientScheme: this.#scheme,
-      peerScheme: this.#scheme,
-      ports: this.#portsOf(number),
-      flags: [...files, ...flags],
-      ...options,
-    });
-    this.#running.set(number, member);
+  start(number: number, initialCluster: string, ...flags: string[]): void {
+    this.#cluster.launch(this.#member(number), { flags: [`--initial-cluster=${initialCluster}`, ...flags] });
   }
 
   async allReady(): Promise<void> {
-    await Promise.all([...this.#running.values()].map((member) => member.ready()));
+    for (const { process } of this.#cluster.members) await process?.ready();
   }
 
   async stop(...numbers: number[]): Promise<void> {
-    for (const number of numbers) {
-      await this.#running.get(number)?.kill();
-      this.#running.delete(number);
-    }
+    for (const number of numbers) await this.#member(number).kill();
   }
 
-  async close(): Promise<void> {
-    await this.stop(...this.#running.keys());
-    removeFolder(this.folder);
+  close(): Promise<void> {
+    return this.#cluster.close();
   }
 
   /** Runs `etcdctl` against these members. @returns its stdout. @throws if it fails. */
@@ -86,8 +64,8 @@ class GuideCluster {
   }
 
   tryCtl(numbers: readonly number[], ...args: string[]): ReturnType<typeof runSync> {
-    const endpoints = numbers.map((number) => `${this.#scheme}://127.0.0.1:${this.#portsOf(number)[0]}`).join(",");
-    const identity = this.#scheme === "https" ? clientFlags(this.#authority, this.#pair) : [];
+    const endpoints = numbers.map((number) => this.#member(number).endpoint).join(",");
+    const identity = clientFlags(this.#tls?.authority, this.#tls?.client);
     return this.#run("etcdctl", ["--endpoints", endpoints, ...identity, ...args]);
   }
 
@@ -102,20 +80,15 @@ class GuideCluster {
     return runSync(program(tool), args, { env: { ETCDCTL_API: "3" }, cwd: this.folder });
   }
 
-  #portsOf(number: number): [number, number] {
-    return [this.#ports[2 * number - 2], this.#ports[2 * number - 1]];
+  #member(number: number): ClusterMember {
+    return this.#cluster.members[number - 1];
   }
 }
 
 const linesOf = (text: string): string[] => text.trim().split("\n");
 
 async function bootstrap(cluster: GuideCluster): Promise<void> {
-  for (const number of [1, 2, 3]) {
-    await cluster.start(number, {
-      dataDir: join(cluster.folder, `data${number}`),
-      initialCluster: cluster.listOf(1, 2, 3),
-    });
-  }
+  for (const number of [1, 2, 3]) cluster.start(number, cluster.listOf(1, 2, 3));
   await cluster.allReady();
   for (let key = 0; key < keys; key++) cluster.ctl([1], "put", `/registry/pods/p${key}`, `value ${key}`);
 }
@@ -131,11 +104,7 @@ async function replaceMember(cluster: GuideCluster): Promise<void> {
     cluster.ctl([2, 3], "member", "add", "member4", `--peer-urls=${cluster.peerUrl(4)}`),
   );
   expect(added).toContain(`ETCD_INITIAL_CLUSTER_STATE="existing"`);
-  await cluster.start(4, {
-    dataDir: join(cluster.folder, "data4"),
-    initialCluster: cluster.listOf(2, 3, 4),
-    flags: ["--initial-cluster-state=existing"],
-  });
+  cluster.start(4, cluster.listOf(2, 3, 4), "--initial-cluster-state=existing");
   await cluster.allReady();
 }
 
@@ -176,10 +145,7 @@ async function restore(cluster: GuideCluster): Promise<void> {
       "--mark-compacted",
     );
     // A member that has data ignores `--initial-cluster`.
-    await cluster.start(number, {
-      dataDir: join(cluster.folder, dataDir),
-      initialCluster: `ignored=${cluster.peerUrl(4)}`,
-    });
+    cluster.start(number, `ignored=${cluster.peerUrl(4)}`, `--data-dir=${join(cluster.folder, dataDir)}`);
   }
   await cluster.allReady();
 }
@@ -207,7 +173,9 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("the guide's recovery
   afterEach(() => cluster?.close());
 
   test.each(["https", "http"] as const)("%s: replace, back up, maintain, restore", async (scheme) => {
-    cluster = new GuideCluster(scheme, await freePorts(8));
+    const folder = temporaryFolder();
+    const tls = scheme === "https" ? issueCertificates(folder) : undefined;
+    cluster = new GuideCluster(await TestCluster.plan(4, { folder, tls, nameOf: (at) => `member${at + 1}` }), tls);
     await bootstrap(cluster);
     await replaceMember(cluster);
     backUp(cluster);

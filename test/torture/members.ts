@@ -1,9 +1,11 @@
 /** A member of a torture run, whose process can be killed, paused and restarted. */
 import { join } from "node:path";
-import { inheritedEnv, memberFlags, ServerProcess, type SpawnOptions } from "../support/process.ts";
+import { ClusterMember } from "../support/cluster-member.ts";
+import { inheritedEnv } from "../support/process.ts";
 import { peerPort, type Network } from "./network.ts";
 
 const clientPort = 2379;
+const flags = ["--snapshot-count=200", "--experimental-snapshot-catchup-entries=50"];
 
 interface Program {
   readonly command: string;
@@ -13,52 +15,35 @@ interface Program {
 export class TorturedMember {
   readonly number: number;
   readonly endpoint: string;
-  readonly #options: SpawnOptions;
-  #process: ServerProcess | undefined;
+  readonly start: () => void;
+  readonly #member: ClusterMember;
 
   /** @param setup.ports - a client port and a peer port per member. In network namespaces, members use etcd's default ports instead. */
   constructor(number: number, program: Program, folder: string, setup: { network: Network; ports: readonly number[] }) {
     const { network, ports } = setup;
-    const peerPortOf = (member: number): number => (network.canCut ? peerPort : ports[member * 2 + 1]);
-    const peerUrlOf = (member: number): string => `http://${network.peerAddressOf(member)}:${peerPortOf(member)}`;
-    const host = network.addressOf(number);
-    const port = network.canCut ? clientPort : ports[number * 2];
-    const name = `m${number}`;
-    const peerUrl = peerUrlOf(number);
-    const cluster = Array.from({ length: ports.length / 2 }, (_, member) => `m${member}=${peerUrlOf(member)}`);
-    this.number = number;
-    this.endpoint = `http://${host}:${port}`;
-    const [command, ...flags] = [
-      ...network.commandOf(number),
-      program.command,
-      ...memberFlags({
-        name,
-        dataDir: join(folder, name),
-        clientUrl: this.endpoint,
-        peerUrl,
-        listenPeerUrl: `http://${host}:${peerPortOf(number)}`,
-        initialCluster: cluster.join(","),
-      }),
-      "--snapshot-count=200",
-      "--experimental-snapshot-catchup-entries=50",
-    ];
+    const all = Array.from({ length: ports.length / 2 }, (_, each) => {
+      const [client, peer] = network.canCut ? [clientPort, peerPort] : ports.slice(2 * each);
+      const hosts = { host: network.addressOf(each), peerHost: network.peerAddressOf(each) };
+      return new ClusterMember(`m${each}`, { client, peer }, join(folder, `m${each}`), hosts);
+    });
+    const member = all[number];
+    const [wrapper, logFile] = [network.commandOf(number), join(folder, `${member.name}.log`)];
     const env = { ...inheritedEnv, QUORATE_POISON_BUFFERS: "1", ...program.env };
-    this.#options = { command, flags, env, host, port, peerUrl, logFile: join(folder, `${name}.log`) };
+    this.number = number;
+    this.endpoint = member.endpoint;
+    this.#member = member;
+    this.start = () => void member.launch(all, { command: program.command, wrapper, flags, env, logFile });
   }
 
   get isUp(): boolean {
-    return this.#process?.hasExited === false;
-  }
-
-  start(): void {
-    this.#process = ServerProcess.spawn(this.#options);
+    return this.#member.process?.hasExited === false;
   }
 
   async kill(): Promise<void> {
-    await this.#process?.kill();
+    await this.#member.process?.kill();
   }
 
   signal(signal: "SIGSTOP" | "SIGCONT"): void {
-    this.#process?.signal(signal);
+    this.#member.process?.signal(signal);
   }
 }

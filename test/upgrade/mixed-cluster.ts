@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { AutoJoinCluster } from "../support/auto-join-cluster.ts";
 import { eventually } from "../support/eventually.ts";
-import { memberFlags, root, runAsync, ServerProcess } from "../support/process.ts";
-import { clientFlags, mutualTlsFlags } from "../support/tls-member.ts";
+import { root, runAsync, type ServerProcess } from "../support/process.ts";
+import { clientFlags } from "../support/tls-member.ts";
 
 export const currentBin = join(root, "bin");
 export const voters = [0, 1, 2];
@@ -17,7 +17,7 @@ export async function run(bin: string, name: string, ...args: string[]): Promise
 }
 
 export class MixedCluster {
-  /** Provides the directories, URLs and certificates. */
+  /** Starts the members, and provides their directories, URLs and certificates. */
   readonly layout: AutoJoinCluster;
   readonly members: ServerProcess[] = [];
   /** Includes those that have exited. */
@@ -35,32 +35,26 @@ export class MixedCluster {
     return indexes.map((index) => `m${index}=${this.layout.peerUrl(index)}`).join();
   }
 
-  launch(index: number, bin: string, extraFlags: readonly string[] = []): ServerProcess {
-    const { layout } = this;
-    const [clientUrl, peerUrl, dataDir] = [layout.endpoint(index), layout.peerUrl(index), layout.dataDir(index)];
-    const flags = [
-      ...memberFlags({ name: `m${index}`, dataDir, clientUrl, peerUrl, initialCluster: this.initialCluster(voters) }),
-      ...mutualTlsFlags(layout.memberPair, layout.authority),
-      ...extraFlags,
-    ];
-    const port = Number(new URL(clientUrl).port);
-    this.members[index] = ServerProcess.spawn({ command: join(bin, "etcd"), flags, env: {}, port, peerUrl });
+  launch(index: number, bin: string, flags: readonly string[] = []): ServerProcess {
+    this.members[index] = this.layout.launch(index, { command: join(bin, "etcd"), flags });
     this.processes.push(this.members[index]);
     return this.members[index];
   }
 
   async start(indexes: readonly number[], bin: string, flags: readonly string[] = []): Promise<void> {
-    const launched = indexes.map((index) => this.launch(index, bin, flags));
-    await Promise.all(
-      launched.map(async (each) => expect(await each.waitUntilReady(), each.lines.join("\n")).toBe(true)),
-    );
+    await Promise.all(indexes.map((index) => this.launch(index, bin, flags).ready()));
   }
 
   /** The connection flags of root. */
   connection(indexes: readonly number[]): string[] {
     const { layout } = this;
     const endpoints = `--endpoints=${indexes.map((index) => layout.endpoint(index)).join()}`;
-    return [endpoints, ...clientFlags(layout.authority, layout.root), "--dial-timeout=10s", "--command-timeout=20s"];
+    return [
+      endpoints,
+      ...clientFlags(layout.tls.authority, layout.tls.client),
+      "--dial-timeout=10s",
+      "--command-timeout=20s",
+    ];
   }
 
   etcdctl(indexes: readonly number[], ...args: string[]): Promise<string> {

@@ -103,7 +103,7 @@ test(`a cluster of ${previousRelease.commit} upgrades one member at a time, and 
   await start(learner, previousBin);
 
   // The certificate names no user, so the password authorizes the load.
-  const tls = { caFile: layout.authority.cert, certFile: layout.memberPair.cert, keyFile: layout.memberPair.key };
+  const tls = { caFile: layout.tls.authority.cert, certFile: layout.tls.server.cert, keyFile: layout.tls.server.key };
   const endpoints = voters.map((index) => layout.endpoint(index));
   await using client = await connect({ endpoints, tls, auth: { user: "app", password: "secret" }, timeoutMs: 60_000 });
   await using load = new Load(client);
