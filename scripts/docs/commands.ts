@@ -1,5 +1,6 @@
 /** docs/reference/quorate-cli.md: the command tree of `quorate`. */
 import { variableOf } from "../../src/cli/etcdctl/global-flags.ts";
+import { s3WriteFlags } from "../../src/cli/quorate/backup/repository-flags.ts";
 import {
   commandFlagsOf,
   connectionFlagsOf,
@@ -35,6 +36,12 @@ export function commandsPage(): string {
     "Commands that connect to a cluster use the flags and environment variables of `etcdctl`. On a Kubernetes " +
       "control-plane node, they [need none](../operations/connecting.md).",
     table(["Flag and variable", ...flagHeader.slice(1)], globalRows),
+    "## S3 flags",
+    "See [S3 settings](s3.md). `--s3-as-of` is listed with the commands that have it.",
+    table(
+      flagHeader,
+      s3WriteFlags.map((spec) => flagRow(spec)),
+    ),
     ...paths.flatMap(commandSection),
   ]);
 }
@@ -42,8 +49,13 @@ export function commandsPage(): string {
 function commandSection(path: CommandPath): string[] {
   const command = path[path.length - 1];
   const specs = commandFlagsOf(path).filter(({ name }) => name !== "help");
-  const rows = specs.map((spec) => flagRow(spec, command.requiredFlags?.includes(spec.name)));
-  const exitRows = exitCodesOf(command).map(([exitCode, meaning]) => [exitCode, plain(meaning)]);
+  const hasS3Flags = s3WriteFlags.every((spec) => specs.includes(spec));
+  const rows = specs
+    .filter((spec) => !(hasS3Flags && s3WriteFlags.includes(spec)))
+    .map((spec) => flagRow(spec, command.requiredFlags?.includes(spec.name)));
+  const exitRows = exitCodesOf(command)
+    .filter(([exitCode]) => exitCode !== String(ExitCode.BadArguments))
+    .map(([exitCode, meaning]) => [exitCode, plain(meaning)]);
   const description = command.description?.trim().split("\n\n") ?? [];
   return [
     `## ${pathName(path)}`,
@@ -52,6 +64,7 @@ function commandSection(path: CommandPath): string[] {
     ...description.map((paragraph) => (/^ /m.test(paragraph) ? codeBlock(paragraph) : plain(paragraph))),
     codeBlock(exampleLines(command).join("\n")),
     table(flagHeader, rows),
+    ...(hasS3Flags ? ["It also takes the [S3 flags](#s3-flags)."] : []),
     table(["Exit code", "Meaning"], exitRows),
   ];
 }

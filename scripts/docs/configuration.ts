@@ -11,7 +11,7 @@ const introduction = `\`etcd\` takes its settings from flags and environment var
 - With \`--config-file\`, all other flags and variables are ignored.
 - The key in the file is the flag's name unless the description gives another. A dot in a key stands for a nested mapping.
 - Durations are written as in Go: \`100ms\`, \`1m30s\`. Lists are separated by commas.
-- The server log and \`quorate doctor\` report [values that were probably meant differently](../operations/diagnosis.md#settings).
+- The server log and \`quorate doctor\` report [values that were probably meant differently](diagnosis.md#settings).
 
 [Compatibility](compatibility.md) lists the settings that behave differently from etcd. For \`etcd gateway\` and \`etcd grpc-proxy\`, see
 [Proxies](../operations/proxies.md).`;

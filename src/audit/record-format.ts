@@ -1,4 +1,4 @@
-/** The members of a request's record, after those that identify its client. docs/operations/audit-log.md lists them. */
+/** The members of a request's record, after those that identify its client. docs/reference/audit-log.md lists them. */
 import { codeName } from "../wire/errors.ts";
 import type { AuditedMethod } from "./methods.ts";
 import type { Outcome } from "./outcome.ts";

@@ -80,7 +80,9 @@ test.each([
 });
 
 test("the manual's rules and ordinary names cause no warning", () => {
-  const page = readFileSync(new URL("../../../docs/operations/audit-log.md", import.meta.url), "utf8");
+  const page = ["operations", "reference"]
+    .map((folder) => readFileSync(new URL(`../../../docs/${folder}/audit-log.md`, import.meta.url), "utf8"))
+    .join("");
   const examples = [...page.matchAll(/```yaml\n([^`]+)/g)].map(([, text]) => text);
   expect(examples).toHaveLength(2);
   const names = rule('record: true, certificates: ["system:node:a", "Example, Inc.", a@b.cn, Alice Smith]');
