@@ -4,6 +4,7 @@ import { TlsFixture } from "../support/tls-fixture.ts";
 import { autoJoin } from "./scenarios/auto-join.ts";
 import { differences } from "./scenarios/differences.ts";
 import { disks } from "./scenarios/disks.ts";
+import { incidents } from "./scenarios/incidents.ts";
 import { installers } from "./scenarios/installers.ts";
 import { kubernetesGuide } from "./scenarios/kubernetes-guide.ts";
 import { migration } from "./scenarios/migration.ts";
@@ -24,6 +25,7 @@ const runbooks = [
   network,
   disks,
   restore,
+  incidents,
 ]
   .flat()
   .filter(({ sample }) => sample === true || process.env["QUORATE_SAMPLE"] !== "1");
