@@ -8,6 +8,7 @@
  * Raft's invariants are checked at every step, and a violation ends the run immediately. The history is checked at the
  * end.
  */
+import { setPoisoning } from "../../src/base/buffer-pool.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import { checkHistory } from "../checkers/check-history.ts";
@@ -30,6 +31,8 @@ import { flagsOf, initialClusterOf } from "./recover-machines.ts";
 import { RunState } from "./run-state.ts";
 import type { SimulationOptions, SimulationResult } from "./simulation-result.ts";
 import { Supervisor } from "./supervisor.ts";
+
+setPoisoning(true);
 
 /** The maximum relative difference between the members' and the clients' clock rates; see the fault `drift`. */
 const clockDrift = 0.021;
@@ -77,7 +80,7 @@ class Simulation {
     const world = new World({
       seed: plan.seed,
       verbose: options.verbose,
-      memory: plan.memory,
+      memory: plan.memory && { rowCacheBytes: Math.floor((plan.memory.pageCacheBytes ?? 0) / 4), ...plan.memory },
       onTrace: options.onTrace,
       onEnd: (machine, ending) => this.supervisor.handleExit(machine, ending),
     });

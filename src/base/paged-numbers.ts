@@ -5,7 +5,7 @@
 const pageShift = 12;
 const pageMask = (1 << pageShift) - 1;
 
-type Page = Uint32Array | Float64Array;
+type Page = Uint8Array | Uint32Array | Float64Array;
 
 export class PagedNumbers {
   readonly #pages: (Page | undefined)[] = [];

@@ -1,4 +1,6 @@
 /** Per-process setup for a server or proxy: the heap budget and the stall monitor. */
+import { totalmem } from "node:os";
+import { bufferPool } from "../base/buffer-pool.ts";
 import type { Logger } from "../platform/logger.ts";
 import { NodeClock } from "../platform/node/clock.ts";
 import {
@@ -37,6 +39,7 @@ export function applyMemoryLimit(limit: MemoryLimit, log: Logger): void {
   for (const warning of limit.warnings) log.warn(warning);
   processMetrics.memoryLimitBytes = limit.bytes ?? 0;
   limitHeap(budget);
+  bufferPool.idleBytesMax = budget.pooledBytes;
   Buffer.poolSize = bufferPoolBytes;
   if (budget.garbageBytes < bufferCheckBelowBytes) {
     backgroundClock.setTicker(bufferCollector(budget.garbageBytes / 2), bufferCheckMs);
@@ -45,7 +48,7 @@ export function applyMemoryLimit(limit: MemoryLimit, log: Logger): void {
 }
 
 export function logMemoryBudget({ bytes, source }: MemoryLimit, log: Logger): void {
-  const parts = Object.entries({ ...memoryBudget(bytes), heapCeilingBytes: heapCeilingBytes() });
+  const parts = Object.entries({ ...memoryBudget(bytes, totalmem()), heapCeilingBytes: heapCeilingBytes() });
   const fields = parts.map(([name, size]) => [name.replace(/[A-Z]/g, "-$&").toLowerCase(), size] as const);
   log.info("memory budget", { source, "limit-bytes": bytes, ...Object.fromEntries(fields) });
 }

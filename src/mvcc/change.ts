@@ -7,7 +7,7 @@ export type ChangeKind = "put" | "delete";
 
 export interface Change {
   readonly kind: ChangeKind;
-  /** A view of immutable bytes. It may be retained, but pins a larger buffer. */
+  /** Like `kv`, a view that must be copied to be retained. */
   readonly key: Uint8Array;
   /** Encoded `KeyValue` of the event, ready to embed: for a put the stored bytes, for a delete key and mod_revision only. */
   readonly kv: Uint8Array;

@@ -43,6 +43,9 @@ interface Job {
   readonly callbacks: (() => void)[];
 }
 
+/** The work for a row, apart from its size, equals that for this many bytes. */
+export const rowWorkBytes = 128;
+
 /** Moving one slab of keys costs as much as checking this many slots. */
 const unitsPerSlab = 512;
 
@@ -58,8 +61,10 @@ const unpinnedAttemptsMax = 8;
 const rowsCheckedMax = 1_000;
 
 export class Compaction {
-  /** Batches whose commit was requested and is not yet durable. */
-  uncommittedBatches = 0;
+  /** Estimates the memory that the commits of the closed batches need for the leaves that they rewrite. */
+  uncommittedBytes = 0;
+  /** All work so far, as bytes scanned. */
+  workBytes = 0;
   readonly #core: Core;
   readonly #hashes: CompactionHashes;
   readonly #batchRows: number;
@@ -68,6 +73,8 @@ export class Compaction {
   #phase: "waiting" | "index" | "slabs" | "rows" | "finishing" | "finished" = "waiting";
   /** Number of failpoints that are pausing the job. */
   #holds = 0;
+  /** Earlier jobs whose work the running one includes. */
+  #skipped: Job[] = [];
   #nextSlot = 0;
   #slabsLeft = 0;
   #keepsAnything = false;
@@ -100,7 +107,7 @@ export class Compaction {
   /** Releases all waiters after the database has been replaced. */
   abandon(): void {
     this.#slice?.steps.return("idle");
-    for (const { callbacks } of this.#queue.splice(0)) callAll(callbacks);
+    for (const { callbacks } of [...this.#skipped.splice(0), ...this.#queue.splice(0)]) callAll(callbacks);
   }
 
   /** See `Store.compact`. */
@@ -159,19 +166,38 @@ export class Compaction {
     return true;
   }
 
+  /**
+   * Skips to the newest job that no reader prevents, or frequent requests would each scan the whole database. A job that had to
+   * queue stores no hash, so only the time of its deletions changes.
+   */
+  #skipQueued(): void {
+    const { indexReaders, slowReaders } = this.#core;
+    const queue = this.#queue;
+    if (queue[0].previousWasFinished) return;
+    let oldestRead = indexReaders.reduce((oldest, revision) => Math.min(oldest, revision), Infinity);
+    for (const { readRevision } of slowReaders) oldestRead = Math.min(oldestRead, readRevision);
+    this.#skipped = queue.splice(
+      0,
+      queue.findLastIndex(({ revision }) => revision <= oldestRead),
+    );
+  }
+
   #start(): void {
+    this.#skipQueued();
     this.#phase = "index";
     this.#nextSlot = 0;
     this.#keepsAnything = false;
     this.#nextRow = { main: 0, sub: 0 };
     this.#batchRowsLeft = this.#batchRows;
     this.#hasher = new RowHasher();
+    this.#core.rows.discardStaged?.();
   }
 
   /** Iterates by slot, not in key order: slots do not move when keys are added, and new slots need no compaction. */
   #stepIndex(job: Job, maxUnits: number): void {
     const { index } = this.#core;
     const end = Math.min(this.#nextSlot + maxUnits, index.slotCount);
+    this.workBytes += (end - this.#nextSlot) * rowWorkBytes;
     for (; this.#nextSlot < end; this.#nextSlot++) {
       if (index.compactSlot(this.#nextSlot, job.revision)) this.#keepsAnything = true;
     }
@@ -224,21 +250,24 @@ export class Compaction {
     yield* this.#scan({ from: this.#nextRow, to: { main: job.revision + 1, sub: 0 }, mode: "uncached" }, visit);
     for (const { main, sub, isTombstone } of dropped) rows.deleteRow(main, sub, isTombstone);
     this.#core.counters.compactedRows += dropped.length;
+    this.workBytes += bytes + visited * rowWorkBytes;
     if (reachedEnd) {
       this.#phase = "finishing";
       return this.#passFailpoint("compactBeforeSetFinishedCompact") ? this.#finish(job) : "idle";
     }
     this.#nextRow = { main: last, sub: lastSub + 1 };
     this.#batchRowsLeft -= visited;
-    if (dropped.length > 0) this.#batchBytes += keptBytes;
+    if (dropped.length > 0) this.#batchBytes += keptBytes + dropped.length * rowWorkBytes;
     if (this.#batchRowsLeft > 0 && this.#batchBytes < batchBytesMax) return "more";
     this.#batchRowsLeft = this.#batchRows;
+    const batchBytes = this.#batchBytes;
     this.#batchBytes = 0;
     this.#passFailpoint("compactBeforeCommitBatch");
-    this.uncommittedBatches++;
+    this.uncommittedBytes += batchBytes;
     this.#core.commit(() => {
-      this.uncommittedBatches--;
+      this.uncommittedBytes -= batchBytes;
       this.#passFailpoint("compactAfterCommitBatch");
+      this.#core.onWork?.();
     });
     return "pause";
   }
@@ -281,8 +310,9 @@ export class Compaction {
     }
     this.#queue.shift();
     this.#phase = "waiting";
-    this.#core.onCompacted?.(job.revision);
-    const { callbacks } = job;
+    const done = [...this.#skipped.splice(0), job];
+    for (const { revision } of done) this.#core.onCompacted?.(revision);
+    const callbacks = done.flatMap((each) => each.callbacks);
     if (callbacks.length > 0) this.#core.commit(() => callAll(callbacks));
     return this.#queue.length > 0 ? "more" : "idle";
   }

@@ -44,7 +44,7 @@ function compareField(view: ReadView, compare: Compare, slot: number, main: numb
     case CompareTarget.Mod:
       return main - compare.modRevision;
     case CompareTarget.Value:
-      return compareBytes(view.pair(main, sub).value, compare.value);
+      return compareBytes(view.pair(slot, main, sub).value, compare.value);
     case CompareTarget.Lease:
       return Number((slot === noSlot ? 0n : leaseAt(view, slot, main, sub)) - compare.lease);
     default:

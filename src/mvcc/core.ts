@@ -1,5 +1,7 @@
 /** State shared by the components of one store. Internal to src/mvcc. */
+import { copyShortLived } from "../base/bytes.ts";
 import { WorkMeter } from "../base/steps.ts";
+import type { Wait } from "../base/waits.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import type { FailpointSlots } from "../base/failpoints.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -7,9 +9,12 @@ import type { Change } from "./change.ts";
 import type { KeyIndex } from "./index/key-index.ts";
 import { KeyRanges } from "./index/key-ranges.ts";
 import type { LeaseBook } from "./lease-book.ts";
+import { RowCache } from "./row-cache.ts";
 import type { RowStore } from "./row-store.ts";
 import { PairEncoder, PairReader } from "./stored-pair.ts";
 import type { BackendReader, RowUse } from "../storage/backend/bucket.ts";
+
+const smallIndexBytes = 16 << 20;
 
 /** Counters for metrics. They only increase, unless documented otherwise. */
 export interface StoreCounters {
@@ -46,6 +51,7 @@ export interface CoreParts {
   readonly leases: LeaseBook;
   readonly failpoints: FailpointSlots;
   readonly meter?: WorkMeter;
+  readonly rowCacheBytes?: number | undefined;
   /** The counters of the replaced core, which carry over. */
   readonly counters?: StoreCounters;
 }
@@ -54,6 +60,7 @@ export class Core {
   readonly rows: RowStore;
   readonly index: KeyIndex;
   readonly ranges: KeyRanges;
+  readonly rowCache: RowCache;
   /** Set to {@link noLeases} for the remaining readers once this core is replaced. */
   leases: LeaseBook;
   readonly failpoints: FailpointSlots;
@@ -87,6 +94,24 @@ export class Core {
     this.meter = meter;
     this.ranges = new KeyRanges(index, meter);
     this.leases = leases;
+    const { rowCacheBytes = 0 } = parts;
+    // The index cannot shrink, so a large one takes the cache's memory.
+    const indexBytesMax = Math.max(rowCacheBytes, smallIndexBytes);
+    this.rowCache = new RowCache(() => rowCacheBytes - Math.max(index.allocatedBytes - indexBytesMax, 0));
+  }
+
+  /** The row of a put that is in the index, from the row cache or else from `reader`. @throws {CorruptionError} */
+  row(reader: BackendReader, slot: number, main: number, sub: number, use: RowUse = "kept"): Uint8Array {
+    const cached = this.rowCache.get(slot, main, sub);
+    if (cached !== undefined) return use === "kept" ? copyShortLived(cached) : cached;
+    const row = requireRow(reader, main, sub, use);
+    if (this.index.isNewest(slot, main, sub)) this.rowCache.offer(slot, main, sub, row);
+    return row;
+  }
+
+  /** Prefetches what {@link row} reads. @returns whether `wait` accepts more reads. */
+  readAhead(reader: BackendReader, wait: Wait, slot: number, main: number, sub: number): boolean {
+    return this.rowCache.has(slot, main, sub) || reader.readAhead(wait, main, sub);
   }
 
   /**

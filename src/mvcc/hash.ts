@@ -17,7 +17,7 @@ import { updateCrc32c } from "../base/crc32c.ts";
 import { runToCompletion, type Steps, type WorkMeter } from "../base/steps.ts";
 import type { Waits } from "../base/waits.ts";
 import type { PinnedView, RowPosition, RowVisitor, ScanMode } from "../storage/backend/bucket.ts";
-import { tombstoneKeySize, rowKeySize, writeRowKey } from "../storage/backend/row-key.ts";
+import { tombstoneKeySize, writeRowKey } from "../storage/backend/row-key.ts";
 import { scanRows } from "../storage/backend/scan-bucket.ts";
 import type { Core } from "./core.ts";
 import { PairReader } from "./stored-pair.ts";
@@ -29,28 +29,37 @@ export interface KeyValueHash {
   readonly compactRevision: number;
 }
 
-/** `file` reads committed rows from disk. `cache` prefers cached pages, as a range request does. */
+/** `file` reads committed rows from disk. `cache` prefers cached rows and pages, as a range request does. */
 export type HashSource = "file" | "cache";
 
 /** Number of cached compaction hashes, as in etcd. */
 const cachedHashesMax = 10;
 /** A step ends after this many bytes, which take a millisecond or two. */
 const stepBytesMax = 1 << 20;
+const pendingBytesMax = 64 << 10;
 const bucketName = new Uint8Array(Buffer.from("key", "latin1"));
 
 /** Hashes the rows that it is given; the caller decides which rows count. */
 export class RowHasher {
-  readonly #rowKey = new Uint8Array(tombstoneKeySize);
-  readonly #row = this.#rowKey.subarray(0, rowKeySize);
+  /** Rows that are not in the sum yet. The checksum of a long input is several times as fast. */
+  #pending: Uint8Array | undefined;
+  #pendingBytes = 0;
   #sum = updateCrc32c(0, bucketName);
 
   get sum(): number {
-    return this.#sum;
+    return updateCrc32c(this.#sum, this.#pending ?? emptyBytes, 0, this.#pendingBytes);
   }
 
   add(main: number, sub: number, isTombstone: boolean, value: Uint8Array): void {
-    writeRowKey(this.#rowKey, 0, main, sub, isTombstone);
-    this.#sum = updateCrc32c(updateCrc32c(this.#sum, isTombstone ? this.#rowKey : this.#row), value);
+    const pending = (this.#pending ??= new Uint8Array(pendingBytesMax));
+    const end = (this.#pendingBytes = writeRowKey(pending, this.#pendingBytes, main, sub, isTombstone));
+    if (end + value.length + tombstoneKeySize <= pending.length) {
+      pending.set(value, end);
+      this.#pendingBytes += value.length;
+    } else {
+      this.#sum = updateCrc32c(this.sum, value);
+      this.#pendingBytes = 0;
+    }
   }
 }
 
@@ -115,6 +124,7 @@ export class HashJob {
     if (cached !== undefined) return;
     this.#keySearch = keepsAnyKey(core, this.#revision);
     this.#view = core.rows.pin();
+    if (source === "file") this.#view.discardStaged?.();
     core.addIndexReader(this.#keptRevision);
   }
 
@@ -168,7 +178,8 @@ export class HashJob {
         return false;
       }
       isSpent = spend(value.length);
-      if (this.#isHashed(main, sub, isTombstone, value)) this.#hasher.add(main, sub, isTombstone, value);
+      if (this.#isHashed(main, sub, isTombstone, value))
+        this.#hasher.add(main, sub, isTombstone, this.#cachedRow(main, sub, value) ?? value);
       return true;
     };
     yield* scanRows(
@@ -201,6 +212,13 @@ export class HashJob {
     this.#view.release();
     this.#view = undefined;
     this.#core.removeIndexReader(this.#keptRevision);
+  }
+
+  #cachedRow(main: number, sub: number, value: Uint8Array): Uint8Array | undefined {
+    const { index, rowCache } = this.#core;
+    if (this.#scanMode === "uncached" || rowCache.allocatedBytes === 0) return undefined;
+    const slot = index.find(this.#pair.read(value).key);
+    return slot < 0 ? undefined : rowCache.get(slot, main, sub);
   }
 
   #isHashed(main: number, sub: number, isTombstone: boolean, value: Uint8Array): boolean {

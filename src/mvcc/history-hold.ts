@@ -1,4 +1,5 @@
 /** History that stays readable while watchers read it over many event-loop iterations, even if it is compacted meanwhile. */
+import { Arena } from "../base/arena.ts";
 import type { Wait, Waits } from "../base/waits.ts";
 import type { PinnedView } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
@@ -14,37 +15,43 @@ export class HistoryHold {
   readonly #core: Core;
   /** The compact revision when the hold began. */
   readonly #floor: number;
+  /** Memory of the changes that were read last. */
+  readonly #arena = new Arena();
   #heldRevision: number;
+  #isReleased = false;
 
   /** @throws {EtcdError} `compacted`. */
-  constructor(core: Core, from: number) {
-    if (from < core.compactRevision) throw new EtcdError("compacted");
+  constructor(core: Core, from: number, floor: number = core.compactRevision) {
+    if (from < floor) throw new EtcdError("compacted");
     this.#core = core;
-    this.#floor = core.compactRevision;
+    this.#floor = floor;
     this.#heldRevision = Math.max(from - 1, this.#floor);
     core.addIndexReader(this.#heldRevision);
   }
 
-  /** The first changes from `from` on and before revision `end`. */
+  /** Another hold on the same revisions, even if they were compacted meanwhile. The caller must release it. */
+  fork(): HistoryHold {
+    return new HistoryHold(this.#core, this.#heldRevision + 1, this.#floor);
+  }
+
+  /** The first changes from `from` on and before revision `end`. They are valid until the next call, or the release. */
   read(from: Revision, end: number): Waits<ChangeChunk> {
-    return readChanges(this.#core, () => this.#core.rows, from, { main: end, sub: 0 });
+    this.#arena.release();
+    return readChanges(this.#core, () => this.#core.rows, { from, to: { main: end, sub: 0 } }, this.#arena);
   }
 
   /** The pair that `change` replaced, as a view that is valid until the next row is read. */
   previous(change: Change): Uint8Array | undefined {
     const { index, rows } = this.#core;
-    if (change.main <= this.#floor || !findPrevious(this.#core, change)) return undefined;
-    return requireRow(rows, index.foundMain, index.foundSub, "last");
+    const slot = change.main <= this.#floor ? -1 : findPrevious(this.#core, change);
+    return slot < 0 ? undefined : this.#core.row(rows, slot, index.foundMain, index.foundSub, "last");
   }
 
   /** Prefetches the row for {@link previous}. @returns whether `wait` accepts more reads. */
   readPreviousAhead(wait: Wait, change: Change): boolean {
     const { index, rows } = this.#core;
-    return (
-      change.main <= this.#floor ||
-      !findPrevious(this.#core, change) ||
-      rows.readAhead(wait, index.foundMain, index.foundSub)
-    );
+    const slot = change.main <= this.#floor ? -1 : findPrevious(this.#core, change);
+    return slot < 0 || this.#core.readAhead(rows, wait, slot, index.foundMain, index.foundSub);
   }
 
   /** The caller must release the result. */
@@ -60,7 +67,11 @@ export class HistoryHold {
     this.#core.removeIndexReader(before);
   }
 
+  /** Idempotent. */
   release(): void {
+    if (this.#isReleased) return;
+    this.#isReleased = true;
+    this.#arena.release();
     this.#core.removeIndexReader(this.#heldRevision);
   }
 }
@@ -100,20 +111,21 @@ export class RetainedRevision implements SlowReader {
   read(from: number, end?: number): Waits<ChangeChunk> {
     const { main } = this;
     const to = end === undefined ? { main: main + 1, sub: 0 } : { main, sub: end };
-    return readChanges(this.#core, () => this.#view ?? this.#core.rows, { main, sub: from }, to);
+    return readChanges(this.#core, () => this.#view ?? this.#core.rows, { from: { main, sub: from }, to });
   }
 
   /** Looks up the pair that `change` replaced, for {@link previous}. Requires the {@link HistoryHold}. @returns its size. */
   notePrevious(change: Change): number | undefined {
     const { index } = this.#core;
-    if (this.#isCompactRevision || !findPrevious(this.#core, change)) return undefined;
+    const slot = this.#isCompactRevision ? -1 : findPrevious(this.#core, change);
+    if (slot < 0) return undefined;
     const number = Math.floor(change.sub / revisionsPerPage);
     let page = this.#previousRevisions.get(number);
     if (page === undefined) this.#previousRevisions.set(number, (page = new Float64Array(2 * revisionsPerPage)));
     const offset = 2 * (change.sub % revisionsPerPage);
     page[offset] = index.foundMain;
     page[offset + 1] = index.foundSub;
-    return lengthOfRow(index.rowBytesAt(index.find(change.key), page[offset]));
+    return lengthOfRow(index.rowBytesAt(slot, page[offset]));
   }
 
   /** A view, valid until the next row is read. */
@@ -155,8 +167,8 @@ export class RetainedRevision implements SlowReader {
   }
 }
 
-/** Leaves the revision of the previous pair in `index.foundMain` and `index.foundSub`. */
-function findPrevious({ index }: Core, { key, main, isCreate }: Change): boolean {
+/** Leaves the revision of the previous pair in `index.foundMain` and `index.foundSub`. @returns its slot, or -1. */
+function findPrevious({ index }: Core, { key, main, isCreate }: Change): number {
   const slot = isCreate ? -1 : index.find(key);
-  return slot >= 0 && index.findAt(slot, main - 1);
+  return slot >= 0 && index.findAt(slot, main - 1) ? slot : -1;
 }

@@ -1,7 +1,8 @@
 /** History for watchers that start in the past or fell behind: rows read back as changes. */
+import type { Arena } from "../base/arena.ts";
 import type { Waits } from "../base/waits.ts";
 import type { BackendReader } from "../storage/backend/bucket.ts";
-import { scanRows } from "../storage/backend/scan-bucket.ts";
+import { type RowScan, scanRows } from "../storage/backend/scan-bucket.ts";
 import type { Change, Revision } from "./change.ts";
 import type { Core } from "./core.ts";
 
@@ -14,17 +15,23 @@ export interface ChangeChunk {
   readonly next: Revision | undefined;
 }
 
-/** Reads a bounded number of the first changes in `[from, to)`. */
-export function* readChanges(core: Core, rows: () => BackendReader, from: Revision, to: Revision): Waits<ChangeChunk> {
+/** Reads a bounded number of the first changes of a range. @param arena - holds their bytes, if given. */
+export function* readChanges(
+  core: Core,
+  rows: () => BackendReader,
+  range: Pick<RowScan, "from" | "to">,
+  arena?: Arena,
+): Waits<ChangeChunk> {
   const changes: Change[] = [];
   let bytes = 0;
   let next: Revision | undefined;
-  yield* scanRows(rows, { from, to }, (main, sub, isTombstone, value) => {
+  const scan: RowScan = arena === undefined ? range : { from: range.from, to: range.to, mode: "transient" };
+  yield* scanRows(rows, scan, (main, sub, isTombstone, value) => {
     if (changes.length === chunkRowsMax || bytes >= chunkBytesMax) {
       next = { main, sub };
       return false;
     }
-    changes.push(changeOf(core, main, sub, isTombstone, value));
+    changes.push(changeOf(core, main, sub, isTombstone, arena?.copy(value) ?? value));
     bytes += value.length;
     return true;
   });

@@ -16,7 +16,7 @@ import { lengthOfRow, sizeOfKeyPair } from "./stored-pair.ts";
 /** The length of {@link pairWithoutValue}. */
 export function sizeWithoutValue(view: ReadView, slot: number, main: number, sub: number): number {
   const lease = knownLease(view.core, slot, main, sub);
-  if (lease === undefined) return view.pair(main, sub).sizeWithoutValue;
+  if (lease === undefined) return view.pair(slot, main, sub).sizeWithoutValue;
   const { index } = view.core;
   return sizeOfKeyPair(index.keyLength(slot), index.createRevision(slot), main, index.version(slot), lease);
 }
@@ -37,7 +37,7 @@ export function valueBytesOf(core: Core, key: Uint8Array): number | undefined {
 }
 
 export function leaseAt(view: ReadView, slot: number, main: number, sub: number): bigint {
-  return knownLease(view.core, slot, main, sub) ?? view.pair(main, sub).lease;
+  return knownLease(view.core, slot, main, sub) ?? view.pair(slot, main, sub).lease;
 }
 
 /** @returns immutable bytes. */

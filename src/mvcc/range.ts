@@ -10,7 +10,7 @@ import { assert, isVerified } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
 import type { Steps } from "../base/steps.ts";
 import { SortOrder, type RangeRequest, type RangeResponse } from "../wire/hot/types.ts";
-import { type Core, requireRow } from "./core.ts";
+import type { Core } from "./core.ts";
 import type { KeyRange, KeyVisitor } from "./index/key-ranges.ts";
 import { pairWithoutValue } from "./key-pairs.ts";
 import { needsSort, sortPairs } from "./range-sort.ts";
@@ -28,7 +28,7 @@ export function readKey(core: Core, request: RangeRequest, revision: number): Ra
   if (slot < 0 || !index.findAt(slot, revision)) return { kvs: noPairs, more: false, count: 0 };
   const { foundMain: main, foundSub: sub } = index;
   if (index.rowBytesAt(slot, main) > meter.bytesPerStep) return undefined;
-  const pair = request.keysOnly ? pairWithoutValue(core, rows, slot, main, sub) : requireRow(rows, main, sub);
+  const pair = request.keysOnly ? pairWithoutValue(core, rows, slot, main, sub) : core.row(rows, slot, main, sub);
   if (isVerified("assert")) checkRead(core.pair.read(pair), request, revision);
   return { kvs: [pair], more: false, count: 1 };
 }

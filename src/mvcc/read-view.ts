@@ -7,7 +7,7 @@ import type { Steps } from "../base/steps.ts";
 import { attempt, reading, readingEach, Wait, withReadAhead } from "../base/waits.ts";
 import type { BackendReader, PinnedView, RowUse } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
-import { type Core, requireRow } from "./core.ts";
+import type { Core } from "./core.ts";
 import type { KeyRange, KeyVisitor } from "./index/key-ranges.ts";
 import type { RevisionList } from "./index/revision-list.ts";
 import type { PairReader } from "./stored-pair.ts";
@@ -132,8 +132,14 @@ export class ReadView implements RowPin {
   }
 
   /** Like {@link readInSteps}, for a `visit` that reads the row at each position of `list`. */
-  readEach(list: Pick<RevisionList, "main" | "sub">, count: number, visit: (at: number) => void): Steps<void> {
-    return this.readInSteps(count, visit, (wait, at) => this.rows.readAhead(wait, list.main[at], list.sub[at]));
+  readEach(list: Pick<RevisionList, "slot" | "main" | "sub">, count: number, visit: (at: number) => void): Steps<void> {
+    return this.readInSteps(count, visit, (wait, at) =>
+      this.readAhead(wait, list.slot[at], list.main[at], list.sub[at]),
+    );
+  }
+
+  readAhead(wait: Wait, slot: number, main: number, sub: number): boolean {
+    return this.core.readAhead(this.rows, wait, slot, main, sub);
   }
 
   /** Prefetches a row, unless it is the key's newest row, for which the index has every field except the value. */
@@ -163,7 +169,7 @@ export class ReadView implements RowPin {
         let left = keysAheadMax;
         const add: KeyVisitor = (slot, main, sub) =>
           --left > 0 &&
-          (reads === "values" ? this.rows.readAhead(wait, main, sub) : this.readOldAhead(wait, slot, main, sub));
+          (reads === "values" ? this.readAhead(wait, slot, main, sub) : this.readOldAhead(wait, slot, main, sub));
         if (rangeEnd.length > 0) ranges.scan(rest, revision, add).next();
       };
       if (!(yield* reading(() => withReadAhead(() => visit(...found), readAhead))) || rangeEnd.length === 0)
@@ -173,30 +179,32 @@ export class ReadView implements RowPin {
   }
 
   /** Reads a row and charges the meter. */
-  row(main: number, sub: number, use?: RowUse): Uint8Array {
-    const row = requireRow(this.rows, main, sub, use);
+  row(slot: number, main: number, sub: number, use?: RowUse): Uint8Array {
+    const row = this.core.row(this.rows, slot, main, sub, use);
     this.core.meter.chargeBytes(row.length);
     return row;
   }
 
   /** A row for the response. A view keeps its whole page in memory, so a large response gets copies. */
-  responseRow(main: number, sub: number): Uint8Array {
-    return this.#inlineBytesLeft >= 0 ? this.row(main, sub) : new Uint8Array(this.row(main, sub, "transient"));
+  responseRow(slot: number, main: number, sub: number): Uint8Array {
+    return this.#inlineBytesLeft >= 0
+      ? this.row(slot, main, sub)
+      : new Uint8Array(this.row(slot, main, sub, "transient"));
   }
 
   /** Valid until the next row is read. */
-  pair(main: number, sub: number): PairReader {
-    return this.core.pair.read(this.row(main, sub, "transient"));
+  pair(slot: number, main: number, sub: number): PairReader {
+    return this.core.pair.read(this.row(slot, main, sub, "transient"));
   }
 
   /** The index stores the version only for a key's newest revision. */
   version(slot: number, main: number, sub: number): number {
     const { index } = this.core;
-    return index.isNewest(slot, main, sub) ? index.version(slot) : this.pair(main, sub).version;
+    return index.isNewest(slot, main, sub) ? index.version(slot) : this.pair(slot, main, sub).version;
   }
 
   createRevision(slot: number, main: number, sub: number): number {
     const { index } = this.core;
-    return index.isNewest(slot, main, sub) ? index.createRevision(slot) : this.pair(main, sub).createRevision;
+    return index.isNewest(slot, main, sub) ? index.createRevision(slot) : this.pair(slot, main, sub).createRevision;
   }
 }

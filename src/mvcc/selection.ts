@@ -4,7 +4,6 @@ import type { Steps } from "../base/steps.ts";
 import { reading, readingEach, type Wait, type Waits, withReadAhead } from "../base/waits.ts";
 import type { DeferredPairs } from "../wire/hot/types.ts";
 import { sizeOfLength, writeBytes } from "../wire/hot/wire-writer.ts";
-import { requireRow } from "./core.ts";
 import { PairMemory } from "./index/newest-pairs.ts";
 import { pairWithoutValue, sizeWithoutValue, writeWithoutValues } from "./key-pairs.ts";
 import type { ReadView } from "./read-view.ts";
@@ -65,7 +64,7 @@ export class Selection implements DeferredPairs {
       pairs.push(
         this.#keysOnly
           ? (this.#oldKeys?.get(at) ?? pairWithoutValue(view.core, view.rows, slot[at], main[at], sub[at]))
-          : view.responseRow(main[at], sub[at]),
+          : view.responseRow(slot[at], main[at], sub[at]),
       );
     };
     yield* view.readInSteps(this.length, add, this.#readAhead);
@@ -119,7 +118,7 @@ export class Selection implements DeferredPairs {
       return reading(() => withReadAhead(write, readAhead));
     }
     const write = (at: number): boolean => {
-      const row = requireRow(view.rows, this.main[at], this.sub[at], "transient");
+      const row = view.core.row(view.rows, this.slot[at], this.main[at], this.sub[at], "transient");
       memory.end = writeBytes(memory.bytes, memory.end, tag, row);
       return true;
     };
@@ -131,6 +130,6 @@ export class Selection implements DeferredPairs {
     const view = this.#view;
     return this.#keysOnly
       ? view.readOldAhead(wait, slot[at], main[at], sub[at])
-      : view.rows.readAhead(wait, main[at], sub[at]);
+      : view.readAhead(wait, slot[at], main[at], sub[at]);
   };
 }

@@ -53,6 +53,8 @@ import { WriteTxn } from "./write-txn.ts";
 export interface StoreOptions {
   /** Rows per batch of a compaction; a backend commit follows each. Default 1000 (`--compaction-batch-limit`). */
   readonly compactionBatchRows?: number;
+  /** Memory for the current rows of keys. Default 0. */
+  readonly rowCacheBytes?: number;
   /** Secret numbers for the hash of keys, from the platform's randomness. Default: fixed, for tests and tools. */
   readonly hashSeed?: HashSeed;
   /** Logs a condition that an operator should know about. The store continues. */
@@ -93,8 +95,11 @@ export class Store {
    * @throws {CorruptionError} when a row cannot be read.
    */
   static *load(rows: RowStore, leases: LeaseBook, options: StoreOptions): Steps<Store> {
-    const { hashSeed, failpoints = failpointsOff, meter = new WorkMeter() } = options;
-    const store = new Store(new Core({ rows, index: new KeyIndex(hashSeed), leases, failpoints, meter }), options);
+    const { hashSeed, rowCacheBytes, failpoints = failpointsOff, meter = new WorkMeter() } = options;
+    const store = new Store(
+      new Core({ rows, index: new KeyIndex(hashSeed), leases, failpoints, meter, rowCacheBytes }),
+      options,
+    );
     store.#bind(yield* store.#restore(store.#core, rows, leases));
     return store;
   }
@@ -116,8 +121,9 @@ export class Store {
     const { rows: ownRows, leases: ownLeases, failpoints, meter, counters, slowReaders } = this.#core;
     this.#core.isBeingReplaced = true;
     for (const reader of slowReaders) reader.pin();
-    const index = new KeyIndex(this.#options.hashSeed);
-    const core = new Core({ rows: ownRows, index, leases: ownLeases, failpoints, meter, counters });
+    const { hashSeed, rowCacheBytes } = this.#options;
+    const index = new KeyIndex(hashSeed);
+    const core = new Core({ rows: ownRows, index, leases: ownLeases, failpoints, meter, counters, rowCacheBytes });
     const unfinished = yield* this.#restore(core, rows, leases);
     return { core, unfinished };
   }
@@ -143,6 +149,7 @@ export class Store {
     this.#compaction = new Compaction(core, this.#hashes, batchRows);
     this.#bind(unfinished);
     previous.leases = noLeases;
+    previous.rowCache.clear();
     abandoned.abandon();
   }
 
@@ -376,8 +383,8 @@ export class Store {
     return this.#compaction.pendingCount;
   }
 
-  get uncommittedCompactionBatches(): number {
-    return this.#compaction.uncommittedBatches;
+  get compactionProgress(): Readonly<Pick<Compaction, "uncommittedBytes" | "workBytes">> {
+    return this.#compaction;
   }
 
   /**

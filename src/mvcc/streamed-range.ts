@@ -11,7 +11,7 @@ import { readingEach, type Wait, type Waits } from "../base/waits.ts";
 import type { PinnedView } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
 import type { RangeRequest } from "../wire/hot/types.ts";
-import { requireRow, type Core, type SlowReader } from "./core.ts";
+import type { Core, SlowReader } from "./core.ts";
 import type { KeyRange } from "./index/key-ranges.ts";
 import { RevisionList } from "./index/revision-list.ts";
 import { pairWithoutValue } from "./key-pairs.ts";
@@ -87,7 +87,7 @@ export class StreamedRange implements SlowReader {
       const { main, sub, slot } = this.#found;
       const pair = this.#keysOnly
         ? pairWithoutValue(this.#core, rows, slot[at], main[at], sub[at])
-        : requireRow(rows, main[at], sub[at], "transient");
+        : this.#core.row(rows, slot[at], main[at], sub[at], "transient");
       bytes += pair.length;
       this.#next++;
       this.remaining--;
@@ -139,7 +139,7 @@ export class StreamedRange implements SlowReader {
   #readAhead(wait: Wait, at: number): boolean {
     const { main, sub, slot } = this.#found;
     if (this.#keysOnly && this.#core.index.isNewest(slot[at], main[at], sub[at])) return true;
-    return (this.#view ?? this.#core.rows).readAhead(wait, main[at], sub[at]);
+    return this.#core.readAhead(this.#view ?? this.#core.rows, wait, slot[at], main[at], sub[at]);
   }
 
   /** Runs one step of the index scan. */

@@ -20,7 +20,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../wire/hot/types.ts";
-import { requireRow, type Core } from "./core.ts";
+import type { Core } from "./core.ts";
 import { executeRange, wholeRange } from "./range.ts";
 import { type StoreResult, ReadView } from "./read-view.ts";
 import { allRangesChecked, errorOfRange, planTxn, type TxnRules } from "./txn-plan.ts";
@@ -32,7 +32,8 @@ const notRead: RangeResponse = { kvs: [], more: false, count: 0 };
 /** The row of the key at revision `main`, or undefined. */
 export function currentRow(core: Core, key: Uint8Array, main: number, use?: RowUse): Uint8Array | undefined {
   const { index, rows } = core;
-  return core.exists(key, main) ? requireRow(rows, index.foundMain, index.foundSub, use) : undefined;
+  const slot = index.find(key);
+  return slot >= 0 && index.findAt(slot, main) ? core.row(rows, slot, index.foundMain, index.foundSub, use) : undefined;
 }
 
 /**

@@ -49,9 +49,9 @@ class Prefixes {
 
 /** @returns a comparison of two positions that needs no read. */
 export function* compareByValue(view: ReadView, pairs: Selection): Steps<(a: number, b: number) => boolean> {
-  const { main, sub, length } = pairs;
+  const { slot, main, sub, length } = pairs;
   const prefixes = new Prefixes(pairs);
-  yield* view.readEach(pairs, length, (at) => prefixes.add(at, view.pair(main[at], sub[at]).value));
+  yield* view.readEach(pairs, length, (at) => prefixes.add(at, view.pair(slot[at], main[at], sub[at]).value));
   if (prefixes.areTruncated) {
     const ranks = yield* rankValues(view, pairs, prefixes);
     return (a, b) => ranks[a] < ranks[b];
@@ -63,7 +63,7 @@ export function* compareByValue(view: ReadView, pairs: Selection): Steps<(a: num
 }
 
 /** For each position, the number of smaller values. */
-function* rankValues(view: ReadView, { main, sub, length }: Selection, prefixes: Prefixes): Steps<Uint32Array> {
+function* rankValues(view: ReadView, { slot, main, sub, length }: Selection, prefixes: Prefixes): Steps<Uint32Array> {
   const { meter } = view.core;
   const order = new Uint32Array(length);
   const ranks = new Uint32Array(length);
@@ -80,7 +80,7 @@ function* rankValues(view: ReadView, { main, sub, length }: Selection, prefixes:
     random = (Math.imul(random, 1_664_525) + 1_013_904_223) >>> 0;
     const pivot = part[Math.floor((random / 2 ** 32) * part.length)];
     let pivotValue: Uint8Array | undefined;
-    const valueAt = (position: number): Uint8Array => view.pair(main[position], sub[position]).value;
+    const valueAt = (position: number): Uint8Array => view.pair(slot[position], main[position], sub[position]).value;
     yield* view.readInSteps(
       part.length,
       (at) => {
@@ -91,7 +91,8 @@ function* rankValues(view: ReadView, { main, sub, length }: Selection, prefixes:
         signs[position] = Math.sign(prefixOrder ?? compareBytes(valueAt(position), pivotValue!));
       },
       (wait, at) =>
-        prefixes.compare(part[at], pivot) !== undefined || view.rows.readAhead(wait, main[part[at]], sub[part[at]]),
+        prefixes.compare(part[at], pivot) !== undefined ||
+        view.readAhead(wait, slot[part[at]], main[part[at]], sub[part[at]]),
     );
     let [less, greater] = [0, part.length];
     for (let at = 0; at < greater;) {

@@ -79,6 +79,7 @@ export class WriteTxn {
     this.#core.rows.putRow(main, sub, false, row);
     this.#core.meter.chargeBytes(row.length);
     const slot = index.put(existingSlot, key, main, sub, leaseId !== 0n, sizeOfRow(row));
+    this.#core.rowCache.put(slot, main, sub, row);
     if (oldLease !== leaseId) {
       if (oldLease !== 0n) this.#detach(oldLease, slot);
       // The lease was checked earlier. A lease kept by ignore_lease can be missing only if the database was already
@@ -152,6 +153,7 @@ export class WriteTxn {
     const row = pairs.encodeTombstone(key);
     rows.putRow(main, sub, true, row);
     index.tombstone(slot, main, sub, sizeOfRow(row));
+    this.#core.rowCache.retire(slot);
     if (lease !== 0n) this.#detach(lease, slot);
     this.#core.meter.chargeBytes(row.length);
     if (this.#changes === undefined) return;

@@ -137,11 +137,10 @@ export class Slicer {
 
   /** Starts a wait. When it completes, `callback` runs as one step of `operation`. */
   after(operation: string, wait: Wait, callback: () => void, share?: Share): void {
-    // oxlint-disable-next-line require-yield
-    function* step(): Steps<void> {
-      callback();
-    }
-    this.#stepAfter(wait, this.#taskOf(operation, new SteppedJob(step(), () => undefined, undefined), share));
+    this.#stepAfter(
+      wait,
+      this.#taskOf(operation, new SteppedJob(oneStep(callback), () => undefined, undefined), share),
+    );
   }
 
   /** As {@link start}, but no step runs before this returns. */
@@ -308,6 +307,11 @@ export class Slicer {
     const task = queue.take();
     if (task?.advance(task) === true) this.#enqueue(task);
   }
+}
+
+// oxlint-disable-next-line require-yield
+function* oneStep(callback: () => void): Steps<void> {
+  callback();
 }
 
 class SteppedJob<T> implements Job {

@@ -4,6 +4,7 @@
  */
 import { openSync, writeSync } from "node:fs";
 import { Wait } from "../../src/base/waits.ts";
+import { Store } from "../../src/mvcc/store.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { LayeredReader } from "../../src/storage/backend/layered-reader.ts";
 
@@ -23,6 +24,9 @@ Backend.open = async (disk, clock, log, path, options) => {
   if (options?.readOnly !== true) database = backend;
   return backend;
 };
+
+const load = Store.load.bind(Store);
+Store.load = (rows, leases, options) => load(rows, leases, { ...options, rowCacheBytes: 2 * pageCacheBytes });
 
 function countMisses(method: keyof LayeredReader, kind: string): void {
   const read = Reflect.get(LayeredReader.prototype, method) as (...args: unknown[]) => unknown;

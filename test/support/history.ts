@@ -11,7 +11,8 @@ export function* historyOf(store: Store, from: number): Generator<[change: Chang
     for (let next: Revision | undefined = { main: from, sub: 0 }; next !== undefined;) {
       const chunk: ChangeChunk = runToCompletion(history.read(next, store.currentRevision + 1));
       next = chunk.next;
-      for (const change of chunk.changes) yield [change, history.previous(change)];
+      for (const change of chunk.changes)
+        yield [{ ...change, key: change.key.slice(), kv: change.kv.slice() }, history.previous(change)];
     }
   } finally {
     history.release();

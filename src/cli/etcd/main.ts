@@ -1,6 +1,7 @@
 /** Entry point of `etcd`: parses the command line, runs the member and handles its exit. */
 import { existsSync } from "node:fs";
 import { setVerify } from "../../base/assert.ts";
+import { setPoisoning } from "../../base/buffer-pool.ts";
 import { asError } from "../../base/errors.ts";
 import { redactArguments } from "../../base/redact.ts";
 import type { Failpoints } from "../../base/failpoints.ts";
@@ -40,6 +41,7 @@ import { versionText } from "../../embed/version.ts";
 async function serve(args: readonly string[]): Promise<void> {
   enlargeThreadPool();
   setVerify(process.env["ETCD_VERIFY"]);
+  setPoisoning(process.env["QUORATE_POISON_BUFFERS"] === "1");
   raiseEventLoopPriority();
   const manager = serviceManager();
   const settings = readSettings(args);

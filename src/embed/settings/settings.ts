@@ -3,6 +3,7 @@
  * feature gates and derived defaults. With a file, flags and variables are ignored. Setting both a flag and its
  * variable is an error.
  */
+import { totalmem } from "node:os";
 import { messageOf } from "../../base/errors.ts";
 import { type NamedUrls, parseUrlsMap } from "../../membership/peer-urls.ts";
 import { newestVersion, toMinor, defaultVersion } from "../../membership/version.ts";
@@ -213,7 +214,7 @@ function toMemberConfig(values: FlagValues, gates: GateValues, memoryLimit: Memo
     backendBatchIntervalMs: values["backend-batch-interval"] || 100,
     backendBatchLimit: values["backend-batch-limit"] || 10_000,
     bootstrapDefragThresholdMegabytes: values["bootstrap-defrag-threshold-megabytes"],
-    memory: memoryBudget(memoryLimit.bytes),
+    memory: memoryBudget(memoryLimit.bytes, totalmem()),
     unsafeNoFsync: values["unsafe-no-fsync"],
     maxRequestBytes: values["max-request-bytes"],
     maxTxnOps: values["max-txn-ops"],

@@ -66,6 +66,7 @@ export function* openState(
   });
   const store = yield* Store.load(backend, lessor, {
     meter: slicerOf(platform.clock).meter,
+    rowCacheBytes: config.memory.rowCacheBytes,
     compactionBatchRows: config.compactionBatchLimit,
     hashSeed,
     warn: (message, fields) => storeLog.warn(message, fields),

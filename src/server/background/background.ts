@@ -8,6 +8,7 @@ import type { MemberState } from "../apply/state.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import type { Veto } from "../consensus/proposals.ts";
 import { startAutoCompaction } from "./auto-compaction.ts";
+import { CompactionDebt } from "./compaction-debt.ts";
 import { CompactionLoop } from "./compaction-loop.ts";
 import { LeaseExpiry } from "./lease-expiry.ts";
 import { Snapshotter } from "./snapshotter.ts";
@@ -76,8 +77,20 @@ export class Background {
       isCaughtUp: () => consensus.isCaughtUp,
       whenApplied: () => consensus.whenApplied(),
     });
-    this.compactions = new CompactionLoop({ store, clock, log, backend, pauseMs: config.compactionSleepIntervalMs });
     const limitBytes = state.quota.limitBytes - state.quota.reserveBytes;
+    const onCapacity = (): void => parts.base.scheduler.schedule();
+    const debt = new CompactionDebt({ store, backend, clock, quotaBytes: limitBytes, onCapacity });
+    consensus.admitProposals = () => debt.admit();
+    const { compactionSleepIntervalMs: pauseMs, memory } = config;
+    this.compactions = new CompactionLoop({
+      store,
+      clock,
+      log,
+      backend,
+      pauseMs,
+      debt,
+      writeBufferBytes: memory.writeBufferBytes,
+    });
     this.usage = new UsageMonitor({ store, clock, backend, limitBytes });
     this.#autoCompaction = startAutoCompaction(config.autoCompaction, {
       clock,

@@ -1,6 +1,6 @@
 /**
  * Runs the store's compactions in the background, one slice per event loop iteration. It pauses after each batch
- * (`--compaction-sleep-interval`), so that requests and commits can run.
+ * (`--compaction-sleep-interval`), so that requests and commits can run, unless it is behind the writes (compaction-debt.ts).
  */
 import { slicerOf } from "../../platform/slicer.ts";
 import { formatDuration } from "../../base/duration.ts";
@@ -12,9 +12,14 @@ import type { Clock, Timer } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { CompactionMetrics } from "../contract/compaction-metrics.ts";
+import type { CompactionDebt } from "./compaction-debt.ts";
 
-/** Target duration of a slice. The slice size adapts to it. */
+/** Target duration of a slice, and the longest of one of its steps. The step size adapts to it. */
 const SLICE_MS = 1;
+/** In debt, a slice may take as long as the other work since the last one, up to this. */
+const SLICE_IN_DEBT_MS_MAX = 8;
+/** Also bounds a slice in virtual time, where work takes no time. */
+const STEPS_PER_MS_MAX = 4;
 const UNITS_PER_SLICE_MIN = 32;
 const UNITS_PER_SLICE_MAX = 2_000;
 /** If other work took longer than this since the last slice, the compaction pauses before the next slice. */
@@ -25,15 +30,18 @@ const PAUSE_FACTOR = 2;
 const UNPAUSED_WORK_MS = 5;
 const BACKEND_POLL_MS = 20;
 /** A deletion takes a few bytes of the write buffer, but its commit holds the whole leaf in memory, as read and as rewritten. */
-const UNCOMMITTED_BATCHES_MAX = 8;
+const UNCOMMITTED_BYTES_MAX = 6 << 20;
 
 export interface CompactionLoopOptions {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly backend: Pick<Backend, "size" | "sizeInUse" | "overloaded" | "isDefragmenting">;
+  readonly backend: Pick<Backend, "size" | "sizeInUse" | "isDefragmenting">;
   /** `--compaction-sleep-interval`. */
   readonly pauseMs: number;
+  readonly debt: CompactionDebt;
+  /** In debt, a commit may rewrite as much as the writes in it add. */
+  readonly writeBufferBytes: number;
 }
 
 export class CompactionLoop {
@@ -42,6 +50,8 @@ export class CompactionLoop {
   readonly #backend: CompactionLoopOptions["backend"];
   readonly #clock: Clock;
   readonly #pauseMs: number;
+  readonly #debt: CompactionDebt;
+  readonly #uncommittedInDebtBytesMax: number;
   #unitsPerSlice = 256;
   #isScheduled = false;
   #isStopped = false;
@@ -52,6 +62,8 @@ export class CompactionLoop {
   #workedMs = 0;
   /** Monotonic time at which the next slice began waiting. */
   #scheduledAtMs = 0;
+  /** Monotonic time at which the last slice ended. */
+  #sliceEndMs = 0;
   /** Time yielded to other work since the last pause between batches. */
   #pausedMs = 0;
   /** Monotonic time of the first slice; undefined while there is nothing to do. */
@@ -59,12 +71,14 @@ export class CompactionLoop {
   /** The store's count of compacted rows at the end of the previous compaction. */
   #rowsBefore = 0;
 
-  constructor({ store, clock, log: logger, backend, pauseMs }: CompactionLoopOptions) {
+  constructor({ store, clock, log: logger, backend, pauseMs, debt, writeBufferBytes }: CompactionLoopOptions) {
     const log = logger.withCaller("server/background/compaction-loop.ts");
     this.#store = store;
     this.#backend = backend;
     this.#clock = clock;
     this.#pauseMs = pauseMs;
+    this.#debt = debt;
+    this.#uncommittedInDebtBytesMax = Math.max(writeBufferBytes / 2, UNCOMMITTED_BYTES_MAX);
     store.onWork = () => this.#schedule();
     store.onCompacted = (revision) => {
       store.counters.lastCompactionSeconds = clock.now() / 1000;
@@ -100,6 +114,7 @@ export class CompactionLoop {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
+    this.#debt.clear();
   }
 
   #schedule(): void {
@@ -111,7 +126,7 @@ export class CompactionLoop {
 
   readonly #resume = (): void => {
     const otherWorkMs = this.#clock.monotonic() - this.#scheduledAtMs;
-    if (otherWorkMs < OTHER_WORK_MS || this.#workedMs < UNPAUSED_WORK_MS) this.#step();
+    if (otherWorkMs < OTHER_WORK_MS || this.#workedMs < UNPAUSED_WORK_MS || this.#debt.isBehind) this.#step();
     else this.#pause(this.#tookMs * PAUSE_FACTOR);
   };
 
@@ -123,18 +138,17 @@ export class CompactionLoop {
   readonly #step = (): void => {
     this.#isScheduled = false;
     if (this.#isStopped) return;
-    // Deletions would accumulate in memory.
-    const isAhead = this.#store.uncommittedCompactionBatches >= UNCOMMITTED_BATCHES_MAX;
-    if (this.#store.pendingCompactions > 0 && (isAhead || this.#backend.overloaded || this.#backend.isDefragmenting)) {
+    if (this.#store.pendingCompactions > 0 && this.#backend.isDefragmenting) {
+      this.#debt.clear();
       this.#isScheduled = true;
       this.#timer = this.#clock.setTimer(this.#step, BACKEND_POLL_MS);
       return;
     }
-    if (this.#store.isCompactionReading) return;
-    const result = this.#measuredStep();
-    if (result === "idle") return;
+    if (this.#store.isCompactionReading || this.#isAheadOfCommits) return;
+    const result = this.#slice();
+    if (result === "idle") return this.#debt.clear();
     if (result instanceof Wait) return result.begin(() => this.#schedule());
-    if (result === "more" || this.#pausedMs >= this.#pauseMs) this.#schedule();
+    if (result === "more" || this.#pausedMs >= this.#pauseMs || this.#debt.isBehind) this.#schedule();
     else {
       this.#isScheduled = true;
       this.#pause(this.#pauseMs - this.#pausedMs);
@@ -142,18 +156,40 @@ export class CompactionLoop {
     if (result === "pause") this.#pausedMs = 0;
   };
 
+  /** The store reports work when a commit ends. */
+  get #isAheadOfCommits(): boolean {
+    const bytesMax = this.#debt.isBehind ? this.#uncommittedInDebtBytesMax : UNCOMMITTED_BYTES_MAX;
+    return this.#store.compactionProgress.uncommittedBytes >= bytesMax;
+  }
+
+  #slice(): StepResult {
+    const { isBehind } = this.#debt;
+    const otherWorkMs = this.#clock.monotonic() - this.#sliceEndMs;
+    const budgetMs = isBehind ? Math.min(Math.max(otherWorkMs, SLICE_MS), SLICE_IN_DEBT_MS_MAX) : SLICE_MS;
+    this.#tookMs = 0;
+    for (let steps = 1; ; steps++) {
+      const result = this.#measuredStep();
+      const canContinue = result === "more" || (result === "pause" && isBehind && !this.#isAheadOfCommits);
+      if (!canContinue || this.#tookMs >= budgetMs || steps >= budgetMs * STEPS_PER_MS_MAX) return result;
+    }
+  }
+
   #measuredStep(): StepResult {
-    const { isCompactingIndex, pendingCompactions } = this.#store;
+    const { isCompactingIndex, pendingCompactions, compactionProgress } = this.#store;
+    const { workBytes } = compactionProgress;
     const startedMs = this.#clock.monotonic();
     if (pendingCompactions > 0) this.#startedMs ??= startedMs;
     const result = this.#store.stepCompaction(this.#unitsPerSlice);
     if (pendingCompactions === 0) return result;
     const endedMs = this.#clock.monotonic();
-    this.#tookMs = endedMs - startedMs;
-    slicerOf(this.#clock).charge("compaction", this.#tookMs);
-    this.#workedMs += this.#tookMs;
-    this.#adapt(this.#tookMs);
-    (isCompactingIndex ? this.metrics.indexPauseMs : this.metrics.rowsPauseMs).observe(endedMs - startedMs);
+    const tookMs = endedMs - startedMs;
+    this.#sliceEndMs = endedMs;
+    this.#tookMs += tookMs;
+    this.#workedMs += tookMs;
+    slicerOf(this.#clock).charge("compaction", tookMs);
+    this.#debt.repay(compactionProgress.workBytes - workBytes);
+    this.#adapt(tookMs);
+    (isCompactingIndex ? this.metrics.indexPauseMs : this.metrics.rowsPauseMs).observe(tookMs);
     if (this.#store.pendingCompactions === 0) {
       this.metrics.totalMs.observe(endedMs - (this.#startedMs ?? startedMs));
       this.#startedMs = undefined;

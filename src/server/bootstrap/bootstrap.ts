@@ -339,6 +339,7 @@ async function openBackend({ config, platform, dirs, lock, onFatal }: Context): 
     batchIntervalMs: config.backendBatchIntervalMs,
     batchLimit: config.backendBatchLimit,
     pageCacheBytes: config.memory.pageCacheBytes,
+    stagedBytes: config.memory.stagedBytes,
     keepsBranches: true,
     bufferBytesMax: config.memory.writeBufferBytes,
     noSync: config.unsafeNoFsync,

@@ -63,6 +63,8 @@ export class Consensus {
   readonly proposals: Proposals;
   readonly reads: ReadIndex;
   readonly backlog: LogBacklog;
+  /** Limits the bytes of proposals in flight. Its owner schedules a cycle when the limit rises. */
+  admitProposals = (): number => Infinity;
   readonly #parts: ConsensusParts;
   readonly #scheduler: ReadyScheduler;
   readonly #leaderLease: LeaderLease;
@@ -94,7 +96,7 @@ export class Consensus {
       timeoutMs,
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
-      capacity: () => (this.backlog.isFull ? 0 : backend.bufferCapacity),
+      capacity: () => (this.backlog.isFull ? 0 : Math.min(backend.bufferCapacity, this.admitProposals())),
       waitForCapacity: () => this.#scheduleFlushRetry(),
     });
     const { node } = this;

@@ -7,6 +7,10 @@ const runtimeBytes = 64 * MiB;
 const shares = {
   /** Database pages. */
   pageCacheBytes: { divisor: 16, min: 2, max: 64, unlimited: 24 },
+  /** Pages being read, read ahead, or read recently. */
+  stagedBytes: { divisor: 64, min: 4, max: 16, unlimited: 16 },
+  /** Released buffers that are kept for reuse. */
+  pooledBytes: { divisor: 64, min: 4, max: 32, unlimited: 24 },
   /** Applied Raft entries kept for lagging followers. */
   raftLogBytes: { divisor: 8, min: 4, max: 128, unlimited: 64 },
   /** The same while a follower receives a snapshot, after which it needs them. */
@@ -27,13 +31,23 @@ const shares = {
   garbageBytes: { divisor: 12, min: 8, max: 128, unlimited: 32 },
 } as const;
 
-export type MemoryBudget = { readonly [Part in keyof typeof shares]: number };
+/** The row cache gets a quarter of what the limit has beyond `after`, or without a limit a small part of the machine. */
+const rowCache = { after: 448, divisor: 4, machineDivisor: 128, min: 1, max: 8192 } as const;
+
+export type MemoryBudget = { readonly [Part in keyof typeof shares | "rowCacheBytes"]: number };
 
 /** The rest of the limit is left for the key index, leases and watchers, whose size depends on the data. */
-export function memoryBudget(limitBytes: number | undefined): MemoryBudget {
+export function memoryBudget(limitBytes: number | undefined, machineBytes = 0): MemoryBudget {
   const parts = Object.entries(shares).map(([name, { divisor, min, max, unlimited }]) => {
     const share = limitBytes === undefined ? unlimited : Math.floor((limitBytes - runtimeBytes) / divisor / MiB);
     return [name, Math.min(Math.max(share, min), max) * MiB];
   });
-  return Object.fromEntries(parts) as MemoryBudget;
+  return { ...Object.fromEntries(parts), rowCacheBytes: rowCacheBytes(limitBytes, machineBytes) } as MemoryBudget;
+}
+
+function rowCacheBytes(limitBytes: number | undefined, machineBytes: number): number {
+  const { after, divisor, machineDivisor, min, max } = rowCache;
+  const usableBytes = Math.min(limitBytes ?? 0, machineBytes || Infinity);
+  const share = limitBytes === undefined ? machineBytes / MiB / machineDivisor : (usableBytes / MiB - after) / divisor;
+  return Math.min(Math.max(Math.floor(share), min), max) * MiB;
 }

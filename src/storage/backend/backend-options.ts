@@ -9,6 +9,8 @@ export interface BackendOptions {
   readonly batchLimit?: number;
   /** Maximum bytes of database pages kept in memory. Default 64 MiB. */
   readonly pageCacheBytes?: number;
+  /** See `BoltOptions`. */
+  readonly stagedBytes?: number;
   /** For random reads: see `BoltOptions`. */
   readonly keepsBranches?: boolean;
   /** `overloaded` is true once this many bytes are buffered. Default 64 MiB. */

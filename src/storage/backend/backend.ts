@@ -153,6 +153,10 @@ export class Backend implements BackendReader {
     this.#buffers.reader.scanRows(from, to, visit, mode);
   }
 
+  discardStaged(): void {
+    this.#buffers.reader.discardStaged();
+  }
+
   lastRow(): RowPosition | undefined {
     return this.#buffers.reader.lastRow();
   }
@@ -275,6 +279,7 @@ export class Backend implements BackendReader {
     const tx = this.#file.db.begin(false);
     this.#pins++;
     try {
+      tx.discardStaged();
       return await slicerOf(this.#clock).pace("database hash").run(hashBuckets(tx.uncached(), ignore));
     } finally {
       this.#pins--;

@@ -77,6 +77,8 @@ export interface BackendReader {
    * Visits the rows of `[from, to)` in order; `to` undefined = to the end. The visitor must not write to the backend.
    */
   scanRows(from: RowPosition, to: RowPosition | undefined, visit: RowVisitor, mode?: ScanMode): void;
+  /** Call before the first part of an `uncached` scan, so that it does not see bytes that were read earlier. */
+  discardStaged?(): void;
   /** The position of the newest row, or undefined when there is none. */
   lastRow(): RowPosition | undefined;
   /** A view of a value in a bucket other than `key`. */

@@ -103,6 +103,10 @@ export class LayeredReader implements BackendReader {
     }
   }
 
+  discardStaged(): void {
+    this.#tree.tx.discardStaged();
+  }
+
   lastRow(): RowPosition | undefined {
     let last = this.#lastTreeRow();
     for (const [depth, { buffer, rows }] of this.#layers.entries()) {

@@ -8,16 +8,15 @@
  * for leaves that a full cache does not admit.
  */
 import { copyShortLived } from "../../base/bytes.ts";
-import { withReadAhead } from "../../base/waits.ts";
 import { bucketElement, elementSize, PageFlag, pageHeaderSize } from "../bbolt/format.ts";
 import type { Tx } from "../bbolt/tx.ts";
 import type { RowUse } from "./bucket.ts";
 import { readRowCounter, rowKeySize, tombstoneKeySize } from "./row-key.ts";
 
-/** A smaller leaf is as fast to read in full. */
-const largePages = 4;
-/** The rest of a run of up to this many pages is read ahead. */
-const smallRunPages = 16;
+/** The page cache is for leaves of small rows, of which a reader often needs several. */
+const largePages = 2;
+/** Copying a smaller value into a shared slab costs less than allocating a buffer. */
+const copiedBytesMax = 8 << 10;
 
 export class LeafOnDisk {
   readonly #tx: Tx;
@@ -59,14 +58,6 @@ export class LeafOnDisk {
    * @returns undefined if the leaf is small or corrupt and needs the ordinary lookup.
    */
   row(id: number, first: number, main: number, sub: number, use: RowUse): Uint8Array | undefined {
-    return withReadAhead(
-      () => this.#row(id, first, main, sub, use),
-      // The search would otherwise wait for one key after the other.
-      (wait) => void (this.#words[3] < smallRunPages && this.#tx.readAhead(wait, id)),
-    );
-  }
-
-  #row(id: number, first: number, main: number, sub: number, use: RowUse): Uint8Array | undefined {
     const skipsCache = use === "last" || !this.#tx.admitsToCache();
     if (!this.#find(id, first, main, sub, skipsCache ? 1 : largePages)) return undefined;
     const end = this.#valueAt + this.#valueSize;
@@ -74,12 +65,13 @@ export class LeafOnDisk {
       return use === "kept"
         ? copyShortLived(this.#firstPage.subarray(this.#valueAt, end))
         : this.#firstPage.subarray(this.#valueAt, end);
-    const value = this.#memory(this.#valueSize, use !== "kept");
-    return this.#tx.readPart(id, this.#valueAt, value) ? value : undefined;
+    const isReused = use !== "kept" || this.#valueSize <= copiedBytesMax;
+    const value = isReused ? this.#memory(this.#valueSize) : new Uint8Array(this.#valueSize);
+    if (!this.#tx.readPart(id, this.#valueAt, value)) return undefined;
+    return use === "kept" && isReused ? copyShortLived(value) : value;
   }
 
-  #memory(size: number, isTransient: boolean): Uint8Array {
-    if (!isTransient) return new Uint8Array(size);
+  #memory(size: number): Uint8Array {
     if (this.#value.length < size) this.#value = new Uint8Array(size);
     return this.#value.subarray(0, size);
   }

@@ -15,6 +15,7 @@ export function boltOptions(options: BackendOptions, initialMmapSize: number): B
     initialMmapSize,
     readOnly: options.readOnly === true,
     noSync: options.noSync === true,
+    stagedBytes: options.stagedBytes,
     keepsBranches: options.keepsBranches === true,
     ...(options.pageCacheBytes === undefined ? {} : { pageCacheBytes: options.pageCacheBytes }),
   };

@@ -8,18 +8,19 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
-import { reading, type Wait } from "../../base/waits.ts";
+import { reading, type Wait, withReadAhead } from "../../base/waits.ts";
 import { type AppendSource, LeafAppender } from "./append.ts";
 import { BucketError } from "./bucket-error.ts";
 import { decodeBucketHeader, encodeBucketHeader, encodeInlineBucket, isInlineable, nameOf } from "./bucket-header.ts";
 import { Cursor, type CursorSource, type PageSource } from "./cursor.ts";
 import { bucketElement, keySizeMax, treeDepthMax, valueSizeMax } from "./format.ts";
 import { needSeparateLeaves, Node } from "./node.ts";
-import { childIndexFor, type Elements, Page } from "./page.ts";
+import { childIndexFor, compareKeys, type Elements, Page } from "./page.ts";
 import type { Tx } from "./tx.ts";
 
 /** Default fill factor of a split page. */
 const fillPercentDefault = 0.5;
+const siblingsAheadMax = 512;
 
 export class Bucket implements CursorSource {
   readonly #tx: Tx;
@@ -166,8 +167,9 @@ export class Bucket implements CursorSource {
     return scan === undefined ? this.#tx.page(page) : scan.page(page);
   }
 
-  readAhead(wait: Wait, branch: Elements, from: number): void {
-    this.#tx.readChildrenAhead(wait, branch, from);
+  readAhead(wait: Wait, branch: Elements, from: number, isScan: boolean): void {
+    const purpose = isScan ? "scan" : "lookup";
+    for (let at = from; at < branch.count && this.#tx.readAhead(wait, branch.childAt(at), purpose);) at++;
   }
 
   corrupt(elements: Elements, what: string): never {
@@ -270,8 +272,8 @@ export class Bucket implements CursorSource {
   *rebalance(): Steps<void> {
     const candidates = [...this.#nodes.values()];
     if (this.#rootNode !== undefined) candidates.push(this.#rootNode);
-    for (const node of candidates) {
-      if (node.unbalanced) yield* this.#rebalanceNode(node);
+    for (const [at, node] of candidates.entries()) {
+      if (node.unbalanced) yield* this.#rebalanceNode(node, (wait) => this.#readSiblingsAhead(wait, candidates, at));
       yield;
     }
     for (const bucket of this.#buckets.values()) yield* bucket.rebalance();
@@ -301,11 +303,12 @@ export class Bucket implements CursorSource {
 
   *#spillNode(node: Node): Steps<void> {
     // Spill in key order, so that a child's new first key cannot collide with the old key of a later sibling.
-    node.children.sort((a, b) => Buffer.compare(a.keys[0], b.keys[0]));
+    node.children.sort((a, b) => compareKeys(a.keys[0], b.keys[0]));
     for (const child of node.children) yield* this.#spillNode(child);
     node.children = [];
     const tx = this.#tx;
     const ends = node.splitPoints(tx.pageSize, this.splitThreshold);
+    const isCold = tx.isBorrowed(node.page);
     this.#release(node);
     if (ends.length > 1 && node.parent === undefined) node.parent = new Node(false, 0, undefined);
     let from = 0;
@@ -313,6 +316,7 @@ export class Bucket implements CursorSource {
       const id = tx.writeRun(node.sizeOf(from, to), (bytes, page, overflow) =>
         node.write(bytes, 0, page, overflow, from, to),
       );
+      if (isCold) tx.markCold(id);
       if (from === 0) node.page = id;
       if (node.parent !== undefined) {
         const firstKey = node.keys[from];
@@ -328,19 +332,33 @@ export class Bucket implements CursorSource {
     return Math.floor(this.#tx.pageSize * Math.min(Math.max(this.fillPercent, 0.1), 1));
   }
 
-  *#rebalanceNode(node: Node): Steps<void> {
+  #readSiblingsAhead(wait: Wait, nodes: readonly Node[], from: number): void {
+    for (const node of nodes.slice(from, from + siblingsAheadMax)) {
+      const { parent } = node;
+      if (!node.unbalanced || node.count === 0 || parent === undefined || parent.count < 2 || !this.#isSmall(node))
+        continue;
+      const sibling = siblingOf(parent, childIndexFor(parent, node.key ?? node.keys[0]));
+      if (!this.#nodes.has(sibling) && !this.#tx.readAhead(wait, sibling, "deletion")) return;
+    }
+  }
+
+  #isSmall(node: Node): boolean {
+    const sizeMin = Math.floor(Math.floor(this.#tx.pageSize * this.fillPercent) / 2);
+    return node.count <= (node.isLeaf ? 1 : 2) || node.sizeOf() <= sizeMin;
+  }
+
+  *#rebalanceNode(node: Node, readAhead: (wait: Wait) => void): Steps<void> {
     let next: Node | undefined = node;
     while (next?.unbalanced === true) {
       const current: Node = next;
-      next = yield* reading(() => this.#mergeIfSmall(current));
+      next = yield* reading(() => withReadAhead(() => this.#mergeIfSmall(current), readAhead));
       current.unbalanced = false;
     }
   }
 
   /** Can be repeated after it had to wait for a page. @returns the parent when it lost an element and must be rebalanced. */
   #mergeIfSmall(node: Node): Node | undefined {
-    const sizeMin = Math.floor(Math.floor(this.#tx.pageSize * this.fillPercent) / 2);
-    if (node.sizeOf() > sizeMin && node.count > (node.isLeaf ? 1 : 2)) return undefined;
+    if (!this.#isSmall(node)) return undefined;
     const parent = node.parent;
     if (parent === undefined) {
       this.#collapseRoot(node);
@@ -353,9 +371,10 @@ export class Bucket implements CursorSource {
     // An only child cannot merge. bbolt panics here; quorate tolerates such a file.
     if (parent.count < 2) return undefined;
     const index = childIndexFor(parent, node.key ?? node.keys[0]);
+    const sibling = siblingOf(parent, index);
     // Do not move an adjacent large row.
-    if (node.isLeaf && needSeparateLeaves(0, this.#sizeOfLeaf(parent.pages[index === 0 ? 1 : index - 1])))
-      return undefined;
+    if (node.isLeaf && needSeparateLeaves(0, this.#sizeOfLeaf(sibling))) return undefined;
+    if (node.isLeaf && !this.#nodes.has(sibling)) this.#tx.borrow(sibling);
     const left = index === 0 ? node : this.#childNode(parent, index - 1);
     const right = index === 0 ? this.#childNode(parent, 1) : node;
     left.absorb(right);
@@ -480,4 +499,9 @@ export class Bucket implements CursorSource {
     if (node !== undefined) this.#release(node);
     else this.#tx.free(id);
   }
+}
+
+/** The page with which the child at `index` merges. */
+function siblingOf(parent: Node, index: number): number {
+  return parent.pages[index === 0 ? 1 : index - 1];
 }

@@ -16,7 +16,7 @@ export interface CursorSource {
   /** @param scan - the read-ahead source, once the cursor has become a long scan. */
   childElements(page: number, scan: PageSource | undefined): Elements;
   /** Prefetches the children of a branch, from index `from` on, as part of `wait`. */
-  readAhead(wait: Wait, branch: Elements, from: number): void;
+  readAhead(wait: Wait, branch: Elements, from: number, isScan: boolean): void;
   /** @throws {CorruptionError} always. */
   corrupt(leaf: Elements, what: string): never;
   /** Read-ahead for a long scan; undefined inside a write transaction. */
@@ -175,7 +175,7 @@ export class Cursor {
     try {
       return this.#source.childElements(branch.childAt(index), this.#scan);
     } catch (thrown) {
-      if (thrown instanceof Wait) this.#source.readAhead(thrown, branch, index);
+      if (thrown instanceof Wait) this.#source.readAhead(thrown, branch, index, this.#scan !== undefined);
       throw thrown;
     }
   }

@@ -12,11 +12,13 @@ import { isBlank } from "./blank-file.ts";
 import type { ScanSource } from "./cursor.ts";
 import { defaultPageSize, encodeNewFile, type Meta, PageFlag, pageHeaderSize } from "./format.ts";
 import { Freelist } from "./freelist.ts";
+import { loadPage } from "./load-page.ts";
 import { readMeta, restoreAdvice } from "./meta-pages.ts";
 import { PageCache } from "./page-cache.ts";
-import { Page, findPageCorruption } from "./page.ts";
+import type { Page } from "./page.ts";
 import { reachablePages } from "./reachable.ts";
 import { ReadAhead } from "./read-ahead.ts";
+import { RunLengths } from "./run-lengths.ts";
 import { StagedFile } from "./staged-file.ts";
 import type { TxHost } from "./tx-host.ts";
 import { Tx } from "./tx.ts";
@@ -33,6 +35,8 @@ export interface BoltOptions {
   readonly noSync?: boolean;
   /** Maximum bytes of pages kept in memory. Default 64 MiB. */
   readonly pageCacheBytes?: number;
+  /** Maximum bytes of recent reads and read-ahead, if the page cache is as large. Default 4 MiB. */
+  readonly stagedBytes?: number | undefined;
   /** Caches branch pages in addition, up to {@link branchShare} of the database, so that a lookup reads only its leaf. */
   readonly keepsBranches?: boolean;
   /** Page size of a new file (a power of two). Default 4096. */
@@ -46,8 +50,7 @@ export interface BoltOptions {
 const pageCacheBytesDefault = 64 << 20;
 /** A branch page has about a hundred children. */
 const branchShare = 0.01;
-/** Staged reads get as much memory as the page cache, up to this. */
-const stagedBytesMax = 4 << 20;
+const stagedBytesDefault = 4 << 20;
 /** Once the mapping is larger than this, the file grows by this much more than is needed. */
 const growBytes = 16 << 20;
 /**
@@ -144,7 +147,10 @@ export class BoltDb {
   /** Reads an existing database in steps. Takes ownership of `file`, and closes it if a step throws. */
   static *load(file: DiskFile, size: number, path: string, options: BoltOptions): Steps<BoltDb> {
     try {
-      const reads = new StagedFile(file, Math.min(options.pageCacheBytes ?? pageCacheBytesDefault, stagedBytesMax));
+      const reads = new StagedFile(
+        file,
+        Math.min(options.pageCacheBytes ?? pageCacheBytesDefault, options.stagedBytes ?? stagedBytesDefault),
+      );
       const meta = yield* reading(() => readMeta(reads, file.path));
       const db = new BoltDb({ file, reads, size }, path, options, meta);
       db.#checkBounds();
@@ -270,6 +276,7 @@ export class BoltDb {
     return {
       file: this.#file,
       reads: this.#reads,
+      runs: new RunLengths(),
       cache: this.#cache,
       storesFreelist: this.#options.storeFreelist === true,
       syncs: this.#options.noSync !== true,
@@ -277,8 +284,9 @@ export class BoltDb {
       freelist: new Freelist(),
       page: (id, highWater, firstPage) => this.#page(id, highWater, firstPage),
       readAhead: (highWater, isTransient) => this.#readAhead(highWater, isTransient),
+      loadInto: (arena, id, highWater) => loadPage(this.#host, id, highWater, undefined, arena),
       uncached: {
-        page: (id, highWater, firstPage) => this.#load(id, highWater, firstPage),
+        page: (id, highWater, firstPage) => loadPage(this.#host, id, highWater, firstPage),
         readAhead: (highWater, isTransient) => this.#readAhead(highWater, isTransient, false),
       },
       freelistRun: (id) => this.#freelistHeader(id).run,
@@ -315,7 +323,7 @@ export class BoltDb {
   #page(id: number, highWater: number, firstPage?: Uint8Array): Page {
     const cached = this.#cache.get(id);
     if (cached !== undefined) return cached;
-    const page = this.#load(id, highWater, firstPage);
+    const page = loadPage(this.#host, id, highWater, firstPage);
     this.#cache.add(page);
     return page;
   }
@@ -323,40 +331,20 @@ export class BoltDb {
   #readAhead(highWater: number, isTransient: boolean, usesCache = true): ScanSource {
     return new ReadAhead({
       file: this.#reads,
+      runs: this.#host.runs,
       pageSize: this.#host.meta.pageSize,
       highWater,
       cached: (id) => (usesCache ? this.#cache.get(id) : undefined),
-      load: (id) => (usesCache ? this.#loadBypassingCache(id, highWater) : this.#load(id, highWater)),
+      load: (id) => (usesCache ? this.#loadBypassingCache(id, highWater) : loadPage(this.#host, id, highWater)),
       isTransient,
     });
   }
 
   /** Branch pages are still cached, because a scan revisits them. */
   #loadBypassingCache(id: number, highWater: number): Page {
-    const page = this.#load(id, highWater);
+    const page = loadPage(this.#host, id, highWater);
     if (!page.isLeaf) this.#cache.add(page);
     return page;
-  }
-
-  #load(id: number, highWater: number, firstPage?: Uint8Array): Page {
-    const { pageSize } = this.#host.meta;
-    if (!(id >= 2 && id < highWater)) this.#corrupt(`a reference to page ${id}, outside [2, ${highWater})`);
-    if (firstPage === undefined) this.#reads.readable(id * pageSize, pageSize, pageSize);
-    let bytes: Uint8Array = new Uint8Array(pageSize);
-    if (firstPage !== undefined) bytes.set(firstPage);
-    else if (this.#reads.readSync(bytes, id * pageSize) < pageSize) this.#corrupt("the file ends inside the page", id);
-    const words = new Uint32Array(bytes.buffer);
-    if (words[0] + words[1] * 0x1_0000_0000 !== id) this.#corrupt(`the page header has ID ${words[0]}`, id);
-    const run = words[3] + 1;
-    if (id + run > highWater) this.#corrupt(`a run of ${run} pages goes beyond page ${highWater}`, id);
-    if (run > 1) {
-      this.#reads.readable(id * pageSize, run * pageSize, run * pageSize);
-      bytes = new Uint8Array(run * pageSize);
-      if (this.#reads.readSync(bytes, id * pageSize) < bytes.length) this.#corrupt("the file ends inside the page", id);
-    }
-    const problem = findPageCorruption(bytes, new Uint32Array(bytes.buffer), 0, bytes.length);
-    if (problem !== undefined) this.#corrupt(problem, id);
-    return new Page(id, bytes);
   }
 
   #corrupt(what: string, page?: number): never {
@@ -390,6 +378,7 @@ export class BoltDb {
     const scan = this.#readAhead(highWater, true);
     const reachable = yield* reachablePages({
       file: this.#reads,
+      runs: this.#host.runs,
       meta: this.#host.meta,
       page: (id) => this.#page(id, highWater),
       transientPage: (id) => scan.page(id),

@@ -7,11 +7,14 @@ import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
 import { bucketElement, type Meta, PageFlag, pageHeaderSize, treeDepthMax } from "./format.ts";
 import { type Page, findPageCorruption } from "./page.ts";
+import type { RunLengths } from "./run-lengths.ts";
 import type { StagedFile } from "./staged-file.ts";
 
 export interface ReachableOptions {
   readonly file: StagedFile;
   readonly meta: Meta;
+  /** Receives the length of each used run. */
+  readonly runs: RunLengths;
   page(id: number): Page;
   /** Like `page`, but a leaf is valid only until the next call and is not cached. */
   transientPage(id: number): Page;
@@ -38,6 +41,7 @@ export function* reachablePages(options: ReachableOptions): Steps<Uint8Array> {
   used[1] = 1;
   const use = (id: number, run: number): void => {
     if (id < 2 || id + run > meta.highWater) options.corrupt(`pages ${id} to ${id + run - 1} are outside the database`);
+    options.runs.set(id, run);
     for (let page = id; page < id + run; page++) {
       if (used[page] !== 0) options.corrupt("it is referred to twice", page);
       used[page] = 1;

@@ -5,19 +5,23 @@
  * A transient scan, whose reader retains no view, reuses the memory of the oldest chunk, so a scan of gigabytes creates
  * no garbage. Branch pages, which a cursor retains while it visits their leaves, never come from that memory.
  */
+import { bufferPool } from "../../base/buffer-pool.ts";
+import { mustNotBlock } from "../../base/waits.ts";
 import type { ScanSource } from "./cursor.ts";
 import { PageFlag } from "./format.ts";
 import { Page, findPageCorruption } from "./page.ts";
+import type { RunLengths } from "./run-lengths.ts";
 import type { StagedFile } from "./staged-file.ts";
 
 const chunkBytesMin = 16 << 10;
 const chunkBytesMax = 1 << 20;
+/** A chunk of staged bytes saves no system call, and is wasted if the scan jumps. */
+const stagedChunkBytesMax = 64 << 10;
 /** A longer run is read separately. */
 const runBytesMax = 16 << 20;
 /** Retained chunks: for the scan itself, for the branches on its path, and for interleaved runs. */
 const chunksMax = 4;
-/** Buffers of closed transient scans, kept for reuse, because a sliced scan is reopened many times. */
-const spares: Uint8Array[] = [];
+const branchesMax = 32;
 
 interface Chunk {
   readonly first: number;
@@ -30,6 +34,7 @@ interface Chunk {
 
 export interface ReadAheadOptions {
   readonly file: StagedFile;
+  readonly runs: RunLengths;
   readonly pageSize: number;
   /** Pages from here on are not part of the snapshot. */
   readonly highWater: number;
@@ -43,6 +48,8 @@ export interface ReadAheadOptions {
 export class ReadAhead implements ScanSource {
   readonly #options: ReadAheadOptions;
   readonly #chunks: Chunk[] = [];
+  /** Each slice of a scan descends from the root again, and may bypass the page cache. */
+  readonly #branches = new Map<number, Page>();
   #chunkBytes = chunkBytesMin;
   /** Length of the last requested run. */
   #runPages = 1;
@@ -52,27 +59,37 @@ export class ReadAhead implements ScanSource {
   }
 
   page(id: number): Page {
-    const cached = this.#options.cached(id);
+    const cached = this.#options.cached(id) ?? this.#branches.get(id);
     if (cached !== undefined) return cached;
     const { highWater } = this.#options;
     if (id < 2 || id >= highWater) return this.#options.load(id);
     const chunk = this.#chunkOf(id) ?? this.#readRun(id);
     const position = id - chunk.first;
-    return (chunk.pages[position] ??= this.#pageIn(chunk, id)) ?? this.#options.load(id);
+    return (chunk.pages[position] ??= this.#pageIn(chunk, id)) ?? this.#load(id);
+  }
+
+  #load(id: number): Page {
+    const page = this.#options.load(id);
+    if (page.isLeaf) return page;
+    if (this.#branches.size === branchesMax) this.#branches.clear();
+    this.#branches.set(id, page);
+    return page;
   }
 
   close(): void {
     const chunks = this.#chunks.splice(0);
     if (!this.#options.isTransient) return;
-    for (const { bytes } of chunks) if (spares.length < chunksMax && bytes.length <= chunkBytesMax) spares.push(bytes);
+    for (const { bytes } of chunks) bufferPool.release(bytes);
   }
 
   /** Large rows occupy runs of similar length, so read as many pages as the previous run had in one call. */
   #readRun(id: number): Chunk {
-    const chunk = this.#readChunk(id, 1, this.#runPages);
+    const known = Math.min(this.#options.runs.get(id), this.#options.highWater - id);
+    const chunk = this.#readChunk(id, known, Math.max(known, this.#runPages));
     const run = chunk.count === 0 ? 1 : this.#runAt(chunk, 0);
     const isValid = id + run <= this.#options.highWater && run * this.#options.pageSize <= runBytesMax;
     this.#runPages = isValid ? run : 1;
+    this.#options.runs.set(id, this.#runPages);
     return this.#runPages <= chunk.count ? chunk : this.#readChunk(id, this.#runPages, this.#runPages);
   }
 
@@ -96,7 +113,7 @@ export class ReadAhead implements ScanSource {
     const last = this.#chunks[0];
     const near = last !== undefined && id >= last.first && id < last.first + last.count * 3;
     const chunkBytes = near
-      ? Math.min(this.#chunkBytes * 2, chunkBytesMax)
+      ? Math.min(this.#chunkBytes * 2, mustNotBlock() ? stagedChunkBytesMax : chunkBytesMax)
       : Math.max(this.#chunkBytes >>> 1, chunkBytesMin);
     const countMax = Math.min(Math.max(Math.floor(chunkBytes / pageSize), countWanted), highWater - id);
     const count = Math.floor(file.readable(id * pageSize, countMin * pageSize, countMax * pageSize) / pageSize);
@@ -116,8 +133,8 @@ export class ReadAhead implements ScanSource {
   #memory(size: number, oldest: Chunk | undefined): Uint8Array {
     if (!this.#options.isTransient) return new Uint8Array(size);
     if (oldest !== undefined && oldest.bytes.length >= size) return oldest.bytes;
-    const spare = spares.findIndex((bytes) => bytes.length >= size);
-    return spare < 0 ? new Uint8Array(size) : spares.splice(spare, 1)[0];
+    if (oldest !== undefined) bufferPool.release(oldest.bytes);
+    return bufferPool.take(size);
   }
 
   /** Undefined if the page is incomplete in the chunk or invalid; `load` then reads it and reports the error. */

@@ -7,16 +7,17 @@
  * A write discards the blocks that it covers, even if in flight, so staged bytes always equal the file's. A reader therefore
  * needs no transaction while it waits, and a hung read keeps no page from being reused.
  */
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { asError } from "../../base/errors.ts";
 import { mustNotBlock, suspend, Wait } from "../../base/waits.ts";
-import type { DiskFile } from "../../platform/disk.ts";
+import type { DiskFile, ReadUrgency } from "../../platform/disk.ts";
 
 const blockBytes = 4096;
-const extentBlocksMax = 64;
+const extentBlocksMax = 256;
 /** Read-ahead includes a gap of up to this many blocks, because that is cheaper than another read. */
 const gapBlocksMax = 4;
-/** Maximum number of blocks that one wait may read ahead. */
-const aheadBlocksMax = 256;
+/** A wait accepts read-ahead until it has this many blocks. */
+const aheadBlocksMax = 240;
 /** Maximum concurrent reads of needed blocks. Further waits queue without taking memory. */
 const neededReadsMax = 256;
 
@@ -35,14 +36,13 @@ interface Extent {
 }
 
 export class StagedFile {
+  /** The read-ahead of a scan, which gets at most one wait per event loop iteration. */
+  readonly scanBlocks: number;
   readonly #file: DiskFile;
   readonly #bytesMax: number;
   readonly #blocks = new Map<number, Extent>();
   readonly #idle = new Set<Extent>();
   readonly #queued = new Set<ReadWait>();
-  /** Recycled memory, by the logarithm of its number of blocks. */
-  readonly #spares: Uint8Array[][] = [];
-  #spareBytes = 0;
   /** Memory of all extents, and of the idle extents. */
   #bytes = 0;
   #idleBytes = 0;
@@ -53,6 +53,7 @@ export class StagedFile {
   constructor(file: DiskFile, bytesMax: number) {
     this.#file = file;
     this.#bytesMax = bytesMax;
+    this.scanBlocks = aheadBlocksMax * Math.max(Math.floor(bytesMax / (8 << 20)), 1);
   }
 
   /** Memory that waits hold or reads are filling. */
@@ -111,7 +112,6 @@ export class StagedFile {
   close(): void {
     this.#isClosed = true;
     this.discardIdle();
-    this.#spares.length = 0;
     this.#startQueued();
   }
 
@@ -149,6 +149,7 @@ export class StagedFile {
   }
 
   #read(wait: ReadWait): void {
+    if (wait.awaitsAll) wait.mergeRanges();
     const { ranges } = wait;
     for (let at = 0; at < ranges.length && !this.#isClosed; at += 2)
       this.#cover(wait, ranges[at], ranges[at + 1], at === 0);
@@ -157,17 +158,20 @@ export class StagedFile {
 
   /** Makes the wait hold the blocks `[from, to)`, and reads the missing ones. */
   #cover(wait: ReadWait, from: number, to: number, isNeeded: boolean): void {
+    const isAwaited = isNeeded || wait.awaitsAll;
     for (let block = from; block < to;) {
-      let extent = this.#usable(block, isNeeded);
+      let extent = this.#usable(block, isAwaited);
       if (extent === undefined) {
+        const freeBlocks = isNeeded ? extentBlocksMax : blockAt(this.#bytesMax - this.busyBytes);
+        if (freeBlocks <= 0) return;
+        const limit = Math.min(to, block + Math.min(extentBlocksMax, freeBlocks));
         let end = block + 1;
-        while (end < to && end - block < extentBlocksMax && this.#usable(end, isNeeded) === undefined) end++;
-        if (!isNeeded && this.busyBytes + (end - block) * blockBytes > this.#bytesMax) return;
-        extent = this.#fetch(block, end - block, isNeeded ? wait : undefined);
+        while (end < limit && this.#usable(end, isAwaited) === undefined) end++;
+        extent = this.#fetch(block, end - block, isNeeded ? wait : undefined, isAwaited ? "needed" : "ahead");
       }
       if (extent.holders++ === 0 && this.#idle.delete(extent)) this.#idleBytes -= extent.bytes.length;
       wait.extents.push(extent);
-      if (isNeeded && extent.waiting !== undefined) {
+      if (isAwaited && extent.waiting !== undefined) {
         extent.waiting.push(wait);
         wait.pending++;
       }
@@ -186,7 +190,7 @@ export class StagedFile {
    * @param owner - the wait that needs all of the blocks, and so receives any error. Other waits retry a failed read
    * themselves.
    */
-  #fetch(first: number, count: number, owner: ReadWait | undefined): Extent {
+  #fetch(first: number, count: number, owner: ReadWait | undefined, urgency: ReadUrgency): Extent {
     const extent: Extent = {
       first,
       count,
@@ -200,7 +204,7 @@ export class StagedFile {
     if (owner !== undefined) this.#neededReads++;
     const { bytes } = extent;
     const target = bytes.length === count * blockBytes ? bytes : bytes.subarray(0, count * blockBytes);
-    this.#file.read(target, first * blockBytes, owner === undefined ? "ahead" : "needed").then(
+    this.#file.read(target, first * blockBytes, urgency).then(
       (length) => {
         extent.length = length;
         this.#ended(extent, owner, undefined);
@@ -239,19 +243,17 @@ export class StagedFile {
   }
 
   #allocate(count: number): Uint8Array {
-    const size = 32 - Math.clz32(count - 1);
-    this.#trim(blockBytes << size);
-    this.#bytes += blockBytes << size;
-    const spare = this.#spares[size]?.pop();
-    this.#spareBytes -= spare?.length ?? 0;
-    return spare ?? new Uint8Array(blockBytes << size);
+    this.#trim(count * blockBytes);
+    const bytes = bufferPool.take(count * blockBytes);
+    this.#bytes += bytes.length;
+    return bytes;
   }
 
-  /** Frees a quarter of the memory in one batch, because finding the oldest member of a set is not cheap. */
+  /** Frees an eighth of the memory in one batch, because finding the oldest member of a set is not cheap. */
   #trim(neededBytes: number): void {
     if (this.#bytes + neededBytes <= this.#bytesMax) return;
     for (const extent of this.#idle) {
-      if (this.#bytes + neededBytes <= this.#bytesMax * 0.75) return;
+      if (this.#bytes + neededBytes <= this.#bytesMax * 0.875) return;
       this.#recycle(extent);
     }
   }
@@ -262,13 +264,7 @@ export class StagedFile {
     this.#idle.delete(extent);
     this.#idleBytes -= bytes.length;
     this.#bytes -= bytes.length;
-    if (this.#spareBytes + bytes.length > this.#bytesMax / 2) {
-      // The spares have sizes that are no longer requested.
-      this.#spares.length = 0;
-      this.#spareBytes = 0;
-    }
-    this.#spareBytes += bytes.length;
-    (this.#spares[31 - Math.clz32(bytes.length / blockBytes)] ??= []).push(bytes);
+    bufferPool.release(bytes);
   }
 
   #forget(extent: Extent): void {
@@ -278,7 +274,7 @@ export class StagedFile {
   }
 }
 
-/** Waits for the bytes that a reader needs. It may also read ahead, but does not wait for that. */
+/** Waits for the bytes that a reader needs. It may also read ahead. */
 export class ReadWait extends Wait {
   isDone = false;
   error: Error | undefined;
@@ -286,7 +282,9 @@ export class ReadWait extends Wait {
   /** Pairs of block numbers, `[from, to)`: the needed range, then the ranges to read ahead. */
   readonly ranges: number[];
   readonly extents: Extent[] = [];
-  /** Needed extents in flight. */
+  /** Also waits for the read-ahead, and ignores its errors. For a scan, which would otherwise read those blocks again. */
+  awaitsAll = false;
+  /** Awaited extents in flight. */
   pending = 0;
   #aheadBlocks = 0;
   #resume: (() => void) | undefined;
@@ -304,13 +302,22 @@ export class ReadWait extends Wait {
     const { ranges } = this;
     const [from, to] = [blockAt(position), Math.ceil((position + length) / blockBytes)];
     const last = ranges.length - 1;
-    if (to - from <= aheadBlocksMax) {
-      const extendsLast = last > 1 && from >= ranges[last - 1] && from <= ranges[last] + gapBlocksMax;
-      this.#aheadBlocks += extendsLast ? Math.max(to - ranges[last], 0) : to - from;
-      if (extendsLast) ranges[last] = Math.max(ranges[last], to);
-      else ranges.push(from, to);
+    const extendsLast = last > 1 && from >= ranges[last - 1] && from <= ranges[last] + gapBlocksMax;
+    this.#aheadBlocks += extendsLast ? Math.max(to - ranges[last], 0) : to - from;
+    if (extendsLast) ranges[last] = Math.max(ranges[last], to);
+    else ranges.push(from, to);
+    return this.#aheadBlocks < (this.awaitsAll ? this.file.scanBlocks : aheadBlocksMax);
+  }
+
+  /** Sorts the ranges to read ahead and joins those that are close: the leaves of a scan are rarely in file order. */
+  mergeRanges(): void {
+    const { ranges } = this;
+    const ahead: [number, number][] = [];
+    for (let at = 2; at < ranges.length; at += 2) ahead.push([ranges[at], ranges[at + 1]]);
+    ranges.length = 2;
+    for (const [from, to] of ahead.sort((a, b) => a[0] - b[0])) {
+      this.readAhead(from * blockBytes, (to - from) * blockBytes);
     }
-    return this.#aheadBlocks < aheadBlocksMax;
   }
 
   begin(resume: () => void): void {

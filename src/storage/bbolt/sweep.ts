@@ -12,6 +12,8 @@ import type { Node } from "./node.ts";
 import { childIndexFor, compareKeys, type Elements } from "./page.ts";
 import type { Tx } from "./tx.ts";
 
+const keysAheadMax = 1024;
+
 /** Keys in ascending order. */
 export interface AscendingKeys {
   readonly length: number;
@@ -51,20 +53,33 @@ export class LeafSweeper {
     while (!elements.isLeaf) {
       if (path.length === treeDepthMax) bucket.corrupt(elements, "the tree is too deep");
       const index = childIndexFor(elements, this.#keys.keyAt(from));
-      if (index + 1 < elements.count) end = elements.keyAt(index + 1);
       path.push(index);
       const child = elements.childAt(index);
       try {
         // Keep the last child of a branch: no code expects an empty branch before the commit.
         const dropped = elements.count === 1 || bucket.isTouched(child) ? 0 : this.#drop(path, child, from);
         if (dropped > 0) return from + dropped;
-        elements = bucket.childElements(child, undefined);
+        const below = bucket.childElements(child, undefined);
+        if (index + 1 < elements.count) end = elements.keyAt(index + 1);
+        elements = below;
       } catch (thrown) {
-        if (thrown instanceof Wait) bucket.readAhead(thrown, elements, index);
+        if (thrown instanceof Wait) this.#readAhead(thrown, elements, from, end);
         throw thrown;
       }
     }
     return this.#sweepIn(elements, path, from, end);
+  }
+
+  /** Prefetches the children that hold the next keys. @param end - the first key after the branch. */
+  #readAhead(wait: Wait, branch: Elements, from: number, end: Uint8Array | undefined): void {
+    const to = Math.min(this.#keys.length, from + keysAheadMax);
+    for (let at = from, last = -1; at < to; at++) {
+      const key = this.#keys.keyAt(at);
+      if (end !== undefined && compareKeys(key, end) >= 0) return;
+      const index = childIndexFor(branch, key);
+      if (index !== last && !this.#tx.readAhead(wait, branch.childAt(index), "deletion")) return;
+      last = index;
+    }
   }
 
   /** Deletes the matching keys from a leaf. @param end - the first key that does not belong there. */
@@ -95,8 +110,7 @@ export class LeafSweeper {
       this.#bucket.dropLeaf(path, pages);
       return count;
     }
-    // Cache the page, which is needed next, to avoid reading it twice.
-    tx.page(id, this.#firstPage);
+    tx.borrow(id);
     return 0;
   }
 

@@ -2,18 +2,21 @@
  * The database operations that a transaction uses. A separate interface, so that db.ts and tx.ts do not import each
  * other.
  */
+import type { Arena } from "../../base/arena.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import type { ScanSource } from "./cursor.ts";
 import type { Meta } from "./format.ts";
 import type { Freelist } from "./freelist.ts";
 import type { PageCache } from "./page-cache.ts";
 import type { Page } from "./page.ts";
+import type { RunLengths } from "./run-lengths.ts";
 import type { StagedFile } from "./staged-file.ts";
 
 export interface TxHost {
   /** For writes, which must be reported to {@link reads}. */
   readonly file: DiskFile;
   readonly reads: StagedFile;
+  readonly runs: RunLengths;
   /** The newest committed state. */
   readonly meta: Meta;
   readonly freelist: Freelist;
@@ -28,6 +31,8 @@ export interface TxHost {
    * @throws {CorruptionError}
    */
   page(id: number, highWater: number, firstPage?: Uint8Array): Page;
+  /** Like {@link page}, but reads into `arena` and bypasses the page cache. */
+  loadInto(arena: Arena, id: number, highWater: number): Page;
   /** @param isTransient - returned leaves are valid only until a few more are requested. */
   readAhead(highWater: number, isTransient: boolean): ScanSource;
   /** Equivalents of the two readers above that neither read nor fill the page cache. */

@@ -8,29 +8,37 @@
  *
  * See etcd-io/bbolt tx.go.
  */
+import { Arena } from "../../base/arena.ts";
 import { assert } from "../../base/assert.ts";
+import { Slab } from "../../base/slab.ts";
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { attempt, reading, type Wait } from "../../base/waits.ts";
 import type { Pace } from "../../platform/slicer.ts";
 import { Bucket } from "./bucket.ts";
 import type { Cursor, PageSource, ScanSource } from "./cursor.ts";
 import { elementCountMax, encodeMetaPage, type Meta, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
-import { type Elements, Page } from "./page.ts";
+import { Page } from "./page.ts";
 import { ReadWait } from "./staged-file.ts";
 import type { TxHost } from "./tx-host.ts";
 
-/** Pages per slab. The page cache copies out a page that outlives its neighbours, so a slab is not pinned for long. */
-const slabPages = 16;
 /** Larger runs are not cached when they are written: a few would fill the page cache, and they are rarely read soon. */
-const cachedBytesMax = 16 << 10;
+const cachedBytesMax = 64 << 10;
 /**
  * One `writev` takes at most this many buffers (IOV_MAX is 1024) and bytes, so that one write does not hog the disk.
  */
 const writeBuffersMax = 512;
 const writeBytesMax = 4 << 20;
 
+/** The page cache copies out a page that outlives its neighbours, so a slab is not pinned for long. */
+const cachedLeaves = new Slab();
 const headerBytes = new Uint8Array(pageHeaderSize);
 const headerWords = new Uint32Array(headerBytes.buffer);
+
+/**
+ * A `lookup` continues as soon as its own page has arrived, while the others wait for the read-ahead too. A `deletion` reads only
+ * the first page of a long run.
+ */
+export type ReadAheadPurpose = "lookup" | "scan" | "deletion";
 
 export class Tx {
   readonly #host: TxHost;
@@ -39,9 +47,10 @@ export class Tx {
   #meta: Meta;
   #highWater: number;
   #open = true;
-  /** Memory for new pages, and how much of it is used. */
-  #slab = new Uint8Array(0);
-  #slabUsed = 0;
+  /** Memory of the dirty and borrowed runs, released when the transaction ends. */
+  readonly #arena = new Arena();
+  /** Leaves that were read only to be rewritten. */
+  readonly #borrowed = new Map<number, Page>();
   /** Runs allocated and built by this transaction. */
   readonly #dirty = new Map<number, Page>();
   /** The dirty runs that were not read recently; they are not added to the page cache. */
@@ -98,8 +107,12 @@ export class Tx {
   /** The same snapshot, with every page read from the file. Valid while this read transaction is; do not roll it back. */
   uncached(): Tx {
     assert(!this.writable, "bbolt: only a read transaction bypasses the page cache");
-    this.#host.reads.discardIdle();
     return new Tx({ ...this.#host, ...this.#host.uncached, meta: this.#meta }, false);
+  }
+
+  /** Call at the start of an {@link uncached} scan, so that it does not see bytes that were read earlier. */
+  discardStaged(): void {
+    this.#host.reads.discardIdle();
   }
 
   /** The same snapshot, but pages are looked up in `lookup` first. It has the same lifetime as {@link uncached}. */
@@ -149,6 +162,7 @@ export class Tx {
     this.#open = false;
     // Readers of the previous state reload these pages from the file.
     for (const id of this.#freed) this.#host.cache.remove(id);
+    this.#arena.release();
     this.#host.committed(meta);
   }
 
@@ -175,8 +189,19 @@ export class Tx {
    * @throws {CorruptionError}
    */
   page(id: number, firstPage?: Uint8Array): Page {
-    const dirty = this.writable ? this.#dirty.get(id) : undefined;
-    return dirty ?? this.#host.page(id, this.#highWater, firstPage);
+    const own = this.writable ? (this.#dirty.get(id) ?? this.#borrowed.get(id)) : undefined;
+    return own ?? this.#host.page(id, this.#highWater, firstPage);
+  }
+
+  /** Reads a page that is about to be rewritten. A leaf bypasses the page cache, and its views are valid until the commit. */
+  borrow(id: number): void {
+    if (this.#dirty.has(id) || this.#borrowed.has(id) || this.cached(id) !== undefined) return;
+    const page = this.#host.loadInto(this.#arena, id, this.#highWater);
+    if (page.isLeaf) this.#borrowed.set(id, page);
+  }
+
+  isBorrowed(id: number): boolean {
+    return this.#borrowed.has(id);
   }
 
   /** A cached page, without marking it as used. */
@@ -191,36 +216,36 @@ export class Tx {
 
   /** Reads raw bytes of a page run, bypassing the cache. @returns false if the file ends before `target` is full. */
   readPart(id: number, offset: number, target: Uint8Array): boolean {
-    return this.#host.reads.readSync(target, id * this.pageSize + offset) === target.length;
+    const { reads, runs } = this.#host;
+    const position = id * this.pageSize;
+    if (offset === 0 && !reads.has(position)) {
+      const size = runs.firstRead(id) * this.pageSize;
+      reads.readable(position, size, size);
+    }
+    return reads.readSync(target, position + offset) === target.length;
   }
 
   /** Length of the run that begins at `id`, according to its header. */
   countPages(id: number): number {
     const page = this.#dirty.get(id) ?? this.cached(id);
     if (page !== undefined) return page.bytes.length / this.pageSize;
-    const header = new Uint8Array(pageHeaderSize);
-    return this.readPart(id, 0, header) ? new Uint32Array(header.buffer)[3] + 1 : 1;
+    return this.readPart(id, 0, headerBytes) ? headerWords[3] + 1 : 1;
   }
 
   /**
-   * Prefetches the run at `id` as part of `wait`, or only its first page if its length is not known yet.
+   * Prefetches the run at `id` as part of `wait`.
    *
    * @returns whether `wait` accepts more reads.
    */
-  readAhead(wait: Wait, id: number, bypassesCache = false): boolean {
-    const { reads } = this.#host;
+  readAhead(wait: Wait, id: number, purpose: ReadAheadPurpose = "lookup"): boolean {
+    const { reads, runs, uncached } = this.#host;
     if (!(wait instanceof ReadWait) || wait.file !== reads) return false;
+    wait.awaitsAll ||= purpose !== "lookup";
     const position = id * this.pageSize;
     const isInFile = id >= 2 && id < this.#meta.highWater && !this.#dirty.has(id);
-    if (!isInFile || (!bypassesCache && this.cached(id) !== undefined)) return true;
-    const pages = reads.has(position) ? this.#stagedHeader(id)[3] + 1 : 1;
-    return wait.readAhead(position, pages * this.pageSize);
-  }
-
-  /** Like {@link readAhead}, for the children of a branch from index `from` on. */
-  readChildrenAhead(wait: Wait, branch: Elements, from: number): void {
-    const bypassesCache = this.#host.page === this.#host.uncached.page;
-    for (let index = from; index < branch.count && this.readAhead(wait, branch.childAt(index), bypassesCache);) index++;
+    if (!isInFile || (this.#host.page !== uncached.page && this.cached(id) !== undefined)) return true;
+    if (runs.get(id) === 1 && reads.has(position)) runs.set(id, this.#stagedHeader(id)[3] + 1);
+    return wait.readAhead(position, (purpose === "deletion" ? runs.firstRead(id) : runs.get(id)) * this.pageSize);
   }
 
   /** The page, if it is a branch and needs no read. */
@@ -270,8 +295,7 @@ export class Tx {
     const count = page.bytes.length / this.pageSize;
     const id = freelist.allocate(count, this.txid, end);
     if (id === 0) return undefined;
-    const bytes = this.#pageMemory(count);
-    bytes.set(page.bytes);
+    const bytes = this.#arena.copy(page.bytes);
     const words = new Uint32Array(bytes.buffer, bytes.byteOffset, pageHeaderSize / 4);
     writePageHeader(words, 0, id, words[2] & 0xffff, words[2] >>> 16, words[3]);
     this.#dirty.set(id, new Page(id, bytes));
@@ -287,7 +311,7 @@ export class Tx {
   /** Allocates a run for `size` bytes, has `fill` write it (zeroed memory) and returns its id. */
   writeRun(size: number, fill: (bytes: Uint8Array, id: number, overflow: number) => void): number {
     const count = Math.ceil(size / this.pageSize);
-    const bytes = this.#pageMemory(count);
+    const bytes = this.#arena.allocate(count * this.pageSize).fill(0);
     const id = this.#allocate(count);
     fill(bytes, id, count - 1);
     this.#dirty.set(id, new Page(id, bytes));
@@ -307,20 +331,6 @@ export class Tx {
   free(id: number, count: number = this.page(id).bytes.length / this.pageSize): void {
     if (this.#dirty.delete(id)) this.#host.freelist.giveBack(id, count);
     else this.#freeRun(id, count);
-  }
-
-  /**
-   * Zeroed memory for a run. Single pages come from slabs: thousands of small buffers a second would burden the garbage
-   * collector.
-   */
-  #pageMemory(count: number): Uint8Array {
-    if (count > 1) return new Uint8Array(count * this.pageSize);
-    if (this.#slabUsed === this.#slab.length) {
-      this.#slab = new Uint8Array(slabPages * this.pageSize);
-      this.#slabUsed = 0;
-    }
-    this.#slabUsed += this.pageSize;
-    return this.#slab.subarray(this.#slabUsed - this.pageSize, this.#slabUsed);
   }
 
   #freeRun(id: number, count: number): void {
@@ -374,7 +384,7 @@ export class Tx {
   }
 
   async #writePages(pace: Pace | undefined): Promise<void> {
-    const { file, cache } = this.#host;
+    const { file, cache, runs } = this.#host;
     if (this.#highWater > this.#meta.highWater) await this.#host.growFile(this.#highWater);
     const pages = [...this.#dirty.values()].sort((a, b) => a.id - b.id);
     let run: Uint8Array[] = [];
@@ -394,10 +404,17 @@ export class Tx {
     if (this.#host.syncs) await file.datasync();
     // Cache the pages only after the write, so that a failed write leaves no cached page that the file lacks.
     for (const page of pages) {
+      runs.set(page.id, page.bytes.length / this.pageSize);
       const isCacheable = (page.words[2] & PageFlag.freelist) === 0 && page.bytes.length <= cachedBytesMax;
-      if (isCacheable && !this.#cold.has(page.id)) cache.add(page);
+      if (isCacheable && !this.#cold.has(page.id)) cache.add(copyOf(page));
       else cache.remove(page.id);
       if (pace?.due() === true) await pace.nextSlice();
     }
   }
+}
+
+function copyOf({ id, bytes, isLeaf }: Page): Page {
+  const copy = isLeaf ? cachedLeaves.allocate(bytes.length) : new Uint8Array(bytes.length);
+  copy.set(bytes);
+  return new Page(id, copy);
 }
