@@ -28,6 +28,8 @@ const referencesMax = 1 << 18;
 const batchRevisionsMax = 1000;
 /** Sending copies at most about this much; the rest of a response is queued by reference. */
 const copiedBytesMax = 128 * 1024;
+/** How long watchers wait for a read that only other watchers need: synced ones, and those that lag anyway. */
+const slowReadMs = { synced: 5, lagging: 100 } as const;
 
 export interface FanOutOptions {
   /** A batch ends after the revision that exceeds this many bytes of events, or before one that exceeds {@link batchedBytesMax}. */
@@ -37,7 +39,7 @@ export interface FanOutOptions {
   /** Called with a watcher that was evicted from the index because its stream has no capacity. */
   readonly blocked: (watcher: Watcher) => void;
   /** Called with a watcher that was evicted from the index because it needs a slow read. If absent, all watchers wait. */
-  readonly stalled?: (watcher: Watcher) => void;
+  readonly stalled?: (watcher: Watcher, history: HistoryHold) => void;
   /** The watchers share one position in history, so all of them need a slow read of it. */
   readonly isInLockstep?: boolean;
 }
@@ -100,7 +102,7 @@ export class FanOut {
     const empty = sizeOf(batch);
     let [main, beforeMain, revisions] = [0, empty, 0];
     for (let next: Revision | undefined = { main: from, sub: 0 }; next !== undefined && this.index.size > 0;) {
-      const chunk: ChangeChunk = yield* this.#readHistory(history.read(next, batch.end), next.main);
+      const chunk: ChangeChunk = yield* this.#readHistory(history, history.read(next, batch.end), next.main);
       const { changes } = chunk;
       next = chunk.next;
       for (let at = 0; at < changes.length; at++) {
@@ -119,7 +121,7 @@ export class FanOut {
             if (this.index.match(later.key).some(needsPrevious) && !history.readPreviousAhead(wait, later)) return;
           }
         };
-        yield* this.#match(change, batch, { from, readAhead });
+        yield* this.#match(change, batch, { history, from, readAhead });
         if (meter.spend((batch.encodedBytes - encodedBytes) >>> 10)) yield;
         if (grownBy(beforeMain, revisionBytesMax)) {
           batch.end = main;
@@ -139,10 +141,10 @@ export class FanOut {
     try {
       const large = new LargeRevision(revision, this.#context.fragmentBytesMax);
       for (let sub: number | undefined = 0; sub !== undefined && this.index.size > 0;) {
-        const chunk: ChangeChunk = yield* this.#readHistory(revision.read(sub), main);
+        const chunk: ChangeChunk = yield* this.#readHistory(history, revision.read(sub), main);
         sub = chunk.next?.sub;
         for (const change of chunk.changes)
-          yield* this.#match(change, large, { from: main, readAhead: () => undefined });
+          yield* this.#match(change, large, { history, from: main, readAhead: () => undefined });
       }
       yield* this.#deliver(large);
     } finally {
@@ -154,15 +156,18 @@ export class FanOut {
    * @param main - the revision at which the read begins.
    * @returns no changes if the read is slow; all watchers are evicted then.
    */
-  *#readHistory(read: Waits<ChangeChunk>, main: number): Steps<ChangeChunk> {
-    const chunk = yield* this.#options.isInLockstep === true ? read : this.#unlessSlow(read);
+  *#readHistory(history: HistoryHold, read: Waits<ChangeChunk>, main: number): Steps<ChangeChunk> {
+    const chunk = yield* this.#options.isInLockstep === true ? read : this.#unlessSlow(read, slowReadMs.lagging);
     if (chunk !== undefined) return chunk;
-    for (const watcher of this.index.drain()) this.#evict(watcher, watcher.nextRevision <= main);
+    for (const watcher of this.index.drain()) {
+      if (watcher.nextRevision <= main) this.#options.stalled!(watcher, history);
+      else this.#options.blocked(watcher);
+    }
     return { changes: [], next: undefined };
   }
 
   /** Abandons `read` if it is slow and its watchers can be evicted. */
-  *#unlessSlow<T>(read: Waits<T | undefined>): Steps<T | undefined> {
+  *#unlessSlow<T>(read: Waits<T | undefined>, timeoutMs: number): Steps<T | undefined> {
     if (this.#options.stalled === undefined) return yield* read;
     let limited: Wait | undefined;
     try {
@@ -170,7 +175,7 @@ export class FanOut {
         const step = read.next();
         if (step.done === true) return step.value;
         if (this.#hasTimedOut) return undefined;
-        yield (limited = this.#context.limit(step.value));
+        yield (limited = this.#context.limit(step.value, timeoutMs));
         this.#hasTimedOut = limited.isDone && !step.value.isDone;
         if (this.#hasTimedOut) return undefined;
       }
@@ -180,21 +185,26 @@ export class FanOut {
     }
   }
 
-  #evict(watcher: Watcher, needsSlowRead: boolean): void {
-    const { stalled, blocked } = this.#options;
-    (needsSlowRead ? stalled! : blocked)(watcher);
-  }
-
-  /** Adds a change whose previous pair is not in memory. If the read is slow, the group's watchers are evicted. */
-  *#addFromDisk(add: () => unknown, group: WatchGroup, { from, readAhead }: ReadContext): Steps<void> {
-    const isAdded = yield* this.#unlessSlow(reading(() => withReadAhead(add, readAhead) !== undefined));
-    if (isAdded !== undefined) return;
-    for (let watcher = group.watchers.at(-1); watcher !== undefined; watcher = group.watchers.at(-1)) {
-      this.index.remove(watcher);
-      watcher.nextRevision = Math.max(watcher.nextRevision, from);
-      this.#evict(watcher, hasPrevious(watcher.variant));
-      if (this.#context.meter.spend(2)) yield;
-    }
+  /** Adds a change whose previous pair is not in memory. If the read is slow, the watchers that need it are evicted. */
+  *#addFromDisk(add: () => unknown, group: WatchGroup, { history, from, readAhead }: ReadContext): Steps<void> {
+    const { isInLockstep, stalled } = this.#options;
+    do {
+      const delaysOthers = group.watchers.length < this.index.size || (group.variants & ~variantsWithPrevious) !== 0;
+      const timeoutMs = isInLockstep === true && delaysOthers ? slowReadMs.synced : slowReadMs.lagging;
+      const read = reading(() => withReadAhead(add, readAhead) !== undefined);
+      if ((yield* this.#unlessSlow(read, timeoutMs)) !== undefined) return;
+      // A watcher that joins the group meanwhile sets its variant again.
+      group.variants &= ~variantsWithPrevious;
+      for (let slot = group.watchers.length - 1; slot >= 0; slot = Math.min(slot, group.watchers.length) - 1) {
+        const watcher = group.watchers[slot];
+        if (hasPrevious(watcher.variant)) {
+          this.index.remove(watcher);
+          watcher.nextRevision = Math.max(watcher.nextRevision, from);
+          stalled!(watcher, history);
+        }
+        if (this.#context.meter.spend(2)) yield;
+      }
+    } while (group.watchers.length > 0 && attempt(add) instanceof Wait);
   }
 
   *#match(change: Change, events: EventBatch | LargeRevision, readContext: ReadContext): Steps<void> {
@@ -254,6 +264,7 @@ export class FanOut {
 }
 
 interface ReadContext {
+  readonly history: HistoryHold;
   /** The first revision that is being delivered. */
   readonly from: number;
   readonly readAhead: (wait: Wait) => void;

@@ -1,12 +1,12 @@
 /**
  * Serves unsynced watchers in rounds. A round reads history once, from the oldest revision that any of its watchers needs. A
  * watcher whose stream has no capacity leaves the round at a revision boundary and continues in a later round. Watchers that need a
- * slow read get rounds of their own, which run concurrently with the shared ones.
+ * slow read get rounds of their own, which run concurrently with the shared ones and follow the writes until they have caught up.
  */
 import { ShardedMap } from "../../base/sharded-map.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { HistoryHold } from "../history-hold.ts";
-import { FanOut } from "./fan-out.ts";
+import { FanOut, type FanOutOptions } from "./fan-out.ts";
 import type { SyncedWatchers } from "./synced-watchers.ts";
 import type { WatchStream } from "./watch-stream.ts";
 import type { WatchContext, WatchJob } from "./watched-store.ts";
@@ -18,6 +18,18 @@ const roundWatchersMax = 512;
 const batchBytes = 2 * 1024 * 1024;
 /** Synced watchers are paused for a round that lags by at most this many revisions. */
 const joinLagMax = 1000;
+/** Each job reads all history, so with more jobs their watchers return to the shared rounds. */
+const followingJobsMax = 8;
+const followedLagMax = 10_000;
+
+/** Watchers that were evicted together. */
+interface StalledWatchers {
+  /** Those that wait for a round. */
+  readonly watchers: Watcher[];
+  readonly evictedFrom: HistoryHold;
+  /** Keeps a compaction from cancelling watchers that lag only because of the disk. */
+  readonly history: HistoryHold;
+}
 
 type WatchersById = ShardedMap<bigint, Watcher>;
 
@@ -36,10 +48,9 @@ export class UnsyncedWatchers {
   readonly #ready = new Map<WatchStream, WatchersById>();
   readonly #blocked = new Map<WatchStream, WatchersById>();
   #job: WatchJob | undefined;
-  /** The jobs of stalled watchers, each keyed by its watchers that wait for a round. */
-  readonly #stalled = new Map<Watcher[], WatchJob>();
+  readonly #stalled = new Map<StalledWatchers, WatchJob>();
   /** The watchers of the job that has not started yet. */
-  #newlyStalled: Watcher[] | undefined;
+  #newlyStalled: StalledWatchers | undefined;
 
   constructor(context: WatchContext, owner: UnsyncedWatchersOwner) {
     this.#context = context;
@@ -55,12 +66,12 @@ export class UnsyncedWatchers {
   }
 
   /** Like {@link add}, for a watcher that needs a slow read. */
-  addStalled(watcher: Watcher): void {
-    if (this.#newlyStalled === undefined) {
-      const watchers = (this.#newlyStalled = []);
-      this.#stalled.set(watchers, this.#context.defer("watch catch-up", this.#runStalled(watchers)));
+  addStalled(watcher: Watcher, evictedFrom: HistoryHold): void {
+    if (this.#newlyStalled?.evictedFrom !== evictedFrom) {
+      const stalled = (this.#newlyStalled = { watchers: [], evictedFrom, history: evictedFrom.fork() });
+      this.#stalled.set(stalled, this.#context.defer("watch catch-up", this.#runStalled(stalled)));
     }
-    this.#newlyStalled.push(watcher);
+    this.#newlyStalled.watchers.push(watcher);
   }
 
   remove(watcher: Watcher): void {
@@ -91,8 +102,9 @@ export class UnsyncedWatchers {
   restart(): void {
     this.#job?.cancel();
     this.#job = undefined;
-    for (const [watchers, job] of this.#stalled) {
+    for (const [{ watchers, history }, job] of this.#stalled) {
       job.cancel();
+      history.release();
       for (const watcher of watchers) if (watcher.state !== "ended") this.add(watcher);
     }
     this.#stalled.clear();
@@ -107,25 +119,24 @@ export class UnsyncedWatchers {
   *#run(): Steps<void> {
     while (this.#ready.size > 0) {
       const watchers = this.#choose();
-      if (watchers.length > 0) yield* this.#round(watchers, true);
+      if (watchers.length > 0) yield* this.#sharedRound(watchers);
       if (this.#context.meter.spend()) yield;
     }
     this.#job = undefined;
   }
 
-  *#runStalled(watchers: Watcher[]): Steps<void> {
-    this.#newlyStalled = undefined;
+  *#runStalled(stalled: StalledWatchers): Steps<void> {
+    if (this.#newlyStalled === stalled) this.#newlyStalled = undefined;
+    const { watchers, history } = stalled;
     while (watchers.length > 0) {
-      const taken = watchers.splice(-roundWatchersMax);
-      for (const watcher of taken) {
-        const isCompacted = watcher.nextRevision < this.#context.store.compactRevision;
-        if (isCompacted && watcher.state !== "ended") this.#owner.compacted(watcher);
-      }
-      const chosen = taken.filter((watcher) => watcher.state !== "ended");
-      if (chosen.length > 0) yield* this.#round(chosen, false);
-      if (this.#context.meter.spend(taken.length)) yield;
+      const chosen = watchers.splice(-roundWatchersMax).filter((watcher) => watcher.state !== "ended");
+      const isLast = watchers.length === 0;
+      const held = history.fork();
+      if (isLast) history.release();
+      yield* this.#ownRound(chosen, held, isLast);
+      if (!isLast && this.#context.meter.spend(roundWatchersMax)) yield;
     }
-    this.#stalled.delete(watchers);
+    this.#stalled.delete(stalled);
   }
 
   #choose(): Watcher[] {
@@ -162,31 +173,87 @@ export class UnsyncedWatchers {
     return taken;
   }
 
-  /** @param isShared - only a shared round, of which there is one at a time, lets its watchers become synced. */
-  *#round(watchers: readonly Watcher[], isShared: boolean): Steps<void> {
+  *#sharedRound(watchers: readonly Watcher[]): Steps<void> {
     const { store } = this.#context;
-    const headerRevision = (): number => store.currentRevision;
+    const fanOut = this.#fanOutTo(watchers, { stalled: (watcher, history) => this.addStalled(watcher, history) });
+    const from = this.#oldestRevision(watchers);
+    const history = store.holdHistory(from);
+    const synced = this.#owner.synced();
+    try {
+      // Synced watchers are paused only for the lag that further passes do not reduce.
+      const end = yield* this.#follow(
+        fanOut,
+        history,
+        from,
+        (lag, earlierLag) => lag <= Math.min(joinLagMax, earlierLag / 2),
+      );
+      if (store.currentRevision - end > joinLagMax) return;
+      yield* this.#replay(fanOut, history, end, synced.pause());
+      for (const watcher of fanOut.index.drain()) this.#owner.caughtUp(watcher);
+    } finally {
+      this.#endRound(fanOut, history, watchers.length);
+      synced.resume();
+    }
+  }
+
+  /** Never pauses synced watchers. A progress response needs a synced watcher, so a request for one ends the round. */
+  *#ownRound(watchers: readonly Watcher[], history: HistoryHold, mayFollow: boolean): Steps<void> {
+    const fanOut = this.#fanOutTo(watchers, {});
+    const continues = (lag: number): boolean =>
+      // A watcher that keeps falling behind must not delay compactions.
+      mayFollow &&
+      lag <= followedLagMax &&
+      this.#stalled.size <= followingJobsMax &&
+      !watchers.some(({ stream }) => stream.isProgressRequested);
+    try {
+      const end = yield* this.#follow(fanOut, history, this.#oldestRevision(watchers), continues);
+      if (end > this.#context.store.currentRevision)
+        for (const watcher of fanOut.index.drain()) this.#owner.caughtUp(watcher);
+    } finally {
+      this.#endRound(fanOut, history, watchers.length);
+    }
+  }
+
+  #fanOutTo(watchers: readonly Watcher[], options: Pick<FanOutOptions, "stalled">): FanOut {
+    const headerRevision = (): number => this.#context.store.currentRevision;
     const fanOut = new FanOut(this.#context, {
       batchBytes,
       headerRevision,
       blocked: (watcher) => this.add(watcher),
-      ...(isShared && { stalled: (watcher) => this.addStalled(watcher) }),
+      ...options,
     });
     for (const watcher of watchers) fanOut.index.add(watcher);
-    const end = store.currentRevision + 1;
-    const from = Math.min(end, ...watchers.map((watcher) => watcher.nextRevision));
-    const history = store.holdHistory(from);
-    const synced = this.#owner.synced();
-    try {
-      yield* this.#replay(fanOut, history, from, end);
-      if (!isShared || store.currentRevision - end > joinLagMax) return;
-      yield* this.#replay(fanOut, history, end, synced.pause());
-      for (const watcher of fanOut.index.drain()) this.#owner.caughtUp(watcher);
-    } finally {
-      for (const watcher of fanOut.index.drain()) this.add(watcher);
-      this.#context.meter.charge(watchers.length);
-      history.release();
-      if (isShared) synced.resume();
+    return fanOut;
+  }
+
+  #oldestRevision(watchers: readonly Watcher[]): number {
+    return Math.min(this.#context.store.currentRevision + 1, ...watchers.map((watcher) => watcher.nextRevision));
+  }
+
+  #endRound(fanOut: FanOut, history: HistoryHold, watcherCount: number): void {
+    for (const watcher of fanOut.index.drain()) this.add(watcher);
+    this.#context.meter.charge(watcherCount);
+    history.release();
+  }
+
+  /**
+   * Replays up to the current revision, and then what was written meanwhile, for as long as `continues` says.
+   *
+   * @returns the first revision that was not delivered.
+   */
+  *#follow(
+    fanOut: FanOut,
+    history: HistoryHold,
+    from: number,
+    continues: (lag: number, earlierLag: number) => boolean,
+  ): Steps<number> {
+    const { store } = this.#context;
+    for (let next = from; ;) {
+      const end = store.currentRevision + 1;
+      yield* this.#replay(fanOut, history, next, end);
+      const lag = store.currentRevision + 1 - end;
+      if (lag === 0 || fanOut.index.size === 0 || !continues(lag, end - next)) return end;
+      next = end;
     }
   }
 

@@ -151,9 +151,9 @@ export class WatchHub implements WatchRegistry {
   #newSynced(): SyncedWatchers {
     return new SyncedWatchers(this.#context, {
       blocked: (watcher) => this.#markUnsynced(watcher),
-      stalled: (watcher) => {
+      stalled: (watcher, history) => {
         this.#setState(watcher, "unsynced");
-        this.#unsynced.addStalled(watcher);
+        this.#unsynced.addStalled(watcher, history);
       },
     });
   }

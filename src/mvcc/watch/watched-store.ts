@@ -14,8 +14,8 @@ export interface WatchContext {
   readonly meter: WorkMeter;
   /** The events of a fragment take fewer bytes than this, unless there is only one. */
   readonly fragmentBytesMax: number;
-  /** Wraps `wait` with a timeout: the longest that other watchers should be delayed. */
-  readonly limit: (wait: Wait) => Wait;
+  /** Wraps `wait` with a timeout. */
+  readonly limit: (wait: Wait, timeoutMs: number) => Wait;
   /** Runs `steps` in slices; the first runs after this returns. */
   readonly defer: (operation: string, steps: Steps<void>) => WatchJob;
 }

@@ -23,7 +23,7 @@ class TestMember {
   }
 
   static async start(pageCacheBytes: number): Promise<TestMember> {
-    const memory = { ...memoryBudget(undefined), pageCacheBytes };
+    const memory = { ...memoryBudget(undefined), pageCacheBytes, rowCacheBytes: pageCacheBytes };
     return new TestMember(await ServiceMember.start({ memory }));
   }
 
@@ -111,7 +111,7 @@ test.each([0, 64 << 10])(
     for (let at = 0; at < 150; at++) await both(methods.put, { key: text(`k${at}`), value: Buffer.alloc(at * 20, 97) });
     for (let count = 0; count < 200; count++)
       await both(...drawRequest(random, cold.served.member.store.currentRevision));
-    expect(cold.reads).toBeGreaterThan(500);
+    expect(cold.reads).toBeGreaterThan(200);
   },
 );
 
@@ -228,4 +228,30 @@ test("a cold list reads its pages in parallel", async () => {
   node.delayReads(() => 10);
   const tookMs = await node.time(() => call(node.client, methods.range, everything));
   expect(tookMs).toBeLessThan(node.reads);
+});
+
+test.each([8, 40, 90])("misses of %i ms for a prev_kv watcher do not delay other watchers", async (readMs) => {
+  const node = await TestMember.start(64 << 10);
+  const { scheduler, platform } = node.served;
+  const count = 100;
+  for (let at = 0; at < count; at++) await node.served.run(put(node.client, `pod${at}`, "old".repeat(1_700)));
+  await scheduler.runFor(500);
+  node.delayReads((bytes) => (bytes.includes("old") ? readMs : 0));
+  const pods = { key: text("pod"), rangeEnd: text("poe") };
+  const slow = await node.watch({ ...pods, prevKv: true });
+  const others = [await node.watch(pods), await node.watch({ key: text("lease"), prevKv: true })];
+  for (let at = 0; at < count; at++) {
+    await node.served.run(
+      Promise.all([put(node.client, `pod${(at * 37) % count}`, "new"), put(node.client, "lease", "v")]),
+    );
+    // The watcher lags only because of the disk, so a compaction must not cancel it.
+    if (at % 10 === 0) await node.call(methods.compact, { revision: BigInt(node.served.member.store.currentRevision) });
+    const startMs = platform.clock.monotonic();
+    await node.served.run(Promise.all(others.map((watch) => watch.next())));
+    expect(platform.clock.monotonic() - startMs).toBeLessThan(7);
+  }
+  const sizes: unknown[] = [];
+  while (sizes.length < count)
+    sizes.push(...(await node.served.run(slow.next())).events.map(({ prevKv }) => prevKv?.value.length));
+  expect(sizes).toEqual(Array.from({ length: count }, () => 5_100));
 });

@@ -12,8 +12,6 @@ const grpcOverheadBytes = 512 * 1024;
 const responseHeadBytesMax = 64;
 /** etcd's period for unsynced watchers. */
 const retryMs = 100;
-/** How long watchers wait for a disk read that only other watchers need. */
-const slowReadMs = 100;
 
 export function createWatchHub(member: Member): WatchHub {
   const hub = new WatchHub(watchContext(member));
@@ -41,7 +39,7 @@ export function watchContext({ store, platform, config, lifecycle }: Member): Wa
     store,
     meter: slicer.meter,
     fragmentBytesMax: config.maxRequestBytes + grpcOverheadBytes - responseHeadBytesMax,
-    limit: (wait) => new TimedWait(platform.clock, wait, slowReadMs),
+    limit: (wait, timeoutMs) => new TimedWait(platform.clock, wait, timeoutMs),
     defer: (operation, steps) => slicer.defer(operation, whileRunning(steps), () => undefined),
   };
 }
