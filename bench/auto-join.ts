@@ -1,35 +1,19 @@
 /**
- * npm run bench:auto-join -- [--megabytes 100] [--rounds 3]
- *
  * Three members with mutual TLS. In each round a follower is killed, loses its data directory and is restarted. Prints the
  * time from that start until it votes, and the failures of a client that writes and reads through all three endpoints.
  */
-import { randomBytes } from "node:crypto";
 import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 import { methods } from "../src/client/methods.ts";
 import { AutoJoinCluster } from "../test/support/auto-join-cluster.ts";
 import { get, put } from "../test/support/client.ts";
+import { fill } from "./database.ts";
+import type { OptionsOf } from "./scenarios.ts";
 
-const { values: options } = parseArgs({
-  options: { megabytes: { type: "string", default: "100" }, rounds: { type: "string", default: "3" } },
-});
-// The benchmark runs from a bundle, which cannot find the checkout by its own path.
-process.env["QUORATE_BIN"] ??= resolve("bin");
 const valueBytes = 4096;
 const fillStreams = 32;
 const all = [0, 1, 2];
 const launchOptions = { env: { ETCD_VERIFY: "" } };
-
-async function fill(cluster: AutoJoinCluster): Promise<void> {
-  const client = cluster.connect(...all);
-  let remaining = (Number(options.megabytes) * 1e6) / valueBytes;
-  const stream = async (): Promise<void> => {
-    while (remaining > 0) await put(client, `data/${remaining--}`, randomBytes(valueBytes));
-  };
-  await Promise.all(Array.from({ length: fillStreams }, stream));
-}
 
 async function measure(cluster: AutoJoinCluster): Promise<string> {
   const statuses = await Promise.all(all.map((index) => cluster.connect(index).call(methods.status, {})));
@@ -58,12 +42,21 @@ async function measure(cluster: AutoJoinCluster): Promise<string> {
   return `votes after ${seconds.toFixed(1)} s; ${failures} of ${requests} requests failed; the longest took ${longestMs.toFixed(0)} ms`;
 }
 
-const cluster = await AutoJoinCluster.create();
-try {
-  await cluster.start(all, launchOptions);
-  await fill(cluster);
-  for (let round = 1; round <= Number(options.rounds); round++)
-    console.log(`round ${round}: ${await measure(cluster)}`);
-} finally {
-  await cluster.close();
+export async function autoJoin(options: OptionsOf<"auto-join">): Promise<void> {
+  // The benchmark runs from a bundle, which cannot find the checkout by its own path.
+  process.env["QUORATE_BIN"] ??= resolve(options.root, "bin");
+  // The cluster keeps its data in the temporary directory.
+  process.env["TMPDIR"] = options.work;
+  const cluster = await AutoJoinCluster.create();
+  try {
+    await cluster.start(all, launchOptions);
+    await fill(cluster.connect(...all), {
+      puts: Math.ceil((options.megabytes * 1e6) / valueBytes),
+      valueBytes,
+      streams: fillStreams,
+    });
+    for (let round = 1; round <= options.rounds; round++) console.log(`round ${round}: ${await measure(cluster)}`);
+  } finally {
+    await cluster.close();
+  }
 }

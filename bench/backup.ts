@@ -8,20 +8,22 @@
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
+import type { Client } from "../src/client/tools/client.ts";
 import { awsEnvironment, bucket, startS3Server } from "../test/s3/servers.ts";
 import { RunningCluster } from "./cluster.ts";
 import { connect } from "./connect.ts";
+import { percentile } from "./quantiles.ts";
 import { type Contender, RunningServer } from "./servers.ts";
+import { usageOf } from "./usage.ts";
 
 export interface BackupOptions {
   readonly work: string;
   /** `directory`, or `SeaweedFS` after `.ci/install-tools seaweedfs`. */
-  readonly store: string;
+  readonly store: "directory" | "SeaweedFS";
   readonly seconds: number;
   readonly writes: number;
 }
@@ -48,7 +50,6 @@ async function write(client: Client, number: number): Promise<number> {
 
 export async function measureBackup(quorate: Contender, options: BackupOptions, note: Note): Promise<void> {
   const { store } = options;
-  if (store !== "directory" && store !== "SeaweedFS") throw new Error("--backup-store is directory or SeaweedFS");
   const work = mkdtempSync(join(options.work, "backup-"));
   const server = store === "SeaweedFS" ? await startS3Server(store) : undefined;
   if (server !== undefined) Object.assign(process.env, awsEnvironment, { AWS_ENDPOINT_URL: server.endpoint });
@@ -109,10 +110,7 @@ async function steadyLoad(contender: Contender, { work, seconds }: BackupOptions
   const [first, cpuBefore] = [acknowledged.length, cluster.cpuSeconds()];
   await sleep(seconds * 1000);
   const cpuSeconds = cluster.cpuSeconds() - cpuBefore;
-  const latencies = acknowledged
-    .slice(first)
-    .map(({ tookMs }) => tookMs)
-    .sort((a, b) => a - b);
+  const latencies = acknowledged.slice(first).map(({ tookMs }) => tookMs);
   // The kill falls anywhere between two uploads.
   await sleep(Math.random() * 1000);
   isStopped = true;
@@ -120,7 +118,7 @@ async function steadyLoad(contender: Contender, { work, seconds }: BackupOptions
   await cluster.stop("SIGKILL");
   client.close();
   await load;
-  const p99 = latencies[Math.floor(latencies.length * 0.99)];
+  const p99 = percentile(latencies, 0.99);
   return {
     acknowledged,
     killedMs,
@@ -174,10 +172,9 @@ async function restore(url: string, work: string, flags: readonly string[]) {
     child[name].on("data", (chunk: Buffer) => (output[name] += chunk.toString()));
   let [peakBytes, cpuSeconds] = [0, 0];
   const sampler = setInterval(() => {
-    const peak = /VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${child.pid}/status`, "utf8"));
-    const [user, system] = readFileSync(`/proc/${child.pid}/stat`, "utf8").split(" ").slice(13, 15).map(Number);
-    peakBytes = Math.max(peakBytes, 1024 * Number(peak?.[1] ?? 0));
-    cpuSeconds = (user + system) / 100;
+    const usage = usageOf(child.pid ?? 0);
+    peakBytes = Math.max(peakBytes, usage.residentPeakBytes);
+    cpuSeconds = usage.cpuSeconds;
   }, 20);
   child.once("exit", () => clearInterval(sampler));
   await once(child, "close");

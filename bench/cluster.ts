@@ -3,11 +3,11 @@ import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import type { Client } from "../src/client/tools/client.ts";
 import { methods } from "../src/client/methods.ts";
+import type { Client } from "../src/client/tools/client.ts";
+import { freePorts } from "../test/support/process.ts";
 import { connect } from "./connect.ts";
 import { type Contender, type ListenerOptions, type MemberAddresses, RunningServer, type TlsFiles } from "./servers.ts";
-import { freePorts } from "../test/support/process.ts";
 
 /** The maximum wait for a new leader. */
 const leaderTimeoutMs = 30_000;
@@ -172,7 +172,7 @@ export class RunningCluster {
   }
 }
 
-async function restore(
+export async function restore(
   { database, etcdutl, restored }: Seed,
   folder: string,
   addresses: MemberAddresses,

@@ -2,20 +2,17 @@
  * How cost scales with the number of keys, watchers and members. The main figure is server CPU time (summed over all
  * members) per request or event, which other load on the machine affects least. Also reports memory and startup cost.
  */
-import type { Job, Result } from "./load.ts";
 import { RunningCluster } from "./cluster.ts";
-import { print } from "./report.ts";
-import { type Contender, type ListenerOptions, RunningServer } from "./servers.ts";
+import { contendersOf } from "./contenders.ts";
+import { drive } from "./drive.ts";
+import type { Job } from "./load.ts";
+import { mebibytes, print } from "./report.ts";
+import type { OptionsOf } from "./scenarios.ts";
+import { type Contender, type ListenerOptions, RunningServer, listenersOf } from "./servers.ts";
 
-export interface GrowthOptions {
+interface GrowthOptions extends OptionsOf<"growth"> {
   readonly contenders: readonly Contender[];
-  readonly folder: string;
   readonly listeners: ListenerOptions;
-  readonly seconds: number;
-  readonly drive: (job: Job) => Promise<Result>;
-  readonly keyCounts: readonly number[];
-  readonly watcherCounts: readonly number[];
-  readonly memberCounts: readonly number[];
 }
 
 type Server = Pick<RunningServer, "ports" | "cpuSeconds" | "memory">;
@@ -25,14 +22,15 @@ const fewKeys = 20_000;
 /** The wait for memory to settle after loading. */
 const settleMs = 3_000;
 
-export async function growth(options: GrowthOptions): Promise<void> {
-  if (options.keyCounts.length > 0) await byKeys(options);
-  if (options.watcherCounts.length > 0) await byWatchers(options);
-  if (options.memberCounts.length > 0) await byMembers(options);
+export async function growth(given: OptionsOf<"growth">): Promise<void> {
+  const options = { ...given, contenders: contendersOf(given), listeners: listenersOf(given) };
+  if (options["key-counts"].length > 0) await byKeys(options);
+  if (options["watcher-counts"].length > 0) await byWatchers(options);
+  if (options["member-counts"].length > 0) await byMembers(options);
 }
 
 async function byKeys(options: GrowthOptions): Promise<void> {
-  const { drive, folder, listeners } = options;
+  const { work: folder, listeners } = options;
   const lines = [
     [
       "keys",
@@ -46,10 +44,10 @@ async function byKeys(options: GrowthOptions): Promise<void> {
       "RSS MB after restart",
     ],
   ];
-  for (const keys of options.keyCounts) {
+  for (const keys of options["key-counts"]) {
     for (const contender of options.contenders) {
       const server = await RunningServer.start(contender, folder, undefined, listeners);
-      const loaded = await load(server, keys, drive);
+      const loaded = await load(server, keys, listeners);
       await new Promise((resolve) => setTimeout(resolve, settleMs));
       const rss = server.memory().now;
       const measure = (job: Partial<Job> & Pick<Job, "operation">): Promise<string> => cost(options, server, job, keys);
@@ -72,10 +70,10 @@ async function byKeys(options: GrowthOptions): Promise<void> {
 /** `fan-out`: every watcher receives every event. `idle`: each watcher watches its own key, which is never written. */
 async function byWatchers(options: GrowthOptions): Promise<void> {
   const lines = [["watchers", "server", "fan-out: µs per event", "idle: µs per put", "peak RSS MB"]];
-  for (const watchers of options.watcherCounts) {
+  for (const watchers of options["watcher-counts"]) {
     for (const contender of options.contenders) {
-      const server = await RunningServer.start(contender, options.folder, undefined, options.listeners);
-      await load(server, fewKeys, options.drive);
+      const server = await RunningServer.start(contender, options.work, undefined, options.listeners);
+      await load(server, fewKeys, options.listeners);
       const fanOut = await cost(options, server, { operation: "watch", streams: watchers }, fewKeys);
       const idle = await cost(options, server, { operation: "put", watchers }, fewKeys);
       lines.push([String(watchers), contender.name, fanOut, idle, mebibytes(server.memory().peak)]);
@@ -88,10 +86,10 @@ async function byWatchers(options: GrowthOptions): Promise<void> {
 
 async function byMembers(options: GrowthOptions): Promise<void> {
   const lines = [["members", "server", "put µs", "range µs", "peak RSS MB"]];
-  for (const members of options.memberCounts) {
+  for (const members of options["member-counts"]) {
     for (const contender of options.contenders) {
-      const cluster = await RunningCluster.start(contender, options.folder, members, options.listeners);
-      await load(cluster, fewKeys, options.drive);
+      const cluster = await RunningCluster.start(contender, options.work, members, options.listeners);
+      await load(cluster, fewKeys, options.listeners);
       const put = await cost(options, cluster, { operation: "put" }, fewKeys);
       const range = await cost(options, cluster, { operation: "range" }, fewKeys);
       lines.push([String(members), contender.name, put, range, mebibytes(cluster.memory().peak)]);
@@ -103,9 +101,9 @@ async function byMembers(options: GrowthOptions): Promise<void> {
 }
 
 /** @returns microseconds of CPU per key. */
-async function load(server: Server, keys: number, drive: GrowthOptions["drive"]): Promise<number> {
+async function load(server: Server, keys: number, { tls }: ListenerOptions): Promise<number> {
   const before = server.cpuSeconds();
-  await drive({ operation: "load", ports: server.ports, streams: 500, connections: 10, seconds: 0, keys });
+  await drive({ operation: "load", ports: server.ports, tls, streams: 500, connections: 10, seconds: 0, keys });
   return ((server.cpuSeconds() - before) * 1e6) / keys;
 }
 
@@ -114,7 +112,7 @@ async function load(server: Server, keys: number, drive: GrowthOptions["drive"])
  * time.
  */
 async function cost(
-  { drive, seconds }: GrowthOptions,
+  { listeners: { tls }, seconds }: GrowthOptions,
   server: Server,
   job: Partial<Job> & Pick<Job, "operation">,
   keys: number,
@@ -122,6 +120,7 @@ async function cost(
   const before = server.cpuSeconds();
   const fullJob: Job = {
     ports: server.ports,
+    tls,
     streams: 100,
     connections: Math.min(10, job.streams ?? 10),
     seconds,
@@ -131,8 +130,4 @@ async function cost(
   const result = await drive(fullJob);
   const cpu = server.cpuSeconds() - before;
   return ((cpu * (result.seconds / (result.seconds + 0.5)) * 1e6) / result.count).toFixed(1);
-}
-
-function mebibytes(bytes: number): string {
-  return String(Math.round(bytes / 2 ** 20));
 }

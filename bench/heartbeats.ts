@@ -4,19 +4,11 @@
  * `quorate_server_heartbeat_gap_max_seconds`.
  */
 import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts, inheritedEnv, memberFlags, ServerProcess } from "../test/support/process.ts";
-import type { Job, Result } from "./load.ts";
-
-export interface HeartbeatsOptions {
-  /** The checkout whose `bin/` is measured. */
-  readonly root: string;
-  readonly folder: string;
-  /** Keys of 55 bytes with values of 256. */
-  readonly keys: number;
-  readonly drive: (job: Job) => Promise<Result>;
-}
+import { drive } from "./drive.ts";
+import type { Result } from "./load.ts";
+import type { OptionsOf } from "./scenarios.ts";
 
 export interface HeartbeatRow {
   readonly phase: string;
@@ -28,9 +20,8 @@ export interface HeartbeatRow {
 const quietMs = 3_000;
 const electionLimitMs = 120_000;
 
-export async function heartbeats(options: HeartbeatsOptions): Promise<HeartbeatRow[]> {
-  const data = mkdtempSync(join(options.folder, "bench-heartbeats-"));
-  const servers = await startThree(options.root, data);
+export async function heartbeats(options: OptionsOf<"heartbeats">): Promise<HeartbeatRow[]> {
+  const servers = await startThree(options.root, options.work);
   try {
     const leader = await leaderOf(servers);
     const { port } = leader;
@@ -45,9 +36,9 @@ export async function heartbeats(options: HeartbeatsOptions): Promise<HeartbeatR
       console.log(`  ${name}: longest gap so far ${longestGapMs.toFixed(0)} ms, late ${late}`);
       rows.push({ phase: name, longestGapMs, late });
     };
-    const job = { ports: [port], streams: 200, connections: 10, seconds: 0, keys: options.keys };
+    const job = { ports: [port], streams: 200, connections: 10, seconds: 0, keys: options.heartbeats };
     const list = (): Promise<Result> =>
-      options.drive({ ...job, operation: "slow-list", streams: 1, connections: 1, seconds: 300 });
+      drive({ ...job, operation: "slow-list", streams: 1, connections: 1, seconds: 300 });
     const compact = async (): Promise<string> => {
       const [{ Status: status }] = JSON.parse(await etcdctl("endpoint", "status", "-w", "json")) as [
         { Status: { header: { revision: number } } },
@@ -55,16 +46,15 @@ export async function heartbeats(options: HeartbeatsOptions): Promise<HeartbeatR
       return etcdctl("compaction", "--physical", String(status.header.revision));
     };
     await phase("idle", () => new Promise((resolve) => setTimeout(resolve, quietMs)));
-    await phase("writing", () => options.drive({ ...job, operation: "load" }));
+    await phase("writing", () => drive({ ...job, operation: "load" }));
     await phase("a list of all keys", list);
     await phase("a compaction", compact);
     await phase("a defragmentation", () => etcdctl("defrag"));
-    await phase("writing again", () => options.drive({ ...job, operation: "load" }));
+    await phase("writing again", () => drive({ ...job, operation: "load" }));
     await phase("all three concurrently", () => Promise.all([list(), compact(), etcdctl("defrag")]));
     return rows;
   } finally {
     await Promise.all(servers.map((server) => server.kill()));
-    rmSync(data, { recursive: true, force: true });
   }
 }
 

@@ -1,37 +1,31 @@
 /**
- * `npm run bench:leases -- [--leases N] [--ttl SECONDS] [--streams N] [ETCD...]`: the CPU time of three members while a client keeps
+ * `npm run bench:leases`: the CPU time of three members while a client keeps
  * leases alive through one follower, for 10 s longer than their TTL. Measures this tree, and each given etcd binary or else upstream's.
  *
  * Like etcd's Go client, the client renews after a third of the TTL, and repeats an unanswered request every 500 ms.
  */
-import { existsSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 import { methods } from "../src/client/methods.ts";
 import { GrpcClient } from "../src/grpc/client.ts";
 import { createNodePlatform, createStderrLogger } from "../src/platform/node/index.ts";
 import { RunningCluster } from "./cluster.ts";
 import { connect } from "./connect.ts";
+import { commandsOf } from "./contenders.ts";
+import { forEach } from "./database.ts";
 import { print } from "./report.ts";
+import type { OptionsOf } from "./scenarios.ts";
 import { atEqualPriority } from "./servers.ts";
 
 const resendMs = 500;
 const concurrentGrants = 500;
 
-const { values: options, positionals } = parseArgs({
-  allowPositionals: true,
-  options: {
-    leases: { type: "string", default: "50000" },
-    ttl: { type: "string", default: "70" },
-    streams: { type: "string", default: "1" },
-  },
-});
-const [leases, ttlSeconds, streams] = [options.leases, options.ttl, options.streams].map(Number);
-
 /** Keeps every `streams`-th lease alive. @returns the number of responses. */
-async function keepAlive(client: GrpcClient, firstId: number, end: Promise<void>): Promise<number> {
+async function keepAlive(
+  { leases, streams }: OptionsOf<"leases">,
+  client: GrpcClient,
+  firstId: number,
+  end: Promise<void>,
+): Promise<number> {
   const { path, request, response } = methods.leaseKeepAlive;
   const stream = client.stream(path, {});
   const dueMs = new Map<bigint, number>();
@@ -61,24 +55,24 @@ async function keepAlive(client: GrpcClient, firstId: number, end: Promise<void>
   return responses;
 }
 
-async function run(command: string): Promise<string[]> {
+async function run(options: OptionsOf<"leases">, command: string): Promise<string[]> {
+  const { leases, ttl: ttlSeconds, streams, work } = options;
   const { network, clock } = createNodePlatform({ log: createStderrLogger("fatal") });
-  const cluster = await RunningCluster.start(atEqualPriority({ name: "etcd", command, args: [] }), tmpdir(), 3, {
+  const cluster = await RunningCluster.start(atEqualPriority({ name: "etcd", command, args: [] }), work, 3, {
     isSplit: false,
   });
   const leader = connect(cluster.ports[0]);
   try {
-    let granted = 0;
-    const grant = async (): Promise<void> => {
-      while (granted < leases)
-        await leader.call(methods.leaseGrant, { ID: BigInt(++granted), TTL: BigInt(ttlSeconds) });
-    };
-    await Promise.all(Array.from({ length: concurrentGrants }, grant));
+    await forEach(leases, concurrentGrants, (at) =>
+      leader.call(methods.leaseGrant, { ID: BigInt(at + 1), TTL: BigInt(ttlSeconds) }),
+    );
     const connection = await network.connect({ host: "127.0.0.1", port: cluster.ports[1] });
     const follower = new GrpcClient(connection, { clock, authority: "127.0.0.1" });
     const cpuBefore = cluster.cpuSeconds();
     const end = sleep((ttlSeconds + 10) * 1000);
-    const responses = await Promise.all(Array.from({ length: streams }, (_, at) => keepAlive(follower, at + 1, end)));
+    const responses = await Promise.all(
+      Array.from({ length: streams }, (_, at) => keepAlive(options, follower, at + 1, end)),
+    );
     const cpuSeconds = cluster.cpuSeconds() - cpuBefore;
     follower.close();
     const alive = (await leader.call(methods.leaseList, {})).leases.length;
@@ -96,13 +90,8 @@ async function run(command: string): Promise<string[]> {
   }
 }
 
-if (![leases, ttlSeconds, streams].every((value) => Number.isInteger(value) && value > 0)) {
-  throw new Error("--leases, --ttl and --streams are positive integers");
+export async function leases(options: OptionsOf<"leases">): Promise<void> {
+  const rows = [["program", `alive of ${options.leases}`, "responses", "CPU s", "peak MiB"]];
+  for (const command of commandsOf(options, "etcd37")) rows.push(await run(options, command));
+  print(rows);
 }
-const upstream = join(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers", "etcd37");
-const commands = ["bin/etcd", ...(positionals.length > 0 ? positionals : [upstream])].map((path) => resolve(path));
-const missing = commands.find((command) => !existsSync(command));
-if (missing !== undefined) throw new Error(`${missing} does not exist; "node scripts/fetch-peers.mjs" fetches etcd`);
-const rows = [["program", `alive of ${leases}`, "responses", "CPU s", "peak MiB"]];
-for (const command of commands) rows.push(await run(command));
-print(rows);

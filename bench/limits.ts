@@ -1,33 +1,22 @@
 /**
  * npm run bench:limits: the machine's upper bounds, to compare with a member measured at about the same time:
  * sequential appends with fdatasync, and a gRPC echo without a store (bench/grpc-echo.ts).
- *
- *     npm run bench:limits -- [--folder DIR] [--seconds N]
  */
-import { fdatasync, mkdirSync, mkdtempSync, openSync, closeSync, rmSync, write } from "node:fs";
-import { tmpdir } from "node:os";
+import { fdatasync, openSync, closeSync, write } from "node:fs";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { Latencies } from "./latencies.ts";
-
-const { values: options } = parseArgs({
-  options: { folder: { type: "string", default: tmpdir() }, seconds: { type: "string", default: "3" } },
-});
-
-mkdirSync(options.folder, { recursive: true });
-const work = mkdtempSync(join(options.folder, "quorate-limits-"));
-process.on("exit", () => rmSync(work, { recursive: true, force: true }));
+import type { OptionsOf } from "./scenarios.ts";
 
 /** Sequential writes, each followed by fdatasync, as the WAL does for a single client. */
-async function measureFsyncs(bytes: number): Promise<void> {
-  const file = openSync(join(work, "log"), "w");
+async function measureFsyncs(options: OptionsOf<"limits">, bytes: number): Promise<void> {
+  const file = openSync(join(options.work, "log"), "w");
   const data = Buffer.alloc(bytes, 1);
   const latencies = new Latencies();
   // Preallocate the file like a WAL segment, so that fdatasync has no metadata to flush.
   const positions = 1024;
   for (let at = 0; at < positions; at++) await writeAt(file, data, at * bytes);
   await dataSync(file);
-  const deadline = performance.now() + Number(options.seconds) * 1000;
+  const deadline = performance.now() + options.seconds * 1000;
   for (let count = 0; performance.now() < deadline; count++) {
     const started = performance.now();
     await writeAt(file, data, (count % positions) * bytes);
@@ -35,7 +24,7 @@ async function measureFsyncs(bytes: number): Promise<void> {
     latencies.record(performance.now() - started);
   }
   closeSync(file);
-  const rate = latencies.count / Number(options.seconds);
+  const rate = latencies.count / options.seconds;
   const [median, p99] = [0.5, 0.99].map((share) => latencies.percentile(share).toFixed(2));
   console.log(`write of ${bytes} bytes and fdatasync: ${rate.toFixed(0)}/s, median ${median} ms, p99 ${p99} ms`);
 }
@@ -50,4 +39,6 @@ function dataSync(file: number): Promise<void> {
   return new Promise((resolve, reject) => fdatasync(file, (error) => (error === null ? resolve() : reject(error))));
 }
 
-for (const bytes of [512, 4096, 65_536]) await measureFsyncs(bytes);
+export async function limits(options: OptionsOf<"limits">): Promise<void> {
+  for (const bytes of [512, 4096, 65_536]) await measureFsyncs(options, bytes);
+}

@@ -3,20 +3,14 @@
  * fewer large values, and a keys-only range. One client reads as fast as it can. Memory is the server's peak growth
  * since before the first list; it is also measured for a client that reads 32 MB per second.
  */
+import { contendersOf } from "./contenders.ts";
+import { drive } from "./drive.ts";
 import type { Job, Result } from "./load.ts";
 import { median } from "./quantiles.ts";
 import { print } from "./report.ts";
+import type { OptionsOf } from "./scenarios.ts";
 import { type Contender, RunningServer } from "./servers.ts";
-
-export interface ListsOptions {
-  readonly contenders: readonly Contender[];
-  readonly folder: string;
-  readonly seconds: number;
-  readonly rounds: number;
-  /** Multiplies the number of keys. Use 1 for figures to publish. */
-  readonly scale: number;
-  readonly drive: (job: Job, atEdge?: () => void) => Promise<Result>;
-}
+import { withMemoryGrowth } from "./usage.ts";
 
 interface Shape {
   readonly operation: "range-stream" | "keys-only";
@@ -41,19 +35,19 @@ interface Run {
 
 /** The wait after loading, during which the server is still writing. */
 const quietMs = 3000;
-const sampleMs = 10;
 const slowSecondsMax = 120;
 
-export async function lists(options: ListsOptions): Promise<void> {
+export async function lists(options: OptionsOf<"lists">): Promise<void> {
+  const contenders = contendersOf(options);
   const lines = [
     ["list", "ms", "etcd", "ratio", "CPU ms", "etcd", "memory MB", "etcd", "ratio", "slow reader", "etcd"],
   ];
   for (const fullShape of shapes) {
-    const shape = { ...fullShape, keys: Math.round(fullShape.keys * options.scale) };
+    const shape = { ...fullShape, keys: Math.round(fullShape.keys * (options.quick ? 0.1 : 1)) };
     const name = `${shape.operation}, ${shape.keys} of ${shape.valueBytes} bytes`;
     const runs: Run[] = [];
     for (let round = 1; round <= options.rounds; round++) {
-      const order = round % 2 === 1 ? options.contenders : options.contenders.toReversed();
+      const order = round % 2 === 1 ? contenders : contenders.toReversed();
       for (const contender of order) {
         const run = await measure(options, shape, contender);
         runs.push(run);
@@ -82,8 +76,8 @@ function row(runs: readonly Run[]): string[] {
   return [...show(times), ratio(times), ...show(cpu), ...show(memory), ratio(memory), ...show(both("slowMemoryMb"))];
 }
 
-async function measure(options: ListsOptions, shape: Shape, contender: Contender): Promise<Run> {
-  const { drive, folder, seconds } = options;
+async function measure(options: OptionsOf<"lists">, shape: Shape, contender: Contender): Promise<Run> {
+  const { work: folder, seconds } = options;
   const server = await RunningServer.start(contender, folder);
   try {
     const { ports } = server;
@@ -118,8 +112,6 @@ async function growthDuring(
   before: number,
   work: () => Promise<Result>,
 ): Promise<{ result: Result; memoryMb: number }> {
-  let peak = before;
-  const sampler = setInterval(() => (peak = Math.max(peak, server.memory().now)), sampleMs);
-  const result = await work().finally(() => clearInterval(sampler));
-  return { result, memoryMb: (peak - before) / 2 ** 20 };
+  const [result, bytes] = await withMemoryGrowth(server.pid, work, before);
+  return { result, memoryMb: bytes / 2 ** 20 };
 }

@@ -9,60 +9,36 @@
  *                  automatically by quorate, as the file is near its quota, and by defragmentation for etcd
  *     compaction   of many revisions under 1,000 puts per second from 50 clients: put latency before and during
  *     backup       quorate only: the cost, loss and replay speed of continuous backup; see backup.ts
- *
- *     npm run bench:operations -- [--megabytes 1024] [--revisions 1000000] [--rounds 3]
- *                                 [--only restore,snapshot,...] [--peers DIR] [--folder DIR]
- *                                 [--contender quorate|etcd] [--backup-store directory|SeaweedFS]
- *                                 [--backup-seconds 20] [--backup-writes 300000]
  */
 import { spawn } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
-import type { Client } from "../src/client/tools/client.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 import { methods } from "../src/client/methods.ts";
+import type { Client } from "../src/client/tools/client.ts";
 import { measureBackup } from "./backup.ts";
 import { connect } from "./connect.ts";
-import { contenderName } from "./contender-name.ts";
+import { findContenders, peerPath } from "./contenders.ts";
+import { callOptions, compact, defragment, fill } from "./database.ts";
+import { selectNames } from "./options.ts";
+import { median, percentile } from "./quantiles.ts";
+import { markdownTable } from "./report.ts";
+import { keyOf } from "./requests.ts";
+import type { OptionsOf } from "./scenarios.ts";
 import { type Contender, RunningServer } from "./servers.ts";
+import { withMemoryGrowth } from "./usage.ts";
 
-const { values: options } = parseArgs({
-  options: {
-    megabytes: { type: "string", default: "1024" },
-    revisions: { type: "string", default: "1000000" },
-    rounds: { type: "string", default: "3" },
-    only: { type: "string", default: "restore,snapshot,defragment,reclaim,compaction,backup" },
-    "backup-store": { type: "string", default: "directory" },
-    "backup-seconds": { type: "string", default: "20" },
-    "backup-writes": { type: "string", default: "300000" },
-    peers: { type: "string", default: join(process.cwd(), "node_modules", ".cache", "peers") },
-    folder: { type: "string", default: tmpdir() },
-    contender: { type: "string" },
-  },
-});
-const megabytes = Number(options.megabytes);
-const revisions = Number(options.revisions);
-const rounds = Number(options.rounds);
-const chosen = new Set(options.only.split(","));
 const valueBytes = 4096;
 const fillStreams = 256;
 
-interface Programs extends Contender {
+/** A contender with its tools, and what all contenders share. */
+interface Setup extends Contender, OptionsOf<"operations"> {
+  /** The snapshot that the servers are restored from, and its number of keys. */
+  readonly image: string;
+  readonly keyCount: number;
   readonly etcdctl: string;
   readonly etcdutl: string;
 }
-
-const bin = (name: string): string => join(process.cwd(), "bin", name);
-const peer = (name: string): string => join(options.peers, `${name}36`);
-const all: Programs[] = [
-  { name: "quorate", command: bin("etcd"), args: [], etcdctl: bin("etcdctl"), etcdutl: bin("etcdutl") },
-  { name: "etcd", command: peer("etcd"), args: [], etcdctl: peer("etcdctl"), etcdutl: peer("etcdutl") },
-];
-const contenders = all.filter(
-  ({ name, command }) =>
-    existsSync(command) && (options.contender === undefined || contenderName(options.contender) === name),
-);
 
 /** For each figure and contender, one value per round. */
 const figures = new Map<string, { quorate: number[]; etcd: number[]; digits: number }>();
@@ -72,28 +48,6 @@ function note(figure: string, contender: Contender["name"], value: number, digit
   values[contender].push(value);
   figures.set(figure, values);
   console.log(`  ${contender.padEnd(7)} ${figure}: ${value.toFixed(digits)}`);
-}
-
-const callOptions = { timeoutMs: 600_000 };
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-
-function keyOf(number: number): Uint8Array {
-  return Buffer.from(`/registry/pods/default/pod-${String(number).padStart(9, "0")}`);
-}
-
-async function fill(client: Client, count: number, bytes: number, keys = count): Promise<void> {
-  let next = 0;
-  const value = Buffer.alloc(bytes);
-  for (let at = 0; at < bytes; at++) value[at] = (at * 31) & 0xff;
-  const putAll = async (): Promise<void> => {
-    while (next < count) {
-      const number = next++;
-      const copy = Buffer.from(value);
-      if (bytes >= 8) copy.writeDoubleLE(number, 0);
-      await client.call(methods.put, { key: keyOf(number % keys), value: copy }, callOptions);
-    }
-  };
-  await Promise.all(Array.from({ length: fillStreams }, putAll));
 }
 
 /** Streams of sequential, optionally paced puts. Records the latency of each put. */
@@ -114,8 +68,7 @@ class Writers {
   }
 
   percentile(share: number): number {
-    const sorted = this.latencies.toSorted((a, b) => a - b);
-    return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN;
+    return percentile(this.latencies, share);
   }
 
   async #write(client: Client, number: number, pauseMs: number): Promise<void> {
@@ -153,12 +106,7 @@ function run(command: string, args: readonly string[]): Promise<number> {
   });
 }
 
-const work = mkdtempSync(join(options.folder, "quorate-operations-"));
-process.on("exit", () => rmSync(work, { recursive: true, force: true }));
-for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => process.exit(1));
-const image = join(work, "image.db");
-
-async function restoreImage({ name, etcdutl }: Programs): Promise<{ folder: string; seconds: number }> {
+async function restoreImage({ name, etcdutl, work, image }: Setup): Promise<{ folder: string; seconds: number }> {
   const folder = mkdtempSync(join(work, `${name}-`));
   const seconds = await run(etcdutl, [
     "snapshot",
@@ -174,9 +122,9 @@ async function restoreImage({ name, etcdutl }: Programs): Promise<{ folder: stri
   return { folder, seconds };
 }
 
-async function withRestored(programs: Programs, use: (server: RunningServer, client: Client) => Promise<void>) {
-  const { folder } = await restoreImage(programs);
-  const server = await RunningServer.start(programs, work, folder);
+async function withRestored(setup: Setup, use: (server: RunningServer, client: Client) => Promise<void>) {
+  const { folder } = await restoreImage(setup);
+  const server = await RunningServer.start(setup, setup.work, folder);
   const client = connect(server.port);
   try {
     await use(server, client);
@@ -186,102 +134,93 @@ async function withRestored(programs: Programs, use: (server: RunningServer, cli
   }
 }
 
-async function makeImage(): Promise<void> {
-  const [first] = contenders;
-  const server = await RunningServer.start(first, work);
+async function makeImage(setup: Setup): Promise<void> {
+  const server = await RunningServer.start(setup, setup.work);
   const client = connect(server.port);
-  await fill(client, Math.round((megabytes * 2 ** 20) / (valueBytes + 150)), valueBytes);
-  await run(first.etcdctl, ["--endpoints", `127.0.0.1:${server.port}`, "snapshot", "save", image]);
+  await fill(client, { puts: setup.keyCount, valueBytes, streams: fillStreams });
+  await run(setup.etcdctl, ["--endpoints", `127.0.0.1:${server.port}`, "snapshot", "save", setup.image]);
   client.close();
   await server.stop();
-  console.log(`the database is ${(statSync(image).size / 2 ** 20).toFixed(0)} MB`);
+  console.log(`the database is ${(statSync(setup.image).size / 2 ** 20).toFixed(0)} MB`);
 }
 
-async function restore(programs: Programs): Promise<void> {
-  const { folder, seconds } = await restoreImage(programs);
-  note("restore, MB/s", programs.name, statSync(image).size / 2 ** 20 / seconds);
+async function restore(setup: Setup): Promise<void> {
+  const { folder, seconds } = await restoreImage(setup);
+  note("restore, MB/s", setup.name, statSync(setup.image).size / 2 ** 20 / seconds);
   rmSync(folder, { recursive: true });
 }
 
-async function snapshot(programs: Programs): Promise<void> {
-  await withRestored(programs, async (server, client) => {
+async function snapshot(setup: Setup): Promise<void> {
+  await withRestored(setup, async (server, client) => {
     const before = new Writers(client, 10, 10);
     await sleep(5_000);
     await before.stop();
-    const base = server.memory().now;
-    let peak = base;
     const during = new Writers(client, 10, 10);
-    const sampler = setInterval(() => (peak = Math.max(peak, server.memory().now)), 20);
-    const file = join(work, `${programs.name}.snapshot`);
-    const etcdctl = existsSync(peer("etcdctl")) ? peer("etcdctl") : programs.etcdctl;
+    const file = join(setup.work, `${setup.name}.snapshot`);
     const cpu = server.cpuSeconds();
-    const seconds = await run(etcdctl, ["--endpoints", `127.0.0.1:${server.port}`, "snapshot", "save", file]);
-    note("snapshot, MB/s", programs.name, statSync(file).size / 2 ** 20 / seconds);
-    note("snapshot, server CPU s", programs.name, server.cpuSeconds() - cpu, 2);
-    clearInterval(sampler);
+    const [seconds, growth] = await withMemoryGrowth(server.pid, () =>
+      run(setup.etcdctl, ["--endpoints", `127.0.0.1:${server.port}`, "snapshot", "save", file]),
+    );
+    note("snapshot, MB/s", setup.name, statSync(file).size / 2 ** 20 / seconds);
+    note("snapshot, server CPU s", setup.name, server.cpuSeconds() - cpu, 2);
     await during.stop();
-    note("snapshot, memory growth, MB", programs.name, (peak - base) / 2 ** 20);
-    note("snapshot, p99 of puts before, ms", programs.name, before.percentile(0.99), 1);
-    note("snapshot, p99 of puts during, ms", programs.name, during.percentile(0.99), 1);
-    note("snapshot, longest put during, ms", programs.name, during.percentile(1), 1);
+    note("snapshot, memory growth, MB", setup.name, growth / 2 ** 20);
+    note("snapshot, p99 of puts before, ms", setup.name, before.percentile(0.99), 1);
+    note("snapshot, p99 of puts during, ms", setup.name, during.percentile(0.99), 1);
+    note("snapshot, longest put during, ms", setup.name, during.percentile(1), 1);
     rmSync(file);
   });
 }
 
 /** Afterwards half of the pages are free. */
-async function deleteHalf(client: Client): Promise<void> {
-  const half = Math.round((megabytes * 2 ** 20) / (valueBytes + 150) / 2);
-  const range = { key: keyOf(0), rangeEnd: keyOf(half) };
-  const { header } = await client.call(methods.deleteRange, range, callOptions);
-  await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true }, callOptions);
+async function deleteHalf({ keyCount }: Setup, client: Client): Promise<void> {
+  const range = { key: keyOf(0), rangeEnd: keyOf(keyCount >> 1) };
+  await client.call(methods.deleteRange, range, callOptions);
+  await compact(client);
 }
 
-async function defragment(programs: Programs): Promise<void> {
-  await withRestored(programs, async (server, client) => {
-    await deleteHalf(client);
+async function defragmentation(setup: Setup): Promise<void> {
+  await withRestored(setup, async (server, client) => {
+    await deleteHalf(setup, client);
     await sleep(2_000);
     const before = new Writers(client, 1, 0);
     await sleep(3_000);
     await before.stop();
     const during = new Writers(client, 1, 0);
-    const base = server.memory().now;
-    let peak = base;
-    const sampler = setInterval(() => (peak = Math.max(peak, server.memory().now)), 20);
     const started = performance.now();
-    await client.call(methods.defragment, {}, callOptions);
-    note("defragment, seconds", programs.name, (performance.now() - started) / 1000, 1);
-    clearInterval(sampler);
+    const [, growth] = await withMemoryGrowth(server.pid, () => defragment(client));
+    note("defragment, seconds", setup.name, (performance.now() - started) / 1000, 1);
     await during.stop();
-    note("defragment, memory growth, MB", programs.name, (peak - base) / 2 ** 20);
-    note("defragment, longest put before, ms", programs.name, before.percentile(1), 1);
-    note("defragment, p99 of puts during, ms", programs.name, during.percentile(0.99), 1);
-    note("defragment, longest put during, ms", programs.name, during.percentile(1), 1);
+    note("defragment, memory growth, MB", setup.name, growth / 2 ** 20);
+    note("defragment, longest put before, ms", setup.name, before.percentile(1), 1);
+    note("defragment, p99 of puts during, ms", setup.name, during.percentile(0.99), 1);
+    note("defragment, longest put during, ms", setup.name, during.percentile(1), 1);
   });
 }
 
-async function reclaim(programs: Programs): Promise<void> {
+async function reclaim(setup: Setup): Promise<void> {
   const sizeOf = async (client: Client): Promise<number> =>
     Number((await client.call(methods.status, {}, callOptions)).dbSize);
   // The file is at 90 % of the quota; quorate reclaims space automatically from 80 % on.
-  const quotaBytes = Math.round(statSync(image).size / 0.9);
-  await withRestored({ ...programs, quotaBytes }, async (_, client) => {
+  const quotaBytes = Math.round(statSync(setup.image).size / 0.9);
+  await withRestored({ ...setup, quotaBytes }, async (_, client) => {
     const before = new Writers(client, 10, 10);
     await sleep(10_000);
     await before.stop();
     const size = await sizeOf(client);
-    await deleteHalf(client);
-    if (programs.name === "quorate") await untilBelow(size, () => sizeOf(client));
+    await deleteHalf(setup, client);
+    if (setup.name === "quorate") await untilBelow(size, () => sizeOf(client));
     const during = new Writers(client, 10, 10);
     const started = performance.now();
-    if (programs.name === "etcd") await client.call(methods.defragment, {}, callOptions);
+    if (setup.name === "etcd") await defragment(client);
     else await untilSteady(() => sizeOf(client));
-    note("reclaim, seconds", programs.name, (performance.now() - started) / 1000, 1);
+    note("reclaim, seconds", setup.name, (performance.now() - started) / 1000, 1);
     await during.stop();
-    note("reclaim, MB released", programs.name, (size - (await sizeOf(client))) / 2 ** 20);
-    note("reclaim, p99 of puts before, ms", programs.name, before.percentile(0.99), 1);
-    note("reclaim, p99 of puts during, ms", programs.name, during.percentile(0.99), 1);
-    note("reclaim, longest put during, ms", programs.name, during.percentile(1), 1);
-    note("reclaim, puts that timed out", programs.name, during.timeouts);
+    note("reclaim, MB released", setup.name, (size - (await sizeOf(client))) / 2 ** 20);
+    note("reclaim, p99 of puts before, ms", setup.name, before.percentile(0.99), 1);
+    note("reclaim, p99 of puts during, ms", setup.name, during.percentile(0.99), 1);
+    note("reclaim, longest put during, ms", setup.name, during.percentile(1), 1);
+    note("reclaim, puts that timed out", setup.name, during.timeouts);
   });
 }
 
@@ -304,51 +243,68 @@ async function untilSteady(sizeNow: () => Promise<number>): Promise<void> {
   }
 }
 
-async function compaction(programs: Programs): Promise<void> {
-  const server = await RunningServer.start(programs, work);
+async function compaction(setup: Setup): Promise<void> {
+  const server = await RunningServer.start(setup, setup.work);
   const client = connect(server.port);
-  await fill(client, revisions, 128, Math.max(1, revisions / 10));
+  await fill(client, {
+    puts: setup.revisions,
+    keys: Math.ceil(setup.revisions / 10),
+    valueBytes: 128,
+    streams: fillStreams,
+  });
   const before = new Writers(client, 50, 50);
   await sleep(10_000);
-  const { header } = await client.call(methods.range, { key: keyOf(0) }, callOptions);
   await before.stop();
   const during = new Writers(client, 50, 50);
   const started = performance.now();
-  await client.call(methods.compact, { revision: header?.revision ?? 0n, physical: true }, callOptions);
-  note("compaction, seconds", programs.name, (performance.now() - started) / 1000, 1);
+  await compact(client);
+  note("compaction, seconds", setup.name, (performance.now() - started) / 1000, 1);
   await during.stop();
-  note("compaction, p99 of puts before, ms", programs.name, before.percentile(0.99), 1);
-  note("compaction, p99 of puts during, ms", programs.name, during.percentile(0.99), 1);
-  note("compaction, longest put during, ms", programs.name, during.percentile(1), 1);
+  note("compaction, p99 of puts before, ms", setup.name, before.percentile(0.99), 1);
+  note("compaction, p99 of puts during, ms", setup.name, during.percentile(0.99), 1);
+  note("compaction, longest put during, ms", setup.name, during.percentile(1), 1);
   client.close();
   await server.stop();
 }
 
-async function backup(programs: Programs): Promise<void> {
-  if (programs.name !== "quorate") return;
-  const [seconds, writes] = [Number(options["backup-seconds"]), Number(options["backup-writes"])];
-  const store = options["backup-store"];
-  await measureBackup(programs, { work, store, seconds, writes }, (figure, value, digits) =>
+async function backup(setup: Setup): Promise<void> {
+  if (setup.name !== "quorate") return;
+  const { work, "backup-store": store, "backup-seconds": seconds, "backup-writes": writes } = setup;
+  await measureBackup(setup, { work, store, seconds, writes }, (figure, value, digits) =>
     note(`backup, ${figure}`, "quorate", value, digits),
   );
 }
 
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? NaN;
+function setupsOf(options: OptionsOf<"operations">): Setup[] {
+  const bin = (name: string): string => join(options.root, "bin", name);
+  const peer = (name: string): string => peerPath(options.root, `${name}36`, options.peers);
+  return findContenders({ ...options, go: peer("etcd") }).map((contender) => ({
+    ...options,
+    ...contender,
+    image: join(options.work, "image.db"),
+    keyCount: Math.round((options.megabytes * 2 ** 20) / (valueBytes + 150)),
+    etcdctl: existsSync(peer("etcdctl")) ? peer("etcdctl") : bin("etcdctl"),
+    etcdutl: contender.name === "etcd" ? peer("etcdutl") : bin("etcdutl"),
+  }));
 }
 
-mkdirSync(work, { recursive: true });
-if (["restore", "snapshot", "defragment", "reclaim"].some((name) => chosen.has(name))) await makeImage();
-const steps = { restore, snapshot, defragment, reclaim, compaction, backup };
-for (let round = 1; round <= rounds; round++) {
-  for (const [name, step] of Object.entries(steps)) {
-    if (!chosen.has(name)) continue;
-    console.log(`round ${round}, ${name}`);
-    for (const programs of contenders) await step(programs);
+export async function operations(options: OptionsOf<"operations">): Promise<void> {
+  const onImage = { restore, snapshot, defragment: defragmentation, reclaim };
+  const steps = { ...onImage, compaction, backup };
+  const chosen = selectNames(options.only, Object.keys(steps));
+  const setups = setupsOf(options);
+  if (chosen.some((name) => name in onImage)) await makeImage(setups[0]);
+  for (let round = 1; round <= options.rounds; round++) {
+    for (const [name, step] of Object.entries(steps)) {
+      if (!chosen.includes(name)) continue;
+      console.log(`round ${round}, ${name}`);
+      for (const setup of setups) await step(setup);
+    }
   }
+  const rows = [...figures].map(([figure, { quorate, etcd, digits }]) => [
+    figure,
+    median(quorate).toFixed(digits),
+    median(etcd).toFixed(digits),
+  ]);
+  console.log(`\n${markdownTable([[`medians of ${options.rounds} rounds`, "quorate", "etcd"], ...rows])}`);
 }
-console.log(`\n| medians of ${rounds} rounds | quorate | etcd |\n|---|---|---|`);
-for (const [figure, { quorate, etcd, digits }] of figures) {
-  console.log(`| ${figure} | ${median(quorate).toFixed(digits)} | ${median(etcd).toFixed(digits)} |`);
-}
-process.exit(0);

@@ -1,28 +1,15 @@
 /**
- * npm run bench:reads: reads of pages that are in the kernel's cache but not in the member's. The database is ten times
- * the member's page cache. All servers run concurrently and are measured alternately, so that they see the same noise.
- *
- *     npm run bench:reads -- [--baseline BIN/etcd] [--go PATH] [--only TEXT] [--seconds 2] [--rounds 3]
+ * npm run bench:reads: reads from a database of 200 MB that the kernel has cached. All servers run concurrently and are measured
+ * alternately, so that they see the same noise.
  */
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { PutRequest, TxnRequest, WatchRequest } from "../src/wire/gen/etcdserverpb/rpc.ts";
-import { RawClient } from "./raw-client.ts";
+import { serversOf } from "./contenders.ts";
 import { median } from "./quantiles.ts";
+import { RawClient } from "./raw-client.ts";
 import { print } from "./report.ts";
 import { keyOf, list, put, range } from "./requests.ts";
-import { atEqualPriority, RunningServer } from "./servers.ts";
-
-const { values: options } = parseArgs({
-  options: {
-    baseline: { type: "string" },
-    go: { type: "string", default: join(process.cwd(), "node_modules", ".cache", "peers", "etcd37") },
-    only: { type: "string" },
-    seconds: { type: "string", default: "2" },
-    rounds: { type: "string", default: "3" },
-  },
-});
+import type { OptionsOf } from "./scenarios.ts";
+import { RunningServer } from "./servers.ts";
 
 const keyCount = 200_000;
 const value = Buffer.alloc(1_024, "v");
@@ -80,46 +67,45 @@ async function fill({ port }: RunningServer): Promise<void> {
 }
 
 /** @returns requests per second, and microseconds of the server's CPU time per request. */
-async function measure(server: RunningServer, workload: Workload, client: RawClient): Promise<[number, number]> {
+async function measure(
+  server: RunningServer,
+  workload: Workload,
+  client: RawClient,
+  seconds: number,
+): Promise<[number, number]> {
   const [startMs, startCpu] = [performance.now(), server.cpuSeconds()];
   let count = 0;
   const run = async (): Promise<void> => {
-    for (; performance.now() - startMs < Number(options.seconds) * 1_000; count++)
+    for (; performance.now() - startMs < seconds * 1_000; count++)
       await send(client, workload.method, workload.request());
   };
   await Promise.all(Array.from({ length: workload.streams }, run));
   return [(count * 1_000) / (performance.now() - startMs), ((server.cpuSeconds() - startCpu) * 1e6) / count];
 }
 
-const commands = { quorate: join(process.cwd(), "bin", "etcd"), baseline: options.baseline, etcd: options.go };
-const servers: { name: string; server: RunningServer; client: RawClient }[] = [];
-for (const [name, command] of Object.entries(commands)) {
-  if (command === undefined || command === "") continue;
-  const server = await RunningServer.start(
-    atEqualPriority({ name: name === "etcd" ? name : "quorate", command, args: [] }),
-    tmpdir(),
-  );
-  await fill(server);
-  servers.push({ name, server, client: await RawClient.connect(server.port) });
-}
-const lines = [["", ...servers.flatMap(({ name }) => [`${name}, per s`, "CPU µs"])]];
-for (const [title, workload] of Object.entries(workloads)) {
-  if (!title.includes(options.only ?? "")) continue;
-  const createRequest = { key: keyOf(0), rangeEnd: keyOf(keyCount), prevKv: true };
-  for (const { client } of workload.isWatched === true ? servers : []) {
-    const watch = client.stream("/etcdserverpb.Watch/Watch", () => undefined);
-    watch.sendMessage(WatchRequest.encode(WatchRequest.create({ createRequest })).finish(), false);
+export async function reads(options: OptionsOf<"reads">): Promise<void> {
+  const servers: { name: string; server: RunningServer; client: RawClient }[] = [];
+  for (const [name, contender] of serversOf(options)) {
+    const server = await RunningServer.start(contender, options.work);
+    await fill(server);
+    servers.push({ name, server, client: await RawClient.connect(server.port) });
   }
-  const results = servers.map((): [number, number][] => []);
-  // The first round warms up.
-  for (let round = 0; round <= Number(options.rounds); round++) {
-    for (const [at, { server, client }] of servers.entries()) results[at].push(await measure(server, workload, client));
+  const lines = [["", ...servers.flatMap(({ name }) => [`${name}, per s`, "CPU µs"])]];
+  for (const [title, workload] of Object.entries(workloads)) {
+    if (!title.includes(options.only)) continue;
+    const createRequest = { key: keyOf(0), rangeEnd: keyOf(keyCount), prevKv: true };
+    for (const { client } of workload.isWatched === true ? servers : []) {
+      const watch = client.stream("/etcdserverpb.Watch/Watch", () => undefined);
+      watch.sendMessage(WatchRequest.encode(WatchRequest.create({ createRequest })).finish(), false);
+    }
+    const results = servers.map((): [number, number][] => []);
+    // The first round warms up.
+    for (let round = 0; round <= options.rounds; round++) {
+      for (const [at, { server, client }] of servers.entries())
+        results[at].push(await measure(server, workload, client, options.seconds));
+    }
+    const figures = results.flatMap((rounds) => [0, 1].map((at) => median(rounds.slice(1).map((round) => round[at]))));
+    lines.push([title, ...figures.map((figure) => figure.toFixed(0))]);
   }
-  const figures = results.flatMap((rounds) => [0, 1].map((at) => median(rounds.slice(1).map((round) => round[at]))));
-  lines.push([title, ...figures.map((figure) => figure.toFixed(0))]);
+  print(lines);
 }
-print(lines);
-// The watches end with their servers.
-process.on("uncaughtException", () => undefined);
-await Promise.all(servers.map(({ server }) => server.stop({ signal: "SIGKILL" })));
-process.exit(0);

@@ -3,6 +3,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts, inheritedEnv, memberFlags, ServerProcess } from "../test/support/process.ts";
+import { noUsage, usageOf } from "./usage.ts";
 
 export interface Contender {
   readonly name: "quorate" | "etcd";
@@ -10,10 +11,12 @@ export interface Contender {
   readonly args: readonly string[];
   /** `--quota-backend-bytes`; the default is large enough for any benchmark. */
   readonly quotaBytes?: number;
+  /** Receives the whole server log. Otherwise only errors are kept, in memory. */
+  readonly logFile?: string;
+  readonly readyTimeoutMs?: number;
 }
 
-const clockTicksPerSecond = 100;
-const readyTimeoutMs = 120_000;
+const defaultReadyTimeoutMs = 120_000;
 
 /** The listeners that the load generator connects to. */
 export interface ListenerOptions {
@@ -83,20 +86,28 @@ export class RunningServer {
     const metrics = addresses.metricsPort ?? spare;
     const scheme = tls === undefined ? "http" : "https";
     const { port, peerUrl } = addresses;
+    const { command, logFile } = contender;
     const flags = [
       ...contender.args,
       ...memberFlags({ ...addresses, dataDir: join(folder, "data"), clientUrl: `${scheme}://127.0.0.1:${port}` }),
       `--quota-backend-bytes=${contender.quotaBytes ?? 16 * 1024 ** 3}`,
-      "--log-level=error",
+      `--log-level=${logFile === undefined ? "error" : "info"}`,
       `--listen-metrics-urls=http://127.0.0.1:${metrics}`,
       ...(isSplit ? [`--listen-client-http-urls=${scheme}://127.0.0.1:${http}`] : []),
       ...(tls === undefined ? [] : [`--cert-file=${tls.cert}`, `--key-file=${tls.key}`]),
       ...(tls !== undefined && isMutual ? mutualTlsFlags(tls) : []),
     ];
-    const child = ServerProcess.spawn({ command: contender.command, flags, env: inheritedEnv, port, peerUrl });
+    const child = ServerProcess.spawn({
+      command,
+      flags,
+      env: inheritedEnv,
+      port,
+      peerUrl,
+      ...(logFile !== undefined && { logFile }),
+    });
     const server = new RunningServer(child, metrics, folder);
     onSpawned?.(server);
-    await server.#ready();
+    await server.#ready(contender);
     return server;
   }
 
@@ -112,6 +123,10 @@ export class RunningServer {
     return this.#process.pid;
   }
 
+  get hasExited(): boolean {
+    return this.#process.hasExited;
+  }
+
   /** The process exited without being stopped. */
   get hasCrashed(): boolean {
     return this.#process.hasExited && !this.#process.child.killed;
@@ -119,15 +134,13 @@ export class RunningServer {
 
   /** User and system CPU time since the start. */
   cpuSeconds(): number {
-    const fields = readFileSync(`/proc/${this.pid}/stat`, "latin1").split(") ")[1].split(" ");
-    return (Number(fields[11]) + Number(fields[12])) / clockTicksPerSecond;
+    return usageOf(this.pid).cpuSeconds;
   }
 
   /** Resident bytes: current, peak, and current without file mappings. */
   memory(): { now: number; peak: number; anonymous: number } {
-    const status = this.#process.hasExited ? "" : readFileSync(`/proc/${this.pid}/status`, "latin1");
-    const kib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)?.[1] ?? 0);
-    return { now: kib("VmRSS") * 1024, peak: kib("VmHWM") * 1024, anonymous: kib("RssAnon") * 1024 };
+    const usage = this.hasExited ? noUsage : usageOf(this.pid);
+    return { now: usage.residentBytes, peak: usage.residentPeakBytes, anonymous: usage.anonymousBytes };
   }
 
   async stop({ keep = false, signal = "SIGTERM" }: { keep?: boolean; signal?: NodeJS.Signals } = {}): Promise<void> {
@@ -136,16 +149,25 @@ export class RunningServer {
     if (!keep) rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  async #ready(): Promise<void> {
+  async #ready({ logFile, readyTimeoutMs = defaultReadyTimeoutMs }: Contender): Promise<void> {
     const deadline = performance.now() + readyTimeoutMs;
     while (performance.now() < deadline) {
-      if (this.#process.hasExited) throw new Error(`the server exited:\n${this.#process.lines.join("\n")}`);
+      if (this.#process.hasExited)
+        throw new Error(
+          `the server exited:\n${logFile === undefined ? this.#process.lines.join("\n") : readFileSync(logFile, "utf8").slice(-4000)}`,
+        );
       const response = await fetch(`http://127.0.0.1:${this.#metricsPort}/health`).catch(() => undefined);
+      await response?.body?.cancel();
       if (response?.ok) return;
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
     throw new Error("the server did not become ready");
   }
+}
+
+/** `--tls` implies `--split`. */
+export function listenersOf({ tls, split, work }: { tls: boolean; split: boolean; work: string }): ListenerOptions {
+  return { tls: tls ? makeCertificate(work) : undefined, isSplit: split || tls };
 }
 
 export function mutualTlsFlags({ cert, key, ca = cert }: TlsFiles): string[] {

@@ -14,9 +14,10 @@ import { memberConfig } from "../src/server/contract/config.ts";
 import type { Member } from "../src/server/contract/member.ts";
 import { WriteTimeline } from "../src/server/contract/write-timeline.ts";
 import { RequestStatistics } from "../src/server/statistics/request-statistics.ts";
+import { removeFolder, ServerProcess, temporaryFolder } from "../test/support/process.ts";
+import { median } from "./quantiles.ts";
 import { clock, RawClient } from "./raw-client.ts";
 import { keyOf, put, range } from "./requests.ts";
-import { removeFolder, ServerProcess, temporaryFolder } from "../test/support/process.ts";
 
 const rounds = 3;
 const calls = 1_000_000;
@@ -40,10 +41,6 @@ const scenarios: readonly Scenario[] = [
   { name: "10,000 clients", keys: 1_000, clients: 10_000, key: podKey },
   { name: "1,000,000 prefixes", keys: calls, clients: 1, key: (index) => `/tenants/${letters(index)}/key` },
 ];
-
-function median(values: readonly number[]): number {
-  return values.toSorted((one, other) => one - other)[values.length >> 1];
-}
 
 /** Has the fields that the statistics read. */
 class Call {

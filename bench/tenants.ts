@@ -1,5 +1,5 @@
 /**
- * `npm run bench:tenants -- [--seconds N] [--rounds N] [--members N] [--greedy both|lists|writes] [ETCD...]`: the latency of a
+ * `npm run bench:tenants`: the latency of a
  * light tenant, alone and next to a greedy one, on three members with mutual TLS. Measures this tree, and each given etcd
  * binary or else upstream's.
  *
@@ -8,38 +8,29 @@
  * run at a lower priority, and the greedy tenant at the lowest. The members still compete with each other.
  */
 import { type ChildProcess, fork } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { setPriority, tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { setPriority } from "node:os";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 import { RunningCluster } from "./cluster.ts";
+import { commandsOf } from "./contenders.ts";
+import { programPath } from "./drive.ts";
 import { median } from "./quantiles.ts";
 import { print } from "./report.ts";
+import type { OptionsOf } from "./scenarios.ts";
 import { type TlsFiles, makeCertificate } from "./servers.ts";
-import { type TenantJob, type TenantResult, lightOperations, runTenant } from "./tenant-load.ts";
+import { type TenantJob, type TenantResult, lightOperations } from "./tenant-load.ts";
 
 const memberNiceness = 5;
 const greedyNiceness = 19;
 const warmUpMs = 3000;
-
-const { values: options, positionals } = parseArgs({
-  allowPositionals: true,
-  options: {
-    seconds: { type: "string", default: "15" },
-    rounds: { type: "string", default: "3" },
-    members: { type: "string", default: "3" },
-    greedy: { type: "string", default: "both" },
-    job: { type: "string" },
-  },
-});
 
 /** A load process. It counts from `start` to `stop`. */
 class Load {
   readonly #child: ChildProcess;
 
   constructor(job: TenantJob) {
-    this.#child = fork(process.argv[1], ["--job", JSON.stringify(job)]);
+    this.#child = fork(programPath("tenant-process.mjs"), [JSON.stringify(job)]);
     if (job.role === "greedy" && this.#child.pid !== undefined) setPriority(this.#child.pid, greedyNiceness);
   }
 
@@ -67,22 +58,22 @@ interface Run {
   readonly greedyAlone: TenantResult;
 }
 
-async function measure(loads: readonly Load[]): Promise<TenantResult[]> {
+async function measure(loads: readonly Load[], seconds: number): Promise<TenantResult[]> {
   // The first answer follows the setup.
   await Promise.all(loads.map((load) => load.ask("start")));
   await sleep(warmUpMs);
   await Promise.all(loads.map((load) => load.ask("start")));
-  await sleep(Number(options.seconds) * 1000);
+  await sleep(seconds * 1000);
   return Promise.all(loads.map((load) => load.ask("stop")));
 }
 
 async function run(
   command: string,
-  folder: string,
+  options: OptionsOf<"tenants">,
   tls: Record<"member" | "light" | "greedy", TlsFiles>,
 ): Promise<Run> {
   const contender = { name: "etcd", command: "nice", args: ["-n", String(memberNiceness), command] } as const;
-  const cluster = await RunningCluster.start(contender, folder, Number(options.members), {
+  const cluster = await RunningCluster.start(contender, options.work, options.members, {
     tls: tls.member,
     isMutual: true,
     isSplit: true,
@@ -95,11 +86,11 @@ async function run(
   };
   try {
     const light = start("light");
-    const [alone] = await measure([light]);
+    const [alone] = await measure([light], options.seconds);
     const heavy = start("greedy");
-    const [contended, greedy] = await measure([light, heavy]);
+    const [contended, greedy] = await measure([light, heavy], options.seconds);
     await light.end();
-    const [greedyAlone] = await measure([heavy]);
+    const [greedyAlone] = await measure([heavy], options.seconds);
     return { alone, contended, greedy, greedyAlone };
   } finally {
     await Promise.all(loads.map((load) => load.end()));
@@ -145,26 +136,12 @@ function report(command: string, runs: readonly Run[]): void {
   console.log(`failed requests: ${failures.reduce((sum, count) => sum + count)}`);
 }
 
-async function compare(): Promise<void> {
-  if (!["both", "lists", "writes"].includes(options.greedy)) throw new Error("--greedy is both, lists or writes");
-  if (!(Number(options.seconds) > 0 && Number(options.rounds) >= 1))
-    throw new Error("--seconds and --rounds are positive");
-  if (!["1", "3", "5"].includes(options.members)) throw new Error("--members is 1, 3 or 5");
-  const upstream = join(process.env["QUORATE_PEERS"] ?? "node_modules/.cache/peers", "etcd36");
-  const commands = ["bin/etcd", ...(positionals.length > 0 ? positionals : [upstream])].map((path) => resolve(path));
-  const missing = commands.find((command) => !existsSync(command));
-  if (missing !== undefined) throw new Error(`${missing} does not exist; "node scripts/fetch-peers.mjs" fetches etcd`);
-  const folder = mkdtempSync(join(tmpdir(), "bench-tenants-"));
-  try {
-    const tls = certificates(folder);
-    const runs = commands.map((): Run[] => []);
-    for (let round = 0; round < Number(options.rounds); round++) {
-      for (const [index, command] of commands.entries()) runs[index].push(await run(command, folder, tls));
-    }
-    for (const [index, command] of commands.entries()) report(command, runs[index]);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
+export async function tenants(options: OptionsOf<"tenants">): Promise<void> {
+  const commands = commandsOf(options, "etcd36");
+  const tls = certificates(options.work);
+  const runs = commands.map((): Run[] => []);
+  for (let round = 0; round < options.rounds; round++) {
+    for (const [index, command] of commands.entries()) runs[index].push(await run(command, options, tls));
   }
+  for (const [index, command] of commands.entries()) report(command, runs[index]);
 }
-
-await (options.job === undefined ? compare() : runTenant(JSON.parse(options.job) as TenantJob));

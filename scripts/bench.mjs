@@ -1,5 +1,4 @@
-// npm run bench -- [OPTIONS]: builds, bundles the benchmark into node_modules/.cache and runs it. See bench/main.ts for
-// the options.
+// npm run bench -- [SCENARIO] [OPTIONS]: builds, bundles the runner and its load generators into node_modules/.cache, and runs it.
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildSync } from "esbuild";
@@ -12,6 +11,8 @@ mkdirSync(target, { recursive: true });
 const programs = {
   main: "main.ts",
   load: "load.ts",
+  "client-load": "client-load.ts",
+  "tenant-process": "tenant-process.ts",
   "production-load": "production/load.ts",
   "production-tracer": "production/tracer.ts",
   "nodes-load": "nodes/load.ts",
@@ -26,6 +27,10 @@ for (const [name, source] of Object.entries(programs)) {
     platform: "node",
     format: "esm",
     target: "node20",
+    // Bundled CommonJS packages need `require` for the built-in modules.
+    banner: {
+      js: 'import { createRequire as requireFrom } from "node:module"; const require = requireFrom(import.meta.url);',
+    },
   });
 }
-run(process.execPath, [join(target, "main.mjs"), "--root", root, ...process.argv.slice(2)]);
+run(process.execPath, [join(target, "main.mjs"), ...process.argv.slice(2)]);

@@ -2,8 +2,10 @@
 import { availableParallelism } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RunningCluster } from "../cluster.ts";
+import { serversOf } from "../contenders.ts";
 import { median, percentile } from "../quantiles.ts";
 import { alternate, type Sample, type Server } from "../samples.ts";
+import type { OptionsOf } from "../scenarios.ts";
 import { makeCertificate } from "../servers.ts";
 import { buildGenerator, Generator } from "./generator.ts";
 import { loadsFor, objectCounts } from "./loads.ts";
@@ -12,17 +14,10 @@ import { comparisonTable } from "./table.ts";
 const compactionPollMs = 250;
 const compactionTimeoutMs = 1_800_000;
 
-interface KubernetesOptions {
-  readonly servers: readonly Server[];
-  readonly root: string;
-  readonly folder: string;
-  readonly rounds: number;
-  readonly megabytes: number;
-}
-
-export async function compareKubernetes(options: KubernetesOptions): Promise<Sample[]> {
-  const { servers, rounds, megabytes } = options;
-  const executable = buildGenerator(options.root);
+export async function kubernetes(options: OptionsOf<"kubernetes">): Promise<Sample[]> {
+  const { rounds, megabytes } = options;
+  const servers = serversOf(options);
+  const executable = buildGenerator();
   const samples = await alternate(servers, rounds, (server) => runRound(options, executable, server));
   console.log(`\n${comparisonTable(samples)}\n`);
   console.log(
@@ -36,12 +31,12 @@ export async function compareKubernetes(options: KubernetesOptions): Promise<Sam
 }
 
 async function* runRound(
-  { folder, megabytes }: KubernetesOptions,
+  { work, megabytes }: OptionsOf<"kubernetes">,
   executable: string,
   [server, contender]: Server,
 ): AsyncGenerator<Sample> {
-  const tls = makeCertificate(folder);
-  const cluster = await RunningCluster.start(contender, folder, 3, { tls, isMutual: true, isSplit: false });
+  const tls = makeCertificate(work);
+  const cluster = await RunningCluster.start(contender, work, 3, { tls, isMutual: true, isSplit: false });
   const generator = new Generator(executable, cluster.ports, tls, objectCounts(megabytes));
   try {
     for (const load of loadsFor(megabytes)) {

@@ -1,6 +1,6 @@
 /** Builds and controls the Go program in `generator/`, which sends the requests with etcd's own client. */
 import { type ChildProcessByStdio, spawn } from "node:child_process";
-import { join } from "node:path";
+import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { runGo } from "../../test/support/go-module.ts";
@@ -16,14 +16,14 @@ interface LoadResult {
 }
 
 /** @returns the path of the executable. */
-export function buildGenerator(root: string): string {
-  const executable = join(root, "node_modules", ".cache", "kubernetes-generator");
+export function buildGenerator(): string {
+  const executable = resolve("node_modules", ".cache", "kubernetes-generator");
   try {
-    runGo(["build", "-trimpath", "-o", executable, "."], join(root, "bench", "kubernetes", "generator"));
+    runGo(["build", "-trimpath", "-o", executable, "."], resolve("bench", "kubernetes", "generator"));
   } catch (error) {
     throw new UsageError(
       `cannot build the load generator: ${(error as Error).message}\n` +
-        'It needs Go 1.26 or newer (https://go.dev/dl). "npm run bench -- --generator quorate" measures a small database without Go.',
+        'It needs Go 1.26 or newer (https://go.dev/dl). "npm run bench -- production" measures a small database without Go.',
     );
   }
   return executable;

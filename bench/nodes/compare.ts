@@ -5,22 +5,15 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
 import { RunningCluster } from "../cluster.ts";
+import { contendersOf } from "../contenders.ts";
+import { runGenerator } from "../drive.ts";
 import { median } from "../quantiles.ts";
 import { print } from "../report.ts";
+import type { OptionsOf } from "../scenarios.ts";
 import { type Contender, makeCertificate, type TlsFiles } from "../servers.ts";
 import type { NodesJob, NodesResult } from "./load.ts";
 
-export interface NodesOptions {
-  readonly contenders: readonly Contender[];
-  readonly folder: string;
-  readonly nodes: number;
-  readonly members: number;
-  readonly seconds: number;
-  readonly rounds: number;
-  readonly busyProcessCounts: readonly number[];
-  readonly drive: (job: NodesJob, atEdge?: () => void) => Promise<NodesResult>;
-}
-
+const drive = (job: NodesJob, atEdge?: () => void): Promise<NodesResult> => runGenerator("nodes-load.mjs", job, atEdge);
 const busySecondsMax = 600;
 
 interface Run extends NodesResult {
@@ -31,15 +24,16 @@ interface Run extends NodesResult {
   readonly writtenBytes: number;
 }
 
-export async function compareNodes(options: NodesOptions): Promise<void> {
-  const { contenders, folder, members, nodes } = options;
+export async function nodes(options: OptionsOf<"nodes">): Promise<void> {
+  const { work: folder, members, nodes } = options;
+  const contenders = contendersOf(options);
   const tls = makeCertificate(folder);
   const runs: Run[] = [];
   for (let round = 0; round < options.rounds; round++) {
     for (const contender of round % 2 === 0 ? contenders : contenders.toReversed()) {
       const cluster = await RunningCluster.start(contender, folder, members, { tls, isMutual: true, isSplit: false });
-      await options.drive({ operation: "fill", ports: cluster.ports, tls, nodes, seconds: 0 });
-      for (const busyProcesses of options.busyProcessCounts) {
+      await drive({ operation: "fill", ports: cluster.ports, tls, nodes, seconds: 0 });
+      for (const busyProcesses of options.beside) {
         const run = await measure(options, contender, { cluster, tls }, busyProcesses);
         runs.push(run);
         console.log(
@@ -51,11 +45,11 @@ export async function compareNodes(options: NodesOptions): Promise<void> {
     }
   }
   console.log(`${nodes} nodes: ${Math.round(runs[0].count / runs[0].seconds)} writes per second`);
-  printRuns(runs, options.busyProcessCounts);
+  printRuns(runs, options.beside);
 }
 
 async function measure(
-  { folder, nodes, seconds, drive }: NodesOptions,
+  { work: folder, nodes, seconds }: OptionsOf<"nodes">,
   contender: Contender,
   { cluster, tls }: { cluster: RunningCluster; tls: TlsFiles },
   busyProcesses: number,

@@ -1,12 +1,15 @@
 /** A small database: three members with mutual TLS on the client and peer ports, and 2 KiB values. */
-import { execFileSync } from "node:child_process";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RunningCluster } from "../cluster.ts";
+import { serversOf } from "../contenders.ts";
+import { runGenerator } from "../drive.ts";
+import { selectNames } from "../options.ts";
 import { median } from "../quantiles.ts";
 import { format, print } from "../report.ts";
 import { alternate, type Sample, type Server, summary, valuesOf } from "../samples.ts";
-import { atEqualPriority, type Contender, makeCertificate } from "../servers.ts";
+import type { OptionsOf } from "../scenarios.ts";
+import { makeCertificate } from "../servers.ts";
+import { UsageError } from "../usage-error.ts";
 import { buildEtcdGenerator, runEtcdGenerator } from "./etcd-generator.ts";
 import { type LoadJob, type LoadResult, loads } from "./loads.ts";
 import { TailTrace } from "./tail.ts";
@@ -16,59 +19,36 @@ const idleSeconds = 5;
 
 type Generator = (job: LoadJob) => Promise<LoadResult>;
 
-interface ProductionOptions {
-  readonly contenders: readonly Contender[];
-  /** Another Node.js executable, on which quorate is measured as a third contender. */
-  readonly otherNode: string | undefined;
-  readonly root: string;
-  readonly folder: string;
-  readonly rounds: number;
-  /** Names of loads; undefined runs all. */
-  readonly only: readonly string[] | undefined;
-  /** Multiplies the number of requests. */
-  readonly scale: number;
-  readonly generator: string;
-  readonly tracesTail: boolean;
-  readonly drive: Generator;
-}
-
 const figures = ["requests/s", "p50 ms", "p99 ms", "CPU µs/request", "CPU % of a core", "resident MB"] as const;
 
-export async function compareProduction(options: ProductionOptions): Promise<Sample[]> {
-  const names = loads.map(({ name }) => name);
-  const unknown = options.only?.find((name) => !names.includes(name));
-  if (unknown !== undefined) throw new Error(`unknown load "${unknown}"; choose from ${names.join(",")}`);
+export async function production(options: OptionsOf<"production">): Promise<Sample[]> {
+  selectNames(
+    options.only,
+    loads.map(({ name }) => name),
+  );
   const generate = generatorOf(options);
   const samples = await alternate(serversOf(options), options.rounds, (server) => runRound(options, server, generate));
   printMedians(samples);
   return samples;
 }
 
-function serversOf({ contenders, otherNode, root }: ProductionOptions): Server[] {
-  const servers = contenders.map((contender): Server => [contender.name, contender]);
-  if (otherNode === undefined) return servers;
-  const version = execFileSync(otherNode, ["--version"], { encoding: "utf8" }).trim();
-  const contender = atEqualPriority({ name: "quorate", command: otherNode, args: [join(root, "bin", "etcd")] });
-  return [...servers, [`quorate on ${version}`, contender]];
-}
-
-function generatorOf({ generator, tracesTail, root, drive }: ProductionOptions): Generator {
+function generatorOf({ generator, tail, root }: OptionsOf<"production">): Generator {
+  const drive: Generator = (job) => runGenerator("production-load.mjs", job);
   if (generator === "quorate") return drive;
-  if (generator !== "etcd") throw new Error(`--generator must be quorate or etcd, not "${generator}"`);
-  if (tracesTail) throw new Error("--tail needs the times of single requests, which only --generator quorate reports");
+  if (tail) throw new UsageError("--tail needs the times of single requests, which only --generator quorate reports");
   const executable = buildEtcdGenerator(root);
   return (job) =>
     job.operation === "put" || job.operation === "range" ? runEtcdGenerator(executable, job) : drive(job);
 }
 
 async function* runRound(
-  options: ProductionOptions,
+  options: OptionsOf<"production">,
   [server, contender]: Server,
   generate: Generator,
 ): AsyncGenerator<Sample> {
-  const { folder, only, scale } = options;
+  const { work: folder, only, quick } = options;
   const tls = makeCertificate(folder);
-  const trace = options.tracesTail && contender.name === "quorate" ? new TailTrace(folder) : undefined;
+  const trace = options.tail && contender.name === "quorate" ? new TailTrace(folder) : undefined;
   const started = trace?.traced(contender) ?? contender;
   const cluster = await RunningCluster.start(started, folder, 3, { tls, isMutual: true, isSplit: false });
   try {
@@ -78,7 +58,7 @@ async function* runRound(
     const idle = { "CPU % of a core": ((cluster.cpuSeconds() - idleFrom) / idleSeconds) * 100 };
     yield { load: "idle", server, values: { ...idle, "resident MB": cluster.memory().now / 2 ** 20 } };
     for (const load of loads.filter(({ name }) => only?.includes(name) ?? true)) {
-      const total = Math.ceil(load.total * scale);
+      const total = Math.ceil(load.total * (quick ? 0.25 : 1));
       trace?.begin(cluster.pids);
       const cpuBefore = cluster.cpuSeconds();
       const { perSecond, p50, p99, slowest = [] } = await generate({ ...load, total, ports: cluster.ports, tls });

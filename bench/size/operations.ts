@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import { RangeRequest, TxnRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { callOptions } from "../database.ts";
 import type { RawClient } from "../raw-client.ts";
 import type { Member } from "./member.ts";
 import { type Objects, resources, valueBytesMin } from "./objects.ts";
@@ -13,7 +14,6 @@ const pageObjects = 10_000;
 const putsPerTxn = 16;
 const writers = 4;
 const steadyUpdatesPerSecond = 200;
-const options = { timeoutMs: 1_800_000 };
 
 /** Lists each resource in pages at one revision. Responses are not decoded, so that they do not delay the probe. */
 export async function list(raw: RawClient, objects: Objects, revision: bigint): Promise<void> {
@@ -42,19 +42,6 @@ export async function update(raw: RawClient, objects: Objects, from: number, to:
   await Promise.all(Array.from({ length: writers }, write));
 }
 
-export async function currentRevision(client: Client): Promise<bigint> {
-  const { header } = await client.call(methods.range, { key: Buffer.from("/") }, options);
-  return header?.revision ?? 0n;
-}
-
-export async function compact(client: Client): Promise<void> {
-  await client.call(methods.compact, { revision: await currentRevision(client), physical: true }, options);
-}
-
-export async function defragment(client: Client): Promise<void> {
-  await client.call(methods.defragment, {}, options);
-}
-
 /** Updates single objects at a steady rate until `operation` ends. */
 export async function underLoad(raw: RawClient, objects: Objects, operation: () => Promise<void>): Promise<void> {
   let isDone = false;
@@ -71,21 +58,21 @@ export async function underLoad(raw: RawClient, objects: Objects, operation: () 
 
 /** Adds `joiner` as a learner, starts it, and waits until it has caught up with the leader. */
 export async function join(client: Client, leader: Member, joiner: Member, joinerClient: Client): Promise<void> {
-  await client.call(methods.memberAdd, { peerURLs: [joiner.peerUrl], isLearner: true }, options);
+  await client.call(methods.memberAdd, { peerURLs: [joiner.peerUrl], isLearner: true }, callOptions);
   await joiner.start([leader]);
-  const { raftIndex } = await client.call(methods.status, {}, options);
-  while ((await joinerClient.call(methods.status, {}, options)).raftAppliedIndex < raftIndex) await sleep(100);
+  const { raftIndex } = await client.call(methods.status, {}, callOptions);
+  while ((await joinerClient.call(methods.status, {}, callOptions)).raftAppliedIndex < raftIndex) await sleep(100);
 }
 
 /** @throws unless the member holds every object. */
 export async function checkCount(client: Client, objects: Objects): Promise<void> {
   const range = { key: Buffer.from("/registry/"), rangeEnd: Buffer.from("/registry0") };
-  const { count } = await client.call(methods.range, { ...range, countOnly: true, serializable: true }, options);
+  const { count } = await client.call(methods.range, { ...range, countOnly: true, serializable: true }, callOptions);
   assert.equal(Number(count), objects.count);
 }
 
 /** @returns the size of the response. */
-function call(raw: RawClient, method: string, request: Uint8Array): Promise<number> {
+export function call(raw: RawClient, method: string, request: Uint8Array): Promise<number> {
   return new Promise((resolve, reject) => {
     const failed = (status: string): void => reject(new Error(`${method} failed with status ${status}`));
     raw.unary(`/etcdserverpb.KV/${method}`, request, (_, size) => resolve(size), false, failed);

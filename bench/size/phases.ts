@@ -1,7 +1,7 @@
 /** Measures one operation at a time: its duration, each member's CPU time and memory, and what a probe client sees. */
 import type { Client } from "../../src/client/tools/client.ts";
-import { print } from "../report.ts";
-import type { Member, Usage } from "./member.ts";
+import { format, mebibytes, print } from "../report.ts";
+import type { Member, MemberUsage } from "./member.ts";
 import { probe } from "./probe.ts";
 
 const sampleMs = 50;
@@ -17,11 +17,25 @@ const header = [
   "stall ms",
   "failures",
   "elections",
+  "MiB/s",
 ];
+
+/** Prints the phases that `run` measures, then stops the members and removes their data. */
+export async function measurePhases(members: readonly Member[], run: (phases: Phases) => Promise<void>): Promise<void> {
+  const phases = new Phases();
+  try {
+    await run(phases);
+  } finally {
+    phases.print();
+    for (const member of members) {
+      await member.stop();
+      member.removeData();
+    }
+  }
+}
 
 export class Phases {
   readonly #lines = [header];
-  hasFailed = false;
 
   /** A failed operation is reported in its line. @param prober - undefined if no member serves clients meanwhile. */
   async measure(
@@ -29,6 +43,7 @@ export class Phases {
     members: readonly Member[],
     prober: Client | undefined,
     operation: () => Promise<unknown>,
+    processedBytes = NaN,
   ): Promise<void> {
     const meters = members.map((member) => new Meter(member));
     const sampler = setInterval(() => meters.forEach((meter) => meter.sample()), sampleMs);
@@ -39,19 +54,20 @@ export class Phases {
       () => "",
       (error: unknown) => ` FAILED: ${String(error)}`,
     );
-    const seconds = ((performance.now() - started) / 1000).toFixed(1);
+    const seconds = (performance.now() - started) / 1000;
     isDone = true;
     clearInterval(sampler);
     const usages = meters.map((meter) => meter.figures());
     const seen = await probing;
     const probed = seen ? [seen.stallMs.toFixed(0), String(seen.failures), String(seen.elections)] : ["-", "-", "-"];
-    this.hasFailed ||= outcome !== "";
+    if (outcome !== "") process.exitCode = 1;
     members.forEach((member, index) => {
       const line = [
         `${name}${members.length > 1 ? `: ${member.name}` : ""}${outcome}`,
-        seconds,
+        seconds.toFixed(1),
         ...usages[index],
         ...probed,
+        format(processedBytes / 2 ** 20 / seconds),
       ];
       this.#lines.push(line);
       console.error(`  ${line.join("  ")}`);
@@ -65,7 +81,7 @@ export class Phases {
 
 class Meter {
   readonly #member: Member;
-  readonly #before: Usage;
+  readonly #before: MemberUsage;
   #anonymousPeak = 0;
   #residentPeak = 0;
 
@@ -74,7 +90,7 @@ class Meter {
     this.#before = this.sample();
   }
 
-  sample(): Usage {
+  sample(): MemberUsage {
     const usage = this.#member.usage();
     this.#anonymousPeak = Math.max(this.#anonymousPeak, usage.anonymousBytes);
     this.#residentPeak = Math.max(this.#residentPeak, usage.residentBytes);
@@ -85,9 +101,6 @@ class Meter {
     const now = this.sample();
     const read = now.diskReadBytes - this.#before.diskReadBytes;
     const sizes = [read, now.anonymousBytes, this.#anonymousPeak, now.residentBytes, this.#residentPeak];
-    return [
-      (now.cpuSeconds - this.#before.cpuSeconds).toFixed(1),
-      ...sizes.map((bytes) => (bytes / 2 ** 20).toFixed(0)),
-    ];
+    return [(now.cpuSeconds - this.#before.cpuSeconds).toFixed(1), ...sizes.map(mebibytes)];
   }
 }

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { inheritedEnv, memberFlags, ServerProcess } from "../../test/support/process.ts";
 import { mutualTlsFlags, type TlsFiles } from "../servers.ts";
+import { usageOf } from "../usage.ts";
 
 /** The probe's response, in bytes and milliseconds. */
 interface ProbeResult {
@@ -37,7 +38,6 @@ export interface SoakMemberConfig {
   readonly tls: TlsFiles | undefined;
 }
 
-const clockTicksPerSecond = 100;
 /** A busy machine can delay a member for a long time. */
 const probeTimeoutMs = 300_000;
 
@@ -125,14 +125,12 @@ export class SoakMember {
   async sample(): Promise<MemberSample> {
     const { pid } = this.#process;
     const probed = await this.#queryProbe();
-    const status = readFileSync(`/proc/${pid}/status`, "latin1");
-    const bytes = (name: string): number =>
-      Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)?.[1] ?? 0) * 1024;
+    const { residentBytes, anonymousBytes } = usageOf(pid);
     const { folder } = this.#config;
     return {
       ...probed,
-      rss: bytes("VmRSS"),
-      anonymous: bytes("RssAnon"),
+      rss: residentBytes,
+      anonymous: anonymousBytes,
       descriptors: readdirSync(`/proc/${pid}/fd`).length,
       cpuSeconds: this.#cpuSeconds(),
       databaseBytes: statSync(join(folder, "member", "snap", "db")).size,
@@ -141,8 +139,7 @@ export class SoakMember {
   }
 
   #cpuSeconds(): number {
-    const times = readFileSync(`/proc/${this.#process.pid}/stat`, "latin1").split(") ")[1].split(" ");
-    return this.#killedCpuSeconds + (Number(times[11]) + Number(times[12])) / clockTicksPerSecond;
+    return this.#killedCpuSeconds + usageOf(this.#process.pid).cpuSeconds;
   }
 
   /** SIGTERM; resolves with the exit code. */

@@ -13,63 +13,31 @@
  * exited, if an election has no cause, if the members' data differs, or if the backup does not verify.
  */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { parseArgs } from "node:util";
-import { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
+import { Client } from "../../src/client/tools/client.ts";
 import { createNodePlatform, createStderrLogger } from "../../src/platform/node/index.ts";
 import { Permission_Type } from "../../src/wire/gen/authpb/auth.ts";
 import { freePorts } from "../../test/support/process.ts";
-import { makeCertificate } from "../servers.ts";
+import type { OptionsOf } from "../scenarios.ts";
+import { makeCertificate, type TlsFiles } from "../servers.ts";
+import { UsageError } from "../usage-error.ts";
 import { type Action, attributeElections } from "./elections.ts";
 import { SoakLoad } from "./load.ts";
 import { SoakMember } from "./member.ts";
 import { Operator } from "./operator.ts";
 import { checkGrowth, printHeader, printRow, type Row } from "./report.ts";
 
-const { values: options } = parseArgs({
-  options: {
-    minutes: { type: "string", default: "10" },
-    members: { type: "string", default: "1" },
-    folder: { type: "string", default: tmpdir() },
-    interval: { type: "string" },
-    rate: { type: "string", default: "200" },
-    tls: { type: "boolean", default: false },
-    backup: { type: "boolean", default: false },
-    "kill-every": { type: "string" },
-    logs: { type: "string" },
-    "no-auth": { type: "boolean", default: false },
-    "heap-limit": { type: "string", default: "8" },
-    "descriptor-limit": { type: "string", default: "10" },
-    "latency-limit": { type: "string", default: "3" },
-    root: { type: "string", default: process.cwd() },
-  },
-});
-
-const runSeconds = Number(options.minutes) * 60;
-/** Gives at least twelve samples, of which the last two thirds are evaluated. */
-const intervalSeconds = Number(options.interval ?? Math.min(15, runSeconds / 12));
-const killEverySeconds = Number(options["kill-every"] ?? Infinity);
 const timeoutMs = 120_000;
 /** A killed member stays down for up to this long. */
 const downMsMax = 10_000;
 
-if (options["kill-every"] !== undefined && Number(options.members) < 3)
-  throw new Error("--kill-every needs --members 3");
-mkdirSync(options.folder, { recursive: true });
-const work = mkdtempSync(join(options.folder, "quorate-soak-"));
-process.on("exit", () => rmSync(work, { recursive: true, force: true }));
-for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => process.exit(1));
-const logs = options.logs ?? work;
-mkdirSync(logs, { recursive: true });
-const repository = join(work, "backup");
-const tls = options.tls ? makeCertificate(work) : undefined;
-
-async function startMembers(): Promise<SoakMember[]> {
-  const names = Array.from({ length: Number(options.members) }, (_, number) => `m${number}`);
+async function startMembers(options: OptionsOf<"soak">, tls: TlsFiles | undefined): Promise<SoakMember[]> {
+  const { work, logs = work } = options;
+  mkdirSync(logs, { recursive: true });
+  const names = Array.from({ length: options.members }, (_, number) => `m${number}`);
   const ports = await freePorts(2 * names.length);
   const peerUrl = (number: number): string =>
     `${tls === undefined ? "http" : "https"}://127.0.0.1:${ports[2 * number + 1]}`;
@@ -77,7 +45,7 @@ async function startMembers(): Promise<SoakMember[]> {
   const flags = ["--bcrypt-cost=4", "--snapshot-count=5000", "--auth-token-ttl=60"];
   if (options.backup) {
     flags.push(
-      `--quorate-backup-url=${repository}`,
+      `--quorate-backup-url=${join(work, "backup")}`,
       "--quorate-backup-base-interval=10m",
       "--quorate-backup-retention=3",
     );
@@ -90,7 +58,7 @@ async function startMembers(): Promise<SoakMember[]> {
   });
 }
 
-function connect(endpoints: readonly string[], user?: string): Client {
+function connect(endpoints: readonly string[], tls: TlsFiles | undefined, user?: string): Client {
   const log = createStderrLogger("fatal");
   const { network, clock, random } = createNodePlatform({ log });
   return new Client({
@@ -109,12 +77,6 @@ function connect(endpoints: readonly string[], user?: string): Client {
   });
 }
 
-async function connectAs(endpoints: readonly string[], user: string): Promise<Client> {
-  const client = connect(endpoints, options["no-auth"] ? undefined : user);
-  await client.authenticate(timeoutMs);
-  return client;
-}
-
 /** Adds the user `soak` with permissions under /soak/, and enables authentication. */
 async function enableAuth(client: Client): Promise<void> {
   const call = <Request, Response>(
@@ -131,7 +93,16 @@ async function enableAuth(client: Client): Promise<void> {
   await call(methods.authEnable, {});
 }
 
-async function sampleUntilEnd(members: readonly SoakMember[], load: SoakLoad, operator: Operator): Promise<Row[]> {
+async function sampleUntilEnd(
+  options: OptionsOf<"soak">,
+  members: readonly SoakMember[],
+  load: SoakLoad,
+  operator: Operator,
+): Promise<Row[]> {
+  const runSeconds = options.minutes * 60;
+  /** Gives at least twelve samples, of which the last two thirds are evaluated. */
+  const intervalSeconds = options.interval ?? Math.min(15, runSeconds / 12);
+  const killEverySeconds = options["kill-every"] ?? Infinity;
   const started = performance.now();
   const elapsedSeconds = (): number => (performance.now() - started) / 1000;
   const sample = () => Promise.all(members.map((member) => member.sample()));
@@ -182,33 +153,41 @@ async function checkHashes(roots: readonly Client[]): Promise<boolean> {
   return hashes.every(({ hash }) => hash === hashes[0].hash);
 }
 
-function verifyBackup(): boolean {
+function verifyBackup(options: OptionsOf<"soak">): boolean {
   const args = [join(options.root, "bin", "quorate"), "backup", "verify", "backup"];
-  return spawnSync(process.execPath, args, { cwd: work, stdio: ["ignore", "inherit", "inherit"] }).status === 0;
+  return spawnSync(process.execPath, args, { cwd: options.work, stdio: ["ignore", "inherit", "inherit"] }).status === 0;
 }
 
-async function soak(): Promise<number> {
+export async function soak(options: OptionsOf<"soak">): Promise<void> {
+  if (options["kill-every"] !== undefined && options.members < 3)
+    throw new UsageError("--kill-every needs --members 3");
+  const tls = options.tls ? makeCertificate(options.work) : undefined;
+  const connectAs = async (endpoints: readonly string[], user: string): Promise<Client> => {
+    const client = connect(endpoints, tls, options["no-auth"] ? undefined : user);
+    await client.authenticate(timeoutMs);
+    return client;
+  };
   const bootstrap = { atMs: Date.now(), description: "bootstrap" };
-  const members = await startMembers();
+  const members = await startMembers(options, tls);
   const endpoints = members.map(({ url }) => url);
-  const first = connect(endpoints);
+  const first = connect(endpoints, tls);
   await first.call(methods.status, {}, { timeoutMs });
   if (!options["no-auth"]) await enableAuth(first);
   first.close();
   const users = await Promise.all(Array.from({ length: 4 }, () => connectAs(endpoints, "soak")));
   const roots = await Promise.all(members.map(({ url }) => connectAs([url], "root")));
-  const load = new SoakLoad({ users, connect: () => connectAs(endpoints, "soak") }, Number(options.rate));
+  const load = new SoakLoad({ users, connect: () => connectAs(endpoints, "soak") }, options.rate);
   const operated = members.map((member, number) => ({ member, client: roots[number] }));
-  const operator = new Operator(operated, load, { runSeconds, hasAuth: !options["no-auth"] });
+  const operator = new Operator(operated, load, { runSeconds: options.minutes * 60, hasAuth: !options["no-auth"] });
   load.start();
   operator.start();
-  const rows = await sampleUntilEnd(members, load, operator);
+  const rows = await sampleUntilEnd(options, members, load, operator);
   operator.stop();
   await load.stop();
   const violations = checkGrowth(rows, members, {
-    heapMiBPerHour: Number(options["heap-limit"]),
-    descriptorsPerHour: Number(options["descriptor-limit"]),
-    latencyRatio: Number(options["latency-limit"]),
+    heapMiBPerHour: options["heap-limit"],
+    descriptorsPerHour: options["descriptor-limit"],
+    latencyRatio: options["latency-limit"],
   });
   for (const [text, times] of load.failures) console.log(`  ${times} × ${text}`);
   if (!checkElections(members, [bootstrap, ...operator.actions])) violations.push("an election without a cause");
@@ -216,9 +195,7 @@ async function soak(): Promise<number> {
   for (const client of [...users, ...roots]) client.close();
   const codes = await Promise.all(members.map((member) => member.stop()));
   if (codes.some((code) => code !== 0)) violations.push("a member's exit code");
-  if (options.backup && !verifyBackup()) violations.push("the backup");
+  if (options.backup && !verifyBackup(options)) violations.push("the backup");
   console.log(violations.length === 0 ? "soak: no growth detected" : `soak: FAILED: ${violations.join(", ")}`);
-  return violations.length === 0 ? 0 : 1;
+  if (violations.length > 0) process.exitCode = 1;
 }
-
-process.exit(await soak());

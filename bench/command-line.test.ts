@@ -1,0 +1,47 @@
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { parseCommandLine } from "./command-line.ts";
+
+const parse = (line: string) => parseCommandLine(line.split(" ").filter(Boolean));
+
+test.each([
+  ["", "kubernetes", { megabytes: 350, rounds: 3 }],
+  ["--quick --rounds 2", "kubernetes", { megabytes: 35, rounds: 2 }],
+  ["--megabytes=3500 --json out", "kubernetes", { megabytes: 3500, json: "out" }],
+  ["--json out", "production", { generator: "quorate", json: "out" }],
+  ["--generator etcd --contender go", "production", { generator: "etcd", contender: "etcd" }],
+  ["--only put-1,watch --quick", "production", { only: ["put-1", "watch"], rounds: 1 }],
+  [
+    "--tls --only put --connections each --warm-up 0",
+    "matrix",
+    { tls: true, split: false, connections: Infinity, "warm-up": 0 },
+  ],
+  ["--members 1 --nodes 50 --beside 0,2", "nodes", { nodes: 50, members: 1, beside: [0, 2], seconds: 30 }],
+  ["--growth --key-counts= --tls", "growth", { "key-counts": [], "member-counts": [1, 3, 5] }],
+  ["--capacity 1e6 --quick", "capacity", { capacity: 1_000_000 }],
+  ["start --bin a --bin b", "start", { bin: ["a", "b"], rounds: 20 }],
+  ["tenants a --members 5 b", "tenants", { etcd: ["a", "b"], members: 5 }],
+])("%j selects %s", (line, name, options) => {
+  expect(parse(line)).toMatchObject({ name, options });
+});
+
+test.each([
+  ["--rounds 1.5", '--rounds must be a positive integer, not "1.5"'],
+  ["--megabytes 3.5GB", "--megabytes must be a positive number"],
+  ["--matrix --streams 1,x", "--streams must be a comma-separated list"],
+  ["--contender both", "--contender must be quorate or etcd"],
+  ["soak --heap-limit=", "--heap-limit must be a number"],
+  ["limits --rounds 1", "Unknown option '--rounds'"],
+  ["limits 3", "Unexpected argument '3'"],
+  ["lease", 'unknown scenario "lease"'],
+])("%j is rejected", (line, message) => {
+  expect(() => parse(line)).toThrow(message);
+});
+
+test("each npm script runs the scenario of its name", () => {
+  const manifest = readFileSync(new URL("../package.json", import.meta.url), "utf8");
+  const { scripts } = JSON.parse(manifest) as { scripts: Record<string, string> };
+  for (const name of ["soak", ...Object.keys(scripts).filter((each) => each.startsWith("bench:"))]) {
+    expect(parse(scripts[name].replace("node scripts/bench.mjs", "")).name).toBe(name.replace("bench:", ""));
+  }
+});

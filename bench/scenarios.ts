@@ -1,0 +1,232 @@
+/** Every benchmark scenario with its options. The header of a scenario's own file describes what it measures. */
+import { defaultMegabytes } from "./kubernetes/loads.ts";
+import {
+  count,
+  flag,
+  listOf,
+  nonNegative,
+  oneOf,
+  type Options,
+  positive,
+  text,
+  type Values,
+  withDefault,
+} from "./options.ts";
+
+const rounds = withDefault(count, 3, 1);
+const seconds = withDefault(positive, 3, 1);
+const only = listOf(text("the name of a measurement"));
+const json = text("a file for the results");
+const go = text("upstream's etcd executable");
+const baseline = text("a further etcd executable to compare");
+const otherNode = text("a further Node.js executable to run quorate on");
+const executables = { ...text("executables to compare instead of upstream's"), syntax: "positional" } as const;
+const contender = {
+  expected: "quorate or etcd",
+  parse: (name: string) => oneOf("quorate", "etcd").parse({ ours: "quorate", go: "etcd" }[name] ?? name),
+};
+const connections = {
+  expected: 'a positive integer or "each"',
+  parse: (given: string) => (given === "each" ? Infinity : count.parse(given)),
+};
+const servers = { go, contender };
+const listeners = { tls: flag, split: flag };
+
+export const commonOptions = {
+  folder: text("a directory on the disk to measure"),
+  root: withDefault(text("the built checkout to measure"), "."),
+};
+
+export const scenarios = {
+  kubernetes: {
+    summary: "Three members with mutual TLS and Kubernetes-sized objects; needs Go",
+    options: {
+      megabytes: withDefault(positive, defaultMegabytes, 35),
+      rounds,
+      quick: flag,
+      ...servers,
+      baseline,
+      "other-node": otherNode,
+      json,
+    },
+  },
+  production: {
+    summary: "Three members with mutual TLS and a small database",
+    options: {
+      generator: withDefault(oneOf("quorate", "etcd"), "quorate"),
+      only,
+      rounds,
+      quick: flag,
+      tail: flag,
+      ...servers,
+      baseline,
+      "other-node": otherNode,
+      json,
+    },
+  },
+  matrix: {
+    summary: "Each operation by number of streams, and failover with several members",
+    options: {
+      members: withDefault(count, 1),
+      streams: withDefault(listOf(count), [1, 10, 100, 1000]),
+      connections: withDefault(connections, 10),
+      keys: withDefault(count, 100_000),
+      "warm-up": nonNegative,
+      only,
+      seconds,
+      rounds,
+      quick: flag,
+      ...listeners,
+      ...servers,
+      json,
+    },
+  },
+  nodes: {
+    summary: "Latency at the write rate of a Kubernetes cluster; --beside adds busy processes",
+    options: {
+      nodes: withDefault(count, 5_000),
+      members: withDefault(count, 3),
+      beside: withDefault(listOf(nonNegative), [0]),
+      seconds: withDefault(positive, 30),
+      rounds,
+      quick: flag,
+      ...servers,
+    },
+  },
+  stalls: {
+    summary: "Other clients' delay during large operations, and with a stalled client or disk",
+    options: { only, sizes: withDefault(listOf(count), [100_000, 1_000_000]), seconds: positive, ...servers, json },
+  },
+  growth: {
+    summary: "Cost by number of keys, watchers and members",
+    options: {
+      "key-counts": withDefault(listOf(count), [10_000, 100_000, 1_000_000]),
+      "watcher-counts": withDefault(listOf(count), [10, 1_000, 10_000]),
+      "member-counts": withDefault(listOf(count), [1, 3, 5]),
+      seconds,
+      quick: flag,
+      ...listeners,
+      ...servers,
+    },
+  },
+  lists: {
+    summary: "Long lists with RangeStream, and keys-only ranges",
+    options: { seconds, rounds, quick: flag, ...servers },
+  },
+  heartbeats: {
+    summary: "The longest gap between heartbeats during maintenance of --heartbeats keys",
+    options: { heartbeats: withDefault(count, 1_000_000) },
+  },
+  capacity: {
+    summary: "Memory and restart time with --capacity keys",
+    options: { capacity: withDefault(count, 1_000_000), ...listeners, ...servers },
+  },
+  operations: {
+    summary: "Restore, snapshot, defragmentation, compaction and backup under writes",
+    options: {
+      megabytes: withDefault(positive, 1024),
+      revisions: withDefault(count, 1_000_000),
+      only,
+      rounds,
+      "backup-store": withDefault(oneOf("directory", "SeaweedFS"), "directory"),
+      "backup-seconds": withDefault(positive, 20),
+      "backup-writes": withDefault(count, 300_000),
+      peers: text("a directory with etcd36, etcdctl36 and etcdutl36"),
+      contender,
+    },
+  },
+  large: {
+    summary: "Reads, snapshot, restart and compaction of a database of large values",
+    options: {
+      gigabytes: withDefault(positive, 10),
+      "value-kib": withDefault(positive, 256),
+      go,
+      contender: withDefault(contender, "quorate"),
+    },
+  },
+  size: {
+    summary: "Restart, list, compaction, defragmentation and a new member with millions of objects",
+    options: {
+      gibibytes: withDefault(positive, 16),
+      go: text("a directory with upstream's etcd and etcdutl"),
+      quorate: text("a directory with quorate's etcd and etcdutl"),
+      contender,
+    },
+  },
+  reads: {
+    summary: "Gets, lists and watched puts on one member with 200 MB of values",
+    options: {
+      only: withDefault(text("a part of a row's title"), ""),
+      seconds: withDefault(positive, 2),
+      rounds,
+      ...servers,
+      baseline,
+    },
+  },
+  leases: {
+    summary: "CPU time of lease renewals through a follower",
+    options: {
+      leases: withDefault(count, 50_000),
+      ttl: withDefault(count, 70),
+      streams: withDefault(count, 1),
+      etcd: executables,
+    },
+  },
+  tenants: {
+    summary: "A light tenant's latency, alone and next to a greedy tenant",
+    options: {
+      seconds: withDefault(positive, 15),
+      rounds,
+      members: withDefault(oneOf(1, 3, 5), 3),
+      greedy: withDefault(oneOf("both", "lists", "writes"), "both"),
+      etcd: executables,
+    },
+  },
+  audit: {
+    summary: "CPU time of a write with the audit log off and on",
+    options: { rounds: withDefault(count, 30), puts: withDefault(count, 15_000) },
+  },
+  "auto-join": {
+    summary: "The time until a member that lost its volume votes again",
+    options: { megabytes: withDefault(nonNegative, 100), rounds },
+  },
+  client: {
+    summary: "quorate/client compared with the etcd3 package",
+    options: { rounds, etcd: { ...text("the server to use instead of quorate"), syntax: "positional" } },
+  },
+  start: {
+    summary: "CPU time of the start of etcdctl and of a member",
+    options: {
+      bin: { ...text("a directory with etcd and etcdctl; may be repeated"), syntax: "repeated" },
+      go: text("a directory with upstream's etcd and etcdctl"),
+      rounds: withDefault(count, 20),
+    },
+  },
+  limits: { summary: "The disk's fsync rate and latency", options: { seconds } },
+  soak: {
+    summary: "Growth of memory, file descriptors and latency over time",
+    options: {
+      minutes: withDefault(positive, 10),
+      members: withDefault(count, 1),
+      interval: positive,
+      rate: withDefault(positive, 200),
+      tls: flag,
+      backup: flag,
+      "kill-every": positive,
+      logs: text("a directory that keeps the server logs"),
+      "no-auth": flag,
+      "heap-limit": withDefault(nonNegative, 8),
+      "descriptor-limit": withDefault(nonNegative, 10),
+      "latency-limit": withDefault(nonNegative, 3),
+    },
+  },
+} satisfies Record<string, { summary: string; options: Options }>;
+
+export type ScenarioName = keyof typeof scenarios;
+
+export type OptionsOf<Name extends ScenarioName> = Values<
+  (typeof scenarios)[Name]["options"] & typeof commonOptions
+> & {
+  /** An empty directory in `--folder`, which the runner removes when it exits. */
+  readonly work: string;
+};
