@@ -67,9 +67,22 @@ function withBackup(quorate: Contender, url: string): Contender {
   return { ...quorate, args: [`--quorate-backup-url=${url}`] };
 }
 
+async function gauge(port: number, name: string): Promise<number> {
+  const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+  return Number(new RegExp(`^quorate_backup_${name} (.*)$`, "m").exec(text)?.[1]);
+}
+
+/** Nothing can be restored until a member has uploaded the first base snapshot. */
+async function waitForBase(ports: readonly number[]): Promise<void> {
+  for (;;) {
+    for (const port of ports) if ((await gauge(port, "window_start_revision")) > 0) return;
+    await sleep(200);
+  }
+}
+
 async function measureCost(quorate: Contender, options: BackupOptions, url: string, note: Note): Promise<void> {
   const plain = await steadyLoad(quorate, options);
-  const backedUp = await steadyLoad(withBackup(quorate, url), options);
+  const backedUp = await steadyLoad(quorate, options, url);
   note("writes per second", backedUp.rate);
   note("CPU µs per write, without", plain.cpuPerWrite);
   note("CPU µs per write, with", backedUp.cpuPerWrite);
@@ -87,8 +100,10 @@ async function measureCost(quorate: Contender, options: BackupOptions, url: stri
 }
 
 /** Ends by killing all members under load. */
-async function steadyLoad(contender: Contender, { work, seconds }: BackupOptions) {
+async function steadyLoad(quorate: Contender, { work, seconds }: BackupOptions, url?: string) {
+  const contender = url === undefined ? quorate : withBackup(quorate, url);
   const cluster = await RunningCluster.start(contender, work, 3, { isSplit: false });
+  if (url !== undefined) await waitForBase(cluster.ports);
   const client = connect(cluster.ports[0]);
   const acknowledged: { revision: number; atMs: number; tookMs: number }[] = [];
   const periodMs = (1000 * streams) / writesPerSecond;
@@ -136,11 +151,7 @@ async function measureReplay(
 ): Promise<void> {
   const server = await RunningServer.start(withBackup(quorate, url), work);
   const client = connect(server.port);
-  const gauge = async (name: string): Promise<number> => {
-    const text = await (await fetch(`http://127.0.0.1:${server.port}/metrics`)).text();
-    return Number(new RegExp(`^quorate_backup_${name} (.*)$`, "m").exec(text)?.[1]);
-  };
-  while (!((await gauge("window_start_revision")) > 0)) await sleep(200);
+  await waitForBase(server.ports);
   let next = 0;
   const fill = async (): Promise<void> => {
     while (next < writes) {
@@ -150,7 +161,7 @@ async function measureReplay(
     }
   };
   await Promise.all(Array.from({ length: 256 }, fill));
-  while ((await gauge("lag_seconds")) > 0) await sleep(200);
+  while ((await gauge(server.port, "lag_seconds")) > 0) await sleep(200);
   client.close();
   await server.stop();
   const quarter = await restore(url, work, [`--to-revision=${Math.floor(writes / 4)}`]);
