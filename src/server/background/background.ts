@@ -81,6 +81,7 @@ export class Background {
     const onCapacity = (): void => parts.base.scheduler.schedule();
     const debt = new CompactionDebt({ store, backend, clock, quotaBytes: limitBytes, onCapacity });
     consensus.admitProposals = () => debt.admit();
+    backend.setLeaderCheck(() => consensus.node.isLeader);
     const { compactionSleepIntervalMs: pauseMs, memory } = config;
     this.compactions = new CompactionLoop({
       store,

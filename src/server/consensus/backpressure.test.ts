@@ -58,19 +58,22 @@ test.each(["follower", "leader"] as const)(
   },
 );
 
-test("a long defragmentation neither overfills the buffer nor stops the member, and loses no write", async () => {
-  const served = await startServedCluster({ memory });
-  const { leader, follower, cluster } = served;
-  await leader.call(methods.leaseGrant, { ID: 1n, TTL: 1_000n });
-  const resume = follower.pauseAt("defragBeforeRename");
-  const defragmented = follower.send(methods.defragment, {});
-  await cluster.scheduler.runFor(200);
-  await leader.call(methods.leaseRevoke, { ID: 1n });
-  for (const ID of [2n, 3n]) await leader.call(methods.leaseGrant, { ID, TTL: 1_000n });
-  expect((await write(served, leader, follower)).bufferedBytes).toBeLessThan(limitBytes + 2 * valueBytes);
-  expect((await follower.call(methods.range, { key: Buffer.from("k9") })).kvs[0].value[0]).toBe(59);
-  resume();
-  await cluster.run(defragmented);
-  await follower.restart({ memory });
-  await expectEqualData(served);
-});
+test.each(["follower", "leader"] as const)(
+  "a long defragmentation neither overfills the buffer nor stops a %s, and loses no write",
+  async (role) => {
+    const served = await startServedCluster({ memory });
+    const { leader, cluster, [role]: member } = served;
+    await leader.call(methods.leaseGrant, { ID: 1n, TTL: 1_000n });
+    const resume = member.pauseAt("defragBeforeRename");
+    const defragmented = member.send(methods.defragment, {});
+    await cluster.scheduler.runFor(200);
+    await leader.call(methods.leaseRevoke, { ID: 1n });
+    for (const ID of [2n, 3n]) await leader.call(methods.leaseGrant, { ID, TTL: 1_000n });
+    expect((await write(served, leader, member)).bufferedBytes).toBeLessThan(limitBytes + 2 * valueBytes);
+    expect((await member.call(methods.range, { key: Buffer.from("k9") })).kvs[0].value[0]).toBe(59);
+    resume();
+    await cluster.run(defragmented);
+    await member.restart({ memory });
+    await expectEqualData(served);
+  },
+);

@@ -177,6 +177,11 @@ export class Backend implements BackendReader {
     this.#commits.hook = hook;
   }
 
+  /** @see Commits.isLeader */
+  setLeaderCheck(isLeader: () => boolean): void {
+    this.#commits.isLeader = isLeader;
+  }
+
   /**
    * Resolves when everything written so far is durable, together with what the pre-commit hook adds. If there is
    * nothing to write, it resolves without a commit. Call it between entries, not in the middle of one: the hook may run
@@ -361,8 +366,7 @@ export class Backend implements BackendReader {
   ): Promise<void> {
     // An entry that is being applied finishes first.
     if (this.#commits.isPaused) await this.commit();
-    while (this.#commits.activity.kind === "commit") await this.#commits.activity.ended;
-    this.#commits.begin({ kind: "replacement" });
+    await this.#commits.beginSwitch();
     try {
       const options = boltOptions(this.#options, 0);
       const slicer = slicerOf(this.#clock);
@@ -384,13 +388,13 @@ export class Backend implements BackendReader {
       old.retire();
       replaced(prepared);
     } finally {
-      this.#commits.end("replacement");
+      this.#commits.endFileChange();
     }
   }
 
   async #defragmentNow(): Promise<void> {
-    do await this.commit();
-    while (this.#commits.isBusy);
+    // Under load the next commit has already started. The copy catches up with it, as with any later one.
+    await this.commit();
     const missed: WriteBuffer[] = [];
     this.#commits.missedByCopy = missed;
     const started = this.#clock.monotonic();
@@ -420,7 +424,7 @@ export class Backend implements BackendReader {
       // Views pinned earlier still read the old file, which is closed when the last of them is released.
       old.retire();
     } finally {
-      this.#commits.endDefragmentation();
+      this.#commits.endFileChange();
     }
     const seconds = (this.#clock.monotonic() - started) / 1000;
     this.metrics.defragmentSeconds.observe(seconds);

@@ -3,7 +3,7 @@
  * concurrently with new writes. Only one activity runs on the file at a time; others wait for it.
  *
  * During a defragmentation, writes stay buffered for the new file. They are committed to the old file only if the buffer
- * is half full, and the copy then has to catch up.
+ * is half full, and the copy then has to catch up. A leader slows writes to half the rate of the copy, so that it does.
  */
 import { assert } from "../../base/assert.ts";
 import { asError } from "../../base/errors.ts";
@@ -23,6 +23,8 @@ import { TreeReader } from "./tree-reader.ts";
 const batchIntervalMsDefault = 100;
 export const batchLimitDefault = 10_000;
 const bufferBytesMaxDefault = 64 << 20;
+/** Writes stop waiting for a copy that has made no progress for this long. */
+const copyStallMs = 2_000;
 /** Number of sealed buffers that triggers a commit, because every read must search each of them. */
 export const sealedBuffersMax = 8;
 
@@ -43,10 +45,8 @@ type Activity =
   | { readonly kind: "held"; readonly ended: Promise<void>; readonly startedMs: number }
   /** `ended` never rejects. */
   | { readonly kind: "commit"; readonly ended: Promise<void>; readonly startedMs: number }
-  /** A defragmented copy is replacing the file. */
+  /** A defragmented copy or another member's database is replacing the file. */
   | { readonly kind: "switch" }
-  /** Another member's database is replacing the file. */
-  | { readonly kind: "replacement" }
   /** A write or fsync failed; no further writes happen. */
   | { readonly kind: "failure"; readonly error: Error };
 
@@ -66,6 +66,8 @@ export interface CommitsParts {
 export class Commits {
   /** @see Backend.setPreCommitHook */
   hook: () => void = () => undefined;
+  /** Only a leader can slow the writers. A follower that applied more slowly would lag until it needs a snapshot. */
+  isLeader = (): boolean => false;
   /** Number of commits since the backend was opened. */
   count = 0;
   /**
@@ -82,6 +84,9 @@ export class Commits {
   #waiters: Waiter[] = [];
   #drainWaiters: Waiter[] = [];
   #task: CommitTask | undefined;
+  /** The bytes committed during this defragmentation, less half of the bytes that it has copied. */
+  #aheadOfCopyBytes = 0;
+  #copiedAtMs = -Infinity;
   #isDue = false;
   #isStopped = false;
   #isSwitchPending = false;
@@ -100,10 +105,6 @@ export class Commits {
     }
   }
 
-  get activity(): Activity {
-    return this.#activity;
-  }
-
   /** @see Backend.commitAgeMs */
   get ageMs(): number {
     return "startedMs" in this.#activity ? this.#parts.clock.monotonic() - this.#activity.startedMs : 0;
@@ -112,7 +113,7 @@ export class Commits {
   /** Remaining capacity of the write buffers in bytes; negative when they are over the limit. */
   get bufferCapacity(): number {
     const missedBytes = this.missedByCopy?.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
-    return this.#bufferBytesMax - this.#parts.buffers.bytes - missedBytes;
+    return this.#bufferBytesMax - this.#parts.buffers.bytes - Math.max(missedBytes, this.#aheadOfCopyBytes);
   }
 
   /**
@@ -157,9 +158,11 @@ export class Commits {
     });
   }
 
-  /** Whether a commit or a file replacement is in progress. */
-  get isBusy(): boolean {
-    return this.#activity.kind === "commit" || this.#activity.kind === "replacement";
+  /** Reports the progress of a defragmentation. */
+  copied(bytes: number): void {
+    this.#aheadOfCopyBytes -= bytes / 2;
+    this.#copiedAtMs = this.#parts.clock.monotonic();
+    if (this.#drainWaiters.length > 0) this.#continue();
   }
 
   /** Commits a final time and stops automatic commits. */
@@ -188,6 +191,10 @@ export class Commits {
   }
 
   #tick(): void {
+    if (this.#aheadOfCopyBytes > 0 && this.#parts.clock.monotonic() - this.#copiedAtMs > copyStallMs) {
+      this.#aheadOfCopyBytes = 0;
+      this.#continue();
+    }
     this.#isOverdue ||= this.#isPaused;
     if (this.#hasWork) this.#startWithHook();
   }
@@ -223,20 +230,17 @@ export class Commits {
     return false;
   }
 
-  begin(activity: Activity): void {
-    if (this.#activity.kind !== "failure") this.#activity = activity;
-  }
-
-  /** Waits until the file is idle, and keeps it so until {@link endDefragmentation}. @throws the error of a failed commit. */
+  /** Waits until the file is idle, and keeps it so until {@link endFileChange}. @throws the error of a failed commit. */
   async beginSwitch(): Promise<void> {
     this.#isSwitchPending = true;
     while (this.#activity.kind === "commit" || this.#activity.kind === "held") await this.#activity.ended;
     this.#isSwitchPending = false;
     if (this.#activity.kind === "failure") throw this.#activity.error;
-    this.begin({ kind: "switch" });
+    this.#activity = { kind: "switch" };
   }
 
-  endDefragmentation(): void {
+  endFileChange(): void {
+    this.#aheadOfCopyBytes = 0;
     this.missedByCopy = undefined;
     if (this.#activity.kind === "switch") this.#activity = idle;
     if (this.#activity.kind !== "failure") this.#continue();
@@ -298,6 +302,9 @@ export class Commits {
   #committed(buffers: readonly WriteBuffer[], tree: TreeReader, waiters: readonly Waiter[]): void {
     this.count++;
     this.missedByCopy?.push(...buffers.map((buffer) => buffer.withoutPuts()));
+    if (this.missedByCopy !== undefined && this.isLeader()) {
+      for (const { bytes } of buffers) this.#aheadOfCopyBytes += bytes;
+    }
     this.#parts.buffers.merged(tree);
     for (const { resolve } of waiters) resolve();
     this.end("commit");

@@ -28,7 +28,7 @@ export interface DefragParts {
   readonly lock: DatabaseLock;
   readonly options: BoltOptions;
   readonly failpoints: FailpointSlots;
-  readonly commits: Pick<Commits, "beginSwitch" | "fail">;
+  readonly commits: Pick<Commits, "beginSwitch" | "copied" | "fail">;
   /** @see Commits.missedByCopy */
   readonly missed: WriteBuffer[];
 }
@@ -47,7 +47,7 @@ export async function defragmentOnline(db: BoltDb, parts: DefragParts): Promise<
     next = await BoltDb.createUnsynced(disk, temporary, options, pace);
     await failAt(defragBeforeCopy, temporary);
     await failAt(defragdbFail, temporary);
-    const copy = new DenseCopy(db, next, pace, options.noSync !== true);
+    const copy = new DenseCopy(db, next, pace, options.noSync !== true, (bytes) => commits.copied(bytes));
     await copy.copyAll();
     if (options.noSync !== true) await next.startSyncing();
     await failAt(defragBeforeRename, temporary);

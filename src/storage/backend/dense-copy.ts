@@ -26,16 +26,18 @@ export class DenseCopy {
   readonly #to: BoltDb;
   readonly #pace: Pace;
   readonly #syncs: boolean;
+  readonly #onCopied: (bytes: number) => void;
   #unsyncedBytes = 0;
   /** The key of the newest row that was copied. */
   #lastRowKey: Uint8Array | undefined;
 
   /** @param to - empty. @param syncs - whether to fsync periodically; the caller always performs the final fsync. */
-  constructor(from: BoltDb, to: BoltDb, pace: Pace, syncs: boolean) {
+  constructor(from: BoltDb, to: BoltDb, pace: Pace, syncs: boolean, onCopied: (bytes: number) => void) {
     this.#from = from;
     this.#to = to;
     this.#pace = pace;
     this.#syncs = syncs;
+    this.#onCopied = onCopied;
   }
 
   /** Copies all buckets, in order and densely. */
@@ -128,6 +130,7 @@ export class DenseCopy {
     }
     appender.append(0, keys.length);
     this.#unsyncedBytes += bytes;
+    this.#onCopied(bytes);
     if (last !== undefined && isRowBucket(name)) this.#lastRowKey = new Uint8Array(last);
   }
 }
