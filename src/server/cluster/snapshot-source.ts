@@ -43,9 +43,12 @@ export interface SnapshotSourceParts {
   readonly quotaBytes: number;
 }
 
-/** A receiver needs the entries after `index`. */
+/**
+ * The entries after `index` are retained. It is the index that Raft requested, not the later one of the image: Raft probes from
+ * there while the receiver installs, and would send another snapshot if those entries were compacted.
+ */
 interface Hold {
-  index: number;
+  readonly index: number;
 }
 
 export class SnapshotSource {
@@ -89,7 +92,6 @@ export class SnapshotSource {
         confState: confStateOf(image),
       },
     };
-    hold.index = snapshot.metadata.index;
     const fields = { from: formatId(memberId), to: formatId(message.to), bytes: image.size };
     const startedMs = clock.monotonic();
     log.info("sending merged snapshot", fields);

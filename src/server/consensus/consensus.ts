@@ -32,6 +32,7 @@ import type { Applied } from "./applied.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import { RequestIds } from "./ids.ts";
 import { LeaderLease } from "./leader-lease.ts";
+import { inCurrentTerm } from "./late-snapshot.ts";
 import { LogBacklog } from "./log-backlog.ts";
 import { isTooFarBehind } from "./apply-gap.ts";
 import type { ReadyScheduler } from "./ready-scheduler.ts";
@@ -233,7 +234,7 @@ export class Consensus {
       return false;
     }
     try {
-      this.node.step(message);
+      this.node.step(message.type === MessageType.Snap ? inCurrentTerm(message, this.node) : message);
     } catch (error) {
       // Ignore a dropped proposal, a response from a node outside the configuration, or a local-only message type.
       if (error instanceof RaftError) return message.type !== MessageType.Prop;
