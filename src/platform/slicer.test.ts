@@ -141,3 +141,25 @@ test("a share sends its responses before it builds more, and neither starves", (
   clock.advance(0);
   expect(order).toEqual(["built", "sent"]);
 });
+
+test.each([
+  [0, 2],
+  [20, 10],
+  [1000, 20],
+])("after %i ms of other work, waiting jobs get %i ms", (otherMs, expectedMs) => {
+  const { clock, slicer } = setUp();
+  const iterations: (() => void)[] = [];
+  slicer.requestIteration = (run) => void iterations.push(run);
+  function* steps(): Steps<void> {
+    for (;;) {
+      clock.advance(1);
+      slicer.meter.charge(1);
+      yield;
+    }
+  }
+  slicer.defer("hash", steps(), () => undefined);
+  clock.advance(otherMs);
+  const startMs = clock.monotonic();
+  iterations[0]();
+  expect(clock.monotonic() - startMs).toBe(expectedMs);
+});

@@ -61,6 +61,9 @@ export class Share {
 
 const budgetMs = 2;
 const paceSliceMs = 1;
+/** Both grow in proportion once jobs wait longer than this for their iteration, so load cannot reduce their share of the time. */
+const stretchFromMs = 4;
+const stretchMax = 10;
 /** A turn is this long or one full step, whichever is less. */
 const turnMs = 0.25;
 /** Limits the turns that a share loses to one long step, which may have included a garbage collection. */
@@ -91,6 +94,7 @@ export class Slicer {
   #spentMs = 0;
   #spentSteps = 0;
   #isScheduled = false;
+  #stretch = 1;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -185,14 +189,16 @@ export class Slicer {
 
   pace(operation: string): Pace {
     let startMs = this.#clock.monotonic();
+    let sliceMs = paceSliceMs;
     const resume = (resolve: () => void): boolean => {
       // The slice runs in a microtask after the other jobs, so it is charged in advance and timed from then.
-      this.#spentMs += paceSliceMs;
+      sliceMs = paceSliceMs * this.#stretch;
+      this.#spentMs += sliceMs;
       this.#spentSteps++;
       resolve();
       return false;
     };
-    const due = (): boolean => this.#clock.monotonic() - startMs >= paceSliceMs;
+    const due = (): boolean => this.#clock.monotonic() - startMs >= sliceMs;
     const nextSlice = async (): Promise<void> => {
       await new Promise<void>((resolve) =>
         this.#enqueue({ operation, share: undefined, advance: () => resume(resolve) }),
@@ -245,7 +251,7 @@ export class Slicer {
   }
 
   #hasBudget(): boolean {
-    return this.#spentMs < budgetMs && this.#spentSteps < this.stepsPerIteration;
+    return this.#spentMs < budgetMs * this.#stretch && this.#spentSteps < this.stepsPerIteration;
   }
 
   #resetBudget(): void {
@@ -267,15 +273,18 @@ export class Slicer {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.requestIteration(() => this.#runWaiting());
+    const requestedMs = this.#clock.monotonic();
+    this.requestIteration(() => this.#runWaiting(this.#clock.monotonic() - requestedMs));
   }
 
-  #runWaiting(): void {
+  #runWaiting(waitedMs: number): void {
+    this.#stretch = Math.min(Math.max(waitedMs / stretchFromMs, 1), stretchMax);
     this.#resetBudget();
     try {
       this.#alternate();
     } finally {
       this.#resetBudget();
+      this.#stretch = 1;
       this.#isScheduled = false;
       if (!this.#waiting.isEmpty || this.#shares.size > 0) this.#schedule();
     }
