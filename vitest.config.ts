@@ -108,7 +108,16 @@ const suites = [
     include: ["test/console/*.test.ts"],
     globalSetup: ["test/console/install-programs.ts"],
   },
-  { ...sequential, ...sampled, name: "upgrade", include: ["test/upgrade/*.test.ts"] },
+  {
+    ...sequential,
+    ...sampled,
+    name: "upgrade",
+    include: ["test/upgrade/*.test.ts"],
+    globalSetup: ["test/upgrade/install-programs.ts"],
+    // The rolling upgrade mostly waits for the Raft logs to be compacted.
+    fileParallelism: true,
+    maxWorkers: 2,
+  },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];
 

@@ -10,6 +10,7 @@ import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { DowngradeRequest_DowngradeAction as Action } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { put, withClient } from "../support/client.ts";
+import { isSample } from "../support/nightly-files.ts";
 import { defaultTimeoutMs, program, removeFolder, ServerProcess, temporaryFolder } from "../support/process.ts";
 import { readContents } from "./contents.ts";
 import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor, type Release } from "./upstream-etcd.ts";
@@ -103,7 +104,9 @@ describe.each(releasesOr("3.6"))("%s", (release) => {
   describe.skipIf(upstreamEtcd(release) === undefined)(
     titleFor(release, "shares a data directory with quorate"),
     () => {
-      test.each(plans)("quorate → upstream → quorate → upstream: $title", async (plan) => {
+      // The next test also passes this plan's WAL in both directions.
+      const fromQuorate = plans.filter(({ title }) => !isSample || title !== "a WAL of several segments");
+      test.each(fromQuorate)("quorate → upstream → quorate → upstream: $title", async (plan) => {
         const { etcd } = requireUpstreamEtcd(release);
         const first = await runPhase(program("etcd"), plan, 1);
         await prepareFor(release);

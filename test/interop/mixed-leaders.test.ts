@@ -6,6 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { eventually } from "../support/cluster.ts";
+import { sampleOf } from "../support/nightly-files.ts";
 import { upstreamEtcd, releasesOr, titleFor } from "./upstream-etcd.ts";
 import { MixedCluster, mixes, versionsOf } from "./mixed-cluster.ts";
 import { mixedLoad, retrying } from "./workload.ts";
@@ -17,7 +18,7 @@ afterEach(async () => {
 
 describe.each(releasesOr("3.7"))("%s", (release) => {
   describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "mixed clusters, leaders"), () => {
-    test.each(mixes(release))(
+    test.each(sampleOf(mixes(release)))(
       "%s, %s, %s: every member serves all kinds of writes under every leader",
       async (...kinds) => {
         mixed = await MixedCluster.bootstrap(kinds);
@@ -41,7 +42,7 @@ describe.each(releasesOr("3.7"))("%s", (release) => {
       },
     );
 
-    test.each(mixes(release))(
+    test.each(sampleOf(mixes(release), 1))(
       "%s, %s, %s: each member is killed while it is the leader, and restarts",
       async (...kinds) => {
         mixed = await MixedCluster.bootstrap(kinds);

@@ -6,6 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually } from "../support/cluster.ts";
+import { sampleOf } from "../support/nightly-files.ts";
 import { upstreamEtcd, releasesOr, titleFor } from "./upstream-etcd.ts";
 import { commandOf, MixedCluster, mixes } from "./mixed-cluster.ts";
 import { retrying } from "./workload.ts";
@@ -60,33 +61,36 @@ describe.each(releasesOr("3.5"))("%s", (release) => {
       await mixed.finish();
     });
 
-    test.each(mixes(release))("%s, %s, %s: learners of either kind catch up and are promoted", async (...kinds) => {
-      mixed = await MixedCluster.bootstrap(kinds, options);
-      const { cluster } = mixed;
-      mixed.startWriting();
-      await cluster.step("the Raft log is compacted", () => fill(mixed!.members[0]));
-      for (const [kind, leader] of [
-        ["quorate", mixed.members[2]],
-        [release, mixed.members[0]],
-      ] as const) {
-        await mixed.step(`${leader.name} leads`, () => cluster.moveLeader(leader));
-        await cluster.step(`a learner joins: ${kind}`, async () => {
-          const learner = await cluster.join(`learner-${kind}`, { command: commandOf(kind), isLearner: true });
-          expect((await learner.status()).isLearner).toBe(true);
-          expect(await learner.process?.waitForLine("applied snapshot")).toBe(true);
-        });
-        await mixed.step(`the learner is promoted: ${kind}`, async () => {
-          const learner = mixed!.members.at(-1)!;
-          const { memberId } = await learner.status();
-          await eventually("the learner may be promoted", () =>
-            withClient(leader.endpoint, (client) => client.call(methods.memberPromote, { ID: memberId })),
-          );
-          await eventually("the learner is a voter", async () => {
-            expect((await learner.status()).isLearner).toBe(false);
+    test.each(sampleOf(mixes(release)))(
+      "%s, %s, %s: learners of either kind catch up and are promoted",
+      async (...kinds) => {
+        mixed = await MixedCluster.bootstrap(kinds, options);
+        const { cluster } = mixed;
+        mixed.startWriting();
+        await cluster.step("the Raft log is compacted", () => fill(mixed!.members[0]));
+        for (const [kind, leader] of [
+          ["quorate", mixed.members[2]],
+          [release, mixed.members[0]],
+        ] as const) {
+          await mixed.step(`${leader.name} leads`, () => cluster.moveLeader(leader));
+          await cluster.step(`a learner joins: ${kind}`, async () => {
+            const learner = await cluster.join(`learner-${kind}`, { command: commandOf(kind), isLearner: true });
+            expect((await learner.status()).isLearner).toBe(true);
+            expect(await learner.process?.waitForLine("applied snapshot")).toBe(true);
           });
-        });
-      }
-      await mixed.finish();
-    });
+          await mixed.step(`the learner is promoted: ${kind}`, async () => {
+            const learner = mixed!.members.at(-1)!;
+            const { memberId } = await learner.status();
+            await eventually("the learner may be promoted", () =>
+              withClient(leader.endpoint, (client) => client.call(methods.memberPromote, { ID: memberId })),
+            );
+            await eventually("the learner is a voter", async () => {
+              expect((await learner.status()).isLearner).toBe(false);
+            });
+          });
+        }
+        await mixed.finish();
+      },
+    );
   });
 });

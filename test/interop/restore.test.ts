@@ -24,7 +24,7 @@ import {
   temporaryFolder,
 } from "../support/process.ts";
 import { readContents } from "./contents.ts";
-import { upstreamEtcd, releases, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
+import { upstreamEtcd, releasesOr, requireUpstreamEtcd, titleFor } from "./upstream-etcd.ts";
 
 interface MemberState {
   readonly revision: number;
@@ -73,7 +73,7 @@ async function expectState(endpoint: string, expected: MemberState): Promise<voi
   expect(hashes).toEqual(Object.fromEntries(recorded.map((each) => [each.revision, each.hash])));
 }
 
-describe.each(releases)("%s", (release) => {
+describe.each(releasesOr("3.7"))("%s", (release) => {
   describe.skipIf(upstreamEtcd(release) === undefined)(titleFor(release, "a restored member"), () => {
     test.each([
       ["plain", "named", []],

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { CertificateAuthority, certificatesMissing, type Pair } from "../support/certificates.ts";
+import { sampleOf } from "../support/nightly-files.ts";
 import {
   freePorts,
   defaultTimeoutMs,
@@ -87,10 +88,12 @@ describe.skipIf(missing !== undefined)(
       }
     }
 
-    describe.each([
-      ["3.6", "etcd36", "etcdctl36"],
-      ["3.5", "etcd35", "etcdctl35"],
-    ])("with upstream %s", (_version, etcd, tool) => {
+    describe.each(
+      sampleOf([
+        ["3.6", "etcd36", "etcdctl36"],
+        ["3.5", "etcd35", "etcdctl35"],
+      ] as const),
+    )("with upstream %s", (_version, etcd, tool) => {
       const [upstream, upstreamEtcdctl] = [externalProgram(etcd) ?? "", externalProgram(tool) ?? ""];
 
       test.skipIf(upstream === "")(

@@ -15,6 +15,7 @@ import { put as putKey, withClient } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
 import { put } from "../support/member.ts";
 import { metricLines } from "../support/metrics.ts";
+import { isSample } from "../support/nightly-files.ts";
 import { program, runAsync, ServerProcess } from "../support/process.ts";
 import {
   accessKeyId,
@@ -139,8 +140,8 @@ describe.each(serverNames)("%s", (name) => {
       const key = join(scenario.folder, "key");
       writeFileSync(key, identity);
       const recipient = await identityToRecipient(identity);
-      // One server is enough for the schedule, which waits for the next full minute.
-      const isScheduled = name === "Garage";
+      // One server in the nightly run is enough for the schedule, which waits for the next full minute.
+      const isScheduled = name === "Garage" && !isSample;
       const schedule = [
         `--quorate-backup-dir=${url}/scheduled`,
         "--quorate-backup-schedule=* * * * *",

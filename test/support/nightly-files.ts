@@ -9,6 +9,11 @@ export const nightlyFiles: readonly string[] = [
   "test/interop/error-precedence.test.ts",
   // test/etcdctl-transcripts
   "test/interop/etcdctl.test.ts",
+  "test/interop/help.test.ts",
+  // test/interop/minority.test.ts
+  "test/cluster/minority.long.test.ts",
+  // test/process/cluster-version.test.ts
+  "test/interop/cluster-version-metric.test.ts",
   // test/interop/mixed-snapshots.test.ts
   "test/interop/large-puts.test.ts",
   "test/interop/large-snapshot.test.ts",
@@ -57,3 +62,10 @@ export const nightlyFiles: readonly string[] = [
   // test/control-plane/undelete-addresses.test.ts, test/control-plane/stored-formats.test.ts
   "test/control-plane/undelete.test.ts",
 ];
+
+export const isSample = process.env["QUORATE_SAMPLE"] === "1";
+
+/** All variants of a slow test, or in the default CI run only the one at `position`. */
+export function sampleOf<Variant>(variants: readonly Variant[], position = 0): readonly Variant[] {
+  return isSample ? [variants[position]] : variants;
+}

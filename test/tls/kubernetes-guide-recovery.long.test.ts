@@ -10,6 +10,7 @@ import { type ClusterMember, initialClusterOf } from "../support/cluster-member.
 import { type ClusterTls, issueCertificates } from "../support/cluster-tls.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
+import { sampleOf } from "../support/nightly-files.ts";
 import { program, runSync, temporaryFolder } from "../support/process.ts";
 import { titleOf } from "../support/tls-fixture.ts";
 import { clientFlags } from "../support/tls-member.ts";
@@ -172,7 +173,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("the guide's recovery
   let cluster: GuideCluster | undefined;
   afterEach(() => cluster?.close());
 
-  test.each(["https", "http"] as const)("%s: replace, back up, maintain, restore", async (scheme) => {
+  test.each(sampleOf(["https", "http"] as const))("%s: replace, back up, maintain, restore", async (scheme) => {
     const folder = temporaryFolder();
     const tls = scheme === "https" ? issueCertificates(folder) : undefined;
     cluster = new GuideCluster(await TestCluster.plan(4, { folder, tls, nameOf: (at) => `member${at + 1}` }), tls);
