@@ -359,7 +359,7 @@ for (const core of [true, false]) {
 /** Groups of files that implement one component. Import cycles within a group are allowed. */
 const together = [
   ["platform/virtual/network.ts", "platform/virtual/connection.ts"],
-  ["storage/bbolt/bucket.ts", "storage/bbolt/append.ts", "storage/bbolt/tx.ts"],
+  ["storage/bbolt/bucket.ts", "storage/bbolt/append.ts", "storage/bbolt/rebalance.ts", "storage/bbolt/tx.ts"],
   [
     "http2/session.ts",
     "http2/frame-receiver.ts",

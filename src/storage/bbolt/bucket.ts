@@ -8,19 +8,19 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
-import { reading, type Wait, withReadAhead } from "../../base/waits.ts";
+import { reading, type Wait } from "../../base/waits.ts";
 import { type AppendSource, LeafAppender } from "./append.ts";
 import { BucketError } from "./bucket-error.ts";
 import { decodeBucketHeader, encodeBucketHeader, encodeInlineBucket, isInlineable, nameOf } from "./bucket-header.ts";
 import { Cursor, type CursorSource, type PageSource } from "./cursor.ts";
 import { bucketElement, keySizeMax, treeDepthMax, valueSizeMax } from "./format.ts";
-import { needSeparateLeaves, Node } from "./node.ts";
+import { Node } from "./node.ts";
 import { childIndexFor, compareKeys, type Elements, Page } from "./page.ts";
+import { Rebalancer } from "./rebalance.ts";
 import type { Tx } from "./tx.ts";
 
 /** Default fill factor of a split page. */
 const fillPercentDefault = 0.5;
-const siblingsAheadMax = 512;
 
 export class Bucket implements CursorSource {
   readonly #tx: Tx;
@@ -268,14 +268,16 @@ export class Bucket implements CursorSource {
 
   // --- commit ---
 
-  /** Merges nodes that lost elements. Yields between nodes. See bbolt node.rebalance. */
+  /** Merges nodes that lost elements. Yields between nodes. */
   *rebalance(): Steps<void> {
     const candidates = [...this.#nodes.values()];
     if (this.#rootNode !== undefined) candidates.push(this.#rootNode);
-    for (const [at, node] of candidates.entries()) {
-      if (node.unbalanced) yield* this.#rebalanceNode(node, (wait) => this.#readSiblingsAhead(wait, candidates, at));
-      yield;
-    }
+    yield* new Rebalancer(this.#tx, {
+      nodes: this.#nodes,
+      fillPercent: this.fillPercent,
+      childNode: (parent, index) => this.#childNode(parent, index),
+      release: (node) => this.#release(node),
+    }).run(candidates);
     for (const bucket of this.#buckets.values()) yield* bucket.rebalance();
   }
 
@@ -330,88 +332,6 @@ export class Bucket implements CursorSource {
   /** Bytes at which a page counts as full. */
   get splitThreshold(): number {
     return Math.floor(this.#tx.pageSize * Math.min(Math.max(this.fillPercent, 0.1), 1));
-  }
-
-  #readSiblingsAhead(wait: Wait, nodes: readonly Node[], from: number): void {
-    for (const node of nodes.slice(from, from + siblingsAheadMax)) {
-      const { parent } = node;
-      if (!node.unbalanced || node.count === 0 || parent === undefined || parent.count < 2 || !this.#isSmall(node))
-        continue;
-      const sibling = siblingOf(parent, childIndexFor(parent, node.key ?? node.keys[0]));
-      if (!this.#nodes.has(sibling) && !this.#tx.readAhead(wait, sibling, "deletion")) return;
-    }
-  }
-
-  #isSmall(node: Node): boolean {
-    const sizeMin = Math.floor(Math.floor(this.#tx.pageSize * this.fillPercent) / 2);
-    return node.count <= (node.isLeaf ? 1 : 2) || node.sizeOf() <= sizeMin;
-  }
-
-  *#rebalanceNode(node: Node, readAhead: (wait: Wait) => void): Steps<void> {
-    let next: Node | undefined = node;
-    while (next?.unbalanced === true) {
-      const current: Node = next;
-      next = yield* reading(() => withReadAhead(() => this.#mergeIfSmall(current), readAhead));
-      current.unbalanced = false;
-    }
-  }
-
-  /** Can be repeated after it had to wait for a page. @returns the parent when it lost an element and must be rebalanced. */
-  #mergeIfSmall(node: Node): Node | undefined {
-    if (!this.#isSmall(node)) return undefined;
-    const parent = node.parent;
-    if (parent === undefined) {
-      this.#collapseRoot(node);
-      return undefined;
-    }
-    if (node.count === 0) {
-      this.#drop(node, parent);
-      return parent;
-    }
-    // An only child cannot merge. bbolt panics here; quorate tolerates such a file.
-    if (parent.count < 2) return undefined;
-    const index = childIndexFor(parent, node.key ?? node.keys[0]);
-    const sibling = siblingOf(parent, index);
-    // Do not move an adjacent large row.
-    if (node.isLeaf && needSeparateLeaves(0, this.#sizeOfLeaf(sibling))) return undefined;
-    if (node.isLeaf && !this.#nodes.has(sibling)) this.#tx.borrow(sibling);
-    const left = index === 0 ? node : this.#childNode(parent, index - 1);
-    const right = index === 0 ? this.#childNode(parent, 1) : node;
-    left.absorb(right);
-    this.#drop(right, parent);
-    return parent;
-  }
-
-  /** The size of a leaf, without reading all of it. */
-  #sizeOfLeaf(page: number): number {
-    return this.#nodes.get(page)?.sizeOf() ?? this.#tx.countPages(page) * this.#tx.pageSize;
-  }
-
-  /** A root branch with one child is replaced by the child. */
-  #collapseRoot(root: Node): void {
-    if (root.isLeaf) return;
-    // A root branch that lost all its children becomes an empty leaf.
-    if (root.count === 0) {
-      root.isLeaf = true;
-      return;
-    }
-    if (root.count > 1) return;
-    const child = this.#childNode(root, 0);
-    root.takeOver(child);
-    this.#nodes.delete(child.page);
-    this.#release(child);
-    child.unbalanced = false;
-    // The new root may itself be a branch with one child.
-    this.#collapseRoot(root);
-  }
-
-  #drop(node: Node, parent: Node): void {
-    const key = node.key ?? node.keys[0];
-    assert(parent.delete(key), "bucket: the parent must contain its child");
-    parent.removeChild(node);
-    this.#nodes.delete(node.page);
-    this.#release(node);
-    node.unbalanced = false;
   }
 
   /** Frees the page that a node replaces. */
@@ -499,9 +419,4 @@ export class Bucket implements CursorSource {
     if (node !== undefined) this.#release(node);
     else this.#tx.free(id);
   }
-}
-
-/** The page with which the child at `index` merges. */
-function siblingOf(parent: Node, index: number): number {
-  return parent.pages[index === 0 ? 1 : index - 1];
 }
