@@ -658,7 +658,7 @@ export const flags = {
     "Checks, compaction and watches",
     duration,
     0,
-    "Pause between compaction batches; 0 means 10ms.",
+    "Pause between compaction batches, unless writes outpace the compaction; 0 means 10ms.",
   ),
   "watch-progress-notify-interval": flag(
     "Checks, compaction and watches",
