@@ -79,8 +79,8 @@ export class Background {
     });
     const limitBytes = state.quota.limitBytes - state.quota.reserveBytes;
     const onCapacity = (): void => parts.base.scheduler.schedule();
-    const debt = new CompactionDebt({ store, backend, clock, quotaBytes: limitBytes, onCapacity });
-    consensus.admitProposals = () => debt.admit();
+    const debt = new CompactionDebt({ store, backend, clock, log, quotaBytes: limitBytes, onCapacity });
+    consensus.admitProposals = (queuedMs) => debt.admit(queuedMs);
     backend.setLeaderCheck(() => consensus.node.isLeader);
     const { compactionSleepIntervalMs: pauseMs, memory } = config;
     this.compactions = new CompactionLoop({

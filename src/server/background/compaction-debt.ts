@@ -1,10 +1,12 @@
 /**
  * Keeps a running compaction ahead of writes. Each written byte adds to a *debt*, and scanning several bytes repays one. In debt,
- * the compaction stops pausing. If the debt still reaches a part of the free quota, this member's proposals wait for the scan.
+ * the compaction stops pausing. If the debt still reaches a part of the free quota, this member's proposals wait for the scan,
+ * but never long enough to time out.
  */
 import type { Store } from "../../mvcc/store.ts";
 import { rowWorkBytes } from "../../mvcc/compaction.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
+import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 
 /** Bytes to scan for each written byte. The ratio rises once more of the quota is used than free. */
@@ -13,8 +15,10 @@ const scanRatio = { min: 4, max: 16 } as const;
 const toleratedBytes = 256 << 10;
 const debtShareOfFreeQuota = 1 / 8;
 const debtLimitBytesMin = 4 << 20;
-/** Proposals never stop, because the debt may come from the clients of other members. */
-const guaranteed = { bytes: 256 << 10, intervalMs: 100 } as const;
+/** The longest wait of a proposal at a full quota. It is shorter in proportion while less is used. */
+const waitMsMax = 1_000;
+const retryMs = 50;
+const warningIntervalMs = 60_000;
 /** Waiting does not help a compaction whose disk hangs. */
 const stalledAfterMs = 3_000;
 
@@ -22,6 +26,7 @@ export interface CompactionDebtParts {
   readonly store: Pick<Store, "counters">;
   readonly backend: Pick<Backend, "sizeNeeded">;
   readonly clock: Clock;
+  readonly log: Logger;
   readonly quotaBytes: number;
   /** Proposals that were held back may have capacity now. */
   readonly onCapacity: () => void;
@@ -32,7 +37,8 @@ export class CompactionDebt {
   /** The value of `#writtenBytes` up to which the debt is repaid; undefined unless a compaction is running. */
   #repaidBytes: number | undefined;
   #progressMs = 0;
-  /** Runs after the guaranteed bytes were admitted. */
+  #warnedMs = -Infinity;
+  /** Runs while proposals wait. */
   #timer: Timer | undefined;
 
   constructor(parts: CompactionDebtParts) {
@@ -57,20 +63,27 @@ export class CompactionDebt {
     this.#repaidBytes = undefined;
     if (this.#timer === undefined) return;
     this.#timer.cancel();
-    this.#endInterval();
+    this.#retry();
   }
 
-  /** How many bytes of proposals may be in flight now. Call only to submit them. */
-  admit(): number {
-    const { clock } = this.#parts;
-    if (this.#repaidBytes === undefined || clock.monotonic() - this.#progressMs > stalledAfterMs) return Infinity;
+  /** How many bytes of proposals may be in flight now. @param queuedMs - when the oldest waiting one arrived. */
+  admit(queuedMs: number): number {
+    if (this.#repaidBytes === undefined) return Infinity;
+    const { clock, backend, quotaBytes, log } = this.#parts;
+    const nowMs = clock.monotonic();
+    const waitMs = waitMsMax * Math.min(backend.sizeNeeded / quotaBytes, 1);
+    if (nowMs - queuedMs >= waitMs || nowMs - this.#progressMs > stalledAfterMs) return Infinity;
     const capacity = this.#limitBytes - this.#bytes;
-    if (capacity >= guaranteed.bytes || this.#timer !== undefined) return capacity;
-    this.#timer = clock.setTimer(this.#endInterval, guaranteed.intervalMs);
-    return guaranteed.bytes;
+    if (capacity > 0) return capacity;
+    this.#timer ??= clock.setTimer(this.#retry, retryMs);
+    if (nowMs - this.#warnedMs >= warningIntervalMs) {
+      this.#warnedMs = nowMs;
+      log.warn("slowing writes that outpace a compaction", { "free-quota-bytes": this.#freeBytes });
+    }
+    return 0;
   }
 
-  readonly #endInterval = (): void => {
+  readonly #retry = (): void => {
     this.#timer = undefined;
     this.#parts.onCapacity();
   };

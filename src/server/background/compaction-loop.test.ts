@@ -48,6 +48,18 @@ test("writers slow down for a compaction on a slow disk before the quota fills",
   expect(served.member.backend.size).toBeLessThan(30 * MiB);
 });
 
+test("a burst during a slow compaction delays no write by more than a second", async () => {
+  const { served, client, clock, disk, store, compact, write } = await start({ quotaBackendBytes: 80 * MiB });
+  await served.run(write(500, (at) => at));
+  await served.scheduler.runFor(500);
+  disk.readDelay = (_path, _position, length) => (length > 256 << 10 ? 1_000 : 0);
+  await served.run(compact(false).then(() => write(500, (at) => at)));
+  const startMs = clock.monotonic();
+  await served.run(Promise.all(Array.from({ length: 400 }, () => put(client, "k", value))));
+  expect(store.pendingCompactions).toBe(1);
+  expect(clock.monotonic() - startMs).toBeLessThan(1_000);
+});
+
 test("a compaction that sleeps for long stops slowing writers", async () => {
   const config = { quotaBackendBytes: 100 * MiB, compactionBatchLimit: 1, compactionSleepIntervalMs: 3_600_000 };
   const { served, store, clock, compact, write } = await start(config);

@@ -65,7 +65,7 @@ export class Consensus {
   readonly reads: ReadIndex;
   readonly backlog: LogBacklog;
   /** Limits the bytes of proposals in flight. Its owner schedules a cycle when the limit rises. */
-  admitProposals = (): number => Infinity;
+  admitProposals: (queuedMs: number) => number = () => Infinity;
   readonly #parts: ConsensusParts;
   readonly #scheduler: ReadyScheduler;
   readonly #leaderLease: LeaderLease;
@@ -97,7 +97,8 @@ export class Consensus {
       timeoutMs,
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
-      capacity: () => (this.backlog.isFull ? 0 : Math.min(backend.bufferCapacity, this.admitProposals())),
+      capacity: (queuedMs) =>
+        this.backlog.isFull ? 0 : Math.min(backend.bufferCapacity, this.admitProposals(queuedMs)),
       waitForCapacity: () => this.#scheduleFlushRetry(),
     });
     const { node } = this;

@@ -71,7 +71,7 @@ export interface ProposalsOptions {
   /** Limit on the entries that wait for a leader or for the write buffer. Backpressure begins much earlier. */
   readonly queuedBytesMax: number;
   /** Maximum bytes of unapplied entries that Raft may hold now. If 0 or less, wait for {@link waitForCapacity}. */
-  readonly capacity: () => number;
+  readonly capacity: (oldestQueuedMs: number) => number;
   /** Schedules a {@link Proposals.flush} for when capacity may be available. Not called again until then. */
   readonly waitForCapacity: () => void;
 }
@@ -249,7 +249,8 @@ export class Proposals {
     try {
       while (this.#urgent.length > 0) this.#flushUrgent();
       if (this.#queued.length === 0) return;
-      const capacity = this.#options.capacity() - (this.#pendingBytes - this.#queuedBytes);
+      const queuedMs = this.#pending.get(this.#queuedSequences[0])?.startedMs ?? -Infinity;
+      const capacity = this.#options.capacity(queuedMs) - (this.#pendingBytes - this.#queuedBytes);
       if (this.#queuedBytes <= capacity) this.#flushAll();
       else this.#flushSome(capacity);
     } catch (error) {

@@ -4,8 +4,8 @@ import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import { hashKv } from "../../../test/support/member.ts";
 import { call, ServiceMember } from "../../../test/support/service-member.ts";
 import { type Method, methods } from "../../client/methods.ts";
+import { Core } from "../../mvcc/core.ts";
 import { slicerOf } from "../../platform/slicer.ts";
-import { LayeredReader } from "../../storage/backend/layered-reader.ts";
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "../../wire/hot/types.ts";
 
 const keyCount = 600;
@@ -71,7 +71,7 @@ test.each([{ sortOrder: SortOrder.Ascend }, { minModRevision: 3n }, { sortOrder:
   "a range with a limit reads only the rows that it returns: %o",
   async (fields) => {
     const { running, client } = await start(512);
-    const getRow = vi.spyOn(LayeredReader.prototype, "getRow");
+    const getRow = vi.spyOn(Core.prototype, "row");
     onTestFinished(() => getRow.mockRestore());
     const { kvs, more, count } = await running.run(call(client, methods.range, { ...all, limit: 3n, ...fields }));
     expect([kvs.length, more, count, getRow.mock.results.filter(({ type }) => type === "return").length]).toEqual([
