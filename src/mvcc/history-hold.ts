@@ -29,6 +29,11 @@ export class HistoryHold {
     core.addIndexReader(this.#heldRevision);
   }
 
+  /** Whether it holds all revisions that `other` does. */
+  covers(other: HistoryHold): boolean {
+    return this.#heldRevision <= other.#heldRevision;
+  }
+
   /** Another hold on the same revisions, even if they were compacted meanwhile. The caller must release it. */
   fork(): HistoryHold {
     return new HistoryHold(this.#core, this.#heldRevision + 1, this.#floor);

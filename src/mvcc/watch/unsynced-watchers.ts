@@ -20,7 +20,10 @@ const batchBytes = 2 * 1024 * 1024;
 const joinLagMax = 1000;
 /** Each job reads all history, so with more jobs their watchers return to the shared rounds. */
 const followingJobsMax = 8;
+/** A watcher that keeps falling behind must not delay compactions. */
 const followedLagMax = 10_000;
+/** A stream with several watchers reports progress only when all are synced, which a shared round can enforce. */
+const passesWithoutProgressMax = 16;
 
 /** Watchers that were evicted together. */
 interface StalledWatchers {
@@ -51,6 +54,8 @@ export class UnsyncedWatchers {
   readonly #stalled = new Map<StalledWatchers, WatchJob>();
   /** The watchers of the job that has not started yet. */
   #newlyStalled: StalledWatchers | undefined;
+  /** Watchers whose own round ended before they had caught up. They keep their hold for one shared round. */
+  readonly #returning: Omit<StalledWatchers, "evictedFrom">[] = [];
 
   constructor(context: WatchContext, owner: UnsyncedWatchersOwner) {
     this.#context = context;
@@ -102,8 +107,8 @@ export class UnsyncedWatchers {
   restart(): void {
     this.#job?.cancel();
     this.#job = undefined;
-    for (const [{ watchers, history }, job] of this.#stalled) {
-      job.cancel();
+    for (const job of this.#stalled.values()) job.cancel();
+    for (const { watchers, history } of [...this.#stalled.keys(), ...this.#returning.splice(0)]) {
       history.release();
       for (const watcher of watchers) if (watcher.state !== "ended") this.add(watcher);
     }
@@ -113,11 +118,13 @@ export class UnsyncedWatchers {
   }
 
   #schedule(): void {
-    if (this.#ready.size > 0) this.#job ??= this.#context.defer("watch catch-up", this.#run());
+    if (this.#ready.size > 0 || this.#returning.length > 0)
+      this.#job ??= this.#context.defer("watch catch-up", this.#run());
   }
 
   *#run(): Steps<void> {
-    while (this.#ready.size > 0) {
+    while (this.#ready.size > 0 || this.#returning.length > 0) {
+      if (this.#returning.length > 0) yield* this.#returningRound();
       const watchers = this.#choose();
       if (watchers.length > 0) yield* this.#sharedRound(watchers);
       if (this.#context.meter.spend()) yield;
@@ -173,11 +180,28 @@ export class UnsyncedWatchers {
     return taken;
   }
 
-  *#sharedRound(watchers: readonly Watcher[]): Steps<void> {
+  #returningRound(): Steps<void> {
+    const returning = this.#returning;
+    const first = returning.shift()!;
+    let { history } = first;
+    while (returning.length > 0 && first.watchers.length + returning[0].watchers.length <= roundWatchersMax) {
+      const next = returning.shift()!;
+      first.watchers.push(...next.watchers);
+      const [older, newer] = history.covers(next.history) ? [history, next.history] : [next.history, history];
+      newer.release();
+      history = older;
+    }
+    return this.#sharedRound(
+      first.watchers.filter((watcher) => watcher.state !== "ended"),
+      history,
+    );
+  }
+
+  *#sharedRound(watchers: readonly Watcher[], inherited?: HistoryHold): Steps<void> {
     const { store } = this.#context;
     const fanOut = this.#fanOutTo(watchers, { stalled: (watcher, history) => this.addStalled(watcher, history) });
     const from = this.#oldestRevision(watchers);
-    const history = store.holdHistory(from);
+    const history = inherited ?? store.holdHistory(from);
     const synced = this.#owner.synced();
     try {
       // Synced watchers are paused only for the lag that further passes do not reduce.
@@ -196,25 +220,34 @@ export class UnsyncedWatchers {
     }
   }
 
-  /** Never pauses synced watchers. A progress response needs a synced watcher, so a request for one ends the round. */
+  /** Never pauses synced watchers. */
   *#ownRound(watchers: readonly Watcher[], history: HistoryHold, mayFollow: boolean): Steps<void> {
-    const fanOut = this.#fanOutTo(watchers, {});
-    const continues = (lag: number): boolean =>
-      // A watcher that keeps falling behind must not delay compactions.
-      mayFollow &&
-      lag <= followedLagMax &&
-      this.#stalled.size <= followingJobsMax &&
-      !watchers.some(({ stream }) => stream.isProgressRequested);
+    const fanOut = this.#fanOutTo(watchers, { headerRevision: (last) => last });
+    let passesWithoutProgress = 0;
+    const continues = (lag: number): boolean => {
+      const delivered = this.#context.store.currentRevision - lag;
+      const remaining = watchers.filter(({ index }) => index === fanOut.index);
+      for (const watcher of remaining) watcher.stream.sendProgressOf(watcher, delivered);
+      if (remaining.some(({ stream }) => stream.isProgressRequested && stream.watchers.size > 1))
+        passesWithoutProgress++;
+      const isAffordable = lag <= followedLagMax && this.#stalled.size <= followingJobsMax;
+      return mayFollow && isAffordable && passesWithoutProgress < passesWithoutProgressMax;
+    };
     try {
       const end = yield* this.#follow(fanOut, history, this.#oldestRevision(watchers), continues);
-      if (end > this.#context.store.currentRevision)
+      const lag = this.#context.store.currentRevision + 1 - end;
+      if (lag === 0) {
         for (const watcher of fanOut.index.drain()) this.#owner.caughtUp(watcher);
+      } else if (lag <= followedLagMax && fanOut.index.size > 0) {
+        this.#returning.push({ watchers: [...fanOut.index.drain()], history: history.fork() });
+        this.#schedule();
+      }
     } finally {
       this.#endRound(fanOut, history, watchers.length);
     }
   }
 
-  #fanOutTo(watchers: readonly Watcher[], options: Pick<FanOutOptions, "stalled">): FanOut {
+  #fanOutTo(watchers: readonly Watcher[], options: Partial<FanOutOptions>): FanOut {
     const headerRevision = (): number => this.#context.store.currentRevision;
     const fanOut = new FanOut(this.#context, {
       batchBytes,

@@ -173,6 +173,15 @@ export class WatchStream {
     if (revision !== undefined) this.sink.progressed?.(revision);
   }
 
+  /** Answers a progress request if `watcher`, which is unsynced and complete up to `revision`, is the stream's only one. */
+  sendProgressOf(watcher: Watcher, revision: number): void {
+    const requestedAt = this.#progressRequestedAt;
+    if (requestedAt === undefined || this.watchers.size > 1 || this.isClosed) return;
+    if (revision < Math.max(requestedAt, this.#progressMin, watcher.startRevision)) return;
+    this.#progressRequestedAt = this.#lastRequestedAt > revision ? this.#lastRequestedAt : undefined;
+    this.sink.progressed?.(revision);
+  }
+
   /** Ends every watch. Idempotent. */
   close(): void {
     if (this.isClosed) return;

@@ -244,6 +244,7 @@ test.each([8, 40, 90])("misses of %i ms for a prev_kv watcher do not delay other
     await node.served.run(
       Promise.all([put(node.client, `pod${(at * 37) % count}`, "new"), put(node.client, "lease", "v")]),
     );
+    slow.send({ progressRequest: {} });
     // The watcher lags only because of the disk, so a compaction must not cancel it.
     if (at % 10 === 0) await node.call(methods.compact, { revision: BigInt(node.served.member.store.currentRevision) });
     const startMs = platform.clock.monotonic();
@@ -254,4 +255,30 @@ test.each([8, 40, 90])("misses of %i ms for a prev_kv watcher do not delay other
   while (sizes.length < count)
     sizes.push(...(await node.served.run(slow.next())).events.map(({ prevKv }) => prevKv?.value.length));
   expect(sizes).toEqual(Array.from({ length: count }, () => 5_100));
+});
+
+test("a compaction cancels none of many watchers that wait for their previous values", async () => {
+  const node = await TestMember.start(64 << 10);
+  const { scheduler, member } = node.served;
+  const [count, rounds] = [20, 10];
+  const keyOf = (at: number): string => `${at % count}/${at}`;
+  for (let at = 0; at < count * rounds; at++) await node.served.run(put(node.client, keyOf(at), "old".repeat(1_700)));
+  await scheduler.runFor(500);
+  node.delayReads((bytes) => (bytes.includes("old") ? 150 : 0));
+  const watches = [];
+  for (let at = 0; at < count; at++)
+    watches.push(await node.watch({ key: text(`${at}/`), rangeEnd: text(`${at}0`), prevKv: true }));
+  for (let at = 0; at < count * rounds; at++) {
+    await node.served.run(put(node.client, keyOf((at * 37) % (count * rounds)), "new"));
+    await node.call(methods.compact, { revision: BigInt(member.store.currentRevision) });
+    await scheduler.runFor(6);
+  }
+  for (const watch of watches) {
+    for (let received = 0; received < rounds;) {
+      const { events, canceled } = await node.served.run(watch.next());
+      expect(canceled).toBe(false);
+      received += events.filter(({ prevKv }) => prevKv?.value.length === 5_100).length;
+    }
+  }
+  await scheduler.runUntil(() => member.store.pendingCompactions === 0);
 });
