@@ -160,7 +160,9 @@ export class FanOut {
     const chunk = yield* this.#options.isInLockstep === true ? read : this.#unlessSlow(read, slowReadMs.lagging);
     if (chunk !== undefined) return chunk;
     for (const watcher of this.index.drain()) {
-      if (watcher.nextRevision <= main) this.#options.stalled!(watcher, history);
+      // Without the hold, a watcher before the compact revision would be cancelled.
+      const needsHold = watcher.nextRevision <= Math.max(main, this.#context.store.compactRevision);
+      if (needsHold) this.#options.stalled!(watcher, history);
       else this.#options.blocked(watcher);
     }
     return { changes: [], next: undefined };

@@ -223,15 +223,13 @@ export class UnsyncedWatchers {
   /** Never pauses synced watchers. */
   *#ownRound(watchers: readonly Watcher[], history: HistoryHold, mayFollow: boolean): Steps<void> {
     const fanOut = this.#fanOutTo(watchers, { headerRevision: (last) => last });
-    let passesWithoutProgress = 0;
     const continues = (lag: number): boolean => {
       const delivered = this.#context.store.currentRevision - lag;
       const remaining = watchers.filter(({ index }) => index === fanOut.index);
       for (const watcher of remaining) watcher.stream.sendProgressOf(watcher, delivered);
-      if (remaining.some(({ stream }) => stream.isProgressRequested && stream.watchers.size > 1))
-        passesWithoutProgress++;
+      const delaysProgress = remaining.some(({ stream }) => stream.passesWithoutProgress >= passesWithoutProgressMax);
       const isAffordable = lag <= followedLagMax && this.#stalled.size <= followingJobsMax;
-      return mayFollow && isAffordable && passesWithoutProgress < passesWithoutProgressMax;
+      return mayFollow && isAffordable && !delaysProgress;
     };
     try {
       const end = yield* this.#follow(fanOut, history, this.#oldestRevision(watchers), continues);

@@ -62,6 +62,8 @@ export class WatchStream {
   /** Maintained by the hub. */
   syncedCount = 0;
   unsyncedCount = 0;
+  /** Passes that its watchers have made in rounds of their own while the pending progress request waited. */
+  passesWithoutProgress = 0;
   isClosed = false;
   readonly #hub: WatchRegistry;
   /** Watchers whose start revision may not be reached yet, and an upper bound on those revisions. */
@@ -169,14 +171,17 @@ export class WatchStream {
       return this.#hub.awaitProgress(this);
     this.#progressRequestedAt = this.#lastRequestedAt > delivered ? this.#lastRequestedAt : undefined;
     if (this.#progressRequestedAt !== undefined) this.#hub.awaitProgress(this);
+    this.passesWithoutProgress = 0;
     const revision = this.progress();
     if (revision !== undefined) this.sink.progressed?.(revision);
   }
 
-  /** Answers a progress request if `watcher`, which is unsynced and complete up to `revision`, is the stream's only one. */
+  /** Call when a pass has brought an unsynced `watcher` to `revision`. The stream's only watcher can report that as progress. */
   sendProgressOf(watcher: Watcher, revision: number): void {
     const requestedAt = this.#progressRequestedAt;
-    if (requestedAt === undefined || this.watchers.size > 1 || this.isClosed) return;
+    if (requestedAt === undefined || this.isClosed) return;
+    this.passesWithoutProgress = this.watchers.size > 1 ? this.passesWithoutProgress + 1 : 0;
+    if (this.watchers.size > 1) return;
     if (revision < Math.max(requestedAt, this.#progressMin, watcher.startRevision)) return;
     this.#progressRequestedAt = this.#lastRequestedAt > revision ? this.#lastRequestedAt : undefined;
     this.sink.progressed?.(revision);

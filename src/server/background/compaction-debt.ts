@@ -1,7 +1,7 @@
 /**
  * Keeps a running compaction ahead of writes. Each written byte adds to a *debt*, and scanning several bytes repays one. In debt,
  * the compaction stops pausing. If the debt still reaches a part of the free quota, this member's proposals wait for the scan,
- * but never long enough to time out.
+ * each for at most a second.
  */
 import type { Store } from "../../mvcc/store.ts";
 import { rowWorkBytes } from "../../mvcc/compaction.ts";
@@ -17,7 +17,8 @@ const debtShareOfFreeQuota = 1 / 8;
 const debtLimitBytesMin = 4 << 20;
 /** The longest wait of a proposal at a full quota. It is shorter in proportion while less is used. */
 const waitMsMax = 1_000;
-const retryMs = 50;
+/** Passes in any case, because the debt may come from the clients of other members. */
+const guaranteed = { bytes: 512 << 10, intervalMs: 100 } as const;
 const warningIntervalMs = 60_000;
 /** Waiting does not help a compaction whose disk hangs. */
 const stalledAfterMs = 3_000;
@@ -38,7 +39,7 @@ export class CompactionDebt {
   #repaidBytes: number | undefined;
   #progressMs = 0;
   #warnedMs = -Infinity;
-  /** Runs while proposals wait. */
+  /** Runs after the guaranteed bytes were admitted. */
   #timer: Timer | undefined;
 
   constructor(parts: CompactionDebtParts) {
@@ -74,13 +75,13 @@ export class CompactionDebt {
     const waitMs = waitMsMax * Math.min(backend.sizeNeeded / quotaBytes, 1);
     if (nowMs - queuedMs >= waitMs || nowMs - this.#progressMs > stalledAfterMs) return Infinity;
     const capacity = this.#limitBytes - this.#bytes;
-    if (capacity > 0) return capacity;
-    this.#timer ??= clock.setTimer(this.#retry, retryMs);
+    if (capacity > 0 || this.#timer !== undefined) return capacity;
+    this.#timer = clock.setTimer(this.#retry, guaranteed.intervalMs);
     if (nowMs - this.#warnedMs >= warningIntervalMs) {
       this.#warnedMs = nowMs;
       log.warn("slowing writes that outpace a compaction", { "free-quota-bytes": this.#freeBytes });
     }
-    return 0;
+    return guaranteed.bytes;
   }
 
   readonly #retry = (): void => {
