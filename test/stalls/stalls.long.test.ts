@@ -2,7 +2,7 @@
  * Crosses each misbehaviour with each kind of stream, with and without a memory limit, while a healthy client works and a
  * writer overwrites more than the quota.
  *
- * By default, all cells of a memory limit share one member. With `QUORATE_STALLS=each`, every cell also gets its own cluster of
+ * By default, all cells of a memory limit share one member. With `QUORATE_STALLS=each`, every cell instead gets its own cluster of
  * three members with mutual TLS; select cells with `-t`.
  */
 import type { Socket } from "node:net";
@@ -12,6 +12,7 @@ import { methods } from "../../src/client/methods.ts";
 import { LockRequest, LockResponse } from "../../src/wire/gen/v3lockpb/v3lock.ts";
 import { put } from "../support/client.ts";
 import { eventually } from "../support/eventually.ts";
+import { currentPartOf } from "../support/parts.ts";
 import { defaultTimeoutMs } from "../support/process.ts";
 import { clientOf, HealthyClient } from "./healthy-client.ts";
 import { type Member, withMembers } from "./members.ts";
@@ -61,14 +62,14 @@ const flags = [
   "--snapshot-catchup-entries=50",
 ];
 
-test.each(limits)("all cells concurrently, memory limit $limit", ({ limit, peakMiB }) =>
-  withMembers(1, [...flags, `--quorate-memory-limit=${limit}`], (members) => run(members, cells, 1, peakMiB)),
-);
-
 if (process.env["QUORATE_STALLS"] === "each") {
   const table = cells.flatMap((cell) => limits.map((limit) => ({ ...cell, ...limit })));
-  test.each(table)("$kind $misbehaviour, memory limit $limit", ({ limit, peakMiB, ...cell }) =>
+  test.each(currentPartOf(table))("$kind $misbehaviour, memory limit $limit", ({ limit, peakMiB, ...cell }) =>
     withMembers(3, [...flags, `--quorate-memory-limit=${limit}`], (members) => run(members, [cell], 6, peakMiB)),
+  );
+} else {
+  test.each(limits)("all cells concurrently, memory limit $limit", ({ limit, peakMiB }) =>
+    withMembers(1, [...flags, `--quorate-memory-limit=${limit}`], (members) => run(members, cells, 1, peakMiB)),
   );
 }
 

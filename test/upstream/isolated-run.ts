@@ -2,24 +2,13 @@
  * Runs one upstream test in its own process and namespaces. The tests use fixed ports, hence the network namespace. A test that
  * times out leaves its members running, hence the PID namespace, whose processes end with the test.
  */
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, mkdtemp, open, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { unshareArguments } from "../support/namespaces.ts";
 import type { Suite } from "./suites.ts";
-
-const unshareArguments = [
-  ...(process.getuid?.() === 0 ? [] : ["--map-root-user"]),
-  "--net",
-  "--pid",
-  "--mount-proc",
-  "--kill-child",
-  "sh",
-  "-c",
-  'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up && "$@"',
-  "sh",
-];
 
 export interface RunOptions {
   readonly binDir: string;
@@ -28,12 +17,6 @@ export interface RunOptions {
   readonly timeoutSeconds: number;
   /** Receives the output of the test and of every process that it starts. */
   readonly logFile: string;
-}
-
-export function checkIsolation(): void {
-  const { status, error, stderr } = spawnSync("unshare", [...unshareArguments, "true"], { encoding: "utf8" });
-  if (status === 0) return;
-  throw new Error(`Linux namespaces and the programs unshare and ip are required: ${error?.message ?? stderr.trim()}`);
 }
 
 /** @returns whether the process exited with status 0. */
@@ -45,7 +28,7 @@ export async function runIsolated(suite: Suite, test: string, options: RunOption
   try {
     const binDir = await binDirFor(options, temporary);
     const flags = ["-test.v", "-test.run", pattern, `-test.timeout=${timeoutSeconds}s`, "-bin-dir", binDir];
-    const child = spawn("unshare", [...unshareArguments, suite.executable, ...flags, ...suite.flags], {
+    const child = spawn("unshare", [...unshareArguments(), suite.executable, ...flags, ...suite.flags], {
       cwd: await workingDirectory(suite, temporary),
       env: { PATH: process.env["PATH"], TMPDIR: temporary, EXPECT_DEBUG: "true", RESULTS_DIR: dirname(logFile) },
       stdio: ["ignore", log.fd, log.fd],

@@ -3,9 +3,11 @@ import { mkdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { messageOf } from "../../src/base/errors.ts";
+import { checkIsolation } from "../support/namespaces.ts";
+import { currentPartOf } from "../support/parts.ts";
 import { ciSelection } from "./ci-selection.ts";
 import { exclusions, expectedFailures, withUpstreamEtcdctl } from "./expected-failures.ts";
-import { checkIsolation, runIsolated } from "./isolated-run.ts";
+import { runIsolated } from "./isolated-run.ts";
 import { buildE2e, buildRobustness, type Suite } from "./suites.ts";
 import { type Verdict, verdictOf, wasSkippedByRace } from "./verdict.ts";
 
@@ -50,7 +52,7 @@ async function main(): Promise<number> {
   );
   if (values.list === true) return print(selected.map(({ test }) => test).join("\n"));
   mkdirSync(values.logs, { recursive: true });
-  const runs = selected.flatMap(({ suite, test }) => {
+  const runs = currentPartOf(selected).flatMap(({ suite, test }) => {
     const prefix = join(resolve(values.logs), test.replace(/\W/g, "_"));
     return Array.from({ length: repeat }, (_, round) => ({ suite, test, logFile: `${prefix}.${round + 1}.log` }));
   });
