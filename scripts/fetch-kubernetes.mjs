@@ -1,15 +1,17 @@
 // Builds the programs of `npm run test:kubernetes` from Go modules into an untracked cache folder: the Kubernetes API
-// server and controller manager, kwok (which simulates nodes and kubelets), and the API server's storage tests, linked
-// with test/kubernetes/embed so that they start quorate members. Up-to-date programs are not rebuilt.
+// server and controller manager, kwok (which simulates nodes and kubelets), Kubernetes' integration tests, and the API
+// server's storage tests, linked with test/kubernetes/embed so that they start quorate members. Up-to-date programs are not rebuilt.
 // Usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]     (default node_modules/.cache/kubernetes)
-// Result: the programs, NAME.test for each package of storage tests, and kwok-stages.yaml.
+// Result: the programs, NAME.test for each package of storage tests, kwok-stages.yaml, and test/integration/NAME/, which
+// holds the files of a package of integration tests and its executable, `test`.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { install, root } from "./setup.mjs";
 
 const KUBERNETES = "1.37.3";
+const STAGING = KUBERNETES.replace(/^1/, "v0");
 const KWOK = "v0.8.0";
 
 /** Go packages by output file name. */
@@ -26,6 +28,17 @@ const TESTED = {
   factory: "k8s.io/apiserver/pkg/storage/storagebackend/factory",
   registry: "k8s.io/apiserver/pkg/registry/generic/registry",
 };
+
+/** Packages in Kubernetes' test/integration. They start the `etcd` in PATH. */
+const INTEGRATION = [
+  "etcd",
+  "apiserver",
+  "apimachinery",
+  "client",
+  "garbagecollector",
+  "namespace",
+  "controlplane/transformation",
+];
 
 /** kwok stages that make nodes and pods ready, and remove deleted pods, without delay. */
 const STAGES = ["node/fast/node-initialize", "pod/fast/pod-ready", "pod/fast/pod-complete", "pod/fast/pod-delete"];
@@ -54,16 +67,15 @@ function download(module) {
 function moduleText(kubernetes) {
   const upstreamGoMod = readFileSync(join(kubernetes, "go.mod"), "utf8");
   const staging = Array.from(upstreamGoMod.matchAll(/^\t(k8s\.io\/\S+) => /gm), ([, name]) => name);
-  const version = KUBERNETES.replace(/^1/, "v0");
   const own = upstreamGoMod
     .replace(/^module .*/m, "module quorate.test/kubernetes")
     .replace(/^replace \([^)]*\)$/m, "")
-    .replace(/^(\tk8s\.io\/\S+) v0\.0\.0$/gm, `$1 ${version}`);
+    .replace(/^(\tk8s\.io\/\S+) v0\.0\.0$/gm, `$1 ${STAGING}`);
   return [
     own,
     `require k8s.io/kubernetes v${KUBERNETES}`,
     `require sigs.k8s.io/kwok ${KWOK}`,
-    ...staging.map((name) => `replace ${name} => ${name} ${version}`),
+    ...staging.map((name) => `replace ${name} => ${name} ${STAGING}`),
     "replace go.etcd.io/etcd/server/v3 => ./embed",
     "",
   ].join("\n");
@@ -82,6 +94,17 @@ function make(target, args, { module, sources }) {
   go([...verb.split(" "), "-o", `${target}.new`, ...rest], module);
   renameSync(`${target}.new`, target);
   writeFileSync(recipeFile, recipe);
+}
+
+/** A Go module has no file modes, but the tests execute scripts of their package. */
+function copyPackage(source, target) {
+  for (const entry of readdirSync(source, { withFileTypes: true })) {
+    const [from, to] = [source, target].map((folder) => join(folder, entry.name));
+    mkdirSync(target, { recursive: true });
+    if (entry.isDirectory()) copyPackage(from, to);
+    else if (!entry.name.endsWith(".go"))
+      writeFileSync(to, readFileSync(from), { mode: entry.name.endsWith(".sh") ? 0o755 : 0o644 });
+  }
 }
 
 function buildAll(folder) {
@@ -105,6 +128,15 @@ function buildAll(folder) {
   const own = readdirSync(join(embed, "embed")).map((name) => readFileSync(join(embed, "embed", name), "utf8"));
   for (const [name, path] of Object.entries(TESTED)) {
     make(join(folder, `${name}.test`), ["test -c -vet=off", ...flags, path], { module, sources: [text, ...own] });
+  }
+  // The tests of storage paths read these fixtures through a relative path.
+  const api = download(`k8s.io/api@${STAGING}`);
+  copyPackage(join(api, "testdata"), join(folder, "staging", "src", "k8s.io", "api", "testdata"));
+  for (const name of INTEGRATION) {
+    const target = join(folder, "test", "integration", basename(name));
+    copyPackage(join(kubernetes, "test", "integration", name), target);
+    const path = `k8s.io/kubernetes/test/integration/${name}`;
+    make(join(target, "test"), ["test -c -vet=off", ...flags, path], { module, sources: [text] });
   }
 
   const kwok = download(`sigs.k8s.io/kwok@${KWOK}`);

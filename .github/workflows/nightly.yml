@@ -28,7 +28,8 @@ jobs:
           - runbooks-full
           - long-full tests-26
           - long-oldest interop-oldest
-          - kubernetes
+          - stalls
+          - kubernetes kubernetes-integration
           - installation-full node-24 node-newest
           - s3-full control-plane-full helm-full console
           - fuzz-full torture-full
@@ -55,3 +56,4 @@ jobs:
           path: |
             sim-failure-*.json
             .cache/upstream
+            .cache/kubernetes
