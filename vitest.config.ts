@@ -3,6 +3,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { defineConfig, type TestUserConfig } from "vitest/config";
 import { allowedSkips } from "./test/support/allowed-skips.ts";
+import { constantExports } from "./test/support/constant-exports.ts";
 import { nightlyFiles } from "./test/support/nightly-files.ts";
 import { reportersFor } from "./test/support/skip-check.ts";
 
@@ -121,12 +122,18 @@ const suites = [
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];
 
+const defaultSuites = ["unit", "integration"];
+
 const test: TestUserConfig = {
-  project: ["unit", "integration"],
+  project: defaultSuites,
   ...reportersFor(process.env, allowedSkips),
   // Many tests wait for other processes.
   maxWorkers: availableParallelism() + 1,
-  projects: suites.map((suite, groupOrder) => ({ test: { ...suite, sequence: { groupOrder } } })),
+  projects: suites.map((suite, groupOrder) => {
+    const options = { ...suite, sequence: { groupOrder } };
+    if (defaultSuites.includes(suite.name)) return { plugins: [constantExports], test: options };
+    return { test: { ...options, env: { ...("env" in suite ? suite.env : {}), QUORATE_FULL: "1" } } };
+  }),
 };
 
 export default defineConfig({ test });

@@ -9,6 +9,7 @@ import { type Command, findCommand, shownCommands, shownFlags } from "../src/cli
 import { helpText } from "../src/cli/shared/usage.ts";
 import { program as etcdctl } from "../src/cli/etcdctl/program.ts";
 import { program as etcdutl } from "../src/cli/etcdutl/program.ts";
+import { everyNth } from "./support/counts.ts";
 import { program, runSync } from "./support/process.ts";
 
 const programs = { etcdctl, etcdutl } as const;
@@ -85,25 +86,24 @@ const withAlias = completions.map(
   ([line, ...candidates]) => [line.replace(/^etcd(ctl|utl)/, "e"), line, ...candidates] as const,
 );
 
-test.each([...completions.map(([line, ...candidates]) => [line, line, ...candidates] as const), ...withAlias])(
-  "bash completes %j",
-  (typed, line, ...candidates) => {
-    const [name] = line.split(" ");
-    const script = `
+test.each(
+  everyNth(3, [...completions.map(([line, ...candidates]) => [line, line, ...candidates] as const), ...withAlias]),
+)("bash completes %j", (typed, line, ...candidates) => {
+  const [name] = line.split(" ");
+  const script = `
     PATH=${join(program("etcdctl"), "..")}:$PATH
     source <(${name} completion bash)
     COMP_LINE="$1"; COMP_POINT=\${#COMP_LINE}
     eval "$(complete -p ${name} | sed 's/.*-F \\([^ ]*\\).*/\\1/')"
     printf '%s\\n' "\${COMPREPLY[@]}"`;
-    const { stdout, stderr } = runSync("bash", ["--norc", "--noprofile", "-c", script, "bash", typed]);
-    expect(stderr).toBe("");
-    const found = stdout.trim().split("\n");
-    expect(found).toEqual(expect.arrayContaining(candidates));
-    expect(found).not.toContain("restore");
-    const partial = line.slice(line.lastIndexOf(" ") + 1);
-    for (const word of found) expect(word.startsWith(partial), word).toBe(true);
-  },
-);
+  const { stdout, stderr } = runSync("bash", ["--norc", "--noprofile", "-c", script, "bash", typed]);
+  expect(stderr).toBe("");
+  const found = stdout.trim().split("\n");
+  expect(found).toEqual(expect.arrayContaining(candidates));
+  expect(found).not.toContain("restore");
+  const partial = line.slice(line.lastIndexOf(" ") + 1);
+  for (const word of found) expect(word.startsWith(partial), word).toBe(true);
+});
 
 test("__complete and the bash function name are compatible with upstream's completion scripts", () => {
   const complete = (...words: string[]) => runSync(program("etcdctl"), ["__complete", ...words]).stdout;

@@ -6,19 +6,20 @@ import { SeededRandom } from "../src/platform/virtual/index.ts";
 import { ClusterHistory } from "../src/tools/history/cluster-history.ts";
 import { type Archive, type History, isInRange, ownedKeyValue, prefixRange } from "../src/tools/history/history.ts";
 import type { KeyValue } from "../src/wire/gen/mvccpb/kv.ts";
+import { everyNth, fullOr } from "./support/counts.ts";
 import { runUndelete, UndeleteModel } from "./support/undelete-model.ts";
 import { VirtualFleet } from "./support/virtual-fleet.ts";
 
 const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
-const seedCount = Number(process.env["QUORATE_SEEDS"] ?? 6);
+const seedCount = Number(process.env["QUORATE_SEEDS"] ?? fullOr(6, 1));
 /** 127: the only deletion is in a gap of the backup. 146, 174: a compaction divides a deletion while an older one is unfinished. */
 const regressionSeeds = [127, 146, 174];
 /** 31: a gap hides all deletions but those of locks. 33: one request deletes a key together with locks. */
 const lockSeeds = [31, 33];
 const seeds = new Set([
   ...Array.from({ length: seedCount }, (_, index) => firstSeed + index),
-  ...regressionSeeds,
-  ...lockSeeds,
+  ...everyNth(2, regressionSeeds),
+  ...everyNth(2, lockSeeds),
 ]);
 const steps = 60;
 

@@ -3,6 +3,7 @@ import { rejoinDelayMs } from "../../src/auto-join/waiting-member.ts";
 import { VirtualClock, VirtualDisk, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import { LogMismatchError } from "../../src/raft/errors.ts";
 import { copyContents } from "../../test/support/copied-drive.ts";
+import { fullOr } from "../../test/support/counts.ts";
 import { flipBit } from "../../test/support/flip-bit.ts";
 import { initialClusterOf } from "../run/recover-machines.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
@@ -183,23 +184,26 @@ describe("replacement", { timeout: 60_000 }, () => {
     await expectComplete(fleet);
   });
 
-  test.each([2, 3])("of the only listed member resumes after a crash with %i members in the cluster", async (count) => {
-    const fleet = await formed({ size: 1 });
-    const [m1, m2, m3] = [fleet.machines[0], fleet.addMachine(), fleet.addMachine()];
-    fleet.start(m2, m3);
-    await fleet.requireSettled();
-    await fleet.runFor(6_000);
-    fleet.wipe(m1);
-    await fleet.world.scheduler.runUntil(() => m2.member?.membership.members().length === 2);
-    fleet.halt(m1);
-    await fleet.runFor(3_000);
-    // Without the learner, the state is that of a leader failure between the two changes.
-    const learner = m2.member?.membership.members().find(({ isLearner }) => isLearner);
-    if (count === 2) await fleet.world.scheduler.run(Promise.resolve(m2.member?.changes.remove(learner?.id ?? 0n)));
-    expect(m2.member?.membership.members()).toHaveLength(count);
-    fleet.start(m1);
-    await expectComplete(fleet);
-  });
+  test.each(fullOr([2, 3], [2]))(
+    "of the only listed member resumes after a crash with %i members in the cluster",
+    async (count) => {
+      const fleet = await formed({ size: 1 });
+      const [m1, m2, m3] = [fleet.machines[0], fleet.addMachine(), fleet.addMachine()];
+      fleet.start(m2, m3);
+      await fleet.requireSettled();
+      await fleet.runFor(6_000);
+      fleet.wipe(m1);
+      await fleet.world.scheduler.runUntil(() => m2.member?.membership.members().length === 2);
+      fleet.halt(m1);
+      await fleet.runFor(3_000);
+      // Without the learner, the state is that of a leader failure between the two changes.
+      const learner = m2.member?.membership.members().find(({ isLearner }) => isLearner);
+      if (count === 2) await fleet.world.scheduler.run(Promise.resolve(m2.member?.changes.remove(learner?.id ?? 0n)));
+      expect(m2.member?.membership.members()).toHaveLength(count);
+      fleet.start(m1);
+      await expectComplete(fleet);
+    },
+  );
 
   test("follows the rollback of a volume", async () => {
     const fleet = await formed();
@@ -283,7 +287,7 @@ describe("replacement", { timeout: 60_000 }, () => {
     await expectComplete(fleet);
   });
 
-  test.each([1, 2])(
+  test.each(fullOr([1, 2], [2]))(
     "keeps the old member while another learner takes the only place (own limit: %d)",
     async (limit) => {
       const fleet = await formed();
@@ -298,7 +302,7 @@ describe("replacement", { timeout: 60_000 }, () => {
     },
   );
 
-  test.each([0, 1])(
+  test.each(fullOr([0, 1], [1]))(
     "joins beside another learner only when told to, if %d of two voters have the flag",
     async (count) => {
       const fleet = await formed({ flags: [withoutFlag, "--max-learners=2"] });

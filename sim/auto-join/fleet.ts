@@ -11,13 +11,16 @@ import { formatId } from "../../src/membership/member.ts";
 import { peerUrlOf } from "../../src/peer/url-picker.ts";
 import { CrashedError, SeededRandom, type VirtualDrive } from "../../src/platform/virtual/index.ts";
 import { Metrics } from "../../src/tools/diagnosis/metrics.ts";
+import { fullOr } from "../../test/support/counts.ts";
 import { describeError } from "../run/expected-errors.ts";
 import { flagsOf, initialClusterOf } from "../run/recover-machines.ts";
 import type { Ending, Machine } from "../world/machine.ts";
 import { World } from "../world/world.ts";
 
 const callOptions = { timeoutMs: 2_000 };
-const writePauseMs = 150;
+/** The writes take most of the CPU time. With fewer writes, a shorter Raft log still makes new members need a snapshot. */
+const writePauseMs = fullOr(150, 900);
+const snapshotFlags = [`--snapshot-count=${fullOr(30, 15)}`, `--snapshot-catchup-entries=${fullOr(10, 5)}`];
 
 export interface FleetOptions {
   readonly seed: number;
@@ -165,8 +168,8 @@ export class Fleet {
   }
 
   #configure(machine: Machine): void {
-    const own = ["--quorate-auto-join", `--initial-cluster=${this.#initialCluster}`, "--snapshot-count=30"];
-    machine.flags = flagsOf(machine, [...own, "--snapshot-catchup-entries=10", ...this.#flags]);
+    const own = ["--quorate-auto-join", `--initial-cluster=${this.#initialCluster}`];
+    machine.flags = flagsOf(machine, [...own, ...snapshotFlags, ...this.#flags]);
     machine.onBoot = (_, started) => {
       const { drive } = machine;
       void started.then(() => machine.member !== undefined && this.#served.set(drive, machine.member.clusterId));

@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { formatId } from "../../src/membership/member.ts";
 import { VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { FencedError } from "../../src/server/contract/start-error.ts";
+import { everyNth, fullOr } from "../../test/support/counts.ts";
 import { dataDir, type Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
 import { isWaitingFor, publish, replaceCluster, type Scenario, serve, setAutoJoin } from "./revivals.ts";
@@ -71,7 +72,7 @@ describe("a cluster that starts", { timeout: 60_000 }, () => {
     const { fleet, current, retained } = await replaceCluster(recovery);
     await serve(fleet, retained);
     fleet.start(...current);
-    for (const machine of retained) {
+    for (const machine of everyNth(2, retained)) {
       await expectWaiting(fleet, current);
       machine.kill();
       await fleet.runFor(4_000);
@@ -102,19 +103,22 @@ describe("a cluster that starts", { timeout: 60_000 }, () => {
     await finishWithTwoClusters(fleet);
   });
 
-  test.each([false, true])("serves beside an old member without a quorum (open to clients: %s)", async (isOpen) => {
-    const { fleet, current, retained } = await replaceCluster({ ...recovery, replacement: "installation" });
-    await serve(fleet, current);
-    fleet.halt(current[0]);
-    if (isOpen) await serve(fleet, retained);
-    fleet.halt(retained[1]);
-    fleet.start(retained[0]);
-    await fleet.runFor(1_000);
-    await serve(fleet, current);
-    await fleet.runFor(expiryMs);
-    expect(await reportedBy(fleet, current[0])).toEqual(["m2 no-quorum"]);
-    await finishWithTwoClusters(fleet);
-  });
+  test.each(fullOr([false, true], [true]))(
+    "serves beside an old member without a quorum (open to clients: %s)",
+    async (isOpen) => {
+      const { fleet, current, retained } = await replaceCluster({ ...recovery, replacement: "installation" });
+      await serve(fleet, current);
+      fleet.halt(current[0]);
+      if (isOpen) await serve(fleet, retained);
+      fleet.halt(retained[1]);
+      fleet.start(retained[0]);
+      await fleet.runFor(1_000);
+      await serve(fleet, current);
+      await fleet.runFor(expiryMs);
+      expect(await reportedBy(fleet, current[0])).toEqual(["m2 no-quorum"]);
+      await finishWithTwoClusters(fleet);
+    },
+  );
 
   test("serves beside a member without a quorum whose cluster was created later", async () => {
     const { fleet, current, retained } = await replaceCluster({ ...recovery, size: 5 });
@@ -173,7 +177,7 @@ describe("a cluster that starts", { timeout: 60_000 }, () => {
 });
 
 describe("a cluster that serves", { timeout: 60_000 }, () => {
-  test.each([false, true])("outlasts a copy that has served (with the flag: %s)", async (hadFlag) => {
+  test.each(fullOr([false, true], [true]))("outlasts a copy that has served (with the flag: %s)", async (hadFlag) => {
     const { fleet, current, retained } = await replaceCluster(recovery);
     await serve(fleet, retained);
     for (const { host } of retained) fleet.world.internet.cut(current[0].host, host);

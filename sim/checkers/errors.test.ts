@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import type { FailureReason, KvRequest, Operation, Outcome, Request, Result } from "../history/history.ts";
 import { checkHistory } from "./check-history.ts";
 import { EtcdModel } from "./etcd-model.ts";
@@ -104,6 +105,6 @@ test("every history of the model is linearizable, however its errors overlap oth
       });
       expect(checkLinearizability(operations).kind).toBe("linearizable");
     }),
-    { numRuns: 300 },
+    { numRuns: fullOr(300, 60) },
   );
 });

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import type { Operation, Outcome, Request, Result } from "../history/history.ts";
 import { checkHistory } from "./check-history.ts";
 import { EtcdModel } from "./etcd-model.ts";
@@ -205,7 +206,7 @@ test("every history generated from the model is linearizable", () => {
     fc.property(fc.array(fc.tuple(fc.nat(3), request, fc.boolean()), { maxLength: 40 }), (requests) => {
       expect(checkLinearizability(simulate(requests)).kind).toBe("linearizable");
     }),
-    { numRuns: 200 },
+    { numRuns: fullOr(200, 50) },
   );
 });
 

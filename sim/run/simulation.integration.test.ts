@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { runPlan } from "../cli/run-seed.ts";
 import { drawPlan } from "../plan/draw.ts";
 
@@ -12,7 +13,7 @@ test("a short run with faults has no violations, and a second run has the same t
 }, 120_000);
 
 test("a mutation is caught by a plan that passes without it", async () => {
-  const plan = drawPlan({ seed: 1, minutes: 0.2, members: 3, faults: ["compareHashes"] });
+  const plan = drawPlan({ seed: 1, minutes: fullOr(0.2, 0.1), members: 3, faults: ["compareHashes"] });
   const { violations } = await runPlan(plan, "apply-twice");
   expect(violations).not.toEqual([]);
   expect((await runPlan(plan, undefined)).violations).toEqual([]);

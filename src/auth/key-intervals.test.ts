@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { runToCompletion, WorkMeter } from "../base/steps.ts";
 import { keyInterval, type KeyInterval, KeyIntervals, mergeIntervals } from "./key-intervals.ts";
 
@@ -52,7 +53,7 @@ test("a range is permitted if all its keys are, even by different permissions", 
       const isPermitted = requested.every((candidate) => ranges.some((each) => isIn(candidate, each)));
       expect(granted(...ranges).hasRange(bytes(start), bytes(end))).toBe(isPermitted);
     }),
-    { numRuns: 2000 },
+    { numRuns: fullOr(2000, 300) },
   );
 });
 

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { beforeEach, expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { ManualClock } from "../../test/support/manual-clock.ts";
 import { message } from "../../test/support/raw-http2.ts";
 import { type Deadline, DeadlineQueue } from "./deadline-queue.ts";
@@ -53,14 +54,14 @@ test("a declared length alone allocates little, and a length above the limit is 
 });
 
 test("a message that arrives byte by byte holds at most twice the bytes received", () => {
-  const size = 2 << 20;
+  const size = fullOr(2 << 20, 1 << 18);
   const reader = new MessageReader(size);
   const received: number[] = [];
   const sink = {
     receiveMessage: (payload: Uint8Array) => received.push(payload.length) > 0,
     messageTooLarge: () => undefined,
   };
-  reader.push(Uint8Array.of(0, 0, 0x20, 0, 0), 0, 5, sink);
+  reader.push(Uint8Array.of(0, 0, size >> 16, 0, 0), 0, 5, sink);
   for (let receivedBytes = 1; receivedBytes < size; receivedBytes++) {
     reader.push(Uint8Array.of(receivedBytes), 0, 1, sink);
     if (receivedBytes % 100_000 === 0)

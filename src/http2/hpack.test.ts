@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import { FieldKind } from "./header-field.ts";
 import { type HeaderList, HpackDecoder } from "./hpack-decoder.ts";
@@ -148,7 +149,7 @@ test("property: arbitrary bytes either decode or end with COMPRESSION_ERROR", ()
         expect((error as ConnectionError).code).toBe(ErrorCode.compressionError);
       }
     }),
-    { numRuns: 2000 },
+    { numRuns: fullOr(2000, 300) },
   );
 });
 

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { Attachments, noLease } from "./attachments.ts";
 import { LeaseTable } from "./lease-table.ts";
 
@@ -44,5 +45,5 @@ test("attachments match a reference model, for leases with few items and with ma
       }
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 40 });
+  fc.assert(property, { seed: 1, numRuns: fullOr(40, 10) });
 });

@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
+import { everyNth } from "../../test/support/counts.ts";
 import { encodedPairs } from "../../test/support/deferred-pairs.ts";
 import { historyOf } from "../../test/support/history.ts";
 import { runToCompletion, WorkMeter } from "../base/steps.ts";
@@ -231,7 +232,7 @@ const histories = [
   "h6-binary-keys",
 ];
 
-test.each(histories)("every response in %s matches etcd's", (name) => {
+test.each(everyNth(4, histories))("every response in %s matches etcd's", (name) => {
   const [, ...lines] = gunzipSync(readFileSync(new URL(`${name}.jsonl.gz`, folder)))
     .toString("utf8")
     .trim()

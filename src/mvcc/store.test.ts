@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { historyOf } from "../../test/support/history.ts";
 import { RangeResponse } from "../wire/gen/etcdserverpb/rpc.ts";
 import { encodedPairs } from "../../test/support/deferred-pairs.ts";
@@ -241,7 +242,7 @@ test("the store matches the reference model, with sliced compactions between wri
         if (revision > store.compactRevision) expect(hashOf(reopened, revision)).toBe(hashOf(unsliced, revision));
       }
     }),
-    { numRuns: 300 },
+    { numRuns: fullOr(300, 50) },
   );
 });
 

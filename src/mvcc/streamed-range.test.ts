@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { MemoryBackend } from "../../test/support/memory-backend.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { runToCompletion } from "../base/steps.ts";
@@ -74,7 +75,7 @@ test("a stream returns the state at its start, regardless of writes and compacti
       expect([store.pendingCompactions, backend.openViews]).toEqual([0, 0]);
     },
   );
-  fc.assert(run, { numRuns: 100 });
+  fc.assert(run, { numRuns: fullOr(100, 25) });
 });
 
 test("a stream continues after a snapshot has replaced the database", () => {

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { type Entry, EntryType } from "../wire/raft/types.ts";
 import { MemoryStorage } from "./memory-storage.ts";
 
@@ -37,7 +38,7 @@ test("archiving changes no result, and entries that were read survive the reuse 
     }
     for (const { entries, expected } of read) expect(describe(entries)).toEqual(expected);
   });
-  fc.assert(property, { seed: 1, numRuns: 60 });
+  fc.assert(property, { seed: 1, numRuns: fullOr(60, 15) });
 });
 
 test("an archived entry does not share the buffer that it arrived in", () => {

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { fullOr } from "../../test/support/counts.ts";
 import { type Change, startEtcd } from "./index.ts";
 
 function waitForValue<T>(getValue: () => T | undefined): Promise<T> {
@@ -105,14 +106,16 @@ test("flags are passed to the member, and invalid flags are rejected with etcd's
   );
 });
 
-test("one process can run 200 instances, concurrently and in sequence", async () => {
+const instanceCount = fullOr(200, 30);
+
+test(`one process can run ${instanceCount} instances, concurrently and in sequence`, async () => {
   const many = await Promise.all(Array.from({ length: 20 }, () => startEtcd()));
   await Promise.all(many.map(({ client }, position) => client.put("me", `${position}`)));
   expect(await Promise.all(many.map(({ client }) => client.get("me")))).toEqual(
     many.map((_, position) => `${position}`),
   );
   await Promise.all(many.map((etcd) => etcd[Symbol.asyncDispose]()));
-  for (let round = 0; round < 180; round++) {
+  for (let round = 0; round < instanceCount - many.length; round++) {
     await using etcd = await startEtcd();
     await etcd.client.put("round", `${round}`);
   }

@@ -11,6 +11,7 @@ import { program as etcdutl } from "../../src/cli/etcdutl/program.ts";
 import { program as quorate } from "../../src/cli/quorate/program.ts";
 import { NodeDisk } from "../../src/platform/node/disk.ts";
 import { runInProcess } from "../support/command-line.ts";
+import { fullOr } from "../support/counts.ts";
 import { program as programPath, removeFolder, root, temporaryFolder } from "../support/process.ts";
 import { zipOf } from "../support/zip.ts";
 
@@ -159,7 +160,7 @@ test.each<[string, Uint8Array, RegExp]>([
   ["2 GB of zeros", bomb, /gzip file with no etcd snapshot/],
 ])("%s is rejected with the cause, and nothing remains", async (_name, content, cause) => {
   writeFileSync(path, content);
-  for (const name of Object.keys(commands) as Name[]) {
+  for (const name of fullOr(Object.keys(commands), ["restore", "verify"]) as Name[]) {
     const { exit, stderr } = await run(name);
     expect([name, exit, stderr]).toEqual([name, 1, expect.stringMatching(cause)]);
     expect(stderr).toContain(`Error: ${path} is `);

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { listTimelineIds, writeTimeline } from "../../src/backup/repository/timeline.ts";
 import { putJson } from "../../src/backup/store/transfer.ts";
 import { planRestore } from "../../src/offline/restore/restore-plan.ts";
+import { fullOr } from "../support/counts.ts";
 import { eventually } from "../support/eventually.ts";
 import { put, startReadyMember } from "../support/member.ts";
 import { Scenario } from "./scenario.ts";
@@ -144,7 +145,7 @@ test("the members report an empty bootstrap that an earlier release did not reco
   await eventually("the member reports it", () => scenario.backup.problems.includes("other-cluster"));
 });
 
-test.each([0, 1, 9])(
+test.each(fullOr([0, 1, 9], [1]))(
   "a member leaves the timeline to which a copy of it has written, after %i writes",
   async (count) => {
     await scenario.start();
@@ -172,7 +173,7 @@ test.each([0, 1, 9])(
   },
 );
 
-test.each([0, 9])(
+test.each(fullOr([0, 9], [9]))(
   "a member does not continue a timeline whose base holds writes that it lost; %i new ones",
   async (count) => {
     await scenario.start();

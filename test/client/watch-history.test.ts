@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { type Client, RestoredError, type Watch } from "../../src/client/api/index.ts";
 import { openClient } from "../../src/client/api/open-client.ts";
+import { everyNth } from "../support/counts.ts";
 import { clientHost, connectTo, failure, fleet, follower, machines, other, platformOf, useFleet } from "./fleet.ts";
 import { aborted, collect } from "./support.ts";
 
@@ -11,7 +12,7 @@ async function write(client: Client, key: string, value: string, count: number):
   for (let index = 0; index < count; index++) await fleet.run(client.put(key, value));
 }
 
-test.each([0, 1000, 2000, 3000, 4000, 5000, 6000])(
+test.each(everyNth(4, [0, 1000, 2000, 3000, 4000, 5000, 6000]))(
   "a watch survives a compaction %i ms into a quiet period",
   async (delayMs) => {
     const next = (await fleet.run((await connectTo(follower)).watch("k"))).next();

@@ -7,6 +7,7 @@ import { Wal } from "../../src/storage/wal/wal.ts";
 import { Metadata } from "../../src/wire/gen/etcdserverpb/etcdserver.ts";
 import { methods } from "../../src/client/methods.ts";
 import { copyContents } from "../support/copied-drive.ts";
+import { everyNth } from "../support/counts.ts";
 import { get, hashKv, put } from "../support/member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 
@@ -27,7 +28,7 @@ const restart = (...names: string[]): Promise<unknown> =>
   fleet.run(Promise.all(names.map((name) => fleet.restart(name))));
 
 /** @returns the names, with the leader first. */
-async function bootstrap(size: number, flags: string[] = []): Promise<string[]> {
+async function bootstrap(size: number, flags: readonly string[] = []): Promise<string[]> {
   fleet = await VirtualFleet.bootstrap(size, flags);
   await fleet.advance(500);
   const rank = (name: string): number => Number(memberOf(name).raft.leaderId !== memberOf(name).memberId);
@@ -66,12 +67,14 @@ async function expectHealthy(): Promise<void> {
   expect(new Set(names.map((name) => hashKv(memberOf(name), 0).hash)).size).toBe(1);
 }
 
-test.each([
-  { size: 3, flags: [], peers: "restart" },
-  { size: 3, flags: [], peers: "keep running" },
-  { size: 3, flags: shortLog, peers: "keep running" },
-  { size: 2, flags: [], peers: "restart" },
-])(
+test.each(
+  everyNth(2, [
+    { size: 3, flags: [], peers: "restart" },
+    { size: 3, flags: [], peers: "keep running" },
+    { size: 3, flags: shortLog, peers: "keep running" },
+    { size: 2, flags: [], peers: "restart" },
+  ]),
+)(
   "a database ahead of its WAL catches up: $size members with $flags, the peers $peers",
   async ({ size, flags, peers }) => {
     const names = await bootstrap(size, flags);
@@ -156,39 +159,37 @@ test("the only voter needs --force-new-cluster to give up the end of its WAL", a
   await expect(restart("m1")).rejects.toThrow(/no other voter.*--force-new-cluster/);
 });
 
-test.each(["missing", "outdated", "without members", "missing, with a corrupt database", "missing, and forced"])(
-  "a WAL that begins at a leader's snapshot starts if the snapshot files are %s",
-  async (kind) => {
-    const [leader, name, third] = await bootstrap(3, shortLog);
-    const files = (): string[] =>
-      fleet
-        .diskOf(name)
-        .list(snapDir)
-        .filter((file) => file.endsWith(".snap"));
-    await write(leader, 15);
-    fleet.kill(name);
-    const kept = kind === "outdated" ? files() : [];
-    await write(leader, 40);
-    await restart(name);
-    expect(fleet.machine(name).hasLogged('"applied snapshot"')).toBe(true);
-    await write(leader, 2);
-    fleet.kill(name);
-    const disk = fleet.diskOf(name);
-    const newest = readSnapshotFile(disk, `${snapDir}/${files().at(-1)}`);
-    for (const file of files()) if (!kept.includes(file)) disk.remove(`${snapDir}/${file}`);
-    if (kind === "without members")
-      await fleet.run(saveSnapshot(disk, snapDir, { ...newest, data: new Uint8Array(0) }));
-    if (kind.includes("corrupt")) disk.open(`${snapDir}/db`, "write").writeSync(new Uint8Array(8192).fill(0xee), 0);
-    const isForced = kind.includes("forced");
-    for (const lost of isForced ? [leader, third] : []) {
-      fleet.kill(lost);
-      fleet.machines.delete(lost);
-    }
-    await fleet.run(fleet.restart(name, [`--force-new-cluster=${isForced}`]));
-    expect(fleet.machine(name).hasLogged("replaced the database")).toBe(kind.includes("corrupt"));
-    await expectHealthy();
-  },
-);
+test.each(
+  everyNth(2, ["missing", "outdated", "without members", "missing, with a corrupt database", "missing, and forced"]),
+)("a WAL that begins at a leader's snapshot starts if the snapshot files are %s", async (kind) => {
+  const [leader, name, third] = await bootstrap(3, shortLog);
+  const files = (): string[] =>
+    fleet
+      .diskOf(name)
+      .list(snapDir)
+      .filter((file) => file.endsWith(".snap"));
+  await write(leader, 15);
+  fleet.kill(name);
+  const kept = kind === "outdated" ? files() : [];
+  await write(leader, 40);
+  await restart(name);
+  expect(fleet.machine(name).hasLogged('"applied snapshot"')).toBe(true);
+  await write(leader, 2);
+  fleet.kill(name);
+  const disk = fleet.diskOf(name);
+  const newest = readSnapshotFile(disk, `${snapDir}/${files().at(-1)}`);
+  for (const file of files()) if (!kept.includes(file)) disk.remove(`${snapDir}/${file}`);
+  if (kind === "without members") await fleet.run(saveSnapshot(disk, snapDir, { ...newest, data: new Uint8Array(0) }));
+  if (kind.includes("corrupt")) disk.open(`${snapDir}/db`, "write").writeSync(new Uint8Array(8192).fill(0xee), 0);
+  const isForced = kind.includes("forced");
+  for (const lost of isForced ? [leader, third] : []) {
+    fleet.kill(lost);
+    fleet.machines.delete(lost);
+  }
+  await fleet.run(fleet.restart(name, [`--force-new-cluster=${isForced}`]));
+  expect(fleet.machine(name).hasLogged("replaced the database")).toBe(kind.includes("corrupt"));
+  await expectHealthy();
+});
 
 test("a running member purges nothing from a directory that has replaced its own", async () => {
   await bootstrap(1, [...shortLog, "--max-snapshots=1"]);

@@ -8,6 +8,7 @@ import { afterEach, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { withClient } from "../support/client.ts";
 import { ClusterMember, eventually } from "../support/cluster.ts";
+import { fullOr } from "../support/counts.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../support/fixture.ts";
 import { freePorts, defaultTimeoutMs, program, ServerProcess } from "../support/process.ts";
 
@@ -66,7 +67,7 @@ async function start(
   return member;
 }
 
-test.each(["cluster3", "cluster3-lagging"])(
+test.each(fullOr(["cluster3", "cluster3-lagging"], ["cluster3-lagging"]))(
   "quorate starts on the directories of an etcd 3.5 cluster: %s",
   async (name) => {
     const expected = JSON.parse(fixtureText(`cluster-dirs/${name}/expected.json`)) as Expected;

@@ -7,6 +7,7 @@ import { quarantineMember } from "../../src/repair/quarantine.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { everyNth } from "../support/counts.ts";
 import { flipBit } from "../support/flip-bit.ts";
 import { get, hashKv, propose, put } from "../support/member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
@@ -121,33 +122,32 @@ test.each(["/logs/wal/", "/logs/./wal"])("a corrupt WAL is also repaired with --
   await expectEqualData("m1", "m2", "m3");
 });
 
-test.each(["membership change", "move of the WAL", "quarantine", "rename of --wal-dir by an earlier release"])(
-  "a rejoin resumes after a crash that follows the %s",
-  async (step) => {
-    fleet = await VirtualFleet.bootstrap(3, ["--quorate-repair", "--wal-dir=/wal"]);
-    await write(20);
-    fleet.kill("m2");
-    const [disk, access, { peerUrl }] = [fleet.diskOf("m2"), fleet.access("m1"), fleet.machine("m2")];
-    flipBit(disk, walSegmentOf("m2", "/wal"), "value-5");
-    const replacement = { old: "m2", name: "m2", peerUrls: [peerUrl] };
-    await fleet.run(replaceMember({ access, replacement, print: () => undefined, isStartedByCaller: true }));
-    if (step.startsWith("rename")) disk.rename("/wal", "/wal.20200101T000000Z.broken");
-    else if (step !== "membership change") {
-      const [moved] = quarantineMember(disk, access.clock, { dataDir: "/etcd", walDir: "/wal" });
-      if (step !== "quarantine") disk.rename(moved, "/etcd/member");
-    }
-    // These flags would bootstrap a second cluster in an empty directory.
-    const restart = () => fleet.run(fleet.restart("m2", [`--initial-cluster=m2=${peerUrl}`]));
-    for (const host of ["10.0.0.1", "10.0.0.3"]) fleet.internet.cut("10.0.0.2", host);
-    await expect(restart()).rejects.toThrow(/wal/i);
-    fleet.kill("m2");
-    fleet.internet.healAll();
-    await restart();
-    await fleet.advance(15_000);
-    expect(fleet.machine("m2").running!.member.membership.voters()).toHaveLength(3);
-    await expectEqualData("m1", "m2", "m3");
-  },
-);
+test.each(
+  everyNth(2, ["membership change", "move of the WAL", "quarantine", "rename of --wal-dir by an earlier release"]),
+)("a rejoin resumes after a crash that follows the %s", async (step) => {
+  fleet = await VirtualFleet.bootstrap(3, ["--quorate-repair", "--wal-dir=/wal"]);
+  await write(20);
+  fleet.kill("m2");
+  const [disk, access, { peerUrl }] = [fleet.diskOf("m2"), fleet.access("m1"), fleet.machine("m2")];
+  flipBit(disk, walSegmentOf("m2", "/wal"), "value-5");
+  const replacement = { old: "m2", name: "m2", peerUrls: [peerUrl] };
+  await fleet.run(replaceMember({ access, replacement, print: () => undefined, isStartedByCaller: true }));
+  if (step.startsWith("rename")) disk.rename("/wal", "/wal.20200101T000000Z.broken");
+  else if (step !== "membership change") {
+    const [moved] = quarantineMember(disk, access.clock, { dataDir: "/etcd", walDir: "/wal" });
+    if (step !== "quarantine") disk.rename(moved, "/etcd/member");
+  }
+  // These flags would bootstrap a second cluster in an empty directory.
+  const restart = () => fleet.run(fleet.restart("m2", [`--initial-cluster=m2=${peerUrl}`]));
+  for (const host of ["10.0.0.1", "10.0.0.3"]) fleet.internet.cut("10.0.0.2", host);
+  await expect(restart()).rejects.toThrow(/wal/i);
+  fleet.kill("m2");
+  fleet.internet.healAll();
+  await restart();
+  await fleet.advance(15_000);
+  expect(fleet.machine("m2").running!.member.membership.voters()).toHaveLength(3);
+  await expectEqualData("m1", "m2", "m3");
+});
 
 test("a corrupt database is not mistaken for the WAL when the WAL path is a prefix of its path", async () => {
   fleet = await VirtualFleet.bootstrap(3, ["--quorate-repair", "--wal-dir=/et"]);

@@ -9,6 +9,7 @@ import { findCorruptVoters } from "../../src/repair/source-check.ts";
 import type { Member } from "../../src/server/contract/member.ts";
 import { hashIgnores } from "../../src/storage/backend/schema.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { everyNth, fullOr } from "../support/counts.ts";
 import { flipBit } from "../support/flip-bit.ts";
 import { get, hashKv, propose, put } from "../support/member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
@@ -151,22 +152,25 @@ test("a member that rejoins after WAL corruption does not copy the corrupt leade
   expect(get(member("m2"), "pay")).toBe(value);
 });
 
-test.each([2, 3])("the leader of %i voters becomes corrupt while a new member is awaited", async (size) => {
-  await start(snapshots, size);
-  await write("more", "keys", 110);
-  const print = (line: string): void => {
-    if (!line.startsWith("Start it now")) return;
-    flip("m1");
-    fleet.start("m4", ["--join=http://10.0.0.2:2380"]).catch(() => undefined);
-  };
-  const replacement = { old: undefined, name: "m4", peerUrls: [fleet.machine("m4").peerUrl] };
-  const added = fleet.run(replaceMember({ access: fleet.access("m2"), replacement, print, waitTimeoutMs: 45_000 }));
-  if (size === 2) await expect(added).rejects.toThrow("m4 cannot accept a snapshot: the voters' data differs");
-  else expect(await added.then(() => get(member("m4"), "pay"))).toBe(value);
-  expect(fleet.machine("m1").hasLogged("down or unreachable")).toBe(false);
-  expect(fleet.machine("m1").hasLogged("the follower rejected the last snapshot")).toBe(true);
-  expect(fleet.machine("m4").hasLogged("this member rejected the leader's snapshot")).toBe(true);
-});
+test.each(fullOr([2, 3], [3]))(
+  "the leader of %i voters becomes corrupt while a new member is awaited",
+  async (size) => {
+    await start(snapshots, size);
+    await write("more", "keys", 110);
+    const print = (line: string): void => {
+      if (!line.startsWith("Start it now")) return;
+      flip("m1");
+      fleet.start("m4", ["--join=http://10.0.0.2:2380"]).catch(() => undefined);
+    };
+    const replacement = { old: undefined, name: "m4", peerUrls: [fleet.machine("m4").peerUrl] };
+    const added = fleet.run(replaceMember({ access: fleet.access("m2"), replacement, print, waitTimeoutMs: 45_000 }));
+    if (size === 2) await expect(added).rejects.toThrow("m4 cannot accept a snapshot: the voters' data differs");
+    else expect(await added.then(() => get(member("m4"), "pay"))).toBe(value);
+    expect(fleet.machine("m1").hasLogged("down or unreachable")).toBe(false);
+    expect(fleet.machine("m1").hasLogged("the follower rejected the last snapshot")).toBe(true);
+    expect(fleet.machine("m4").hasLogged("this member rejected the leader's snapshot")).toBe(true);
+  },
+);
 
 test("a follower rejects the snapshot of a corrupt leader, and accepts the next leader's", async () => {
   await start(snapshots);
@@ -219,11 +223,13 @@ async function copyWithoutWitness(isCorrupt: boolean): Promise<void> {
   await fleet.run(fleet.restart("m2"));
 }
 
-test.each([
-  { leader: "m1", isCorrupt: true },
-  { leader: "m2", isCorrupt: true },
-  { leader: "m1", isCorrupt: false },
-])(
+test.each(
+  everyNth(2, [
+    { leader: "m1", isCorrupt: true },
+    { leader: "m2", isCorrupt: true },
+    { leader: "m1", isCorrupt: false },
+  ]),
+)(
   "a follower's own data gets a vote if one peer is an unverified copy of the other: %o",
   async ({ leader, isCorrupt }) => {
     await copyWithoutWitness(isCorrupt);

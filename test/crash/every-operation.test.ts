@@ -11,12 +11,14 @@ import { startMember } from "../../src/server/start-member.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { decodeKeyValue } from "../../src/wire/hot/key-value.ts";
 import { encodeDeleteRangeRequest } from "../../src/wire/hot/kv-requests.ts";
+import { fullOr } from "../support/counts.ts";
 import { propose, put, rangeAll } from "../support/member.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
 
 const none = new Uint8Array(0);
 const config = memberConfig({ dataDir: "/data", snapshotCount: 5, backendBatchIntervalMs: 20, maxWals: 1 });
 const withoutFsync = { ...config, unsafeNoFsync: true };
+const stride = fullOr(1, 7);
 /** A keyspace: key → value. */
 type Keyspace = Map<string, string>;
 
@@ -104,14 +106,14 @@ async function crashAt(operation: number, settings: MemberConfig = config): Prom
 
 test("a power failure at any disk operation loses no acknowledged write and invents none", async () => {
   let operation = 1;
-  while (await crashAt(operation)) operation++;
+  while (await crashAt(operation)) operation += stride;
   // Guards against the loop ending early.
   expect(operation).toBeGreaterThan(60);
 }, 240_000);
 
 test("the check detects the data loss of a member that does not fsync", async () => {
   const losses: unknown[] = [];
-  for (let operation = 1; operation < 200; operation++) {
+  for (let operation = 1; operation < 200; operation += stride) {
     try {
       if (!(await crashAt(operation, withoutFsync))) break;
     } catch (error) {

@@ -11,6 +11,7 @@ import { startMember } from "../../src/server/start-member.ts";
 import { readValidSnapshots, readWal } from "../../src/storage/wal/wal-reader.ts";
 import { resetWal } from "../../src/storage/wal/reset.ts";
 import { copyContents } from "../support/copied-drive.ts";
+import { fullOr } from "../support/counts.ts";
 import { get, put } from "../support/member.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
@@ -149,7 +150,7 @@ test.each([
   ["the WAL is complete", (seed: number) => machineWith(end.drive.root, seed)],
   ["the database is ahead of the WAL", mixed],
 ])("%s: the start can be repeated after a power failure at any disk operation", async (_what, machineOf) => {
-  for (let operation = 1; ; operation++) {
+  for (let operation = 1; ; operation += fullOr(1, 5)) {
     const machine = machineOf(operation);
     const platform = machine.boot();
     if (!(await machine.crashDuring(platform, operation, () => startReady(platform)))) {
@@ -178,7 +179,7 @@ async function purged(seed: number): Promise<VirtualMachine> {
 }
 
 test("a power failure while a normal start replaces a missing snapshot file loses no entry", async () => {
-  for (let operation = 1; ; operation++) {
+  for (let operation = 1; ; operation += fullOr(1, 5)) {
     const machine = await purged(operation);
     const startAndStop = async (platform: VirtualPlatform): Promise<void> =>
       (await startMember(plain, platform)).stop();

@@ -15,6 +15,7 @@ import { createStderrLogger } from "../../src/platform/node/stderr-logger.ts";
 import { createVirtualPlatform, VirtualDrive, type VirtualPlatform } from "../../src/platform/virtual/index.ts";
 import { DirectoryInode } from "../../src/platform/virtual/drive.ts";
 import { copyContents } from "../support/copied-drive.ts";
+import { fullOr } from "../support/counts.ts";
 import { get, put } from "../support/member.ts";
 import { overwrite } from "../support/overwritten-wal.ts";
 import { VirtualCluster, type VirtualMember } from "../support/virtual-cluster.ts";
@@ -288,7 +289,7 @@ test.each([
   const { from, room, step, walDirs } = testCase;
   const options = { from, walDirs, initialCluster: from.map((path) => path.slice(1)).join() };
   let crashes = 0;
-  for (let operation = 1; ; operation += step) {
+  for (let operation = 1; ; operation += step * fullOr(1, 3)) {
     const host = new RecoveryHost({ m0: lostCluster.last[0], m1: lostCluster.last[1] });
     if (walDirs !== undefined) host.moveWal("/m0", walDirs[0]);
     if (room === CopyStrategy.InPlace) host.fill();
@@ -314,7 +315,7 @@ test.each([
       expect(host.platform.disk.list(walDirs[0])).toEqual([expect.stringMatching(/\.wal$/), quarantined]);
     }
   }
-  expect(crashes).toBeGreaterThan(5);
+  expect(crashes).toBeGreaterThan(fullOr(5, 1));
 });
 
 test("when space is short, the directories for other machines share a file, and a single member reuses the old database", async () => {

@@ -12,6 +12,7 @@ import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { decodeKeyValue } from "../../src/wire/hot/key-value.ts";
 import { copyContents } from "../support/copied-drive.ts";
+import { fullOr } from "../support/counts.ts";
 import { propose, put, rangeAll } from "../support/member.ts";
 import { VirtualMachine } from "../support/virtual-machine.ts";
 
@@ -68,7 +69,7 @@ async function shrinkUnderWrites(
 
 test("a power failure at any disk operation of a shrink loses no acknowledged write", async () => {
   let operation = 1;
-  for (; ; operation++) {
+  for (; ; operation += fullOr(1, 7)) {
     const machine = new VirtualMachine(operation);
     copyContents(filled.drive.root, machine.drive.root);
     const platform = machine.boot();

@@ -6,6 +6,7 @@ import { readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { parseTarget } from "../../src/cli/etcdutl/commands/migrate.ts";
+import { fullOr } from "../support/counts.ts";
 import { fixtureText, removeDirectory, temporaryDirectory, unpackFixture } from "../support/fixture.ts";
 import { startReadyMember } from "../support/member.ts";
 import { bucketFacts } from "./offline.ts";
@@ -140,14 +141,17 @@ const gracefullyStopped = [
 ];
 
 // Upstream etcdutl 3.6 panics on a database with leases attached to keys ("no lessor to attach lease").
-test.each(gracefullyStopped)("hashkv matches the member's recorded HashKV: %s", async (name) => {
-  const database = unpack(name);
-  const recorded = JSON.parse(fixtureText(`data-dirs/${name}/expected.json`)) as Recorded;
-  for (const { revision, hash, compact_revision: compactRevision } of recorded.expect.shows!.hashkv) {
-    const { exit, stdout, stderr } = await run(["hashkv", database, `--rev=${revision}`, "-w", "json"]);
-    if (hash === undefined) {
-      expect(exit).toBe(1);
-      expect(stderr).toMatch(/^Error: mvcc: required revision (has been compacted|is a future revision)\n$/);
-    } else expect(JSON.parse(stdout)).toMatchObject({ hash, compactRevision: Number(compactRevision) });
-  }
-});
+test.each(fullOr(gracefullyStopped, ["random-compacted"]))(
+  "hashkv matches the member's recorded HashKV: %s",
+  async (name) => {
+    const database = unpack(name);
+    const recorded = JSON.parse(fixtureText(`data-dirs/${name}/expected.json`)) as Recorded;
+    for (const { revision, hash, compact_revision: compactRevision } of recorded.expect.shows!.hashkv) {
+      const { exit, stdout, stderr } = await run(["hashkv", database, `--rev=${revision}`, "-w", "json"]);
+      if (hash === undefined) {
+        expect(exit).toBe(1);
+        expect(stderr).toMatch(/^Error: mvcc: required revision (has been compacted|is a future revision)\n$/);
+      } else expect(JSON.parse(stdout)).toMatchObject({ hash, compactRevision: Number(compactRevision) });
+    }
+  },
+);

@@ -19,6 +19,7 @@ import { hashKeyValues } from "../../src/offline/inspect/hash-kv.ts";
 import { inTransaction } from "../../src/offline/inspect/database.ts";
 import { BoltDb } from "../../src/storage/bbolt/db.ts";
 import { checkDatabase } from "../../src/storage/bbolt/check.ts";
+import { everyNth } from "../support/counts.ts";
 import { fixtureText, removeDirectory, temporaryDirectory } from "../support/fixture.ts";
 import { bucketFacts, filesOf, walFacts, platform, sha256OfFile } from "./offline.ts";
 import { comparableLog, run } from "./run.ts";
@@ -79,53 +80,55 @@ function unpack(name: string, target: string): Uint8Array {
 }
 
 describe.each(snapshots)("%s", (name) => {
-  test.each(expectedOf(name).restores.map((restore) => [restore.variant, restore] as const))(
-    "restored as %s",
-    async (variant, { members }) => {
-      // The fixtures were recorded with the snapshot in the current directory; `raw-db` has no trailing digest.
-      const fileName = variant === "raw-db" ? "raw.db" : "snapshot.db";
-      const file = join(work, fileName);
-      const bytes = unpack(name, file);
-      if (variant === "raw-db") writeFileSync(file, bytes.subarray(0, -32));
-      for (const { argv, stderr, offline, shows } of members) {
-        const args = argv.map((argument) => (argument === fileName ? file : argument.replace("${WORK}", work)));
-        const result = await run(args);
-        expect({
-          ...result,
-          stderr: comparableLog(result.stderr, work).replaceAll(`\${WORK}/${fileName}`, fileName),
-        }).toEqual({
-          exit: 0,
-          stdout: "",
-          stderr: comparableLog(stderr, work),
+  test.each(
+    everyNth(
+      3,
+      expectedOf(name).restores.map((restore) => [restore.variant, restore] as const),
+    ),
+  )("restored as %s", async (variant, { members }) => {
+    // The fixtures were recorded with the snapshot in the current directory; `raw-db` has no trailing digest.
+    const fileName = variant === "raw-db" ? "raw.db" : "snapshot.db";
+    const file = join(work, fileName);
+    const bytes = unpack(name, file);
+    if (variant === "raw-db") writeFileSync(file, bytes.subarray(0, -32));
+    for (const { argv, stderr, offline, shows } of members) {
+      const args = argv.map((argument) => (argument === fileName ? file : argument.replace("${WORK}", work)));
+      const result = await run(args);
+      expect({
+        ...result,
+        stderr: comparableLog(result.stderr, work).replaceAll(`\${WORK}/${fileName}`, fileName),
+      }).toEqual({
+        exit: 0,
+        stdout: "",
+        stderr: comparableLog(stderr, work),
+      });
+
+      const dataDir = args[args.indexOf("--data-dir") + 1];
+      const walDir = args.includes("--wal-dir") ? args[args.indexOf("--wal-dir") + 1] : join(dataDir, "member/wal");
+      expect(filesOf(dataDir, args.includes("--wal-dir") ? walDir : undefined)).toEqual(offline.files);
+      expect(sha256OfFile(join(dataDir, "member/snap", offline.snap[0].name))).toBe(offline.snap[0].sha256);
+      const { snap, wal } = offline;
+      if (wal !== undefined) {
+        const { index, term } = wal.snapshot_records[1];
+        const { vote } = wal.hard_state;
+        expect(walFacts(dataDir, walDir)).toEqual({
+          ids: [wal.metadata.node_id, wal.metadata.cluster_id],
+          hardState: { term: Number(wal.hard_state.term), vote, commit: Number(wal.hard_state.commit) },
+          entries: wal.last_index,
+          snapshots: [{ index: Number(index), term: Number(term) }],
+          snap: { index: Number(snap[0].index), term: Number(snap[0].term), voters: snap[0].conf_state.voters },
         });
-
-        const dataDir = args[args.indexOf("--data-dir") + 1];
-        const walDir = args.includes("--wal-dir") ? args[args.indexOf("--wal-dir") + 1] : join(dataDir, "member/wal");
-        expect(filesOf(dataDir, args.includes("--wal-dir") ? walDir : undefined)).toEqual(offline.files);
-        expect(sha256OfFile(join(dataDir, "member/snap", offline.snap[0].name))).toBe(offline.snap[0].sha256);
-        const { snap, wal } = offline;
-        if (wal !== undefined) {
-          const { index, term } = wal.snapshot_records[1];
-          const { vote } = wal.hard_state;
-          expect(walFacts(dataDir, walDir)).toEqual({
-            ids: [wal.metadata.node_id, wal.metadata.cluster_id],
-            hardState: { term: Number(wal.hard_state.term), vote, commit: Number(wal.hard_state.commit) },
-            entries: wal.last_index,
-            snapshots: [{ index: Number(index), term: Number(term) }],
-            snap: { index: Number(snap[0].index), term: Number(snap[0].term), voters: snap[0].conf_state.voters },
-          });
-          expect(statSync(join(walDir, wal.segments[0].name)).size).toBe(wal.segments[0].size);
-        }
-
-        const database = join(dataDir, "member/snap/db");
-        expect(bucketFacts(database)).toEqual(offline.db.buckets);
-        // A defragmented file has no free page for the new rows, so it grows, but by no more than upstream's.
-        expect(statSync(database).size).toBeLessThanOrEqual(offline.db.size);
-        expect(statSync(database).mode & 0o777).toBe(0o600);
-        expectHashes(database, shows.hashkv);
+        expect(statSync(join(walDir, wal.segments[0].name)).size).toBe(wal.segments[0].size);
       }
-    },
-  );
+
+      const database = join(dataDir, "member/snap/db");
+      expect(bucketFacts(database)).toEqual(offline.db.buckets);
+      // A defragmented file has no free page for the new rows, so it grows, but by no more than upstream's.
+      expect(statSync(database).size).toBeLessThanOrEqual(offline.db.size);
+      expect(statSync(database).mode & 0o777).toBe(0o600);
+      expectHashes(database, shows.hashkv);
+    }
+  });
 });
 
 function expectHashes(database: string, recorded: RestoredMember["shows"]["hashkv"]): void {
@@ -245,14 +248,16 @@ test.each(["dangling", "file/wal"])(
   },
 );
 
-test.each([
-  ["data/", "wal/"],
-  ["data/.", "logs//wal/."],
-  ["lib/./data", "missing/../wal"],
-  ["missing/../data", "data/member/wal/"],
-  ["data", "data/member/logs/wal"],
-  ["data", "data/member-wal"],
-])("restores into %s with the WAL in %s", async (dataDir, walDir) => {
+test.each(
+  everyNth(3, [
+    ["data/", "wal/"],
+    ["data/.", "logs//wal/."],
+    ["lib/./data", "missing/../wal"],
+    ["missing/../data", "data/member/wal/"],
+    ["data", "data/member/logs/wal"],
+    ["data", "data/member-wal"],
+  ]),
+)("restores into %s with the WAL in %s", async (dataDir, walDir) => {
   unpack("plain", join(work, "good.db"));
   const flags = [`--data-dir=${work}/${dataDir}`, `--wal-dir=${work}/${walDir}`];
   expect(await run(["snapshot", "restore", join(work, "good.db"), ...flags])).toMatchObject({ exit: 0 });

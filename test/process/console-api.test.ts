@@ -9,6 +9,7 @@ import { bytes, connect, get, put } from "../support/client.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { restrictUsers, secretValue } from "../support/console-data.ts";
 import { ConsoleProcess } from "../support/console-process.ts";
+import { fullOr } from "../support/counts.ts";
 
 const longTimeout = "--command-timeout=60s";
 let cluster: TestCluster;
@@ -66,7 +67,7 @@ test("the pages of a folder list each child once, with exact counts", async () =
     );
     expect(await listAll({ prefix, limit })).toEqual(expected);
   });
-  await fc.assert(property, { numRuns: 10, endOnFailure: true });
+  await fc.assert(property, { numRuns: fullOr(10, 3), endOnFailure: true });
 });
 
 test("the top level has the first and the last possible keys, and a leading slash is not a folder", async () => {

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { put, withClient } from "../support/client.ts";
+import { fullOr } from "../support/counts.ts";
 import { freePorts, program, removeFolder, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 let folder: string;
@@ -41,21 +42,24 @@ function modesBelow(path: string): [string, string][] {
 }
 
 describe("files", () => {
-  test.each(["022", "000"])("directories are 0700 and files 0600 under umask %s, snapshots included", async (umask) => {
-    const dataDir = join(folder, "data");
-    server = await ServerProcess.start({ command: withUmask(umask), dataDir, args: ["--snapshot-count=10"] });
-    await withClient(server.endpoint, async (client) => {
-      for (let n = 0; n < 30; n++) await put(client, "a", `${n}`);
-      await client.call(methods.defragment, {}, { timeoutMs: 60_000 });
-      for (let n = 0; n < 30; n++) await put(client, "a", `${n}`);
-    });
-    await server.waitForLine("saved snapshot");
-    const modes = modesBelow(dataDir);
-    expect(modes.some(([path]) => path.endsWith(".snap"))).toBe(true);
-    expect(modes.some(([path]) => path.endsWith(".wal"))).toBe(true);
-    for (const [path, mode] of modes)
-      expect([path, mode]).toEqual([path, statSync(path).isDirectory() ? "700" : "600"]);
-  });
+  test.each(fullOr(["022", "000"], ["000"]))(
+    "directories are 0700 and files 0600 under umask %s, snapshots included",
+    async (umask) => {
+      const dataDir = join(folder, "data");
+      server = await ServerProcess.start({ command: withUmask(umask), dataDir, args: ["--snapshot-count=10"] });
+      await withClient(server.endpoint, async (client) => {
+        for (let n = 0; n < 30; n++) await put(client, "a", `${n}`);
+        await client.call(methods.defragment, {}, { timeoutMs: 60_000 });
+        for (let n = 0; n < 30; n++) await put(client, "a", `${n}`);
+      });
+      await server.waitForLine("saved snapshot");
+      const modes = modesBelow(dataDir);
+      expect(modes.some(([path]) => path.endsWith(".snap"))).toBe(true);
+      expect(modes.some(([path]) => path.endsWith(".wal"))).toBe(true);
+      for (const [path, mode] of modes)
+        expect([path, mode]).toEqual([path, statSync(path).isDirectory() ? "700" : "600"]);
+    },
+  );
 
   test("the files that etcdctl snapshot save and etcdutl snapshot restore write are private", async () => {
     server = await ServerProcess.start({ dataDir: join(folder, "data") });

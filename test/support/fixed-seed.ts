@@ -3,5 +3,6 @@
  * unit` generates other cases.
  */
 import { configureGlobal } from "fast-check";
+import { fullOr } from "./counts.ts";
 
-configureGlobal({ seed: Number(process.env["QUORATE_SEED"] ?? 1) });
+configureGlobal({ seed: Number(process.env["QUORATE_SEED"] ?? 1), numRuns: fullOr(100, 25) });

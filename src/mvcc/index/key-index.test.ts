@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { KeyIndex } from "./key-index.ts";
@@ -202,7 +203,7 @@ test("the index matches the reference model across compactions and reloads", () 
         expect(index.liveCount).toBe(model.range("", "\0", main).length);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: fullOr(300, 60) },
   );
 });
 
@@ -216,9 +217,9 @@ test("thousands of keys split chunks and segments and stay in order; the memory 
   }
   const list = new RevisionList();
   expect(collectKeys(index, bytes("\0"), bytes("\0"), count + 2, 0, list)).toBe(count);
-  for (let at = 1; at < count; at++) {
-    expect(compareBytes(index.key(list.slot[at - 1]), index.key(list.slot[at]))).toBeLessThan(0);
-  }
+  const numbers = Array.from({ length: count }, (_, number) => number);
+  const keyAt = (at: number): Uint8Array => index.key(list.slot[at]);
+  expect(numbers.filter((at) => at > 0 && compareBytes(keyAt(at - 1), keyAt(at)) >= 0)).toEqual([]);
   expect(countKeys(index, bytes("/registry/pods/1"), bytes("/registry/pods/2"), count + 2)).toBe(11_111);
 
   const full = index.allocatedBytes;
@@ -228,7 +229,9 @@ test("thousands of keys split chunks and segments and stay in order; the memory 
   for (let slot = 0; slot < index.slotCount; slot++) index.compactSlot(slot, main);
   for (let slab = index.slabCount; slab > 0; slab--) index.evacuateSlab();
   expect(countKeys(index, bytes("\0"), bytes("\0"), main)).toBe(count / 10);
-  for (let number = 0; number < count; number++) expect(index.find(name(number)) >= 0).toBe(number % 10 === 0);
+  expect(numbers.filter((number) => index.find(name(number)) >= 0)).toEqual(
+    numbers.filter((number) => number % 10 === 0),
+  );
 
   // The same number of new keys fits in the freed memory, apart from a little for the tombstones' histories.
   for (let number = 0; number < count; number++) {

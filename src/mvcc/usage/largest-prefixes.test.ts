@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import { KeyIndex } from "../index/key-index.ts";
 import { describeUsage, summarizeReport } from "../../server/usage/summary.ts";
@@ -154,7 +155,7 @@ test("the walk matches the reference model for folders of every size", () => {
       );
       expect(found.sort()).toEqual(largestByMap(entries));
     }),
-    { numRuns: 5 },
+    { numRuns: fullOr(5, 2) },
   );
 });
 

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { MemoryBackend } from "../../../test/support/memory-backend.ts";
 import { runToCompletion } from "../../base/steps.ts";
 import { noLeases } from "../lease-book.ts";
@@ -98,6 +99,6 @@ test("usage matches the rows after every change, compaction, restart and receive
         compare(store, rows);
       }
     }),
-    { numRuns: 60 },
+    { numRuns: fullOr(60, 15) },
   );
 });

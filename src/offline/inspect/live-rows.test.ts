@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { removeFolder, temporaryFolder } from "../../../test/support/process.ts";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { buckets } from "../../storage/backend/bucket.ts";
@@ -37,5 +38,5 @@ test("live rows match a reference map for any number of keys per scan", async ()
     }
     db.close();
   });
-  await fc.assert(property, { numRuns: 15 });
+  await fc.assert(property, { numRuns: fullOr(15, 5) });
 });

@@ -1,5 +1,6 @@
 /** Plans in a repository with one segment a second for many days. The store computes its listing, and counts requests. */
 import { expect, test } from "vitest";
+import { everyNth, fullOr } from "../../../test/support/counts.ts";
 import { baseKey, changesFolder, manifestKey, type Note, noteKey, segmentKey } from "../../backup/repository/keys.ts";
 import { summarizeTimelines } from "../../backup/repository/timeline-summary.ts";
 import { manifestOf } from "../../backup/repository/timeline.ts";
@@ -79,26 +80,29 @@ function repositoryOf({ days, entries, timeOf = (second) => startMs + 1_000 * se
   return { counter, seconds, plan, windows };
 }
 
-test.each([7, 90])("a plan takes at most 20 requests with %i days of 20 writes a second", async (days) => {
-  const { counter, seconds, plan, windows } = repositoryOf({ days, entries: 20 });
-  const measure = async <Result>(work: () => Promise<Result>): Promise<Result> => {
-    counter.requests = 0;
-    const result = await work();
-    expect(counter.requests).toBeLessThanOrEqual(20);
-    return result;
-  };
-  const latest = await measure(() => plan({ kind: "latest" }));
-  expect(latest).toMatchObject({ revision: seconds * 20, isEstimate: true, segments: baseInterval - 1_235 });
-  for (const second of [2, 999, 4_000, 12_345, baseInterval, 3 * day + 20_000, seconds - 1]) {
-    const revision = second * 20 - 3;
-    expect((await measure(() => plan({ kind: "revision", revision }))).end.index).toBe(second * 20);
-    expect((await measure(() => plan({ kind: "index", index: revision }))).end.index).toBe(second * 20);
-    const byTime = await measure(() => plan({ kind: "time", timeMs: startMs + 1_000 * second + 500 }));
-    expect([byTime.beforeEnd.index, byTime.end.index, byTime.warnings]).toEqual([second * 20, second * 20 + 20, []]);
-  }
-  const listed = await measure(windows);
-  expect(listed.windows.map(({ from, to }) => [from.revision, to.revision])).toEqual([[20, seconds * 20]]);
-});
+test.each(fullOr([7, 90], [90]))(
+  "a plan takes at most 20 requests with %i days of 20 writes a second",
+  async (days) => {
+    const { counter, seconds, plan, windows } = repositoryOf({ days, entries: 20 });
+    const measure = async <Result>(work: () => Promise<Result>): Promise<Result> => {
+      counter.requests = 0;
+      const result = await work();
+      expect(counter.requests).toBeLessThanOrEqual(20);
+      return result;
+    };
+    const latest = await measure(() => plan({ kind: "latest" }));
+    expect(latest).toMatchObject({ revision: seconds * 20, isEstimate: true, segments: baseInterval - 1_235 });
+    for (const second of everyNth(5, [2, 999, 4_000, 12_345, baseInterval, 3 * day + 20_000, seconds - 1])) {
+      const revision = second * 20 - 3;
+      expect((await measure(() => plan({ kind: "revision", revision }))).end.index).toBe(second * 20);
+      expect((await measure(() => plan({ kind: "index", index: revision }))).end.index).toBe(second * 20);
+      const byTime = await measure(() => plan({ kind: "time", timeMs: startMs + 1_000 * second + 500 }));
+      expect([byTime.beforeEnd.index, byTime.end.index, byTime.warnings]).toEqual([second * 20, second * 20 + 20, []]);
+    }
+    const listed = await measure(windows);
+    expect(listed.windows.map(({ from, to }) => [from.revision, to.revision])).toEqual([[20, seconds * 20]]);
+  },
+);
 
 test("the last segment is found among ten thousand in one folder", async () => {
   const { counter, seconds, plan } = repositoryOf({ days: 3, entries: 1 });
@@ -133,7 +137,7 @@ test.each([
   const step = offset > 0 ? to : from;
   const notes = [{ kind: "clock", index: step, fromMs: timeOf(step - 1), toMs: timeOf(step) }] as const;
   const { plan } = repositoryOf({ days: 1, entries: 1, timeOf, notes });
-  for (const second of [5_000, 47_000, 70_000]) {
+  for (const second of fullOr([5_000, 47_000, 70_000], [5_000, 47_000])) {
     const { beforeEnd, warnings } = await plan({ kind: "time", timeMs: timeOf(second) + 500 });
     expect(beforeEnd.index).toBe(second);
     expect(warnings).toHaveLength(offset > 0 === second > from ? 1 : 0);

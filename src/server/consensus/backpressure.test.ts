@@ -1,6 +1,7 @@
 /** A member that cannot commit to its database, while clients write through another member. */
 import { expect, onTestFinished, test } from "vitest";
 import { wrap } from "../../../sim/world/wrap.ts";
+import { everyNth } from "../../../test/support/counts.ts";
 import { type ServedCluster, type ServedMember, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { methods } from "../../client/methods.ts";
 import { MemoryStorage } from "../../raft/memory-storage.ts";
@@ -58,7 +59,7 @@ test.each(["follower", "leader"] as const)(
   },
 );
 
-test.each(["follower", "leader"] as const)(
+test.each(everyNth(2, ["follower", "leader"] as const))(
   "a long defragmentation neither overfills the buffer nor stops a %s, and loses no write",
   async (role) => {
     const served = await startServedCluster({ memory });

@@ -4,6 +4,7 @@
  */
 import { expect, onTestFinished, test } from "vitest";
 import { wrap } from "../../../sim/world/wrap.ts";
+import { fullOr } from "../../../test/support/counts.ts";
 import { recipes } from "../../../test/support/recipe-methods.ts";
 import { type ServedMember, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { methods } from "../../client/methods.ts";
@@ -11,7 +12,7 @@ import { SeededRandom, VirtualClock } from "../../platform/virtual/index.ts";
 import { memoryBudget } from "../contract/memory-budget.ts";
 
 const firstSeed = Number(process.env["QUORATE_SEED"] ?? 1);
-const rounds = Number(process.env["QUORATE_PROGRESS_ROUNDS"] ?? 60);
+const rounds = Number(process.env["QUORATE_PROGRESS_ROUNDS"] ?? fullOr(60, 12));
 /** Shorter timers model the latency of the disk. */
 const suspendedFromMs = 10;
 const lease = { ID: 1n, TTL: 1_000_000n };

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { SequenceTable } from "./sequence-table.ts";
 
 test("behaves like a Map under any sequence of additions and removals, and tracks the oldest key", () => {
@@ -28,6 +29,6 @@ test("behaves like a Map under any sequence of additions and removals, and track
       }
       for (const [sequence, value] of model) expect(table.get(sequence)).toBe(value);
     }),
-    { numRuns: 30 },
+    { numRuns: fullOr(30, 5) },
   );
 });

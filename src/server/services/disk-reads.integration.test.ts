@@ -1,5 +1,6 @@
 /** A member whose database pages are not in memory, on a disk whose reads are slow or hang. */
 import { describe, expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { type Method, methods } from "../../client/methods.ts";
 import type { GrpcClient } from "../../grpc/client.ts";
@@ -88,7 +89,7 @@ function drawRequest(random: SeededRandom, revision: number): [Method<object, un
   return [methods.txn, { compare: [compare()], success: branch(), failure: branch() }];
 }
 
-test.each([0, 64 << 10])(
+test.each(fullOr([0, 64 << 10], [64 << 10]))(
   "responses and events do not depend on what is in memory (cache of %i bytes)",
   async (cacheBytes) => {
     const random = new SeededRandom(cacheBytes + 1);

@@ -1,5 +1,6 @@
 /** Clients that stop reading or sending, running concurrently with a healthy client. */
 import { expect, test, vi } from "vitest";
+import { everyNth } from "../../../test/support/counts.ts";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { StalledClient } from "../../../test/support/stalled-client.ts";
 import { methods } from "../../client/methods.ts";
@@ -185,20 +186,23 @@ const pinningRequests: [string, (stalled: StalledClient) => number][] = [
   ],
 ];
 
-test.each(pinningRequests)("an unread %s is evicted before its view fills the quota", async (_name, open) => {
-  const running = await start(512 * MiB, 9_000_000);
-  const { client } = running.connect();
-  await overwrite(running, client);
-  const stalled = new StalledClient(running);
-  const id = open(stalled);
-  await sleep(running, 60_000);
-  expect(stalled.status(id)).toBeUndefined();
-  await overwrite(running, client, 150);
-  expect(stalled.status(id)).toBe(Code.Unavailable);
-  expect(running.server.budget.evictions).toEqual({ memory: 0, database: 1, streams: 0 });
-  expect(running.member.backend.openReaders).toBe(0);
-  expect(running.member.backend.size).toBeLessThan(8_600_000);
-});
+test.each(everyNth(4, pinningRequests))(
+  "an unread %s is evicted before its view fills the quota",
+  async (_name, open) => {
+    const running = await start(512 * MiB, 9_000_000);
+    const { client } = running.connect();
+    await overwrite(running, client);
+    const stalled = new StalledClient(running);
+    const id = open(stalled);
+    await sleep(running, 60_000);
+    expect(stalled.status(id)).toBeUndefined();
+    await overwrite(running, client, 150);
+    expect(stalled.status(id)).toBe(Code.Unavailable);
+    expect(running.server.budget.evictions).toEqual({ memory: 0, database: 1, streams: 0 });
+    expect(running.member.backend.openReaders).toBe(0);
+    expect(running.member.backend.size).toBeLessThan(8_600_000);
+  },
+);
 
 test("fast writes evict a view even before its client counts as stalled", async () => {
   const running = await start(512 * MiB, 9_000_000);
@@ -233,7 +237,7 @@ test("a view is evicted when only its pinned pages prevent a write from fitting"
   expect(stalled.status(id)).toBe(Code.Unavailable);
 });
 
-test.each(pinningRequests)("an unread %s keeps its view while writes fit", async (_name, open) => {
+test.each(everyNth(5, pinningRequests))("an unread %s keeps its view while writes fit", async (_name, open) => {
   const running = await start(512 * MiB, 16_000_000);
   const { client } = running.connect();
   await overwrite(running, client);

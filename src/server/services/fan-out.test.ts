@@ -1,5 +1,6 @@
 /** Watches and leases in large numbers, through the gRPC services. */
 import { expect, test, vi } from "vitest";
+import { everyNth } from "../../../test/support/counts.ts";
 import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { runToCompletion } from "../../base/steps.ts";
@@ -82,11 +83,13 @@ test("the streams of a lost connection are closed in slices", async () => {
   expect(streams()).toBeLessThan(600);
 });
 
-test.each([
-  { fragment: false, isSynced: true, count: 12_000, valueBytes: 300 },
-  { fragment: true, isSynced: false, count: 12_000, valueBytes: 300 },
-  { fragment: true, isSynced: true, count: 30, valueBytes: 500_000 },
-])("a large revision arrives whole and in order: %j", async ({ fragment, isSynced, count, valueBytes }) => {
+test.each(
+  everyNth(2, [
+    { fragment: false, isSynced: true, count: 12_000, valueBytes: 300 },
+    { fragment: true, isSynced: false, count: 12_000, valueBytes: 300 },
+    { fragment: true, isSynced: true, count: 30, valueBytes: 500_000 },
+  ]),
+)("a large revision arrives whole and in order: %j", async ({ fragment, isSynced, count, valueBytes }) => {
   const running = await ServiceMember.start();
   const { client } = running.connect();
   fill(running, count, valueBytes);

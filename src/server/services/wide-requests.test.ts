@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { countIterationWork } from "../../../test/support/iteration-work.ts";
 import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -157,6 +158,6 @@ test("overlapping writes are rejected by etcd's rule", () => {
       const actual = outcomeOf(() => checkTxn(decodeTxnRequest(encode({ success })), 128));
       expect(actual).toBe(outcomeOf(() => void writesOf(success)));
     }),
-    { numRuns: 1500 },
+    { numRuns: fullOr(1500, 300) },
   );
 });

@@ -2,6 +2,7 @@ import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fullOr } from "../../../test/support/counts.ts";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { checkDatabase } from "../bbolt/check.ts";
@@ -403,6 +404,6 @@ test("random writes, commits and pinned views match a reference model", async ()
       expectSame(backend, model);
       await backend.close();
     }),
-    { numRuns: 60 },
+    { numRuns: fullOr(60, 12) },
   );
 });

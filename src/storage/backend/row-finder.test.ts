@@ -1,6 +1,7 @@
 import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { join } from "node:path";
+import { fullOr } from "../../../test/support/counts.ts";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { BoltDb } from "../bbolt/db.ts";
@@ -62,7 +63,7 @@ test("the finder finds exactly the non-tombstone rows, for any gaps, sub-revisio
       reader.rollback();
       db.close();
     }),
-    { numRuns: 30 },
+    { numRuns: fullOr(30, 8) },
   );
   removeDirectory(directory);
 });

@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { RecordedDisk } from "../../../test/support/recorded-disk.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { BucketError } from "./bucket-error.ts";
@@ -69,7 +70,7 @@ test.each([false, true])(
       return seed / 2 ** 32;
     };
     const modes = [() => false, () => true, () => random() < 0.5, () => random() < 0.9, () => random() < 0.1];
-    for (let count = 0; count <= file.changes.length; count++) {
+    for (let count = 0; count <= file.changes.length; count += fullOr(1, 5)) {
       const durable = states.findLastIndex(({ changes }) => changes <= count);
       for (const [mode, keep] of modes.entries()) {
         const survivor = new RecordedDisk();
@@ -136,6 +137,6 @@ test("a database with corrupted bytes is served or rejected as corrupt, and neve
         }
       },
     ),
-    { numRuns: 1500 },
+    { numRuns: fullOr(1500, 150) },
   );
 });

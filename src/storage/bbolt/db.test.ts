@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { createNodePlatform, createStderrLogger } from "../../platform/node/index.ts";
 import { checkDatabase } from "./check.ts";
 import { BoltDb } from "./db.ts";
@@ -263,7 +264,7 @@ test("random transactions match a reference model, before and after reopening, a
         db.close();
       },
     ),
-    { numRuns: 60 },
+    { numRuns: fullOr(60, 12) },
   );
 });
 

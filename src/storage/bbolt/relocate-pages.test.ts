@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { RecordedDisk } from "../../../test/support/recorded-disk.ts";
 import { shrinkStep } from "../../../test/support/shrink-step.ts";
 import { SeededRandom } from "../../platform/virtual/random.ts";
@@ -110,7 +111,7 @@ test.each([false, true])(
     expect(sizes.size).toBeGreaterThan(2);
     const random = new SeededRandom(1);
     const modes = [() => false, () => true, () => random.below(2) === 0, () => random.below(10) > 0];
-    for (let count = first; count <= file.changes.length; count++) {
+    for (let count = first; count <= file.changes.length; count += fullOr(1, 5)) {
       const durable = states.findLastIndex(({ changes }) => changes <= count);
       for (const [mode, keep] of modes.entries()) {
         const survivor = new RecordedDisk();
@@ -230,7 +231,7 @@ test("random writes, moves, readers and restarts match a reference model; the fi
         db.close();
       },
     ),
-    { numRuns: 60 },
+    { numRuns: fullOr(60, 20) },
   );
   expect(moved).toBeGreaterThan(100);
   expect(truncations).toBeGreaterThan(5);

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { type Fate, rewrite } from "../../../test/support/overwritten-wal.ts";
 import { Scheduler, VirtualClock, VirtualDisk, VirtualDrive } from "../../platform/virtual/index.ts";
 import { type Entry, EntryType, type HardState, NONE } from "../../wire/raft/types.ts";
@@ -166,6 +167,6 @@ test("the WAL is read exactly as it was written or not at all, for any mix of du
     expect(found.hardState).toEqual(hardState);
   };
   const applied = fc.double({ min: 0.5, max: 1, noNaN: true });
-  fc.assert(fc.property(histories, applied, check), { numRuns: 500 });
-  expect(read).toBeGreaterThan(50);
+  fc.assert(fc.property(histories, applied, check), { numRuns: fullOr(500, 100) });
+  expect(read).toBeGreaterThan(fullOr(50, 10));
 });

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { promised } from "../../base/promised.ts";
 import { DiskError } from "../../platform/disk.ts";
@@ -470,7 +471,7 @@ test("entries of any size round-trip", async () => {
       );
       expect(read.every(({ data }, position) => equalBytes(data, entries[position].data))).toBe(true);
     }),
-    { numRuns: 25 },
+    { numRuns: fullOr(25, 6) },
   );
 });
 
@@ -496,7 +497,7 @@ async function runWorkload(world: World, seed: number, acknowledged: { index: nu
 }
 
 describe("the power fails at every operation of a workload", () => {
-  test.each([1, 2, 3, 4, 5, 6])(
+  test.each(fullOr([1, 2, 3, 4, 5, 6], [1]))(
     "seed %i: no acknowledged entry is lost, and the WAL accepts further saves",
     async (seed) => {
       for (let operation = 1; ; operation++) {

@@ -3,6 +3,7 @@ import { encode } from "cborg";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parse } from "yaml";
+import { fullOr } from "../../../test/support/counts.ts";
 import { message, protobufObject } from "../../../test/support/kubernetes-values.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
 import { terminalText } from "../../base/terminal-text.ts";
@@ -117,7 +118,7 @@ metadata:
         const value = Buffer.from(configMap).fill(byte, at, at + 1);
         expect(viewValue(stored(value.subarray(0, length))).size).toBe(length);
       }),
-      { numRuns: 500 },
+      { numRuns: fullOr(500, 100) },
     );
   });
 

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { EtcdError } from "../errors.ts";
 import * as raft from "../gen/etcdserverpb/raft_internal.ts";
 import * as rpc from "../gen/etcdserverpb/rpc.ts";
@@ -213,7 +214,7 @@ test("random bytes are decoded or rejected, without a hang or a stack overflow",
         }
       }
     }),
-    { numRuns: 2000 },
+    { numRuns: fullOr(2000, 200) },
   );
 });
 

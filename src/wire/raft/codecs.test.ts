@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { fullOr } from "../../../test/support/counts.ts";
 import { decodeConfChange, decodeConfChangeV2, encodeConfChange, encodeConfChangeV2 } from "./conf-change-codec.ts";
 import { decodeConfState, encodeConfState } from "./conf-state-codec.ts";
 import { decodeEntry, decodeHardState, encodeEntry, encodeHardState, sizeOfEntry, writeEntry } from "./entry-codec.ts";
@@ -195,7 +196,7 @@ test("random bytes decode or throw RaftDecodeError", () => {
         expect(error).toBeInstanceOf(RaftDecodeError);
       }
     }),
-    { numRuns: 2000 },
+    { numRuns: fullOr(2000, 200) },
   );
 });
 

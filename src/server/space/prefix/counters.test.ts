@@ -1,6 +1,7 @@
 /** Compares the counters with a scan of the database's rows. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../../test/support/counts.ts";
 import { MemoryBackend } from "../../../../test/support/memory-backend.ts";
 import { runToCompletion } from "../../../base/steps.ts";
 import { noLeases } from "../../../mvcc/lease-book.ts";
@@ -60,7 +61,7 @@ test("counters equal a scan across index chunks, evictions, sliced compactions a
       for (const prefix of prefixes) expect(counters.of(prefix), prefix).toEqual(totalsIn(scanned, prefix));
     }
   });
-  fc.assert(property, { numRuns: 30 });
+  fc.assert(property, { numRuns: fullOr(30, 10) });
 });
 
 test("a child ends at the next slash, or after 256 bytes", () => {

@@ -1,6 +1,7 @@
 /** Prefix quotas on a cluster in virtual time, through the gRPC services. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { fullOr } from "../../../../test/support/counts.ts";
 import { message, protobufObject } from "../../../../test/support/kubernetes-values.ts";
 import { scanRows, totalsIn } from "../../../../test/support/prefix-quotas.ts";
 import { outcomeOf, type ServedMember, startServedCluster } from "../../../../test/support/served-cluster.ts";
@@ -303,7 +304,10 @@ test("every member's counters equal a scan after random requests, expiries, comp
   const folder = fc.constantFrom("/a/", "/a/x/", "/b/", "/bb/", "/", "c/");
   const key = fc.tuple(folder, fc.nat(3)).map((parts) => parts.join(""));
   const kind = fc.constantFrom("put", "put", "put", "txn", "lease", "delete", "wait", "compact", "reload");
-  const steps = fc.sample(fc.record({ kind, folder, key, other: key, size: fc.nat(300), via: fc.nat(2) }), 400);
+  const steps = fc.sample(
+    fc.record({ kind, folder, key, other: key, size: fc.nat(300), via: fc.nat(2) }),
+    fullOr(400, 100),
+  );
   configure(...versions[0]);
   let compared = 0;
   for (const step of steps) {
@@ -332,6 +336,6 @@ test("every member's counters equal a scan after random requests, expiries, comp
       }
     }
   }
-  expect(compared).toBeGreaterThan(1_000);
+  expect(compared).toBeGreaterThan(fullOr(1_000, 250));
   expect(members.some(({ member }) => member.counters.leaseExpired > 0)).toBe(true);
 });
