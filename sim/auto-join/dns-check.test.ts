@@ -3,7 +3,6 @@ import type { Machine } from "../world/machine.ts";
 import { Fleet } from "./fleet.ts";
 
 const flags = ["--quorate-auto-join-dns-name=peers"];
-const options = { timeout: 60_000 };
 
 function publish({ world }: Fleet, name: string, addresses: readonly string[]): void {
   world.internet.names.addresses.set(name, addresses);
@@ -23,7 +22,7 @@ async function expectOneCluster(fleet: Fleet): Promise<void> {
   expect(fleet.acknowledged.size).toBe(1);
 }
 
-test("the only listed member loses its volume, and waits for unlisted members that dial late", options, async () => {
+test("the only listed member loses its volume, and waits for unlisted members that dial late", async () => {
   const fleet = new Fleet({ seed: 1, size: 1, flags });
   const [m1] = fleet.machines;
   publish(fleet, "peers", [m1.host]);
@@ -41,7 +40,7 @@ test("the only listed member loses its volume, and waits for unlisted members th
   await expectOneCluster(fleet);
 });
 
-test("a failed lookup, or a response that is older than the member's address, is no evidence", options, async () => {
+test("a failed lookup, or a response that is older than the member's address, is no evidence", async () => {
   const fleet = new Fleet({ seed: 1, size: 1, flags });
   const [m1] = fleet.machines;
   const url = "http://m1.peers:2380";
@@ -60,7 +59,7 @@ test("a failed lookup, or a response that is older than the member's address, is
   await expectOneCluster(fleet);
 });
 
-test("one member that finds an unlisted address prevents the bootstrap", options, async () => {
+test("one member that finds an unlisted address prevents the bootstrap", async () => {
   const fleet = new Fleet({ seed: 1, size: 3, flags });
   const [m1, , m3] = fleet.machines;
   const hosts = fleet.machines.map(({ host }) => host);

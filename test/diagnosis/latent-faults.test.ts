@@ -7,7 +7,7 @@ import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
 import type { Observation, ObservedMember } from "../../src/tools/diagnosis/observation.ts";
 import type { Finding } from "../../src/tools/diagnosis/types.ts";
 import { DescribeResponse } from "../../src/wire/gen/quoratepb/host.ts";
-import { memberOf } from "../support/lost-volumes.ts";
+import { memberOf, withoutCpuStarvation } from "../support/lost-volumes.ts";
 import { put } from "../support/member.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
 import { expectUsableSteps } from "./support.ts";
@@ -39,7 +39,7 @@ function observe(): Promise<Observation> {
 }
 
 function problemsOf(observation: Observation): Finding[] {
-  const problems = diagnose(observation).findings.filter(({ severity }) => severity !== "info");
+  const problems = withoutCpuStarvation(diagnose(observation).findings).filter(({ severity }) => severity !== "info");
   problems.forEach(expectUsableSteps);
   return problems;
 }

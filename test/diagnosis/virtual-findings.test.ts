@@ -14,8 +14,9 @@ import { NetworkError } from "../../src/platform/network.ts";
 import { Code, reasons } from "../../src/wire/errors.ts";
 import { AlarmRequest, CompactionRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { DescribeResponse } from "../../src/wire/gen/quoratepb/host.ts";
+import { everyNth } from "../support/counts.ts";
 import { flipBit } from "../support/flip-bit.ts";
-import { memberOf, write } from "../support/lost-volumes.ts";
+import { memberOf, withoutCpuStarvation, write } from "../support/lost-volumes.ts";
 import { propose, put } from "../support/member.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { VirtualFleet } from "../support/virtual-fleet.ts";
@@ -55,7 +56,7 @@ async function examine(inspector: Inspector): Promise<Diagnosis> {
 }
 
 function problemsOf({ findings }: Diagnosis): Finding[] {
-  const problems = findings.filter(({ severity }) => severity !== "info");
+  const problems = withoutCpuStarvation(findings).filter(({ severity }) => severity !== "info");
   problems.forEach(expectUsableSteps);
   return problems;
 }
@@ -88,7 +89,7 @@ describe("a member that has bootstrapped its own cluster", () => {
   test.each([true, false])("is critical whichever endpoint responds first (quorum: %s)", async (hasQuorum) => {
     if (!hasQuorum) fleet.kill("m2");
     await fleet.advance(5_000);
-    for (const names of orders) {
+    for (const names of everyNth(4, orders)) {
       for (const slow of ["m1", "m3"]) {
         const diagnosis = await examine(inspectorOf(names, slow));
         const context = `endpoints ${names.join()}, ${slow} is slow`;

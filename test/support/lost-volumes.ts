@@ -107,6 +107,11 @@ export function removeIdentity(fleet: VirtualFleet, name: string): void {
   }
 }
 
+/** Members in virtual time report the real time that the test process waits for a CPU, which depends on the machine's load. */
+export function withoutCpuStarvation(findings: readonly Finding[]): Finding[] {
+  return findings.filter(({ check }) => check !== "cpu-starvation");
+}
+
 /** The findings of `quorate doctor` with the endpoints of these members. */
 export async function findingsOf(fleet: VirtualFleet, ...names: readonly string[]): Promise<readonly Finding[]> {
   const access = fleet.access(...names);
@@ -120,7 +125,8 @@ export async function findingsOf(fleet: VirtualFleet, ...names: readonly string[
   try {
     await fleet.run(inspector.observe());
     const observation = await fleet.run(inspector.observe());
-    return diagnose(observation, { consistency: await fleet.run(inspector.compare(observation)) }).findings;
+    const consistency = await fleet.run(inspector.compare(observation));
+    return withoutCpuStarvation(diagnose(observation, { consistency }).findings);
   } finally {
     inspector.close();
   }
