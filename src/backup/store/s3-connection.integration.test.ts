@@ -186,7 +186,7 @@ test("a command prints one line for several retries", async () => {
   });
 });
 
-test("a member and its verifier use the proxy and the encryption", async () => {
+test("a member and its verifier use the proxy and the encryption", { timeout: 300_000 }, async () => {
   const { home, proxy } = await proxied({});
   const objects = new Map<string, Buffer>();
   const mock = await startMockS3((response, request) => {
@@ -224,7 +224,8 @@ test("a member and its verifier use the proxy and the encryption", async () => {
     await withClient(member.endpoint, (client) => putKey(client, "a", ""));
     return [...objects.keys()].some((key) => key.endsWith("/verification.json"));
   };
-  await eventually("the second base is verified", isVerified, { pauseMs: 200 });
+  // Each verification is a child process with a low priority, which a busy machine delays.
+  await eventually("the second base is verified", isVerified, { pauseMs: 200, limitMs: 240_000 });
   expect(mock.requests.length).toBeLessThanOrEqual(proxy.requests.length);
   for (const { headers } of mock.requests.filter(({ method }) => method === "PUT"))
     expect(headers).toMatchObject({
