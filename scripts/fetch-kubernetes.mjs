@@ -40,6 +40,12 @@ const INTEGRATION = [
   "controlplane/transformation",
 ];
 
+/** The test servers cache their certificates in these folders of these modules, which they look for below TEST_SRCDIR. */
+const CERTIFICATES = {
+  [`k8s.io/kubernetes@v${KUBERNETES}`]: "cmd/kube-apiserver/app/testing/testdata",
+  [`k8s.io/apiextensions-apiserver@${STAGING}`]: "pkg/cmd/server/testing/testdata",
+};
+
 /** kwok stages that make nodes and pods ready, and remove deleted pods, without delay. */
 const STAGES = ["node/fast/node-initialize", "pod/fast/pod-ready", "pod/fast/pod-complete", "pod/fast/pod-delete"];
 
@@ -132,6 +138,8 @@ function buildAll(folder) {
   // The tests of storage paths read these fixtures through a relative path.
   const api = download(`k8s.io/api@${STAGING}`);
   copyPackage(join(api, "testdata"), join(folder, "staging", "src", "k8s.io", "api", "testdata"));
+  for (const [name, path] of Object.entries(CERTIFICATES))
+    copyPackage(join(download(name), path), join(folder, name, path));
   for (const name of INTEGRATION) {
     const target = join(folder, "test", "integration", basename(name));
     copyPackage(join(kubernetes, "test", "integration", name), target);

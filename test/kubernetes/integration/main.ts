@@ -1,6 +1,6 @@
 /**
- * Runs packages of Kubernetes' `test/integration`, unchanged, on quorate, and repeats each failed test on upstream etcd. Only a
- * test that fails there too is accepted. scripts/fetch-kubernetes.mjs builds the packages.
+ * Runs packages of Kubernetes' `test/integration`, unchanged, on quorate, and repeats each failed test on upstream etcd. That
+ * shows whether quorate or the setup is the cause; both fail the run. scripts/fetch-kubernetes.mjs builds the packages.
  *
  * Usage: node scripts/run-ts.mjs test/kubernetes/integration/main.ts [--run PATTERN] [PACKAGE...]
  */
@@ -41,10 +41,9 @@ async function passes(name: string, pattern: string): Promise<boolean> {
   const { failed, isComplete } = await run(name, "quorate", pattern);
   if (failed.length === 0) return isComplete;
   const upstream = await run(name, "upstream", `^(${withoutSubtests(failed).join("|")})$`);
-  const failsUpstream = (test: string): boolean => upstream.failed.includes(test);
   for (const test of failed)
-    console.log(`  ${test} failed ${failsUpstream(test) ? "on upstream too" : "ONLY on quorate"}`);
-  return isComplete && failed.every(failsUpstream);
+    console.log(`  ${test} failed ${upstream.failed.includes(test) ? "on upstream too" : "ONLY on quorate"}`);
+  return false;
 }
 
 async function run(name: string, server: keyof typeof servers, pattern: string): Promise<GoResults> {

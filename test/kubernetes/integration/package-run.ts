@@ -36,9 +36,11 @@ export async function runPackage({ directory, etcd, pattern, logFile }: PackageR
   try {
     await symlink(etcd, join(temporary, "etcd"));
     const command = [join(directory, "test"), ...flags, `-test.run=${pattern}`];
+    // How an executable that was built with -trimpath finds its fixtures.
+    const sources = { TEST_SRCDIR: join(directory, "../../.."), TEST_WORKSPACE: "." };
     const child = spawn("unshare", [...unshareArguments(defaultRoute), ...command], {
       cwd: directory,
-      env: { ...settings, PATH: `${temporary}:${process.env["PATH"]}`, TMPDIR: temporary },
+      env: { ...settings, ...sources, PATH: `${temporary}:${process.env["PATH"]}`, TMPDIR: temporary },
       stdio: ["ignore", log.fd, log.fd],
     });
     await once(child, "exit");
