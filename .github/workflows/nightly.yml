@@ -29,7 +29,7 @@ jobs:
           - long-full tests-26
           - long-oldest interop-oldest
           - stalls
-          - kubernetes kubernetes-integration
+          - kubernetes kubernetes-integration migration
           - installation-full node-24 node-newest
           - s3-full control-plane-full helm-full console
           - fuzz-full torture-full
