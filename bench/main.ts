@@ -15,6 +15,7 @@ import { leases } from "./leases.ts";
 import { limits } from "./limits.ts";
 import { lists } from "./lists.ts";
 import { matrix } from "./matrix.ts";
+import { migration } from "./migration/compare.ts";
 import { nodes } from "./nodes/compare.ts";
 import { operations } from "./operations.ts";
 import { production } from "./production/compare.ts";
@@ -51,6 +52,7 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   start,
   limits,
   soak,
+  migration,
 };
 
 async function run(args: string[]): Promise<void> {

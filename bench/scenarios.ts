@@ -220,6 +220,17 @@ export const scenarios = {
       "latency-limit": withDefault(nonNegative, 3),
     },
   },
+  migration: {
+    summary: "Five members under Kubernetes migrate to quorate and back, with delays and faults; needs root",
+    options: {
+      megabytes: withDefault(positive, 500, 10),
+      rate: withDefault(positive, 30, 10),
+      quick: flag,
+      contender,
+      logs: text("a directory that keeps all logs"),
+      json,
+    },
+  },
 } satisfies Record<string, { summary: string; options: Options }>;
 
 export type ScenarioName = keyof typeof scenarios;

@@ -15,6 +15,8 @@ const programs = {
   "tenant-process": "tenant-process.ts",
   "production-load": "production/load.ts",
   "production-tracer": "production/tracer.ts",
+  "migration-run": "migration/run.ts",
+  "migration-delay-line": "migration/delay-line.ts",
   "nodes-load": "nodes/load.ts",
   "stalls-probe": "stalls/probe.ts",
   "stalls-slow-file": "stalls/slow-file-server.ts",

@@ -45,9 +45,6 @@ export interface Access {
   readonly token: string;
 }
 
-/** The limit of concurrent requests; further requests are queued. */
-const maxSockets = 20;
-
 /** The server responded with an error status. */
 export class HttpStatusError extends Error {
   readonly status: number;
@@ -60,9 +57,11 @@ export class HttpStatusError extends Error {
 
 export class ApiClient {
   readonly #access: Access;
-  readonly #agent = new Agent({ keepAlive: true, maxSockets });
+  readonly #agent: Agent;
 
-  constructor(access: Access) {
+  /** @param maxSockets - the limit of concurrent requests; further requests are queued. */
+  constructor(access: Access, maxSockets = 20) {
+    this.#agent = new Agent({ keepAlive: true, maxSockets });
     this.#access = access;
   }
 

@@ -76,6 +76,11 @@ export class ApiServer {
     return server;
   }
 
+  /** The log of the current process. */
+  get lines(): readonly string[] {
+    return this.#process?.lines ?? [];
+  }
+
   /** Starts the process and waits until it is ready. */
   async restart(flags: readonly string[] = []): Promise<void> {
     const command = kubernetesProgram("kube-apiserver");
