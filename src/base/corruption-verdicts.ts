@@ -54,6 +54,14 @@ export function snapshotVerdict({ witnesses, agreeing, differing, declining }: S
 }
 
 /**
+ * The number of agreeing witnesses after which no further response can change the verdict on a copy. Half of them form a
+ * majority with its sender. One is not enough, because the sender's database may be a copy of that witness's.
+ */
+export function sufficientWitnesses(witnesses: number): number {
+  return Math.max(2, Math.ceil(witnesses / 2));
+}
+
+/**
  * @param hashes - one per responding voter; undefined if it reports its file as corrupt.
  * @returns the right hash; undefined without a majority.
  */

@@ -2,8 +2,9 @@
  * A bit flips in the database file of a running member. The checks detect it, and no repair copies it. Complete
  * members, in virtual time.
  */
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
+import { saveBackup } from "../../src/cli/quorate/backup/save.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { findCorruptVoters } from "../../src/repair/source-check.ts";
 import type { Member } from "../../src/server/contract/member.ts";
@@ -182,6 +183,37 @@ test("a follower rejects the snapshot of a corrupt leader, and accepts the next 
   await fleet.run(member("m1").moveLeader(member("m3").memberId));
   await fleet.run(started);
   expect([get(member("m2"), "pay"), get(member("m2"), "more")]).toEqual([value, "keys"]);
+});
+
+test.each([
+  { corrupt: [], scans: 2, outcome: "applied snapshot" },
+  { corrupt: ["m1", "m3"], scans: 3, outcome: "rejected a snapshot" },
+])("witnesses hash one at a time until the verdict is certain: $outcome", async ({ corrupt, scans, outcome }) => {
+  await start(snapshots, 5);
+  fleet.kill("m2");
+  await write("more", "keys", 110);
+  for (const name of corrupt) flip(name);
+  const spies = ["m3", "m4", "m5"].map((name) => vi.spyOn(member(name).store, "hashKv"));
+  void fleet.restart("m2");
+  await until(() => fleet.machine("m2").hasLogged(outcome));
+  expect(spies.flatMap(({ mock }) => mock.calls)).toHaveLength(scans);
+});
+
+test("`backup save` of a cluster that is written to scans three of five members, once each", async () => {
+  await start([], 5);
+  const spies = [...fleet.machines.keys()].map((name) => vi.spyOn(member(name).store, "hashKv"));
+  const { backend } = member("m1");
+  const snapshot = backend.snapshot.bind(backend);
+  vi.spyOn(backend, "snapshot").mockImplementation(async () => {
+    const image = await snapshot();
+    await put(member("m1"), "later", "write");
+    return image;
+  });
+  const { connect, endpoints, timeoutMs } = fleet.access("m1");
+  const source = { client: await connect(endpoints), endpoint: endpoints[0], connect, timeoutMs };
+  const target = { directory: "/backups", recipients: [], retention: { count: 1, ageMs: 0 } };
+  await fleet.run(saveBackup(fleet.machine("m1").platform!, { ...source, ...target }));
+  expect(spies.map(({ mock }) => mock.calls.length).sort((a, b) => a - b)).toEqual([0, 0, 1, 1, 1]);
 });
 
 test.each([true, false])(

@@ -115,12 +115,17 @@ export function hashTimeoutMs(requestTimeoutMs: number, databaseBytes: number): 
   return requestTimeoutMs + databaseScanMs(databaseBytes);
 }
 
-/** @param databaseBytes - extends the timeout. */
+/**
+ * @param databaseBytes - extends the timeout.
+ * @param agreeingMax - if given, the peers hash one at a time, and only until this many agree. Upstream etcd applies no
+ * entry while it hashes, so concurrent requests would block the clients of all peers.
+ */
 export async function compareWithPeers(
   parts: PeerHashesParts,
   peers: readonly ClusterMember[],
   local: LocalHash,
   databaseBytes: number,
+  agreeingMax?: number,
 ): Promise<HashComparison> {
   const requestTimeoutMs = hashTimeoutMs(parts.requestTimeoutMs, databaseBytes);
   const request = (peer: ClusterMember): Promise<PeerHash> =>
@@ -131,7 +136,13 @@ export async function compareWithPeers(
     await sleep(parts.clock, LAG_RETRY_MS);
     return request(peer);
   };
-  return compareHashes(local, await Promise.all(peers.map(requestWithRetry)));
+  if (agreeingMax === undefined) return compareHashes(local, await Promise.all(peers.map(requestWithRetry)));
+  const responses: PeerHash[] = [];
+  for (const peer of peers) {
+    responses.push(await requestWithRetry(peer));
+    if (compareHashes(local, responses).agreeing.length >= agreeingMax) break;
+  }
+  return compareHashes(local, responses);
 }
 
 export function compareHashes(local: LocalHash, peers: readonly PeerHash[]): HashComparison {

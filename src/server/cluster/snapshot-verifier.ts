@@ -13,7 +13,11 @@
  * nevertheless, its file is kept. So is the file of a member that cannot distinguish lag from a cluster that formed without a peer.
  */
 import { join } from "node:path";
-import { snapshotVerdict, type SnapshotVerdict as Verdict } from "../../base/corruption-verdicts.ts";
+import {
+  snapshotVerdict,
+  type SnapshotVerdict as Verdict,
+  sufficientWitnesses,
+} from "../../base/corruption-verdicts.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
@@ -333,7 +337,7 @@ export class SnapshotVerifier {
       },
     } = this.#parts;
     const parts = { memberId, clusterId, client, clock, log, requestTimeoutMs: requestTimeoutMs(config) };
-    return compareWithPeers(parts, peers, hash, databaseBytes);
+    return compareWithPeers(parts, peers, hash, databaseBytes, sufficientWitnesses(peers.length));
   }
 }
 

@@ -1,6 +1,6 @@
 /** `quorate backup save`: a remote member as the source of a backup (backup/snapshot-pipeline.ts). */
 import { join } from "node:path";
-import { memberVerdict } from "../../../base/corruption-verdicts.ts";
+import { memberVerdict, sufficientWitnesses } from "../../../base/corruption-verdicts.ts";
 import type { Client } from "../../../client/tools/client.ts";
 import { hashAtRevision } from "../../../client/tools/hash-kv.ts";
 import { methods } from "../../../client/methods.ts";
@@ -97,18 +97,20 @@ async function compareWithPeers({ log }: RestoreHost, options: SaveOptions, copy
   const peers = members.filter(
     ({ ID, isLearner, clientURLs }) => ID !== header?.memberId && !isLearner && clientURLs.length > 0,
   );
-  const responses = await Promise.all(
-    peers.map((peer) =>
-      hashOfPeer(options, peer, copy).catch((error: unknown) => {
-        log.warn("cannot compare the backup with a peer", { peer: peer.name, error });
-        return undefined;
-      }),
-    ),
-  );
-  const differing = responses.filter((hash) => hash !== undefined && hash !== copy.hash);
+  const responses: number[] = [];
+  const votesFor = (hash: number): number => responses.filter((each) => each === hash).length;
+  // One at a time, because upstream etcd applies no entry while it hashes.
+  for (const peer of peers) {
+    try {
+      responses.push(await hashOfPeer(options, peer, copy));
+    } catch (error) {
+      log.warn("cannot compare the backup with a peer", { peer: peer.name, error });
+    }
+    if (votesFor(copy.hash) >= sufficientWitnesses(peers.length)) break;
+  }
+  const differing = responses.filter((hash) => hash !== copy.hash);
   if (differing.length === 0) return;
   const advice = "compare `etcdctl endpoint hashkv --cluster`";
-  const votesFor = (hash: number | undefined): number => responses.filter((each) => each === hash).length;
   const votes = { agreeing: votesFor(copy.hash), differing: [...new Set(differing)].map(votesFor) };
   if (memberVerdict({ ...votes, members: peers.length + 1, isVerified: true }) === "peers") {
     throw new Error(
