@@ -1,6 +1,9 @@
 /** The operator's procedures, as docs/operations/upgrade.md and membership.md give them. */
+import { execFile } from "node:child_process";
 import { rm } from "node:fs/promises";
+import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
+import { promisify } from "node:util";
 import { retryUntil } from "../../test/kubernetes/retry-until.ts";
 import { eventually } from "../../test/support/eventually.ts";
 import { type Cluster, initialClusterFlags, peerUrlOf, votersExcept } from "./cluster.ts";
@@ -11,8 +14,17 @@ const [firstVoter] = voterHosts;
 /** The time until the operator reacts to a failure. */
 const reactionMs = 5_000;
 
+/** "Hashing on upstream members". */
+async function fillPageCache(cluster: Cluster): Promise<void> {
+  await promisify(execFile)(
+    "cksum",
+    voterHosts.map((host) => join(cluster.dataDirOf(host), "member", "snap", "db")),
+  );
+}
+
 /** "Try quorate as a learner" and "Roll back". */
 export async function tryLearner(cluster: Cluster, program: Program): Promise<void> {
+  await fillPageCache(cluster);
   await cluster.run(firstVoter, `etcdctl member add m${learnerHost} --learner --peer-urls=${peerUrlOf(learnerHost)}`);
   const upstreamFlags = initialClusterFlags([...voterHosts, learnerHost], "existing");
   cluster.start(learnerHost, program, program === "quorate" ? [`--join=${peerUrlOf(firstVoter)}`] : upstreamFlags);
@@ -27,6 +39,7 @@ export async function tryLearner(cluster: Cluster, program: Program): Promise<vo
 }
 
 async function compareLearner(cluster: Cluster): Promise<void> {
+  await fillPageCache(cluster);
   const report = await retryUntil("doctor compares the learner's hash", async () => {
     // Unrelated findings also give a non-zero exit code.
     const text = await cluster.run(firstVoter, "quorate doctor").catch((error: { stdout: string }) => error.stdout);
@@ -37,7 +50,9 @@ async function compareLearner(cluster: Cluster): Promise<void> {
 
 /** "Switch the binary". */
 export async function switchBinary(cluster: Cluster, program: Program): Promise<void> {
-  await cluster.run(firstVoter, "quorate backup save --dir backups");
+  await fillPageCache(cluster);
+  // On a slow machine, each of its attempts can overlap a compaction.
+  await retryUntil("a backup is saved", () => cluster.run(firstVoter, "quorate backup save --dir backups"));
   await eventually("preflight passes", () => cluster.run(firstVoter, "quorate preflight --dir backups"));
   await restartInTurn(cluster, program);
 }
