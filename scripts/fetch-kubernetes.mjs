@@ -102,14 +102,14 @@ function make(target, args, { module, sources }) {
   writeFileSync(recipeFile, recipe);
 }
 
-/** A Go module has no file modes, but the tests execute scripts of their package. */
+/** A Go module has no file modes, but the client tests execute one script. */
 function copyPackage(source, target) {
   for (const entry of readdirSync(source, { withFileTypes: true })) {
     const [from, to] = [source, target].map((folder) => join(folder, entry.name));
     mkdirSync(target, { recursive: true });
     if (entry.isDirectory()) copyPackage(from, to);
     else if (!entry.name.endsWith(".go"))
-      writeFileSync(to, readFileSync(from), { mode: entry.name.endsWith(".sh") ? 0o755 : 0o644 });
+      writeFileSync(to, readFileSync(from), { mode: entry.name === "exec-plugin.sh" ? 0o755 : 0o644 });
   }
 }
 
