@@ -57,11 +57,11 @@ export function databaseScanMs(databaseBytes: number): number {
 }
 /**
  * From the last byte of a snapshot to the response. Socket buffers drain and the receiver fsyncs the file: 15 seconds plus one
- * per 64 kB, at most five minutes. Then it indexes and hashes the copy, and waits for its witnesses' hashes: three scans. On a
- * half-open connection, replication to the follower is paused for this long.
+ * per 64 kB, at most five minutes. Then it indexes and hashes the copy, and waits for up to three witnesses in turn: five scans.
+ * On a half-open connection, replication to the follower is paused for this long.
  */
 export function snapshotResponseMs(databaseBytes: number): number {
-  return Math.min(15_000 + Math.ceil(databaseBytes / 64), 5 * 60_000) + 3 * databaseScanMs(databaseBytes);
+  return Math.min(15_000 + Math.ceil(databaseBytes / 64), 5 * 60_000) + 5 * databaseScanMs(databaseBytes);
 }
 
 /** etcd: `proberInterval`; shorter than {@link connectionTimeoutMs}. */

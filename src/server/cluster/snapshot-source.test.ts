@@ -77,5 +77,5 @@ test.each([2, 16, 64])("the timeouts allow for verifying a snapshot of %d GiB at
   const scanMs = size / 25_000;
   const witnessMs = hashTimeoutMs(7000, size);
   expect(witnessMs).toBeGreaterThan(scanMs);
-  expect(snapshotResponseMs(size)).toBeGreaterThan(2 * scanMs + witnessMs);
+  expect(snapshotResponseMs(size)).toBeGreaterThan(2 * scanMs + 3 * witnessMs);
 });
