@@ -51,9 +51,8 @@ async function compareLearner(cluster: Cluster): Promise<void> {
 /** "Switch the binary". */
 export async function switchBinary(cluster: Cluster, program: Program): Promise<void> {
   await fillPageCache(cluster);
-  // On a slow machine, each of its attempts can overlap a compaction.
-  await retryUntil("a backup is saved", () => cluster.run(firstVoter, "quorate backup save --dir backups"));
-  await eventually("preflight passes", () => cluster.run(firstVoter, "quorate preflight --dir backups"));
+  await cluster.run(firstVoter, "quorate backup save --dir backups");
+  await cluster.run(firstVoter, "quorate preflight --dir backups");
   await restartInTurn(cluster, program);
 }
 

@@ -1,4 +1,5 @@
 /** Measures consecutive steps. Each begins where the previous one ended, so every request belongs to a step. */
+import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
 import type { Cluster } from "./cluster.ts";
 import type { ControlPlane } from "./control-plane.ts";
@@ -50,6 +51,7 @@ export class Recorder {
     this.steps.push(step);
     console.log(`  ${name}: ${step.seconds} s, ${step.failed} of ${step.requests} requests failed`);
     this.#cluster.log(JSON.stringify(step));
+    assert.ok(writes.length > 0, `no write was acknowledged during the step "${name}"`);
   }
 
   async #readCounters(): Promise<Counters> {
