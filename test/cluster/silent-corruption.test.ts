@@ -5,6 +5,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { saveBackup } from "../../src/cli/quorate/backup/save.ts";
+import { methods } from "../../src/client/methods.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { findCorruptVoters } from "../../src/repair/source-check.ts";
 import type { Member } from "../../src/server/contract/member.ts";
@@ -51,6 +52,28 @@ function destroyMetaPages(name: string): void {
   const file = fleet.diskOf(name).open(database, "write");
   file.writeSync(new Uint8Array(8192).fill(0xee), 0);
   file.close();
+}
+
+async function backUp(beforeEachPeer?: () => Promise<void>): Promise<void> {
+  const access = fleet.access("m1");
+  const { endpoints, timeoutMs } = access;
+  const connect = async (urls: readonly string[]) => {
+    await beforeEachPeer?.();
+    return access.connect(urls);
+  };
+  const source = { client: await access.connect(endpoints), endpoint: endpoints[0], connect, timeoutMs };
+  const target = { directory: "/backups", recipients: [], retention: { count: 1, ageMs: 0 } };
+  await fleet.run(saveBackup(fleet.machine("m1").platform!, { ...source, ...target }));
+}
+
+/** @param offset - of the compaction from the current revision. */
+async function writeAndCompact(offset: number): Promise<void> {
+  const { connect, endpoints } = fleet.access("m1");
+  const revision = BigInt(member("m1").store.currentRevision + offset);
+  await put(member("m1"), "before", "compaction");
+  const client = await connect(endpoints);
+  await client.call(methods.compact, { revision, physical: true }).finally(() => client.close());
+  await put(member("m1"), "after", "compaction");
 }
 
 async function until(condition: () => boolean): Promise<void> {
@@ -209,11 +232,36 @@ test("`backup save` of a cluster that is written to scans three of five members,
     await put(member("m1"), "later", "write");
     return image;
   });
-  const { connect, endpoints, timeoutMs } = fleet.access("m1");
-  const source = { client: await connect(endpoints), endpoint: endpoints[0], connect, timeoutMs };
-  const target = { directory: "/backups", recipients: [], retention: { count: 1, ageMs: 0 } };
-  await fleet.run(saveBackup(fleet.machine("m1").platform!, { ...source, ...target }));
+  await backUp();
   expect(spies.map(({ mock }) => mock.calls.length).sort((a, b) => a - b)).toEqual([0, 0, 1, 1, 1]);
+});
+
+test.each(
+  [1, 2].flatMap((peer) => [-1, 1].flatMap((offset) => ["m1", "m2"].map((corrupt) => ({ peer, offset, corrupt })))),
+)(
+  "`backup save` of m1 with $corrupt corrupt keeps its verdict after a compaction at offset $offset before peer $peer",
+  async ({ peer, offset, corrupt }) => {
+    await start();
+    flip(corrupt);
+    let asked = 0;
+    const outcome = await backUp(async () => {
+      if (++asked === peer) await writeAndCompact(offset);
+    }).then(() => "saved", String);
+    expect(outcome).toContain(corrupt === "m1" ? "is corrupt" : "saved");
+  },
+);
+
+test("`backup save` starts over after a compaction beyond its revision", async () => {
+  await start();
+  const { backend } = member("m1");
+  const snapshot = backend.snapshot.bind(backend);
+  const spy = vi.spyOn(backend, "snapshot").mockImplementationOnce(async () => {
+    const image = await snapshot();
+    await writeAndCompact(1);
+    return image;
+  });
+  await backUp();
+  expect(spy).toHaveBeenCalledTimes(2);
 });
 
 test.each([true, false])(

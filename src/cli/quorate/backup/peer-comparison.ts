@@ -1,0 +1,98 @@
+/** The source of `backup save` hashes the file that it sent, so only its peers can reveal corruption on its disk. */
+import { memberVerdict, sufficientWitnesses } from "../../../base/corruption-verdicts.ts";
+import { methods } from "../../../client/methods.ts";
+import type { Client } from "../../../client/tools/client.ts";
+import { hashAtRevision } from "../../../client/tools/hash-kv.ts";
+import { ClientError } from "../../../client/client-error.ts";
+import type { KeyValueHash } from "../../../mvcc/hash.ts";
+import type { Logger } from "../../../platform/logger.ts";
+import { reasons } from "../../../wire/errors.ts";
+import type { Member } from "../../../wire/gen/etcdserverpb/rpc.ts";
+
+export interface RemoteMember {
+  readonly client: Client;
+  readonly endpoint: string;
+  /** Connects to another member of the cluster. */
+  readonly connect: (endpoints: readonly string[]) => Promise<Client>;
+  /** The timeout of short requests. */
+  readonly timeoutMs: number;
+}
+
+/** Unreachable peers are skipped. @throws {Error} if a majority has another hash. */
+export async function compareWithPeers(log: Logger, source: RemoteMember, copy: KeyValueHash): Promise<void> {
+  if ((await compare(log, source, copy)) === "done") return;
+  // The copy equals its source, which can still be compared, and the next compaction is a whole interval away.
+  const hash = (await hashUnlessCompacted(source.client, copy.revision)) ?? (await currentHash(source));
+  if (hash === undefined || (await compare(log, source, hash)) === "compacted")
+    log.warn("compactions interrupted the comparison of the backup with the peers", { revision: copy.revision });
+}
+
+export async function hashUnlessCompacted(client: Client, revision: number): Promise<KeyValueHash | undefined> {
+  try {
+    const { hash, compactRevision } = await hashAtRevision(client, revision);
+    return { hash, revision, compactRevision: Number(compactRevision) };
+  } catch (error) {
+    if (error instanceof ClientError && error.description === reasons.compacted.message) return undefined;
+    throw error;
+  }
+}
+
+async function currentHash({ client, timeoutMs }: RemoteMember): Promise<KeyValueHash | undefined> {
+  const { header } = await client.call(methods.status, {}, { timeoutMs });
+  return hashUnlessCompacted(client, Number(header?.revision));
+}
+
+async function compare(log: Logger, source: RemoteMember, own: KeyValueHash): Promise<"done" | "compacted"> {
+  const { client, endpoint, timeoutMs } = source;
+  const { header, members } = await client.call(methods.memberList, {}, { timeoutMs });
+  const peers = members.filter(
+    ({ ID, isLearner, clientURLs }) => ID !== header?.memberId && !isLearner && clientURLs.length > 0,
+  );
+  const responses: number[] = [];
+  const votesFor = (hash: number): number => responses.filter((each) => each === hash).length;
+  let wasCompacted = false;
+  // One at a time, because upstream etcd applies no entry while it hashes.
+  for (const peer of peers) {
+    try {
+      const response = await hashOfPeer(source, peer, own);
+      if (response === "compacted") wasCompacted = true;
+      else responses.push(response);
+    } catch (error) {
+      log.warn("cannot compare the backup with a peer", { peer: peer.name, error });
+    }
+    if (wasCompacted || votesFor(own.hash) >= sufficientWitnesses(peers.length)) break;
+  }
+  const differing = [...new Set(responses)].filter((hash) => hash !== own.hash).map(votesFor);
+  const verdict = memberVerdict({
+    agreeing: votesFor(own.hash),
+    differing,
+    members: peers.length + 1,
+    isVerified: true,
+  });
+  const advice = "compare `etcdctl endpoint hashkv --cluster`";
+  if (verdict === "peers") {
+    throw new Error(
+      `${endpoint} is corrupt: its HashKV at revision ${own.revision} differs from that of a majority; back up another member, and ${advice}`,
+    );
+  }
+  if (differing.length > 0) log.warn("the members' data differs", { revision: own.revision, advice });
+  return wasCompacted && verdict === "none" ? "compacted" : "done";
+}
+
+async function hashOfPeer(
+  { connect, timeoutMs }: RemoteMember,
+  { ID, clientURLs }: Member,
+  own: KeyValueHash,
+): Promise<number | "compacted"> {
+  const client = await connect(clientURLs);
+  try {
+    const { header } = await client.call(methods.status, {}, { timeoutMs });
+    if (header?.memberId !== ID) throw new Error("its client URL leads to another member");
+    const theirs = await hashUnlessCompacted(client, own.revision);
+    if (theirs === undefined || theirs.compactRevision > own.compactRevision) return "compacted";
+    if (theirs.compactRevision < own.compactRevision) throw new Error("its compact revision differs");
+    return theirs.hash;
+  } finally {
+    client.close();
+  }
+}
