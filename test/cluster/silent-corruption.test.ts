@@ -251,6 +251,26 @@ test.each(
   },
 );
 
+test.each(["fails", "is transient"])(
+  "`backup save` succeeds if the source's hash after a compaction %s",
+  async (fault) => {
+    await start();
+    const { store } = member("m1");
+    const hashKv = store.hashKv.bind(store);
+    const faulty = vi.fn<typeof hashKv>((revision, ...rest) => {
+      if (fault === "fails") return hashKv(revision + 100, ...rest);
+      return hashKv(revision + 1, ...rest);
+    });
+    let asked = 0;
+    await backUp(async () => {
+      if (++asked > 1) return;
+      await writeAndCompact(-1);
+      vi.spyOn(store, "hashKv").mockImplementationOnce(faulty);
+    });
+    expect(faulty).toHaveBeenCalledOnce();
+  },
+);
+
 test("`backup save` starts over after a compaction beyond its revision", async () => {
   await start();
   const { backend } = member("m1");

@@ -18,13 +18,33 @@ export interface RemoteMember {
   readonly timeoutMs: number;
 }
 
+type Outcome = "done" | "compacted" | { readonly corruptAt: number };
+
+const advice = "compare `etcdctl endpoint hashkv --cluster`";
+
 /** Unreachable peers are skipped. @throws {Error} if a majority has another hash. */
 export async function compareWithPeers(log: Logger, source: RemoteMember, copy: KeyValueHash): Promise<void> {
-  if ((await compare(log, source, copy)) === "done") return;
-  // The copy equals its source, which can still be compared, and the next compaction is a whole interval away.
-  const hash = (await hashUnlessCompacted(source.client, copy.revision)) ?? (await currentHash(source));
-  if (hash === undefined || (await compare(log, source, hash)) === "compacted")
-    log.warn("compactions interrupted the comparison of the backup with the peers", { revision: copy.revision });
+  let outcome = await compare(log, source, copy);
+  if (outcome === "compacted") outcome = await compareAgain(log, source, copy.revision);
+  if (outcome === "compacted")
+    log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
+  if (typeof outcome === "string") return;
+  throw new Error(
+    `${source.endpoint} is corrupt: its HashKV at revision ${outcome.corruptAt} differs from that of a majority; back up another member, and ${advice}`,
+  );
+}
+
+/** The copy equals its source, which can still be compared after a compaction. The next one is a whole interval away. */
+async function compareAgain(log: Logger, source: RemoteMember, revision: number): Promise<Outcome> {
+  const own = await hashUnlessCompacted(source.client, revision)
+    .then((hash) => hash ?? currentHash(source))
+    .catch((error: unknown) => void log.warn("cannot hash the source of the backup again", { error }));
+  if (own === undefined) return "compacted";
+  const outcome = await compare(log, source, own);
+  if (typeof outcome === "string") return outcome;
+  // Without live keys, upstream's hash changes with the progress of a compaction.
+  const later = await hashUnlessCompacted(source.client, own.revision);
+  return later?.compactRevision === own.compactRevision && later.hash !== own.hash ? "compacted" : outcome;
 }
 
 export async function hashUnlessCompacted(client: Client, revision: number): Promise<KeyValueHash | undefined> {
@@ -42,8 +62,8 @@ async function currentHash({ client, timeoutMs }: RemoteMember): Promise<KeyValu
   return hashUnlessCompacted(client, Number(header?.revision));
 }
 
-async function compare(log: Logger, source: RemoteMember, own: KeyValueHash): Promise<"done" | "compacted"> {
-  const { client, endpoint, timeoutMs } = source;
+async function compare(log: Logger, source: RemoteMember, own: KeyValueHash): Promise<Outcome> {
+  const { client, timeoutMs } = source;
   const { header, members } = await client.call(methods.memberList, {}, { timeoutMs });
   const peers = members.filter(
     ({ ID, isLearner, clientURLs }) => ID !== header?.memberId && !isLearner && clientURLs.length > 0,
@@ -69,12 +89,7 @@ async function compare(log: Logger, source: RemoteMember, own: KeyValueHash): Pr
     members: peers.length + 1,
     isVerified: true,
   });
-  const advice = "compare `etcdctl endpoint hashkv --cluster`";
-  if (verdict === "peers") {
-    throw new Error(
-      `${endpoint} is corrupt: its HashKV at revision ${own.revision} differs from that of a majority; back up another member, and ${advice}`,
-    );
-  }
+  if (verdict === "peers") return { corruptAt: own.revision };
   if (differing.length > 0) log.warn("the members' data differs", { revision: own.revision, advice });
   return wasCompacted && verdict === "none" ? "compacted" : "done";
 }
