@@ -32,11 +32,12 @@ export class Host implements HostSource {
   /** A read that has not started. It serves every caller that arrives until then. */
   #nextRead: Promise<void> | undefined;
   #readMs = -Infinity;
-  #supervisor: ReturnType<typeof detectSupervisor> | undefined;
+  readonly #supervisor: ReturnType<typeof detectSupervisor>;
 
   constructor(values: FlagValues, clock: Clock) {
     this.#values = values;
     this.#clock = clock;
+    this.#supervisor = detectSupervisor(values["peer-cert-file"]);
     this.#presented = new PresentedCertificates(clock);
   }
 
@@ -54,10 +55,9 @@ export class Host implements HostSource {
 
   async describe(): Promise<DescribeResponse> {
     await this.readFiles();
-    this.#supervisor ??= detectSupervisor(this.#values["peer-cert-file"]);
     const settings = clusterSettings(new Map(Object.entries(this.#values)));
     return {
-      ...(await this.#supervisor),
+      ...this.#supervisor,
       dataDir: resolve(this.#values["data-dir"]),
       settings,
       ...this.settingsReport(),

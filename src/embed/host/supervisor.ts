@@ -1,5 +1,5 @@
 /** Detects what started this process, and would restart it. */
-import { readFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
 import type { DescribeResponse } from "../../wire/gen/quoratepb/host.ts";
 
 type Supervisor = Pick<DescribeResponse, "supervisor" | "unit">;
@@ -14,11 +14,19 @@ export interface ProcessFacts {
   readonly peerCertFile: string;
 }
 
-export async function detectSupervisor(peerCertFile: string): Promise<Supervisor> {
-  const read = (path: string): Promise<string> => readFile(path, "utf8").catch(() => "");
-  const [cgroups, hosts] = [await read("/proc/self/cgroup"), await read("/etc/hosts")];
+/** Reads files synchronously, so call it before the member serves. */
+export function detectSupervisor(peerCertFile: string): Supervisor {
+  const [cgroups, hosts] = ["/proc/self/cgroup", "/etc/hosts"].map(readOrEmpty);
   const { env: environment, pid, ppid: parentPid } = process;
   return supervisorOf({ environment, pid, parentPid, cgroups, hosts, peerCertFile });
+}
+
+function readOrEmpty(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch {
+    return "";
+  }
 }
 
 export function supervisorOf({ environment, pid, parentPid, cgroups, hosts, peerCertFile }: ProcessFacts): Supervisor {
