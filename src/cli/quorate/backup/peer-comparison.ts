@@ -38,7 +38,7 @@ export async function compareWithPeers(log: Logger, source: RemoteMember, copy: 
 async function compareAgain(log: Logger, source: RemoteMember, revision: number): Promise<Outcome> {
   const own = await hashUnlessCompacted(source.client, revision)
     .then((hash) => hash ?? currentHash(source))
-    .catch((error: unknown) => void log.warn("cannot hash the source of the backup again", { error }));
+    .catch((error: unknown) => log.warn("cannot hash the source of the backup again", { error }));
   if (own === undefined) return "compacted";
   const outcome = await compare(log, source, own);
   if (typeof outcome === "string") return outcome;
