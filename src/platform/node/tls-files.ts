@@ -220,8 +220,9 @@ async function prepare(material: TlsMaterial, systemRoots: () => readonly Certif
  * OpenSSL security levels for the local certificate, from strictest to weakest. Level 1 requires 1024-bit RSA keys and rejects
  * SHA-1 signatures. Go has no such requirement and leaves the decision to the remote end. Level 2, the default since
  * Node.js 24, would accept a certificate here and then fail each handshake if its CA has a 1024-bit key.
+ * BoringSSL, which Bun uses, has no levels and rejects the option.
  */
-const securityLevels = [":@SECLEVEL=1", ":@SECLEVEL=0"];
+const securityLevels = "boringssl" in process.versions ? [""] : [":@SECLEVEL=1", ":@SECLEVEL=0"];
 
 function secureContext(options: SecureContextOptions & { readonly ciphers: string }): SecureContext {
   let failure = new Error("no security level");
