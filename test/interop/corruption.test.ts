@@ -2,6 +2,7 @@
  * One of three members has its database altered on disk. quorate and upstream etcd each act as the checking leader and
  * as the corrupt member. The results of the checks and their effects must equal those in an all-upstream cluster.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, describe, expect, test } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { methods } from "../../src/client/methods.ts";
@@ -131,14 +132,16 @@ async function alteredCluster({
     for (let index = 0; index < 10; index++) await put(caller, `k/${index}`, "right");
   });
   await cluster.hashes();
-  // A mismatch in the first comparison with an upstream peer counts as a different history and isolates the peer.
+  // A mismatch in the first comparison with a peer counts as a different history and isolates the peer. A quorate peer is
+  // compared if it has not dialed back after 3 s, which is also how a restart at that moment appears.
+  await sleep(3_000);
   await eventually("the first comparisons have ended", () =>
     members.every((member) => countLines(member, "started comparing") === countLines(member, "stopped comparing")),
   );
   await altered.stop();
   await alter(altered);
   await cluster.start(altered, commandOf(kinds[isLeaderAltered ? 0 : 1]));
-  await cluster.moveLeader(leader);
+  await cluster.step("the first member becomes the leader", () => cluster!.moveLeader(leader));
   return { leader, altered };
 }
 
