@@ -39,12 +39,13 @@ export async function runInProcess(
     flush: () => undefined,
   };
   const previous = process.cwd();
-  process.chdir(directory);
+  // A test that has dropped its privileges may be unable to enter the checkout again.
+  if (directory !== previous) process.chdir(directory);
   try {
     const exit = await runCommandLine(program, args, terminal);
     return { exit, stdout: Buffer.concat(stdout), stderr: Buffer.concat(stderr) };
   } finally {
-    process.chdir(previous);
+    if (directory !== previous) process.chdir(previous);
   }
 }
 
