@@ -267,3 +267,23 @@ test("hints decide a search that is too large without them, and wrong hints chan
   expect(checkHistory({ operations, watches: [] }, { searchSteps: 2_000, hints })).toEqual(decided);
   expect(checkHistory({ operations: operations.slice(25), watches: [] }, { hints: hintsOf("x") })).toEqual(decided);
 });
+
+test.each([
+  { deleted: ["a", "b"], secondCall: 9, isValid: true },
+  { deleted: ["b", "a"], secondCall: 9, isValid: true },
+  { deleted: ["b", "a"], secondCall: 11, isValid: false },
+])("a watcher may see revocations in either order only if they overlap: %j", ({ deleted, secondCall, isValid }) => {
+  const ok = (kind: "leaseGrant" | "leaseRevoke"): Outcome => ({ kind: "ok", result: { kind, revision: 0 } });
+  const operations = [
+    operation(1, 0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 60 }, ok("leaseGrant")),
+    operation(1, 2, 3, { kind: "leaseGrant", lease: "2", ttlSeconds: 60 }, ok("leaseGrant")),
+    operation(1, 4, 5, put("a", "1", "1"), done(2)),
+    operation(1, 6, 7, put("b", "1", "2"), done(3)),
+    operation(1, 8, 10, { kind: "leaseRevoke", lease: "1" }, ok("leaseRevoke")),
+    operation(2, secondCall, 12, { kind: "leaseRevoke", lease: "2" }, ok("leaseRevoke")),
+  ];
+  const events = deleted.map((key, at) => ({ type: "delete" as const, key, modRevision: 4 + at }));
+  const messages = [{ kind: "events" as const, at: 13, revision: 5, events }];
+  const watches = [{ key: "a", end: "z", client: 3, watcher: 3, startRevision: 4, call: 0, messages }];
+  expect(checkHistory({ operations, watches }).violations).toHaveLength(isValid ? 0 : 1);
+});

@@ -265,7 +265,9 @@ class Search {
       outcome.kind === "unknown"
         ? step.events.length === 0 || this.#mayHaveCreated(this.#model.revision, step.events)
         : outcome.kind === "ok" && sameResult(step.result, outcome.result);
-    if (fits) return step;
+    // An acknowledged revocation names no revision, so only observations tell the order of two concurrent ones.
+    const isRevocation = outcome.kind === "ok" && request.kind === "leaseRevoke" && step.events.length > 0;
+    if (fits && (!isRevocation || this.#agreesWithSeen(step.events))) return step;
     step.undo();
     return undefined;
   }
