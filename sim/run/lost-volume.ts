@@ -36,6 +36,8 @@ export async function loseVolume(
   if (peers === "lagging") {
     for (const other of others.slice(0, minority)) isolate(other, lagMs);
     await world.sleep(lagMs - 1);
+    // Another fault may have corrupted a peer in the meantime.
+    if (!operator.canSurviveLoss) return;
   }
   const down = { up: [], oneDown: others.slice(-1), lagging: others.slice(minority), allDown: others }[peers];
   for (const one of [machine, ...down]) one.kill();

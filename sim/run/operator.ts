@@ -292,9 +292,13 @@ export class Operator {
     const { VALIDATE, ENABLE, CANCEL } = DowngradeRequest_DowngradeAction;
     const target = this.machines[0].flags.includes(version37Flag) ? "3.6.0" : "3.5.0";
     await set(VALIDATE, target);
-    await set(ENABLE, target);
-    await this.#parts.world.sleep(forMs);
-    await set(CANCEL, "");
+    try {
+      await set(ENABLE, target);
+      await this.#parts.world.sleep(forMs);
+    } finally {
+      // A request that timed out may have enabled it, and no member of this version can join until it is cancelled.
+      await set(CANCEL, "");
+    }
   }
 
   /** Takes a backup like `etcdctl snapshot save`, verifies it like `etcdutl snapshot status`, and restores it. */
