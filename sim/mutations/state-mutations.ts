@@ -60,10 +60,15 @@ export const stateMutations = {
   "stale-page": {
     description: "the page cache still serves the old contents of a rewritten page",
     hints: { faults: ["compact", "kill", "compareHashes"] },
-    install: () =>
-      wrap(PageCache.prototype, "add", function (this: PageCache, add, page) {
-        if (this.get(page.id) === undefined) add.call(this, page);
-      }),
+    install: () => {
+      const undos = [
+        wrap(PageCache.prototype, "remove", () => undefined),
+        wrap(PageCache.prototype, "add", function (this: PageCache, add, page) {
+          if (this.get(page.id) === undefined) add.call(this, page);
+        }),
+      ];
+      return () => undos.forEach((undo) => undo());
+    },
   },
   "lost-transaction-part": {
     description: "occasionally the last operation of a transaction is left out",

@@ -122,7 +122,8 @@ export class KvClient {
     }
     if (draw < 5) {
       const key = `leased-${random.below(leasedKeyCount)}`;
-      return { kind: "put", key, value: this.#value(), lease: this.#lease };
+      // A put without a lease detaches the key from its current one.
+      return draw === 1 ? this.#put(key) : { ...this.#put(key), lease: this.#lease };
     }
     const lease = this.#lease;
     if (draw < 9) return { kind: "leaseKeepAlive", lease };

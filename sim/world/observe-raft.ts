@@ -18,6 +18,8 @@ export function observeRaft(invariants: RaftInvariants): Undo {
   const appliedBy = new WeakMap<RawNode, number>();
   /** The ID of the node that produced each ConfState. */
   const owners = new WeakMap<ConfState, bigint>();
+  /** The last term in which each process campaigned. A candidate's vote for itself is never sent. */
+  const campaigns = new WeakMap<PeerTransport, number>();
   const undos = [
     wrap(RawNode.prototype, "ready", function (this: RawNode, ready) {
       const result = ready.call(this);
@@ -66,7 +68,10 @@ export function observeRaft(invariants: RaftInvariants): Undo {
     }),
     wrap(PeerTransport.prototype, "send", function (this: PeerTransport, send, messages) {
       for (const { type, reject, from, to, term } of messages) {
-        if (type === MessageType.VoteResp && !reject) invariants.voted(from, term, to);
+        if (type === MessageType.Vote) campaigns.set(this, term);
+        if (type !== MessageType.VoteResp || reject) continue;
+        if (campaigns.get(this) === term) invariants.voted(from, term, from);
+        invariants.voted(from, term, to);
       }
       send.call(this, messages);
     }),
