@@ -70,7 +70,7 @@ async function runOne(options: Options): Promise<number> {
   }
   if (result.violations.length === 0) {
     if (verbose) print(formatReport(plan, result, true));
-    return 0;
+    return isUndecided ? 1 : 0;
   }
   const deadline = performance.now() + options.shrinkMs;
   const shortest = await shrink(plan, result, (candidate) => runPlan(candidate, mutation, { verbose }), deadline);
@@ -104,9 +104,10 @@ async function runMany(options: Options): Promise<number> {
     },
     onSummary: (summary) => {
       summaries.push(summary);
-      if (summary.violations.length > 0) failures.push(summary);
       print(progressLine(summaries.length, summary, seeds, started, totalMs(summaries)));
-      if (summary.violations.length > 0 || summary.isUndecided) savePlanOf(summary);
+      if (summary.violations.length === 0 && !summary.isUndecided) return;
+      failures.push(summary);
+      savePlanOf(summary);
     },
     onLost: (task) => {
       lost.push(task);
@@ -123,7 +124,7 @@ async function runMany(options: Options): Promise<number> {
       `${summaries.filter(({ isUndecided }) => isUndecided).length} undecided, ${failures.length + lost.length} failed`,
   );
   for (const { seed, violations } of failures) {
-    print(`seed ${seed}: ${violations[0]}`);
+    print(`seed ${seed}: ${violations[0] ?? "the linearizability search is undecided"}`);
     print(
       `    npm run sim -- --seed ${seed} --minutes ${minutes}${members === undefined ? "" : ` --members ${members}`}`,
     );

@@ -7,7 +7,7 @@ import { isMutation, type MutationName } from "../mutations/mutations.ts";
 export const usage = `Usage: npm run sim -- [OPTIONS]
 
 Runs clusters of real members in simulated time, with faults drawn from a seed, and checks everything that clients and
-observers saw. Exit code 0: no violation; 1: a violation; 2: invalid options.
+observers saw. Exit code 0: no violation; 1: a violation, or an undecided search; 2: invalid options.
 
   --seed N            the first (or only) seed, or "random"; default 1
   --seeds COUNT       how many seeds, from --seed on; default 1. More than one run in worker processes,
