@@ -40,7 +40,8 @@ export class MixedRun {
     }
     try {
       for (const step of [...this.#plan.steps, { check: true } as const]) {
-        if ("call" in step) await this.#call(step);
+        if ("call" in step && this.#mayCompactAtZero(step)) await this.#call(step).then(() => this.#check());
+        else if ("call" in step) await this.#call(step);
         else if ("restart" in step) await this.#beginRestart(step);
         else if ("replace" in step) await this.#replace(step.replace);
         else if ("check" in step) await this.#check();
@@ -83,6 +84,15 @@ export class MixedRun {
     await this.#readSituation(proposer);
     // quorate's checks before a proposal must see the new situation.
     await Promise.all(available.map((other) => this.#catchUp(other)));
+  }
+
+  /**
+   * Upstream does not resume a compaction at revision 0 after a crash, so a check must commit it before the next kill.
+   * A negative relative revision may reach 0 before the request is sent.
+   */
+  #mayCompactAtZero(step: Call): boolean {
+    const session = this.#session;
+    return step.call === "KV/Compact" && session.compacted === 0 && session.compactionRevisionOf(step) <= 0;
   }
 
   #avoidances(step: Call, { program }: Member): Set<Avoidance> {
