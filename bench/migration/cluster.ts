@@ -13,7 +13,7 @@ import type { Job, Program } from "./job.ts";
 import { addressOf, learnerHost, onHost, voterHosts } from "./network.ts";
 
 const clientPort = 2379;
-const toolTimeoutMs = 300_000;
+const toolTimeoutMs = 600_000;
 
 export const clientUrlOf = (host: number): string => `https://${addressOf(host)}:${clientPort}`;
 export const peerUrlOf = (host: number): string => `https://${addressOf(host)}:2380`;

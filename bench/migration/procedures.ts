@@ -48,21 +48,10 @@ async function compareLearner(cluster: Cluster): Promise<void> {
   if (report.includes("differs from the voters'")) throw new Error(report);
 }
 
-/** The API servers compact five times as often as by default, so on a slow machine each attempt of the command can overlap a compaction. */
-async function saveBackup(cluster: Cluster, repetitions = 2): Promise<void> {
-  try {
-    await cluster.run(firstVoter, "quorate backup save --dir backups");
-  } catch (error) {
-    if (repetitions === 0 || !String(error).includes("was compacted during each of")) throw error;
-    console.log("  compactions made the backup fail; repeating it");
-    await saveBackup(cluster, repetitions - 1);
-  }
-}
-
 /** "Switch the binary". */
 export async function switchBinary(cluster: Cluster, program: Program): Promise<void> {
   await fillPageCache(cluster);
-  await saveBackup(cluster);
+  await cluster.run(firstVoter, "quorate backup save --dir backups");
   await cluster.run(firstVoter, "quorate preflight --dir backups");
   await restartInTurn(cluster, program);
 }

@@ -33,6 +33,11 @@ export interface SnapshotSource<Copy extends SnapshotCopy> {
   /** Replaces and fsyncs `part`. @param scratch - an empty directory. */
   take(part: string, scratch: string): Promise<Copy>;
   onMismatch?(): Promise<unknown>;
+  /**
+   * {@link take} verifies the member's checksum of the copy, and {@link compareWithPeers} detects a corrupt member even
+   * after a compaction. The last attempt then succeeds without the member's hash.
+   */
+  readonly toleratesCompaction?: boolean;
   /** @throws {Error} if a majority has another hash. */
   compareWithPeers(hash: KeyValueHash): Promise<void>;
   describe(): Promise<Pick<BackupMetadata, "clusterId" | "endpoint" | "peerUrls">>;
@@ -53,6 +58,8 @@ export interface SnapshotJob extends Pick<RetentionJob, "retention" | "schedule"
 
 export interface SavedBackup extends Published {
   readonly name: string;
+  /** False if compactions prevented the comparison of the copy's HashKV with the member's. */
+  readonly wasCompared: boolean;
 }
 
 /** A concurrent compaction makes the hashes incomparable, and the backup is retried. */
@@ -78,7 +85,7 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
   for (const path of tempFiles) await disk.removeAsync(path, { recursive: true });
   await removeStaleTempFiles(host, directory, clock.now());
   try {
-    const { taken, hash } = await takeVerified(host, source, part, scratch);
+    const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
     await source.compareWithPeers(hash);
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();
@@ -97,7 +104,7 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
       ...member,
       ...(job.isUnconfirmed === true && { unconfirmed: true }),
     };
-    return { taken, ...(await publish(host, job, isEncrypted ? encrypted : part, facts)) };
+    return { taken, wasCompared, ...(await publish(host, job, isEncrypted ? encrypted : part, facts)) };
   } finally {
     for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
@@ -108,13 +115,14 @@ async function takeVerified<Copy extends SnapshotCopy>(
   source: SnapshotSource<Copy>,
   part: string,
   scratch: string,
-): Promise<{ readonly taken: Copy; readonly hash: KeyValueHash }> {
+): Promise<{ readonly taken: Copy; readonly hash: KeyValueHash; readonly wasCompared: boolean }> {
+  const ownLog = log.withCaller("backup/snapshot-pipeline.ts");
   for (let attempt = 1; ; attempt++) {
     await disk.makeDirectoryAsync(scratch);
     const taken = await source.take(part, scratch);
     const { copy, original } = taken;
     if (copy.hashRevision === original?.revision && copy.compactRevision === original.compactRevision) {
-      if (copy.hash === original.hash) return { taken, hash: original };
+      if (copy.hash === original.hash) return { taken, hash: original, wasCompared: true };
       await source.onMismatch?.();
       throw new Error(
         `the restored copy differs from ${source.name}: HashKV at revision ${original.revision} is ${copy.hash} in ` +
@@ -122,13 +130,13 @@ async function takeVerified<Copy extends SnapshotCopy>(
       );
     }
     if (attempt === attemptsMax) {
-      throw new Error(
-        `${source.name} was compacted during each of ${attemptsMax} attempts; the hashes could not be compared`,
-      );
+      const reason = `${source.name} was compacted during each of ${attemptsMax} attempts; the hashes could not be compared`;
+      if (source.toleratesCompaction !== true) throw new Error(reason);
+      ownLog.warn("the copy is verified only by its checksum and a test restore", { reason });
+      const hash = { hash: copy.hash, revision: copy.hashRevision, compactRevision: copy.compactRevision };
+      return { taken, hash, wasCompared: false };
     }
-    log
-      .withCaller("backup/snapshot-pipeline.ts")
-      .warn("the store was compacted during the backup; retrying", { attempt });
+    ownLog.warn("the store was compacted during the backup; retrying", { attempt });
   }
 }
 
@@ -137,7 +145,7 @@ async function publish(
   job: SnapshotJob,
   path: string,
   facts: BackupMetadata,
-): Promise<SavedBackup> {
+): Promise<Omit<SavedBackup, "wasCompared">> {
   const { disk, log } = host;
   const { directory, bucket } = job;
   const name = await unusedName(host, directory, facts);

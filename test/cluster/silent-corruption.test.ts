@@ -271,6 +271,23 @@ test.each(["fails", "is transient"])(
   },
 );
 
+test.each([-1, 1].flatMap((offset) => ["m1", "m2"].map((corrupt) => ({ offset, corrupt }))))(
+  "`backup save` of m1 with $corrupt corrupt keeps its verdict if every attempt overlaps a compaction at offset $offset",
+  async ({ offset, corrupt }) => {
+    await start();
+    flip(corrupt);
+    const { backend } = member("m1");
+    const snapshot = backend.snapshot.bind(backend);
+    const spy = vi.spyOn(backend, "snapshot").mockImplementation(async () => {
+      const image = await snapshot();
+      await writeAndCompact(offset);
+      return image;
+    });
+    expect(await backUp().then(() => "saved", String)).toContain(corrupt === "m1" ? "is corrupt" : "saved");
+    expect(spy).toHaveBeenCalledTimes(3);
+  },
+);
+
 test("`backup save` starts over after a compaction beyond its revision", async () => {
   await start();
   const { backend } = member("m1");

@@ -59,6 +59,7 @@ function remoteSource(host: RestoreHost, options: SaveOptions): SnapshotSource<S
   return {
     name: endpoint,
     id: String(process.pid),
+    toleratesCompaction: true,
     async take(part, scratch) {
       await download(host, options, part);
       const copy = await drill(host, part, join(scratch, "drill"));
