@@ -19,7 +19,7 @@ export interface BackupMetadata {
   /** RFC 3339, UTC. */
   readonly createdAt: string;
   readonly revision: number;
-  /** HashKV at that revision, on which the member and the restored copy agreed. */
+  /** HashKV of the restored copy at that revision. */
   readonly hash: number;
   readonly compactRevision: number;
   /** File size in bytes. */
@@ -27,7 +27,7 @@ export interface BackupMetadata {
   readonly sha256: string;
   /** Empty when the file is not encrypted. */
   readonly recipients: readonly string[];
-  /** When a copy was restored and compared. */
+  /** When a copy was restored. */
   readonly verifiedAt: string;
   readonly endpoint: string;
   /** The peer URLs of all members; see repository/deployment.ts. */

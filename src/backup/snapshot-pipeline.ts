@@ -39,7 +39,7 @@ export interface SnapshotSource<Copy extends SnapshotCopy> {
    */
   readonly toleratesCompaction?: boolean;
   /** @throws {Error} if a majority has another hash. */
-  compareWithPeers(hash: KeyValueHash): Promise<void>;
+  compareWithPeers(hash: KeyValueHash): Promise<"interrupted" | void>;
   describe(): Promise<Pick<BackupMetadata, "clusterId" | "endpoint" | "peerUrls">>;
   encrypt(files: { readonly source: string; readonly target: string }): Promise<FileDigest>;
 }
@@ -86,7 +86,9 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
   await removeStaleTempFiles(host, directory, clock.now());
   try {
     const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
-    await source.compareWithPeers(hash);
+    const keepsAll = (await source.compareWithPeers(hash)) === "interrupted" && !wasCompared;
+    if (keepsAll) log.warn("no hash comparison completed, so the retention limits are not applied");
+    const retention = keepsAll ? { count: 0, ageMs: 0 } : job.retention;
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();
     const isEncrypted = recipients.length > 0;
@@ -104,7 +106,11 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
       ...member,
       ...(job.isUnconfirmed === true && { unconfirmed: true }),
     };
-    return { taken, wasCompared, ...(await publish(host, job, isEncrypted ? encrypted : part, facts)) };
+    return {
+      taken,
+      wasCompared,
+      ...(await publish(host, { ...job, retention }, isEncrypted ? encrypted : part, facts)),
+    };
   } finally {
     for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
@@ -131,7 +137,8 @@ async function takeVerified<Copy extends SnapshotCopy>(
     }
     if (attempt === attemptsMax) {
       const reason = `${source.name} was compacted during each of ${attemptsMax} attempts; the hashes could not be compared`;
-      if (source.toleratesCompaction !== true) throw new Error(reason);
+      const wasCompacted = original === undefined || original.compactRevision > copy.compactRevision;
+      if (source.toleratesCompaction !== true || !wasCompacted) throw new Error(reason);
       ownLog.warn("the copy is verified only by its checksum and a test restore", { reason });
       const hash = { hash: copy.hash, revision: copy.hashRevision, compactRevision: copy.compactRevision };
       return { taken, hash, wasCompared: false };

@@ -54,7 +54,7 @@ function destroyMetaPages(name: string): void {
   file.close();
 }
 
-async function backUp(beforeEachPeer?: () => Promise<void>): Promise<void> {
+async function backUp(beforeEachPeer?: () => Promise<void>): ReturnType<typeof saveBackup> {
   const access = fleet.access("m1");
   const { endpoints, timeoutMs } = access;
   const connect = async (urls: readonly string[]) => {
@@ -63,7 +63,7 @@ async function backUp(beforeEachPeer?: () => Promise<void>): Promise<void> {
   };
   const source = { client: await access.connect(endpoints), endpoint: endpoints[0], connect, timeoutMs };
   const target = { directory: "/backups", recipients: [], retention: { count: 1, ageMs: 0 } };
-  await fleet.run(saveBackup(fleet.machine("m1").platform!, { ...source, ...target }));
+  return fleet.run(saveBackup(fleet.machine("m1").platform!, { ...source, ...target }));
 }
 
 /** @param offset - of the compaction from the current revision. */
@@ -74,6 +74,16 @@ async function writeAndCompact(offset: number): Promise<void> {
   const client = await connect(endpoints);
   await client.call(methods.compact, { revision, physical: true }).finally(() => client.close());
   await put(member("m1"), "after", "compaction");
+}
+
+function compactAfterEachSnapshot(offset: number) {
+  const { backend } = member("m1");
+  const snapshot = backend.snapshot.bind(backend);
+  return vi.spyOn(backend, "snapshot").mockImplementation(async () => {
+    const image = await snapshot();
+    await writeAndCompact(offset);
+    return image;
+  });
 }
 
 async function until(condition: () => boolean): Promise<void> {
@@ -276,17 +286,19 @@ test.each([-1, 1].flatMap((offset) => ["m1", "m2"].map((corrupt) => ({ offset, c
   async ({ offset, corrupt }) => {
     await start();
     flip(corrupt);
-    const { backend } = member("m1");
-    const snapshot = backend.snapshot.bind(backend);
-    const spy = vi.spyOn(backend, "snapshot").mockImplementation(async () => {
-      const image = await snapshot();
-      await writeAndCompact(offset);
-      return image;
-    });
+    const spy = compactAfterEachSnapshot(offset);
     expect(await backUp().then(() => "saved", String)).toContain(corrupt === "m1" ? "is corrupt" : "saved");
     expect(spy).toHaveBeenCalledTimes(3);
   },
 );
+
+test("`backup save` removes older backups only if a hash comparison has completed", async () => {
+  await start();
+  expect(await backUp()).toMatchObject({ wasCompared: true });
+  compactAfterEachSnapshot(1);
+  expect(await backUp(() => writeAndCompact(1))).toMatchObject({ wasCompared: false, removed: [] });
+  expect((await backUp()).removed).toHaveLength(2);
+});
 
 test("`backup save` starts over after a compaction beyond its revision", async () => {
   await start();

@@ -28,7 +28,8 @@ export const backupCommand: Command = {
       summary: "Saves a snapshot of one member, restores a copy and compares the copy with the member",
       description:
         "The file gets its final name only after the HashKV of the restored copy has matched the member's, and has been " +
-        "compared with its peers', unless compactions prevent that. Older backups are removed only then.",
+        "compared with its peers'. Older backups are removed only then. If compactions prevent one comparison, the other " +
+        "suffices; if they prevent both, the backup is saved without applying the retention limits.",
       example: "quorate backup save --endpoints https://10.0.0.1:2379 --dir /var/backups/etcd --keep 24",
       exitCodes: { 1: "No verified backup was saved." },
       ignoresOtherFormats: true,
@@ -93,7 +94,7 @@ async function save(invocation: Invocation): Promise<void> {
       return withScratch(flags.text("scratch-dir"), (directory) => saveTo(directory, store));
     });
   const { name, facts, removed, wasCompared } = await (location.kind === "s3" ? upload() : saveTo(location.path));
-  if (wantsJson(flags)) return terminal.output.write(`${JSON.stringify({ name, ...facts, removed })}\n`);
+  if (wantsJson(flags)) return terminal.output.write(`${JSON.stringify({ name, ...facts, removed, wasCompared })}\n`);
   const encrypted = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.length} recipient(s)`;
   const comparison = wasCompared ? "matching the member" : "but compactions prevented a comparison with the member";
   terminal.output.write(

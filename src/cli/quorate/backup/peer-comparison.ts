@@ -23,18 +23,24 @@ type Outcome = "done" | "compacted" | { readonly corruptAt: number };
 const advice = "compare `etcdctl endpoint hashkv --cluster`";
 
 /** Unreachable peers are skipped. @throws {Error} if a majority has another hash. */
-export async function compareWithPeers(log: Logger, source: RemoteMember, copy: KeyValueHash): Promise<void> {
+export async function compareWithPeers(
+  log: Logger,
+  source: RemoteMember,
+  copy: KeyValueHash,
+): Promise<"interrupted" | void> {
   let outcome = await compare(log, source, copy);
   if (outcome === "compacted") outcome = await compareAgain(log, source, copy.revision);
-  if (outcome === "compacted")
+  if (outcome === "compacted") {
     log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
-  if (typeof outcome === "string") return;
+    return "interrupted";
+  }
+  if (outcome === "done") return;
   throw new Error(
     `${source.endpoint} is corrupt: its HashKV at revision ${outcome.corruptAt} differs from that of a majority; back up another member, and ${advice}`,
   );
 }
 
-/** The copy equals its source, which can still be compared after a compaction. The next one is a whole interval away. */
+/** The copy equals its source, which can still be compared after a compaction. */
 async function compareAgain(log: Logger, source: RemoteMember, revision: number): Promise<Outcome> {
   const own = await hashUnlessCompacted(source.client, revision)
     .then((hash) => hash ?? currentHash(source))
