@@ -15,7 +15,7 @@ import type { OptionsOf } from "../scenarios.ts";
 import { UsageError } from "../usage-error.ts";
 import type { Job, Program, Result, StepResult } from "./job.ts";
 
-const runTimeoutMs = 30 * 60_000;
+const runTimeoutMs = 60 * 60_000;
 const violationsShown = 20;
 const columns: Record<keyof StepResult, string> = {
   name: "Step",
