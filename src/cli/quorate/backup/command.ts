@@ -94,7 +94,10 @@ async function save(invocation: Invocation): Promise<void> {
       return withScratch(flags.text("scratch-dir"), (directory) => saveTo(directory, store));
     });
   const { name, facts, removed, wasCompared } = await (location.kind === "s3" ? upload() : saveTo(location.path));
-  if (wantsJson(flags)) return terminal.output.write(`${JSON.stringify({ name, ...facts, removed, wasCompared })}\n`);
+  if (wantsJson(flags))
+    return terminal.output.write(
+      `${JSON.stringify({ name, ...facts, removed, ...(!wasCompared && { wasCompared }) })}\n`,
+    );
   const encrypted = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.length} recipient(s)`;
   const comparison = wasCompared ? "matching the member" : "but compactions prevented a comparison with the member";
   terminal.output.write(
