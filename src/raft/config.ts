@@ -41,6 +41,11 @@ export interface RaftConfig {
   inflightCountMax: number;
   /** Maximum payload bytes in flight to one follower, at least `messageBytesMax`. Default: no limit. */
   inflightBytesMax?: number;
+  /**
+   * A probe that is repeated after a heartbeat response has no entries. Each linearizable read causes a heartbeat, so a follower
+   * that is slow to acknowledge could otherwise be sent `messageBytesMax` per read. Default false, as in etcd-io/raft.
+   */
+  emptyRepeatedProbes?: boolean;
   /** A leader that does not hear from a quorum within the election timeout steps down. Default false. */
   checkQuorum?: boolean;
   /**
@@ -80,6 +85,7 @@ export function completeConfig(config: RaftConfig): CompleteConfig {
     applyingBytesMax: config.applyingBytesMax ?? config.messageBytesMax,
     uncommittedBytesMax: config.uncommittedBytesMax ?? Infinity,
     inflightBytesMax: config.inflightBytesMax ?? Infinity,
+    emptyRepeatedProbes: config.emptyRepeatedProbes ?? false,
     checkQuorum: config.checkQuorum ?? false,
     preVote: config.preVote ?? false,
     readOnly: config.readOnly ?? "safe",

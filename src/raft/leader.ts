@@ -14,6 +14,7 @@ import {
   broadcastHeartbeat,
   broadcastHeartbeatFor,
   maybeSendAppend,
+  repeatProbe,
   sendAppend,
   sendTimeoutNow,
 } from "./replication.ts";
@@ -270,9 +271,13 @@ function resumeReplication(raft: Raft, member: Progress, index: number): void {
 
 function handleHeartbeatResponse(raft: Raft, member: Progress, message: Message): void {
   member.recentActive = true;
-  member.appendsPaused = false;
-  // Send an append to a probed follower even if it is up to date: the response returns it to `replicate`.
-  if (member.match < raft.log.lastIndex() || member.state === "probe") sendAppend(raft, member);
+  if (raft.config.emptyRepeatedProbes && member.state === "probe" && member.appendsPaused) {
+    repeatProbe(raft, member);
+  } else {
+    member.appendsPaused = false;
+    // Send an append to a probed follower even if it is up to date: the response returns it to `replicate`.
+    if (member.match < raft.log.lastIndex() || member.state === "probe") sendAppend(raft, member);
+  }
 
   if (raft.config.readOnly !== "safe" || message.context.length === 0) return;
   const acks = raft.readOnly.acknowledge(member.id, message.context);

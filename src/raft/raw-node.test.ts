@@ -77,6 +77,28 @@ test("a leader ignores an acknowledgement beyond its last index", () => {
   expect(node.committed).toBe(6);
 });
 
+test("a probed follower gets entries once, however many heartbeats it responds to, and recovers from their loss", () => {
+  const storage = storageWith([1n, 2n]);
+  const node = new RawNode(configWith(storage, { emptyRepeatedProbes: true }));
+  /** The number of entries in each append that results. */
+  const respond = (type: MessageType, index = 0): number[] => {
+    node.step({ ...createMessage(type, 1n), from: 2n, term: node.term, index });
+    const messages = drain(node, storage).flatMap((ready) => ready.messages);
+    return messages.filter((message) => message.type === MessageType.App).map(({ entries }) => entries.length);
+  };
+  node.campaign();
+  drain(node, storage);
+  expect(respond(MessageType.VoteResp)).toEqual([1]);
+  for (let round = 0; round < 3; round++) {
+    node.propose(text("a"));
+    expect(respond(MessageType.HeartbeatResp)).toEqual([0]);
+  }
+  expect(respond(MessageType.AppResp, 5)).toEqual([4]);
+  expect(respond(MessageType.AppResp, 5)).toEqual([]);
+  respond(MessageType.AppResp, 9);
+  expect(node.committed).toBe(9);
+});
+
 test("a single voter confirms a read only after it has committed an entry of its term", () => {
   const storage = storageWith([1n]);
   // Acknowledged before a crash that lost the commit index.

@@ -2,7 +2,6 @@
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { createMessage, isEmptySnapshot, MessageType } from "../wire/raft/types.ts";
-import type { Entry } from "../wire/raft/types.ts";
 import { describeProgress, hex } from "./describe.ts";
 import { payloadSize } from "./entries.ts";
 import type { Progress } from "./progress.ts";
@@ -26,16 +25,23 @@ export function sendAppend(raft: Raft, member: Progress): void {
  */
 export function maybeSendAppend(raft: Raft, member: Progress, ifEmpty: boolean): boolean {
   if (member.paused) return false;
+  // With a full window, an empty append is still sent occasionally. If all in-flight appends are lost, its response
+  // restarts replication.
+  const hasRoom = member.state !== "replicate" || !member.inflights.full;
+  return maybeSend(raft, member, hasRoom, ifEmpty);
+}
+
+/** Repeats a probe without its entries. The follower stays paused until it responds to either. */
+export function repeatProbe(raft: Raft, member: Progress): void {
+  maybeSend(raft, member, false, true);
+}
+
+function maybeSend(raft: Raft, member: Progress, withEntries: boolean, ifEmpty: boolean): boolean {
   const previous = member.next - 1;
   const previousTerm = raft.log.term(previous);
   if (previousTerm === undefined) return maybeSendSnapshot(raft, member);
 
-  // With a full window, an empty append is still sent occasionally. If all in-flight appends are lost, its response
-  // restarts replication.
-  let entries: Entry[] | undefined = [];
-  if (member.state !== "replicate" || !member.inflights.full) {
-    entries = raft.log.entries(member.next, raft.config.messageBytesMax);
-  }
+  const entries = withEntries ? raft.log.entries(member.next, raft.config.messageBytesMax) : [];
   if ((entries === undefined || entries.length === 0) && !ifEmpty) return false;
   if (entries === undefined) return maybeSendSnapshot(raft, member);
 

@@ -39,6 +39,7 @@ interface Features {
   preVote: boolean;
   checkQuorum: boolean;
   small: boolean;
+  emptyProbes?: boolean;
 }
 
 class SimNode {
@@ -92,6 +93,7 @@ class Cluster {
       messageBytesMax: this.#features.small ? 20 : Infinity,
       inflightCountMax: this.#features.small ? 2 : 256,
       applyingBytesMax: this.#features.small ? 30 : Infinity,
+      emptyRepeatedProbes: this.#features.emptyProbes === true,
       stepDownOnRemoval: true,
     });
   }
@@ -284,7 +286,7 @@ test.each(Array.from({ length: 32 }, (_, seed) => seed))(
   "the safety properties hold for the schedule of seed %i",
   (seed) => {
     const bit = (position: number): boolean => ((seed >> position) & 1) === 1;
-    runSchedule(seed, { async: bit(0), preVote: bit(1), checkQuorum: bit(2), small: bit(3) });
+    runSchedule(seed, { async: bit(0), preVote: bit(1), checkQuorum: bit(2), small: bit(3), emptyProbes: bit(4) });
   },
 );
 

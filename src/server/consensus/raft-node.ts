@@ -35,6 +35,7 @@ export function createRaftNode({ config, memberId, storage, random, log }: RaftN
     asyncStorageWrites: true,
     messageBytesMax: MESSAGE_BYTES_MAX,
     inflightCountMax: INFLIGHT_MESSAGES_MAX,
+    emptyRepeatedProbes: true,
     checkQuorum: true,
     preVote: config.preVote,
   });
