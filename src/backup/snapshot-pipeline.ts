@@ -24,6 +24,9 @@ export interface SnapshotCopy {
   readonly digest: () => Promise<FileDigest>;
 }
 
+/** No hash has a majority, and a peer has another one (`disputed`) or compactions ended the comparison (`interrupted`). */
+export type InconclusiveComparison = "disputed" | "interrupted";
+
 /** A member in this process, or one that a client reaches. */
 export interface SnapshotSource<Copy extends SnapshotCopy> {
   /** For messages. */
@@ -39,7 +42,7 @@ export interface SnapshotSource<Copy extends SnapshotCopy> {
    */
   readonly toleratesCompaction?: boolean;
   /** @throws {Error} if a majority has another hash. */
-  compareWithPeers(hash: KeyValueHash): Promise<"interrupted" | void>;
+  compareWithPeers(hash: KeyValueHash): Promise<InconclusiveComparison | void>;
   describe(): Promise<Pick<BackupMetadata, "clusterId" | "endpoint" | "peerUrls">>;
   encrypt(files: { readonly source: string; readonly target: string }): Promise<FileDigest>;
 }
@@ -86,8 +89,10 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
   await removeStaleTempFiles(host, directory, clock.now());
   try {
     const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
-    const keepsAll = (await source.compareWithPeers(hash)) === "interrupted" && !wasCompared;
-    if (keepsAll) log.warn("no hash comparison completed, so the retention limits are not applied");
+    const comparison = await source.compareWithPeers(hash);
+    const keepsAll = comparison === "disputed" || (comparison === "interrupted" && !wasCompared);
+    if (keepsAll)
+      log.warn("the peers did not confirm the backup, so the retention limits are not applied", { comparison });
     const retention = keepsAll ? { count: 0, ageMs: 0 } : job.retention;
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();

@@ -300,6 +300,32 @@ test("`backup save` removes older backups only if a hash comparison has complete
   expect((await backUp()).removed).toHaveLength(2);
 });
 
+test("`backup save` keeps older backups if a compaction removes the value that a peer disputed", async () => {
+  await start();
+  await backUp();
+  flip("m1");
+  let asked = 0;
+  const { removed } = await backUp(async () => {
+    if (++asked !== 2) return;
+    await put(member("m1"), "pay", "new");
+    await writeAndCompact(1);
+  });
+  expect(removed).toEqual([]);
+});
+
+test.each([false, true])(
+  "`backup save` keeps older backups if the only peer differs; compactions: %s",
+  async (compacts) => {
+    await start();
+    await backUp();
+    fleet.kill("m3");
+    if (compacts) compactAfterEachSnapshot(1);
+    expect((await backUp()).removed).toHaveLength(1);
+    flip("m1");
+    expect((await backUp()).removed).toEqual([]);
+  },
+);
+
 test("`backup save` starts over after a compaction beyond its revision", async () => {
   await start();
   const { backend } = member("m1");

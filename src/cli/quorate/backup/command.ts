@@ -28,8 +28,8 @@ export const backupCommand: Command = {
       summary: "Saves a snapshot of one member, restores a copy and compares the copy with the member",
       description:
         "The file gets its final name only after the HashKV of the restored copy has matched the member's, and has been " +
-        "compared with its peers'. Older backups are removed only then. If compactions prevent one comparison, the other " +
-        "suffices; if they prevent both, the backup is saved without applying the retention limits.",
+        "compared with its peers'. Older backups are removed only then. If compactions prevent both comparisons, or a " +
+        "peer's hash differs and none has a majority, the backup is saved without applying the retention limits.",
       example: "quorate backup save --endpoints https://10.0.0.1:2379 --dir /var/backups/etcd --keep 24",
       exitCodes: { 1: "No verified backup was saved." },
       ignoresOtherFormats: true,

@@ -1,4 +1,5 @@
 /** The source of `backup save` hashes the file that it sent, so only its peers can reveal corruption on its disk. */
+import type { InconclusiveComparison } from "../../../backup/snapshot-pipeline.ts";
 import { memberVerdict, sufficientWitnesses } from "../../../base/corruption-verdicts.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Client } from "../../../client/tools/client.ts";
@@ -18,7 +19,14 @@ export interface RemoteMember {
   readonly timeoutMs: number;
 }
 
-type Outcome = "done" | "compacted" | { readonly corruptAt: number };
+interface Outcome {
+  /** The revision at which a majority has another hash. */
+  readonly corruptAt?: number;
+  /** A compaction ended the comparison before any hash had a majority. */
+  readonly isInterrupted?: boolean;
+  /** A peer has another hash, and no hash has a majority. */
+  readonly isDisputed?: boolean;
+}
 
 const advice = "compare `etcdctl endpoint hashkv --cluster`";
 
@@ -27,17 +35,18 @@ export async function compareWithPeers(
   log: Logger,
   source: RemoteMember,
   copy: KeyValueHash,
-): Promise<"interrupted" | void> {
-  let outcome = await compare(log, source, copy);
-  if (outcome === "compacted") outcome = await compareAgain(log, source, copy.revision);
-  if (outcome === "compacted") {
-    log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
-    return "interrupted";
-  }
-  if (outcome === "done") return;
-  throw new Error(
-    `${source.endpoint} is corrupt: its HashKV at revision ${outcome.corruptAt} differs from that of a majority; back up another member, and ${advice}`,
-  );
+): Promise<InconclusiveComparison | void> {
+  const first = await compare(log, source, copy);
+  const last = first.isInterrupted ? await compareAgain(log, source, copy.revision) : first;
+  if (last.corruptAt !== undefined)
+    throw new Error(
+      `${source.endpoint} is corrupt: its HashKV at revision ${last.corruptAt} differs from that of a majority; back up another member, and ${advice}`,
+    );
+  // The second comparison cannot clear the copy: the compaction may have removed the corrupt value from the source.
+  if (first.isDisputed || last.isDisputed) return "disputed";
+  if (!last.isInterrupted) return;
+  log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
+  return "interrupted";
 }
 
 /** The copy equals its source, which can still be compared after a compaction. */
@@ -45,12 +54,12 @@ async function compareAgain(log: Logger, source: RemoteMember, revision: number)
   const own = await hashUnlessCompacted(source.client, revision)
     .then((hash) => hash ?? currentHash(source))
     .catch((error: unknown) => log.warn("cannot hash the source of the backup again", { error }));
-  if (own === undefined) return "compacted";
+  if (own === undefined) return { isInterrupted: true };
   const outcome = await compare(log, source, own);
-  if (typeof outcome === "string") return outcome;
+  if (outcome.corruptAt === undefined) return outcome;
   // Without live keys, upstream's hash changes with the progress of a compaction.
   const later = await hashUnlessCompacted(source.client, own.revision);
-  return later?.compactRevision === own.compactRevision && later.hash !== own.hash ? "compacted" : outcome;
+  return later?.compactRevision === own.compactRevision && later.hash !== own.hash ? { isInterrupted: true } : outcome;
 }
 
 export async function hashUnlessCompacted(client: Client, revision: number): Promise<KeyValueHash | undefined> {
@@ -97,7 +106,7 @@ async function compare(log: Logger, source: RemoteMember, own: KeyValueHash): Pr
   });
   if (verdict === "peers") return { corruptAt: own.revision };
   if (differing.length > 0) log.warn("the members' data differs", { revision: own.revision, advice });
-  return wasCompacted && verdict === "none" ? "compacted" : "done";
+  return verdict === "local" ? {} : { isInterrupted: wasCompacted, isDisputed: differing.length > 0 };
 }
 
 async function hashOfPeer(
