@@ -99,6 +99,21 @@ test("a probed follower gets entries once, however many heartbeats it responds t
   expect(node.committed).toBe(9);
 });
 
+test("a follower that acknowledges a repeated probe's entries is sent the commit index at once", () => {
+  const storage = storageWith([1n, 2n, 3n]);
+  const node = new RawNode(configWith(storage, { emptyRepeatedProbes: true }));
+  const respond = (from: bigint, type: MessageType, index = 0): Message[] => {
+    node.step({ ...createMessage(type, 1n), from, term: node.term, index });
+    return drain(node, storage).flatMap((ready) => ready.messages);
+  };
+  node.campaign();
+  drain(node, storage);
+  respond(2n, MessageType.VoteResp);
+  respond(2n, MessageType.AppResp, 6);
+  respond(3n, MessageType.HeartbeatResp);
+  expect(respond(3n, MessageType.AppResp, 6)).toMatchObject([{ to: 3n, index: 6, commit: 6 }]);
+});
+
 test("a single voter confirms a read only after it has committed an entry of its term", () => {
   const storage = storageWith([1n]);
   // Acknowledged before a crash that lost the commit index.

@@ -34,6 +34,8 @@ export function maybeSendAppend(raft: Raft, member: Progress, ifEmpty: boolean):
 /** Repeats a probe without its entries. The follower stays paused until it responds to either. */
 export function repeatProbe(raft: Raft, member: Progress): void {
   maybeSend(raft, member, false, true);
+  // The follower can commit only up to the probed index, so it needs the commit index again once it acknowledges the entries.
+  member.sentCommit(Math.min(raft.log.committed, member.next - 1));
 }
 
 function maybeSend(raft: Raft, member: Progress, withEntries: boolean, ifEmpty: boolean): boolean {
