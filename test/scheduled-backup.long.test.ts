@@ -205,6 +205,14 @@ test("a copy whose hash differs from the member's is discarded", async () => {
   expect(backups()).toEqual([]);
 });
 
+test("a disputed backup replaces no older one, but one that a majority confirms does", async () => {
+  const keepOne = job({ retention: { count: 1, ageMs: 0 } });
+  await takeBackup(keepOne);
+  vi.spyOn(member.integrity, "compare").mockResolvedValueOnce("disputed").mockResolvedValueOnce("confirmed");
+  expect((await takeBackup(keepOne)).removed).toEqual([]);
+  expect((await takeBackup(keepOne)).removed).toHaveLength(2);
+});
+
 test("no backup is started without enough free space", async () => {
   vi.spyOn(member.platform.disk, "volume").mockResolvedValue({ freeBytes: 1 << 20, totalBytes: 1 << 30 });
   await expect(takeBackup(job())).rejects.toThrow(

@@ -63,6 +63,8 @@ export interface SavedBackup extends Published {
   readonly name: string;
   /** False if compactions prevented the comparison of the copy's HashKV with the member's. */
   readonly wasCompared: boolean;
+  /** A peer has another hash, and none has a majority. */
+  readonly isDisputed: boolean;
 }
 
 /** A concurrent compaction makes the hashes incomparable, and the backup is retried. */
@@ -90,7 +92,8 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
   try {
     const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
     const comparison = await source.compareWithPeers(hash);
-    const keepsAll = comparison === "disputed" || (comparison === "interrupted" && !wasCompared);
+    const isDisputed = comparison === "disputed";
+    const keepsAll = isDisputed || (comparison === "interrupted" && !wasCompared);
     if (keepsAll)
       log.warn("the peers did not confirm the backup, so the retention limits are not applied", { comparison });
     const retention = keepsAll ? { count: 0, ageMs: 0 } : job.retention;
@@ -114,6 +117,7 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
     return {
       taken,
       wasCompared,
+      isDisputed,
       ...(await publish(host, { ...job, retention }, isEncrypted ? encrypted : part, facts)),
     };
   } finally {
@@ -157,7 +161,7 @@ async function publish(
   job: SnapshotJob,
   path: string,
   facts: BackupMetadata,
-): Promise<Omit<SavedBackup, "wasCompared">> {
+): Promise<Omit<SavedBackup, "wasCompared" | "isDisputed">> {
   const { disk, log } = host;
   const { directory, bucket } = job;
   const name = await unusedName(host, directory, facts);

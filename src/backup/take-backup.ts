@@ -171,9 +171,10 @@ async function encryptWithoutChild(
 }
 
 /** Detects corruption in pages that the member has not cached. The backup is kept unless a majority has a different hash. */
-async function compareWithPeers({ integrity }: Member, hash: KeyValueHash): Promise<void> {
+async function compareWithPeers({ integrity }: Member, hash: KeyValueHash): Promise<"disputed" | void> {
   const outcome = await integrity.compare(hash);
   if (outcome !== "undisputed") await integrity.check();
+  if (outcome === "disputed") return outcome;
   if (outcome === "outvoted")
     throw new Error(
       `HashKV of the restored copy at revision ${hash.revision} differs from that of a majority of the members`,

@@ -134,9 +134,11 @@ test("the hash of a backup is compared with the peers", async () => {
     );
   expect(await compare("m2")).toBe("undisputed");
   flip("m2");
-  expect([await compare("m2"), await compare("m3")]).toEqual(["outvoted", "disputed"]);
+  expect([await compare("m2"), await compare("m3")]).toEqual(["outvoted", "confirmed"]);
   await fleet.run(member("m3").integrity.check());
   await until(() => alarms("m1").includes(member("m2").memberId));
+  fleet.kill("m1");
+  expect(await compare("m2")).toBe("disputed");
 });
 
 test.each([
@@ -322,7 +324,7 @@ test.each([false, true])(
     if (compacts) compactAfterEachSnapshot(1);
     expect((await backUp()).removed).toHaveLength(1);
     flip("m1");
-    expect((await backUp()).removed).toEqual([]);
+    expect(await backUp()).toMatchObject({ isDisputed: true, removed: [] });
   },
 );
 

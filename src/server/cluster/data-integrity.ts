@@ -27,10 +27,10 @@ export class MemberIntegrity implements DataIntegrity {
     return this.#parts.isolatedMemberIds();
   }
 
-  async compare(hash: KeyValueHash): Promise<"undisputed" | "disputed" | "outvoted"> {
+  async compare(hash: KeyValueHash): ReturnType<DataIntegrity["compare"]> {
     const comparison = await this.#compare({ ...hash, keyCount: this.#parts.store.keyCount });
     if (comparison.differing.length === 0) return "undisputed";
-    return majorityOf(this.#parts, comparison) === "peers" ? "outvoted" : "disputed";
+    return ({ local: "confirmed", none: "disputed", peers: "outvoted" } as const)[majorityOf(this.#parts, comparison)];
   }
 
   async check(): Promise<void> {

@@ -307,8 +307,11 @@ export interface DataIntegrity {
   readonly isVerified: boolean;
   /** Running peers with which this member exchanges no Raft messages, because their history differs. */
   readonly isolatedMemberIds: readonly bigint[];
-  /** Compares the hash of a copy of this member's data with the reachable peers. `outvoted`: a majority shares another hash. */
-  compare(hash: KeyValueHash): Promise<"undisputed" | "disputed" | "outvoted">;
+  /**
+   * Compares the hash of a copy of this member's data with the reachable peers. If any differs, a majority has this hash
+   * (`confirmed`), another one (`outvoted`), or none (`disputed`).
+   */
+  compare(hash: KeyValueHash): Promise<"undisputed" | "confirmed" | "disputed" | "outvoted">;
   /** Runs a corruption check now, and raises the CORRUPT alarm if it fails. */
   check(): Promise<void>;
 }

@@ -93,10 +93,11 @@ async function save(invocation: Invocation): Promise<void> {
       await store.children("");
       return withScratch(flags.text("scratch-dir"), (directory) => saveTo(directory, store));
     });
-  const { name, facts, removed, wasCompared } = await (location.kind === "s3" ? upload() : saveTo(location.path));
+  const saved = await (location.kind === "s3" ? upload() : saveTo(location.path));
+  const { name, facts, removed, wasCompared, isDisputed } = saved;
   if (wantsJson(flags))
     return terminal.output.write(
-      `${JSON.stringify({ name, ...facts, removed, ...(!wasCompared && { wasCompared }) })}\n`,
+      `${JSON.stringify({ name, ...facts, removed, ...(!wasCompared && { wasCompared }), ...(isDisputed && { isDisputed }) })}\n`,
     );
   const encrypted = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.length} recipient(s)`;
   const comparison = wasCompared ? "matching the member" : "but compactions prevented a comparison with the member";
@@ -104,5 +105,6 @@ async function save(invocation: Invocation): Promise<void> {
     `Saved ${name} (${humanSize(facts.size)}, ${encrypted})\n` +
       `Verified: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${comparison}\n`,
   );
+  if (isDisputed) terminal.output.write("Disputed: a peer has another HashKV, so this backup may be corrupt\n");
   for (const old of removed) terminal.output.write(`Removed ${old}\n`);
 }
