@@ -209,8 +209,10 @@ test("a disputed backup replaces no older one, but one that a majority confirms 
   const keepOne = job({ retention: { count: 1, ageMs: 0 } });
   await takeBackup(keepOne);
   vi.spyOn(member.integrity, "compare").mockResolvedValueOnce("disputed").mockResolvedValueOnce("confirmed");
-  expect((await takeBackup(keepOne)).removed).toEqual([]);
+  const disputed = await takeBackup(keepOne);
+  expect(disputed.removed).toEqual([]);
   expect((await takeBackup(keepOne)).removed).toHaveLength(2);
+  expect(lines.filter((line) => line.includes("did not confirm"))).toEqual([expect.stringContaining(disputed.name)]);
 });
 
 test("no backup is started without enough free space", async () => {

@@ -94,8 +94,6 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
     const comparison = await source.compareWithPeers(hash);
     const isDisputed = comparison === "disputed";
     const keepsAll = isDisputed || (comparison === "interrupted" && !wasCompared);
-    if (keepsAll)
-      log.warn("the peers did not confirm the backup, so the retention limits are not applied", { comparison });
     const retention = keepsAll ? { count: 0, ageMs: 0 } : job.retention;
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();
@@ -114,12 +112,9 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
       ...member,
       ...(job.isUnconfirmed === true && { unconfirmed: true }),
     };
-    return {
-      taken,
-      wasCompared,
-      isDisputed,
-      ...(await publish(host, { ...job, retention }, isEncrypted ? encrypted : part, facts)),
-    };
+    const published = await publish(host, { ...job, retention }, isEncrypted ? encrypted : part, facts);
+    if (keepsAll) log.warn("the peers did not confirm the backup", { name: published.name, comparison });
+    return { taken, wasCompared, isDisputed, ...published };
   } finally {
     for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
