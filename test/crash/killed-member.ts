@@ -5,8 +5,10 @@
 import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
+import { finished } from "node:stream/promises";
 import { expect } from "vitest";
 import type { FailpointName } from "../../src/base/failpoints.ts";
+import { ClientError } from "../../src/client/client-error.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import { methods } from "../../src/client/methods.ts";
 import { connect, get, put } from "../support/client.ts";
@@ -24,8 +26,19 @@ import {
 const callOptions = { timeoutMs: defaultTimeoutMs };
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-/** Runs concurrently with the writes. It may fail, because the server is killed. */
-export type Work = (client: Client, server: ServerProcess) => Promise<unknown>;
+/** The errors of a call that is in flight when the server dies, or that waits for a new connection afterwards. */
+const connectionErrors = [
+  "error reading from server: EOF",
+  "the connection is closed",
+  "grpc: the client connection is closing",
+];
+
+/**
+ * Runs concurrently with the writes. Any error except a lost connection fails the test.
+ *
+ * @param checkedRevision - must stay readable.
+ */
+export type Work = (running: RunningServer, checkedRevision: number) => Promise<unknown>;
 
 export interface Round {
   readonly what: string;
@@ -44,38 +57,48 @@ export async function killInEach(rounds: readonly Round[]): Promise<void> {
       running = await RunningServer.start(folder);
       const { client, server } = running;
       if (observation !== undefined) await check(client, observation, `before ${what}`);
-      for (let number = 0; number < 100; number++) await put(client, `key-${number % 17}`, `${what} start ${number}`);
+      for (let number = 0; number < 100; number += 4) {
+        const batch = [number, number + 1, number + 2, number + 3];
+        await Promise.all(batch.map((each) => put(client, `key-${each % 17}`, `${what} start ${each}`)));
+      }
       observation = await observe(client);
-      if (point !== undefined) await running.arm(point);
-      const writing = writeUntilKilled(client, what, observation);
-      const working = work?.(client, server).catch(() => undefined);
-      await running.waitForExit();
-      await Promise.all([writing, working]);
+      // A resumed compaction must not reach a failpoint in place of this round's work.
+      if (server.logged("resume scheduled compaction").length > 0)
+        expect(await server.waitForLine("finished scheduled compaction"), what).toBe(true);
+      if (point !== undefined) await running.arm(point, "panic");
+      await Promise.all([
+        writeUntilKilled(client, what, observation).catch(ignoreLostConnection),
+        work?.(running, observation.revision).catch(ignoreLostConnection),
+        running.waitForExit(),
+      ]);
+      if (point !== undefined) await expectPanic(server, point);
+      expect(server.child.signalCode, `${what}:\n${server.lines.slice(-10).join("\n")}`).toBe("SIGKILL");
     }
   } finally {
+    running?.client.close();
     await running?.server.kill();
     removeFolder(folder);
   }
 }
 
-const kill: Work = async (_client, server) => server.signal("SIGKILL");
+function ignoreLostConnection(error: unknown): void {
+  if (!(error instanceof ClientError && connectionErrors.includes(error.description))) throw error;
+}
 
-export const compact: Work = async (client) => {
-  const { header } = await client.call(methods.range, { key: Uint8Array.of(1) }, callOptions);
-  // The revision that is checked later stays above the compaction.
-  await client.call(methods.compact, { revision: (header?.revision ?? 0n) - 50n, physical: true }, callOptions);
-};
+async function expectPanic(server: ServerProcess, point: FailpointName): Promise<void> {
+  // The exit may be reported before the last output.
+  await finished(server.child.stderr!, { writable: false });
+  expect(server.lines.join("\n")).toContain(`panic: failpoint panic: ${point}`);
+}
 
-export const defragment: Work = (client) => client.call(methods.defragment, {}, callOptions);
+const kill: Work = async ({ server }) => server.signal("SIGKILL");
 
-export const saveSnapshot: Work = async (client) => {
-  const stream = await client.open(methods.snapshot);
-  await stream.send({});
-  stream.halfClose();
-  for await (const part of stream) expect(part.blob.length).toBeGreaterThan(0);
-};
+export const compact: Work = ({ client }, checkedRevision) =>
+  client.call(methods.compact, { revision: BigInt(checkedRevision - 50), physical: true }, callOptions);
 
-class RunningServer {
+export const defragment: Work = ({ client }) => client.call(methods.defragment, {}, callOptions);
+
+export class RunningServer {
   readonly server: ServerProcess;
   readonly client: Client;
   readonly #failpoints: string;
@@ -97,9 +120,15 @@ class RunningServer {
     return new RunningServer(server, failpoints);
   }
 
-  async arm(point: FailpointName): Promise<void> {
-    const { status } = await fetch(`http://${this.#failpoints}/${point}`, { method: "PUT", body: "panic" });
+  async arm(point: FailpointName, terms: string): Promise<void> {
+    const { status } = await fetch(`http://${this.#failpoints}/${point}`, { method: "PUT", body: terms });
     expect(status).toBe(204);
+  }
+
+  /** Whether the server has reached the failpoint since it was armed. */
+  async hasReached(point: FailpointName): Promise<boolean> {
+    const response = await fetch(`http://${this.#failpoints}/${point}/count`);
+    return Number(await response.text()) > 0;
   }
 
   async waitForExit(): Promise<void> {
@@ -129,17 +158,13 @@ async function observe(client: Client): Promise<Observation> {
   return { revision, pairs: await pairsAt(client, revision), acknowledged: new Map(), sent: new Map() };
 }
 
-/** Writes until the server has exited. */
+/** Rejects with the error of the last write, whose outcome is unknown. */
 async function writeUntilKilled(client: Client, round: string, { acknowledged, sent }: Observation): Promise<void> {
-  try {
-    for (let number = 0; ; number++) {
-      const [key, value] = [`key-${number % 17}`, `${round} ${number}`];
-      sent.set(key, value);
-      await put(client, key, value);
-      acknowledged.set(key, value);
-    }
-  } catch {
-    // The server was killed, so the outcome of the last write is unknown.
+  for (let number = 0; ; number++) {
+    const [key, value] = [`key-${number % 17}`, `${round} ${number}`];
+    sent.set(key, value);
+    await put(client, key, value);
+    acknowledged.set(key, value);
   }
 }
 
@@ -196,9 +221,9 @@ export async function killReceiverInEach(points: readonly FailpointName[]): Prom
       const others = cluster.members.filter((member) => member !== follower);
       await Promise.all(others.map((member) => member.kill()));
       await Promise.all(others.map((member) => cluster.start(member)));
-      cluster.launch(follower, { env: { GOFAIL_FAILPOINTS: `${point}=panic` } });
-      await follower.process?.exitWithinTimeout();
-      expect(follower.process?.lines.join("\n")).toContain(`panic: failpoint panic: ${point}`);
+      const receiver = cluster.launch(follower, { env: { GOFAIL_FAILPOINTS: `${point}=panic` } });
+      await receiver.exitWithinTimeout();
+      await expectPanic(receiver, point);
       await cluster.start(follower);
       const hashes = await cluster.hashes();
       expect(hashes, point).toEqual([hashes[0], hashes[0], hashes[0]]);
