@@ -129,7 +129,7 @@ async function runMany(options: Options): Promise<number> {
       `    npm run sim -- --seed ${seed} --minutes ${minutes}${members === undefined ? "" : ` --members ${members}`}`,
     );
   }
-  return failures.length + lost.length > 0 ? 1 : 0;
+  return summaries.length === 0 || failures.length + lost.length > 0 ? 1 : 0;
 }
 
 function savePlanOf(task: Task): void {

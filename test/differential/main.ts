@@ -169,7 +169,7 @@ async function main(): Promise<number> {
   coverage?.close();
   console.log(`\n${total.runs} runs, ${total.steps} steps, ${total.failed} failed`);
   for (const [kind, replays] of replaysByKind) console.log(`${replays.length} x ${kind}\n    ${replays[0]}`);
-  return total.failed + gaps === 0 ? 0 : 1;
+  return total.runs > 0 && total.failed + gaps === 0 ? 0 : 1;
 }
 
 if (options.help === true) console.log(usage);

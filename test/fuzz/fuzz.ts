@@ -33,7 +33,7 @@ export class FuzzFailure extends Error {
 
 export interface FuzzOptions {
   readonly seed: number;
-  /** Called before each input; true ends the run. */
+  /** True ends the run. Called before each input after the corpus and the first mutation, which always run. */
   readonly shouldStop: (inputs: number) => boolean;
   /** Called before each input, so that a watchdog can identify one that hangs. */
   readonly onInput?: (seed: number, input: Uint8Array) => void;
@@ -45,7 +45,7 @@ export async function fuzz(target: FuzzTarget, options: FuzzOptions): Promise<Fu
   const bytesMax = target.bytesMax ?? bytesMaxDefault;
   let inputs = 0;
   let accepted = 0;
-  for (; !options.shouldStop(inputs); inputs++) {
+  for (; inputs <= corpus.length || !options.shouldStop(inputs); inputs++) {
     const seed = options.seed + inputs;
     // One generator per input, so that a seed reproduces its input independently of earlier inputs.
     const random = generator(seed);

@@ -21,6 +21,7 @@ import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import { generator } from "../fuzz/random.ts";
 import { SmallCache } from "../small-cache/small-cache.ts";
 import { connect } from "../support/client.ts";
+import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/process.ts";
 import { TorturedMember } from "./members.ts";
 import { openNetwork } from "./network.ts";
@@ -205,6 +206,8 @@ const faults: readonly Fault[] = [
     name: "kill -9",
     isPossible: true,
     async run(victim) {
+      // The restart would hide a crash.
+      if (!members[victim].isUp) throw new Error(`m${victim} exited before it was killed`);
       await members[victim].kill();
       await sleep(random(1_500));
       members[victim].start();
@@ -271,7 +274,8 @@ async function torture(): Promise<string[]> {
   if (skipped.length > 0) console.log(`skipped, because they need root and network namespaces: ${skipped.join(", ")}`);
   const slow: string[] = [];
   const until = now() + Number(options.seconds) * 1000;
-  for (let round = 0; now() < until; round++) {
+  let round = 0;
+  for (; now() < until; round++) {
     // Run every kind once before choosing at random.
     const fault = round < possible.length ? possible[round] : possible[random(possible.length)];
     const leaderNumber = await leader();
@@ -285,6 +289,9 @@ async function torture(): Promise<string[]> {
     if (took > healLimitMs) slow.push(line);
     await sleep(500);
   }
+  if (round === 0) throw new Error("no fault was injected");
+  const unused = possible.slice(round).map(({ name }) => name);
+  if (unused.length > 0) console.log(`not injected, because the run is too short: ${unused.join(", ")}`);
   return slow;
 }
 
@@ -310,6 +317,13 @@ try {
   const loads = [...Array.from({ length: clients }, (_, id) => load(id)), probe()];
   const watches = Array.from({ length: watchers }, (_, position) => watch(position));
   const slow = await torture();
+  // A history without writes or events satisfies every checker.
+  await eventually("a put is acknowledged", () =>
+    recording.operations.some(({ request, outcome }) => request.kind === "put" && outcome.kind === "ok"),
+  );
+  await eventually("a watch receives an event", () =>
+    recording.watches.some(({ messages }) => messages.some(({ kind }) => kind === "events")),
+  );
   isOver = true;
   await Promise.all(loads);
   const all = await hashes();

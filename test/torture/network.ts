@@ -63,7 +63,20 @@ class Namespaces implements Network {
   private constructor(members: number) {
     this.#members = members;
     this.#build();
-    const hasNetem = this.#runIn(0, "tc", "qdisc", "replace", "dev", "eth0", "root", "netem", "delay", "0ms");
+    const hasNetem = tryIp(
+      "netns",
+      "exec",
+      this.#name(0),
+      "tc",
+      "qdisc",
+      "replace",
+      "dev",
+      "eth0",
+      "root",
+      "netem",
+      "delay",
+      "0ms",
+    );
     if (hasNetem) this.#runIn(0, "tc", "qdisc", "del", "dev", "eth0", "root");
     else
       this.#relays = new Relays({
@@ -179,7 +192,9 @@ class Namespaces implements Network {
     }
   }
 
-  #runIn(member: number, ...command: string[]): boolean {
-    return spawnSync("ip", ["netns", "exec", this.#name(member), ...command], { stdio: "ignore" }).status === 0;
+  /** @throws if the command fails, because the run would otherwise continue without its fault. */
+  #runIn(member: number, ...command: string[]): void {
+    const { status, stderr } = spawnSync("ip", ["netns", "exec", this.#name(member), ...command], { encoding: "utf8" });
+    if (status !== 0) throw new Error(`${command.join(" ")} for m${member}: ${stderr}`);
   }
 }
