@@ -2,12 +2,23 @@ import { expect, test } from "vitest";
 import { fullOr } from "../../test/support/counts.ts";
 import { runPlan } from "../cli/run-seed.ts";
 import { drawPlan } from "../plan/draw.ts";
+import { describeFault } from "../plan/plan.ts";
 
 test("a short run with faults has no violations, and a second run has the same trace", async () => {
   const plan = drawPlan({ seed: 6, minutes: 0.1, members: 3 });
-  const first = await runPlan(plan, undefined);
+  let acknowledgedPuts = 0;
+  const first = await runPlan(plan, undefined, {
+    onHistory({ operations }) {
+      acknowledgedPuts = operations.filter(
+        ({ request, outcome }) => request.kind === "put" && outcome.kind === "ok",
+      ).length;
+    },
+  });
   expect(first.violations).toEqual([]);
   expect(first.operations).toBeGreaterThan(30);
+  expect(acknowledgedPuts).toBeGreaterThan(0);
+  expect(first.watchMessages).toBeGreaterThan(0);
+  expect(first.eventLog.join("\n")).toContain(describeFault(plan.faults[0]));
   const second = await runPlan(plan, undefined);
   expect(second.traceHash).toBe(first.traceHash);
 }, 120_000);

@@ -44,6 +44,7 @@ test.each([
     });
     try {
       quarantineMember(disk, clock, directories);
+      expect(failingStep, "the number of interrupted runs").toBeGreaterThan(1);
       isComplete = true;
     } catch (error) {
       if (error !== interruption) throw error;

@@ -24,6 +24,7 @@ test("a member that crashes before a downgrade's snapshot is recorded takes it a
   only.member.propose("downgradeInfoSet", request, () => undefined);
   await cluster.scheduler.runUntil(() => only.hasLogged("triggering snapshot"));
   await cluster.scheduler.runFor(1_000);
+  expect(failpoints.slots.raftBeforeWALSaveSnaphot?.hits).toBe(1);
   cluster.crash(only);
   failpoints.clear("raftBeforeWALSaveSnaphot");
   await cluster.run(cluster.start(only));

@@ -345,7 +345,10 @@ describe("a first start works", () => {
       await fleet.scheduler.runUntil(() => hasCrashed || (machine.running ?? machine.failure) !== undefined);
       expect(machine.failure).not.toBeInstanceOf(UsedIdError);
       if (hasCrashed) fleet.kill("m3", "powerFailed");
-      else expect(machine.failure).toBeUndefined();
+      else {
+        expect(machine.failure).toBeUndefined();
+        expect(operations).toBeGreaterThan(5);
+      }
     }
     fleet.kill("m3", "powerFailed");
     machine.drive.crashAt(Infinity, () => undefined);

@@ -120,5 +120,5 @@ test("the check detects the data loss of a member that does not fsync", async ()
       losses.push(error);
     }
   }
-  expect(losses.length).toBeGreaterThan(0);
+  expect(losses.map(String)).toContainEqual(expect.stringContaining("power failed at operation"));
 }, 240_000);

@@ -72,6 +72,13 @@ async function withBackend(platform: VirtualPlatform, action: (backend: Backend)
   await backend.close();
 }
 
+/** A start and a shutdown alone have many disk operations, so their number does not prove a defragmentation. */
+async function defragment({ disk }: VirtualPlatform, backend: Backend): Promise<void> {
+  const oldFile = disk.drive.find(database);
+  await backend.defragment();
+  expect(disk.drive.find(database) !== oldFile, "the database file was replaced").toBe(true);
+}
+
 const maintenance: Maintenance[] = [
   {
     name: "compaction",
@@ -83,6 +90,8 @@ const maintenance: Maintenance[] = [
       while (member.store.pendingCompactions > 0) {
         await new Promise<void>((resolve) => platform.clock.setTimer(resolve, 10));
       }
+      expect(member.store.compactRevision).toBe(compacted);
+      expect(member.backend.getRow(2, 0)).toBeUndefined();
       await member.stop();
     },
   },
@@ -91,17 +100,17 @@ const maintenance: Maintenance[] = [
     operationsMin: 20,
     async work(platform) {
       const member = await startReady(platform);
-      const defragmented = member.backend.defragment();
-      // Concurrent writes. They are not checked, because the facts cover only earlier revisions.
-      for (let number = 0; number < 5; number++) void put(member, `during-${number}`, "x").catch(() => undefined);
-      await defragmented;
+      const defragmented = defragment(platform, member.backend);
+      // The values are not checked, because the facts cover only earlier revisions.
+      const writes = Array.from({ length: 5 }, (_, number) => put(member, `during-${number}`, "x"));
+      await Promise.all([defragmented, ...writes]);
       await member.stop();
     },
   },
   {
     name: "defragmentation of a stopped member",
     operationsMin: 8,
-    work: (platform) => withBackend(platform, (backend) => backend.defragment()),
+    work: (platform) => withBackend(platform, (backend) => defragment(platform, backend)),
   },
   {
     name: "migration to 3.5",

@@ -144,7 +144,7 @@ describe("one member", () => {
     const dataDir = copyOf(long);
     for (const path of segmentsOf(dataDir)) overwrite(disk, path, repeated, placed);
     const killed = await ServerProcess.launch({ dataDir, ports });
-    await killed.waitForLine("restarted the WAL from a snapshot");
+    expect(await killed.waitForLine("restarted the WAL from a snapshot")).toBe(true);
     await killed.kill();
     const server = await expectAll(dataDir, long);
     expect(segmentsOf(dataDir).length).toBe(1);

@@ -62,8 +62,10 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "--force-new-
   ])("after kill -9 under 20 clients no acknowledged write is missing (%s)", async (_name, command) => {
     await start(command);
     const acknowledged: string[] = [];
-    const writing = write("key", 10_000, acknowledged).catch(() => undefined);
-    while (acknowledged.length < 2_000) await new Promise((resolve) => setTimeout(resolve, 5));
+    let failure: unknown;
+    const writing = write("key", 10_000, acknowledged).catch((error: unknown) => (failure = error));
+    while (acknowledged.length < 2_000 && failure === undefined) await new Promise((resolve) => setTimeout(resolve, 5));
+    expect(failure).toBeUndefined();
     await running.kill();
     await writing;
     await start(program("etcd"), "--force-new-cluster");

@@ -44,11 +44,14 @@ test(`every acknowledged write survives ${rounds} rounds of kill -9 under load`,
       expect(value, `${key} after kill ${round}`).toBeLessThanOrEqual(sent);
     }
     const before = total(all);
-    const loads = all.map((writer) => write(client, writer));
+    const loads = Promise.all(all.map((writer) => write(client, writer, server)));
     // Vary the moment so that the kill hits different steps of the server, but always kill under load.
-    await waitUntil(() => total(all) >= before + 100 + round * 37);
-    await server.kill();
-    await Promise.all(loads);
+    try {
+      await Promise.race([loads, waitUntil(() => server.child.killed || total(all) >= before + 100 + round * 37)]);
+    } finally {
+      await server.kill();
+    }
+    await loads;
     client.close();
   }
 });
@@ -58,15 +61,17 @@ function total(all: readonly Writer[]): number {
 }
 
 /** Increments the counter until the server is killed. */
-async function write(client: Etcd3, writer: Writer): Promise<void> {
+async function write(client: Etcd3, writer: Writer, server: ServerProcess): Promise<void> {
   try {
     for (;;) {
       writer.sent++;
       await client.put(writer.key).value(writer.sent);
       writer.acknowledged = writer.sent;
     }
-  } catch {
-    // The server was killed. The outcome of this write is unknown, which the check allows for.
+  } catch (error) {
+    // A write may time out on a slow disk.
+    if (!server.child.killed && !String(error).includes("request timed out")) throw error;
+    // The outcome of this write is unknown, which the check allows for.
   }
 }
 

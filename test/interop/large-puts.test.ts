@@ -53,6 +53,7 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(
       server = await ServerProcess.start({ dataDir: folder, args: ["--quota-backend-bytes=8589934592"], ...command });
       const errors = await load(server.endpoint);
       // On a slow disk, writes time out with either server. That is not a rejection.
+      expect(errors.get("etcdserver: request timed out") ?? 0).toBeLessThan(puts);
       errors.delete("etcdserver: request timed out");
       expect([...errors]).toEqual([]);
     });

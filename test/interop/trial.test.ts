@@ -189,7 +189,7 @@ for (const release of releasesOr("3.6")) {
       const { members } = await client.call(methods.memberList, {});
       const { ID } = members.find(({ isLearner }) => isLearner)!;
       await eventually("the learner is promoted", () => client.call(methods.memberPromote, { ID }));
-      await learner.waitForLine("compacting old revisions to free space");
+      expect(await learner.waitForLine("compacting old revisions to free space")).toBe(true);
       // 3.5 does not report its quota, so its small file is not considered full.
       if (release !== "3.5")
         await eventually("a voter is defragmented", () => votersLogged("starting defragment") > before);

@@ -153,6 +153,7 @@ describe("an API server on three members", () => {
     for (const { counters, watchChecker } of groups) {
       await retryUntil("the last writes are seen", () => counters.every((counter) => watchChecker.hasSeen(counter)));
     }
+    await retryUntil("a list has succeeded", () => reader.lists > 0);
     watching.abort();
     await Promise.all(watches);
 

@@ -1,4 +1,5 @@
 /** A virtual cluster whose members serve gRPC, and whose apply loops a test can pause. */
+import { expect } from "vitest";
 import { type FailpointName, Failpoints } from "../../src/base/failpoints.ts";
 import type { Method } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
@@ -61,12 +62,14 @@ export class ServedMember {
     return this.pauseAt("beforeApplyOneEntryNormal");
   }
 
-  /** @returns a function that lets the member pass the failpoint again. */
+  /** @returns a function that lets the member pass the failpoint again, and fails if the member never reached it. */
   pauseAt(point: FailpointName): () => void {
     let resume!: () => void;
     this.#paused = new Promise((resolve) => (resume = resolve));
     this.#failpoints.set(point, "sleep(1)");
+    const failpoint = this.#failpoints.slots[point];
     return () => {
+      expect(failpoint?.hits, `hits of ${point}`).toBeGreaterThan(0);
       this.#failpoints.clear(point);
       resume();
     };

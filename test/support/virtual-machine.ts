@@ -35,6 +35,7 @@ export class VirtualMachine {
    * Runs `scenario` until the power fails at its `operation`-th disk operation.
    *
    * @returns false if the scenario finished first.
+   * @throws if the scenario failed first.
    */
   async crashDuring(platform: VirtualPlatform, operation: number, scenario: () => Promise<unknown>): Promise<boolean> {
     let hasCrashed = false;
@@ -43,12 +44,12 @@ export class VirtualMachine {
       hasCrashed = true;
       platform.clock.stop();
     });
-    scenario().then(
-      () => (isOver = true),
-      // After the crash the promise may reject or hang; only the drive's contents matter.
-      () => undefined,
-    );
+    const outcome = scenario();
+    const end = (): void => void (isOver = true);
+    outcome.then(end, end);
     await this.scheduler.runUntil(() => isOver || hasCrashed);
+    // After the crash the promise may reject or hang; only the drive's contents matter.
+    if (!hasCrashed) await outcome;
     return hasCrashed;
   }
 }

@@ -40,6 +40,7 @@ test("a power failure leaves the old or the new value, and the new one once the 
     };
     await store(1);
     hasCrashed = await machine.crashDuring(platform, operation, () => store(2));
+    if (!hasCrashed) expect(operation).toBeGreaterThan(2);
     machine.drive.crashAt(Infinity, () => undefined);
     machine.drive.crash();
     const files = new MemberFiles(machine.boot().disk, "/");

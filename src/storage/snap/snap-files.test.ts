@@ -90,19 +90,23 @@ test("received databases older than the snapshot are removed", async () => {
 });
 
 test("every .snap file is intact after a power failure at any point of a save", async () => {
+  const outcomes = new Set<string>();
   for (let operation = 1; operation <= 8; operation++) {
     for (let seed = 1; seed <= 10; seed++) {
       const { scheduler, drive, disk } = newDisk(seed);
       await scheduler.run(saveSnapshot(disk, "/snap", snapshot(1)));
       let isDone = false;
-      drive.crashAt(drive.operationCount + operation, () => (isDone = true));
+      let hasCrashed = false;
+      drive.crashAt(drive.operationCount + operation, () => (hasCrashed = true));
       let isSaved = false;
       const saved = saveSnapshot(disk, "/snap", snapshot(2)).then(() => (isSaved = true));
       saved.then(
         () => (isDone = true),
         () => (isDone = true),
       );
-      await scheduler.runUntil(() => isDone);
+      await scheduler.runUntil(() => isDone || hasCrashed);
+      if (!hasCrashed) await saved;
+      outcomes.add(hasCrashed ? "crashed" : "saved");
       if (isSaved) drive.crash();
       const after = new VirtualDisk(drive, new VirtualClock(scheduler));
       const names = after.list("/snap").filter((name) => name.endsWith(".snap"));
@@ -110,4 +114,5 @@ test("every .snap file is intact after a power failure at any point of a save", 
       for (const name of names) expect(readSnapshotFile(after, `/snap/${name}`).data).toHaveLength(3000);
     }
   }
+  expect([...outcomes]).toEqual(["crashed", "saved"]);
 });

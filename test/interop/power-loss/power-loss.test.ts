@@ -107,6 +107,7 @@ describe.runIf(canRun)(titleFor("3.6", "power loss"), () => {
     const random = new SeededRandom(seed);
     // The most data is at risk when an fsync has just begun.
     const syncs = after(phase, ({ kind }) => kind === "sync");
+    expect(syncs).not.toEqual([]);
     const crashes: Crash[] = Array.from({ length: samples }, () => ({
       at: syncs[random.below(syncs.length)],
       seed: random.uint32(),
