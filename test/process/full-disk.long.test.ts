@@ -118,7 +118,13 @@ test("writes: the member exits with the reason, and restarts with every acknowle
   restarted.client.close();
 });
 
-test("a start on a full disk logs the reason, and succeeds once space is free", async () => {
+test("a first start on a full disk exits with the reason, and a restart on a full disk loses nothing", async () => {
+  fillUpTo(0);
+  server = await ServerProcess.launch({ dataDir: join(disk, "data") });
+  expect(await server.waitUntilReady()).toBe(false);
+  expect(await server.exitWithinTimeout()).toBe(1);
+  expect(server.lines.join("\n")).toMatch(noSpace);
+  rmSync(ballast);
   const first = await start();
   await put(first.client, "a", "1");
   first.client.close();
@@ -126,6 +132,7 @@ test("a start on a full disk logs the reason, and succeeds once space is free", 
   fillUpTo(0);
   const full = await ServerProcess.launch({ dataDir: join(disk, "data") });
   const isReady = await full.waitUntilReady();
+  // A restart usually fits into the space that the files already occupy.
   if (!isReady) expect(full.lines.join("\n")).toMatch(noSpace);
   await full.kill();
   rmSync(ballast);
@@ -134,25 +141,25 @@ test("a start on a full disk logs the reason, and succeeds once space is free", 
   restarted.client.close();
 });
 
-test("compaction: it completes, or the member exits and completes it after a restart", async () => {
+test("compaction: the member exits with the reason, and restarts with its data once space is free", async () => {
   const first = await start();
   let revision = 0;
+  // Every second row stays, so the compaction needs new pages for each leaf.
   for (let number = 0; number < 400; number++)
-    revision = await put(first.client, `key-${number % 20}`, "x".repeat(10_000));
+    revision = await put(first.client, `key-${number >>> 1}`, "x".repeat(10_000));
+  // A physical compaction commits the puts, which must not be the writes that fail.
+  await first.client.call(methods.compact, { revision: 1n, physical: true }, callOptions);
   fillUpTo(64 * 1024);
   const request = { revision: BigInt(revision), physical: true };
-  const outcome = await first.client.call(methods.compact, request, callOptions).then(
-    () => "done",
-    () => "failed",
-  );
+  await expect(first.client.call(methods.compact, request, callOptions)).rejects.toThrow();
   first.client.close();
-  if (outcome === "failed") expect(await first.server.exitWithinTimeout()).toBe(1);
-  else await first.server.kill();
+  expect(await first.server.exitWithinTimeout()).toBe(1);
+  expect(first.server.lines.join("\n")).toMatch(noSpace);
   rmSync(ballast);
   const restarted = await start();
   expect(await get(restarted.client, "key-7")).toBe("x".repeat(10_000));
   const result = await restarted.client.call(methods.hashKv, { revision: 0n }, callOptions);
-  expect([-1n, BigInt(revision)]).toContain(result.compactRevision);
+  expect([1n, BigInt(revision)]).toContain(result.compactRevision);
   restarted.client.close();
 });
 
