@@ -38,13 +38,18 @@ test("a compaction runs only a few batches ahead of a slow backend commit", asyn
 
 test("writers slow down for a compaction on a slow disk before the quota fills", async () => {
   const { served, disk, compact, write } = await start({ quotaBackendBytes: 50 * MiB });
-  disk.readDelay = () => 20;
+  let slowReads = 0;
+  disk.readDelay = () => {
+    slowReads++;
+    return 20;
+  };
   const load = { isDone: false };
   const compactRepeatedly = async (): Promise<void> => {
     while (!load.isDone) await compact(true).catch(() => undefined);
   };
   const writes = write(4_000, (at) => at % 100).finally(() => (load.isDone = true));
   await served.run(Promise.all([writes, compactRepeatedly()]));
+  expect(slowReads).toBeGreaterThan(100);
   expect(served.member.backend.size).toBeLessThan(30 * MiB);
 });
 

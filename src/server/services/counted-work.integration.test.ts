@@ -99,6 +99,7 @@ test("a compaction reads the file once, in large runs", async () => {
   const request = { revision: BigInt(store.currentRevision), physical: true };
   const { bytes, calls, buffers } = await workOf(() => call(client, methods.compact, request));
   expect(store.counters.compactedRows).toBe(keys / 3);
+  expect(bytes).toBeGreaterThan(size / 2);
   expect(bytes).toBeLessThan(1.2 * size);
   expect(calls).toBeLessThan((10 * size) / MiB);
   expect(buffers).toBeLessThan((10 * size) / MiB);
@@ -112,6 +113,7 @@ test("a start reads the file once to validate its pages, and once for the index"
     const backend = await Backend.open(disk, clock, log, "/copy", { ...memory, keepsBranches: true });
     expect((await slicerOf(clock).run("test", Store.load(backend, noLeases, {}))).keyCount).toBe(keys);
   });
+  expect(bytes).toBeGreaterThan(size / 2);
   expect(bytes).toBeLessThan(2.1 * size);
   expect(calls).toBeLessThan((10 * size) / MiB);
   expect(buffers).toBeLessThan((10 * size) / MiB);

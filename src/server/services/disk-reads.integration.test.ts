@@ -12,6 +12,11 @@ const hangMs = 20_000;
 const text = (value: string): Buffer => Buffer.from(value);
 const everything = { key: text("\0"), rangeEnd: text("\0") };
 
+interface ReceivedEvent {
+  readonly previousBytes: number | undefined;
+  readonly delayMs: number;
+}
+
 class TestMember {
   readonly served: ServiceMember;
   readonly client: GrpcClient;
@@ -55,6 +60,26 @@ class TestMember {
     stream.send({ createRequest: request });
     await this.served.run(stream.next());
     return stream;
+  }
+
+  /** Receives `count` events of {@link putTime}, each with the time since its write. */
+  async receive(watch: Awaited<ReturnType<TestMember["watch"]>>, count: number) {
+    const received: ReceivedEvent[] = [];
+    while (received.length < count) {
+      const { events, canceled } = await watch.next();
+      expect(canceled).toBe(false);
+      for (const { kv, prevKv } of events) {
+        const delayMs = this.served.platform.clock.monotonic() - Number(Buffer.from(kv!.value).toString());
+        received.push({ previousBytes: prevKv?.value.length, delayMs });
+      }
+    }
+    expect(received).toHaveLength(count);
+    return received;
+  }
+
+  /** Writes the current time as the value. */
+  putTime(key: string): Promise<unknown> {
+    return put(this.client, key, String(this.served.platform.clock.monotonic()));
   }
 }
 
@@ -231,6 +256,11 @@ test("a cold list reads its pages in parallel", async () => {
   expect(tookMs).toBeLessThan(node.reads);
 });
 
+function expectPreviousValuesFromDisk(events: readonly ReceivedEvent[], readMs: number): void {
+  expect(events.filter(({ previousBytes }) => previousBytes !== 5_100)).toEqual([]);
+  expect(events.filter(({ delayMs }) => delayMs >= readMs).length, "events that waited for a read").toBeGreaterThan(5);
+}
+
 test.each([8, 40, 90])("misses of %i ms for a prev_kv watcher do not delay other watchers", async (readMs) => {
   const node = await TestMember.start(64 << 10);
   const { scheduler, platform } = node.served;
@@ -240,22 +270,21 @@ test.each([8, 40, 90])("misses of %i ms for a prev_kv watcher do not delay other
   node.delayReads((bytes) => (bytes.includes("old") ? readMs : 0));
   const pods = { key: text("pod"), rangeEnd: text("poe") };
   const slow = await node.watch({ ...pods, prevKv: true });
+  const receiving = node.receive(slow, count);
   const others = [await node.watch(pods), await node.watch({ key: text("lease"), prevKv: true })];
   for (let at = 0; at < count; at++) {
-    await node.served.run(
-      Promise.all([put(node.client, `pod${(at * 37) % count}`, "new"), put(node.client, "lease", "v")]),
-    );
+    await node.served.run(Promise.all([node.putTime(`pod${(at * 37) % count}`), put(node.client, "lease", "v")]));
     slow.send({ progressRequest: {} });
     // The watcher lags only because of the disk, so a compaction must not cancel it.
     if (at % 10 === 0) await node.call(methods.compact, { revision: BigInt(node.served.member.store.currentRevision) });
     const startMs = platform.clock.monotonic();
     await node.served.run(Promise.all(others.map((watch) => watch.next())));
     expect(platform.clock.monotonic() - startMs).toBeLessThan(7);
+    // Without pauses, all writes would overlap the first miss.
+    if (at % 10 === 9) await scheduler.runFor(readMs);
   }
-  const sizes: unknown[] = [];
-  while (sizes.length < count)
-    sizes.push(...(await node.served.run(slow.next())).events.map(({ prevKv }) => prevKv?.value.length));
-  expect(sizes).toEqual(Array.from({ length: count }, () => 5_100));
+  expect(node.reads).toBeGreaterThan(5);
+  expectPreviousValuesFromDisk(await node.served.run(receiving), readMs);
 });
 
 test("a compaction cancels none of many watchers that wait for their previous values", async () => {
@@ -269,17 +298,12 @@ test("a compaction cancels none of many watchers that wait for their previous va
   const watches = [];
   for (let at = 0; at < count; at++)
     watches.push(await node.watch({ key: text(`${at}/`), rangeEnd: text(`${at}0`), prevKv: true }));
+  const receiving = Promise.all(watches.map((watch) => node.receive(watch, rounds)));
   for (let at = 0; at < count * rounds; at++) {
-    await node.served.run(put(node.client, keyOf((at * 37) % (count * rounds)), "new"));
+    await node.served.run(node.putTime(keyOf((at * 37) % (count * rounds))));
     await node.call(methods.compact, { revision: BigInt(member.store.currentRevision) });
     await scheduler.runFor(6);
   }
-  for (const watch of watches) {
-    for (let received = 0; received < rounds;) {
-      const { events, canceled } = await node.served.run(watch.next());
-      expect(canceled).toBe(false);
-      received += events.filter(({ prevKv }) => prevKv?.value.length === 5_100).length;
-    }
-  }
+  expectPreviousValuesFromDisk((await node.served.run(receiving)).flat(), 150);
   await scheduler.runUntil(() => member.store.pendingCompactions === 0);
 });

@@ -84,15 +84,17 @@ test("readers of a hung block share one read, and delay no reader of another blo
   expect(await scheduler.run(run(firstByte(6, 4)))).toBe(6);
   expect(clock.monotonic() - startMs).toBeLessThan(10);
   expect(new Set(await scheduler.run(hung))).toEqual(new Set([7]));
+  expect(clock.monotonic() - startMs).toBeGreaterThanOrEqual(60_000);
   expect(requests.filter((first) => first === 7)).toHaveLength(1);
 });
 
 test("a block that is being read ahead together with a hung one is read again when it is needed", async () => {
-  const { scheduler, clock, delay, run, firstByte } = setUp(1 << 20);
+  const { scheduler, clock, requests, delay, run, firstByte } = setUp(1 << 20);
   delay((first, count) => (first <= 12 && 12 < first + count ? 60_000 : 1));
   await scheduler.run(run(firstByte(10, 4)));
   const startMs = clock.monotonic();
   expect(await scheduler.run(run(firstByte(13)))).toBe(13);
+  expect(requests).toEqual([10, 11, 13]);
   expect(clock.monotonic() - startMs).toBeLessThan(10);
 });
 
@@ -120,6 +122,7 @@ test("cancelled readers of a hung disk retain a bounded amount of memory", async
     slicerOf(clock).start("test", firstByte(at * 20, 8), () => undefined),
   );
   await scheduler.runFor(1_000);
+  expect(staged.busyBytes).toBeGreaterThan(0);
   for (const job of jobs) job.cancel();
   expect(staged.busyBytes).toBeLessThan(300 * block);
   await scheduler.runFor(60_000);
