@@ -2,6 +2,7 @@
  * Silent corruption combined with repair and recovery. A bit flips in the database file of a running member; then another
  * member needs a copy of the data, or the whole cluster is recovered. The wrong value must never spread to another member.
  */
+import { describeDisks } from "../../src/cli/quorate/recover/report.ts";
 import { methods } from "../../src/client/methods.ts";
 import { SeededRandom, VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { flipBit } from "../../test/support/flip-bit.ts";
@@ -64,6 +65,7 @@ class BitFlipRun {
 
   async #repair(incident: Incident, victim: Machine, corrupt: Machine, intact: Machine): Promise<void> {
     const { scheduler, machines } = this.#world;
+    const wasLeaderCorrupt = corrupt.member?.raft.isLeader === true;
     this.#corrupt(victim, incident);
     void victim.boot();
     await scheduler.runFor(3_000);
@@ -74,6 +76,8 @@ class BitFlipRun {
     await this.#boot([victim]);
     this.#check([victim]);
     if (this.#violations.length > 0) return;
+    if (incident !== "lagging follower") this.#expectLogged(victim, "of this member cannot be used");
+    else if (wasLeaderCorrupt) this.#expectLogged(victim, "rejected a snapshot");
     // The repaired member must help to outvote the corrupt member, not the intact one.
     for (const machine of [intact, corrupt]) {
       await this.#until(() => machines.every(({ member }) => member?.raft.isLearner === false));
@@ -81,7 +85,13 @@ class BitFlipRun {
       machine.flags = [...machine.flags, "--feature-gates=InitialCorruptCheck=true"];
       await this.#boot([machine]);
     }
+    this.#expectLogged(corrupt, "found data inconsistency");
     this.#check(machines);
+  }
+
+  #expectLogged({ name, log }: Machine, text: string): void {
+    if (!log.lines().some((line) => line.includes(text)))
+      this.#violations.push(`the fault was not detected: ${name} did not log "${text}"`);
   }
 
   #corrupt(machine: Machine, incident: Incident): void {
@@ -94,10 +104,14 @@ class BitFlipRun {
     file.close();
   }
 
+  /** The first survivor has the flipped bit. */
   async #recover(survivors: readonly Machine[]): Promise<void> {
     const { machines } = this.#world;
     for (const machine of machines) machine.powerFail();
-    const rejection = await recoverMachines(this.#world, survivors);
+    const rejection = await recoverMachines(this.#world, survivors, (findings) => {
+      if (!describeDisks(findings).includes(`/${survivors[0].name}/member/snap/db differs from`))
+        this.#violations.push("the fault was not detected: the recovery reported no difference");
+    });
     if (rejection !== undefined) this.#violations.push(rejection);
     await this.#boot(machines);
     this.#check(machines);

@@ -175,9 +175,12 @@ const absences: Record<string, (world: World, machine: Machine) => () => void> =
     platform!.clock.pause();
     return () => platform!.clock.resume();
   },
-  "unable to fsync"(_, { platform }) {
+  "unable to fsync"(_, { platform, member }) {
     platform!.disk.times.isSyncStalled = true;
-    return () => platform!.disk.resumeSyncs();
+    return () => {
+      expect(member!.counters.diskWaitMs).toBeGreaterThan(10_000);
+      platform!.disk.resumeSyncs();
+    };
   },
 };
 

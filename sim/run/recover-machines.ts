@@ -1,5 +1,5 @@
 /** `quorate recover` for simulated machines. */
-import { executeRecovery, prepare } from "../../src/tools/recovery/prepare.ts";
+import { executeRecovery, type Findings, prepare } from "../../src/tools/recovery/prepare.ts";
 import { DirectoryInode } from "../../src/platform/virtual/drive.ts";
 import { createVirtualPlatform, VirtualDrive } from "../../src/platform/virtual/index.ts";
 import { copyContents } from "../../test/support/copied-drive.ts";
@@ -11,6 +11,7 @@ import type { World } from "../world/world.ts";
 export async function recoverMachines(
   { scheduler, internet, machines }: Pick<World, "scheduler" | "internet" | "machines">,
   survivors: readonly Machine[],
+  onFindings?: (findings: Findings) => void,
 ): Promise<string | undefined> {
   const drive = new VirtualDrive({ seed: 1 });
   const log = new SimLog(() => scheduler.nowMs, "fatal");
@@ -25,6 +26,7 @@ export async function recoverMachines(
   const prepared = await scheduler.run(
     prepare(platform, { from, to: "/new", initialCluster: initialClusterOf(machines) }),
   );
+  onFindings?.(prepared.findings);
   if (prepared.work === undefined) return prepared.refusal ?? "";
   await scheduler.run(executeRecovery({ platform, onProgress: () => undefined }, prepared, prepared.work));
   for (const machine of machines) {
