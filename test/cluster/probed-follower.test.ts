@@ -18,6 +18,7 @@ test("linearizable reads do not make the leader resend a restarted follower's ba
   follower.platform.disk.times.isSyncStalled = true;
   await cluster.scheduler.runUntil(() => counters.sentBytes > before + value.length);
   for (let count = 0; count < 50; count++) await cluster.run(readIndex(leader.member));
+  expect(get(follower.member, "key"), "the follower still waits for its fsync").toBeUndefined();
   follower.platform.disk.resumeSyncs();
   await cluster.scheduler.runUntil(() => get(follower.member, "key") === value);
   expect(counters.sentBytes - before).toBeLessThan(4 * value.length);

@@ -156,6 +156,7 @@ test("a corrupt database is not mistaken for the WAL when the WAL path is a pref
   fleet.kill("m2");
   overwrite("m2", database, 0, 8192);
   await fleet.run(fleet.restart("m2"));
+  expect(fleet.machine("m2").hasLogged("replaced the database with a verified copy")).toBe(true);
   expect(fleet.machine("m2").running!.member.memberId).toBe(memberId);
   await expectEqualData("m1", "m2", "m3");
 });
@@ -183,6 +184,7 @@ test("a member with a CORRUPT alarm copies its peers' data, and the alarm is cle
   fleet.kill("m2");
   await corruptValue("m2");
   await fleet.run(fleet.restart("m2"));
+  expect(fleet.machine("m2").hasLogged("replaced the database with a verified copy")).toBe(true);
   await fleet.scheduler.runUntil(() => !member.alarms.isRaised(AlarmType.Corrupt));
   await expectEqualData("m1", "m2", "m3");
 });

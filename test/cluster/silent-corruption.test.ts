@@ -184,6 +184,7 @@ test("a member that rejoins after WAL corruption does not copy the corrupt leade
   fleet.kill("m2");
   flipBit(fleet.diskOf("m2"), wal, value);
   await fleet.run(fleet.restart("m2"));
+  expect(fleet.machine("m2").hasLogged("the database of a peer is corrupt")).toBe(true);
   expect(fleet.machine("m2").hasLogged("applied snapshot")).toBe(true);
   expect(get(member("m2"), "pay")).toBe(value);
 });
@@ -260,6 +261,7 @@ test.each(
       if (++asked === peer) await writeAndCompact(offset);
     }).then(() => "saved", String);
     expect(outcome).toContain(corrupt === "m1" ? "is corrupt" : "saved");
+    if (corrupt === "m2") expect(fleet.machine("m1").hasLogged("the members' data differs")).toBe(true);
   },
 );
 
@@ -291,6 +293,7 @@ test.each([-1, 1].flatMap((offset) => ["m1", "m2"].map((corrupt) => ({ offset, c
     const spy = compactAfterEachSnapshot(offset);
     expect(await backUp().then(() => "saved", String)).toContain(corrupt === "m1" ? "is corrupt" : "saved");
     expect(spy).toHaveBeenCalledTimes(3);
+    if (corrupt === "m2") expect(fleet.machine("m1").hasLogged("the members' data differs")).toBe(true);
   },
 );
 
@@ -417,6 +420,7 @@ test("a snapshot replaces a follower's database whose newest revision is corrupt
   flip("m2", "NEWEST-VALUE");
   await write("more", "keys", 110);
   await fleet.run(fleet.restart("m2"));
+  expect(fleet.machine("m2").hasLogged("accepted a snapshot that contradicts the local database")).toBe(true);
   expect(get(member("m2"), "newest")).toBe("NEWEST-VALUE");
 });
 
@@ -428,5 +432,6 @@ test.each(["database", "WAL"])("a member whose flags name no peer repairs its %s
     flipBit(fleet.diskOf("m2"), wal, "peerURLs");
   }
   await fleet.run(fleet.restart("m2", [`--initial-cluster=m2=${fleet.machine("m2").peerUrl}`]));
+  expect(fleet.machine("m2").hasLogged(`the ${file} of this member cannot be used`)).toBe(true);
   expect(get(member("m2"), "pay")).toBe(value);
 });

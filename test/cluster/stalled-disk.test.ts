@@ -90,6 +90,7 @@ test("a single member remains the leader when its disk stalls", async () => {
   platform.disk.times.isSyncStalled = true;
   const written = put(member, "key", "value");
   await cluster.scheduler.runFor(5 * electionTimeoutMs);
+  expect(member.counters.diskWaitMs).toBeGreaterThan(4 * electionTimeoutMs);
   expect(member.raft.isLeader).toBe(true);
   await cluster.run(readIndex(member));
   platform.disk.resumeSyncs();
@@ -101,6 +102,7 @@ test("fsyncs of 120 ms cause no leader change or late heartbeat, and no read wai
   const leader = await cluster.leader();
   for (const { platform } of cluster.members) platform.disk.times.syncMs = 120;
   const { term } = leader.member.raft;
+  const firstWriteMs = cluster.scheduler.nowMs;
   let isDone = false;
   const writing = (async () => {
     for (let round = 0; round < 50; round++) await put(leader.member, "key", String(round));
@@ -116,6 +118,7 @@ test("fsyncs of 120 ms cause no leader change or late heartbeat, and no read wai
     }
   })();
   await cluster.run(Promise.all([writing, reading]));
+  expect(cluster.scheduler.nowMs - firstWriteMs).toBeGreaterThanOrEqual(50 * 120);
   expect(longestReadMs).toBeLessThan(5);
   expect(leader.isLeader).toBe(true);
   expect(leader.member.raft.term).toBe(term);

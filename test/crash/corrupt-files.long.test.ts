@@ -85,6 +85,8 @@ interface Corruption {
   readonly damage: (files: Files) => void;
   /** Patterns that the startup error must match. If omitted, the member must recover all data. */
   readonly refusal?: (files: Files) => RegExp[];
+  /** What a member that recovers must log about the corruption. */
+  readonly warning?: string;
 }
 
 const pageSize = 4096;
@@ -140,9 +142,21 @@ const table: Corruption[] = [
     damage: ({ db }) => rmSync(db),
     refusal: ({ db }) => [new RegExp(db), /missing/, advice],
   },
-  { what: "snapshot: a byte flipped in the newest", damage: ({ snapshots }) => flip(snapshots[0], 20) },
-  { what: "snapshot: the newest truncated", damage: ({ snapshots }) => truncateSync(snapshots[0], 10) },
-  { what: "snapshot: the newest empty", damage: ({ snapshots }) => truncateSync(snapshots[0], 0) },
+  {
+    what: "snapshot: a byte flipped in the newest",
+    damage: ({ snapshots }) => flip(snapshots[0], 20),
+    warning: "failed to read a snap file",
+  },
+  {
+    what: "snapshot: the newest truncated",
+    damage: ({ snapshots }) => truncateSync(snapshots[0], 10),
+    warning: "not a snapshot",
+  },
+  {
+    what: "snapshot: the newest empty",
+    damage: ({ snapshots }) => truncateSync(snapshots[0], 0),
+    warning: "snap: empty snapshot",
+  },
   {
     what: "snapshot: all missing, the WAL complete",
     damage: ({ snapshots }) => snapshots.forEach((path) => rmSync(path)),
@@ -162,13 +176,15 @@ function rootPage(db: string): number {
   return Number(readFileSync(db).readBigUInt64LE(newestMeta(db) + 32));
 }
 
-test.each(table)("$what", async ({ damage, refusal }) => {
+test.each(table)("$what", async ({ damage, refusal, warning }) => {
   const files = copyOfIntact();
   damage(files);
   const before = directoryState(files.dataDir);
-  const starting = startReadyMember({ dataDir: files.dataDir, snapshotCount: 25 });
+  const lines: string[] = [];
+  const starting = startReadyMember({ dataDir: files.dataDir, snapshotCount: 25 }, testPlatform(lines));
   if (refusal === undefined) {
     const member = await starting;
+    if (warning !== undefined) expect(lines.join("")).toContain(warning);
     expect(pairs(member)).toBe(all);
     await put(member, "after", "it");
     await member.stop();

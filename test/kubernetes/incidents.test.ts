@@ -138,6 +138,8 @@ test("the leader's database is corrupted, and the member repairs itself", async 
     );
     return hashes.every(({ hash }) => hash === hashes[0].hash);
   });
+  const repaired = "replaced the database with a verified copy; the old file is quarantined and may be removed";
+  expect(members.logged(repaired)).not.toEqual([]);
 });
 
 test("the leader is removed twice, and the last member has every acknowledged write", async () => {

@@ -59,7 +59,7 @@ test("a watch exits when its reader closes the pipe", () => {
 test("stdout on a full disk does not change the exit code", () => {
   expect(shell("full etcdctl put k stored")).toMatchObject({ code: 0, stderr: "" });
   expect(shell("etcdctl get k --print-value-only")).toMatchObject({ stdout: "stored\n" });
-  expect(shell("full etcdctl get k")).toMatchObject({ code: 0, stderr: "" });
+  expect(shell("full etcdctl get k && cat $out")).toMatchObject({ code: 0, stdout: "", stderr: "" });
   expect(shell("full etcdctl get k -w nonsense").code).toBe(4);
   expect(shell("full etcdutl --help")).toMatchObject({ code: 0, stderr: "" });
   expect(shell("full quorate --version")).toMatchObject({ code: 0, stderr: "" });
