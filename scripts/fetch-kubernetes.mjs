@@ -1,7 +1,7 @@
-// Builds the programs of `npm run test:kubernetes` from Go modules into an untracked cache folder: the Kubernetes API
+// Builds the programs of `npm run test:kubernetes` from Go modules into the tool cache (tool-cache.mjs): the Kubernetes API
 // server and controller manager, kwok (which simulates nodes and kubelets), Kubernetes' integration tests, and the API
 // server's storage tests, linked with test/kubernetes/embed so that they start quorate members. Up-to-date programs are not rebuilt.
-// Usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]     (default node_modules/.cache/kubernetes)
+// Usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]     (default: linked from node_modules/.cache/kubernetes)
 // Result: the programs, NAME.test for each package of storage tests, kwok-stages.yaml, and test/integration/NAME/, which
 // holds the files of a package of integration tests and its executable, `test`.
 import { spawnSync } from "node:child_process";
@@ -9,6 +9,7 @@ import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { install, root } from "./setup.mjs";
+import { cachedTool, link } from "./tool-cache.mjs";
 
 const KUBERNETES = "1.37.3";
 const STAGING = KUBERNETES.replace(/^1/, "v0");
@@ -51,6 +52,9 @@ const STAGES = ["node/fast/node-initialize", "pod/fast/pod-ready", "pod/fast/pod
 
 /** Replaces etcd's server module in the storage tests. */
 const embed = join(root, "test", "kubernetes", "embed");
+const embedSources = readdirSync(embed, { recursive: true, withFileTypes: true })
+  .filter((entry) => entry.isFile())
+  .map((entry) => readFileSync(join(entry.parentPath, entry.name), "utf8"));
 
 function go(args, cwd) {
   const flags = `${process.env.GOFLAGS ?? ""} -mod=mod -buildvcs=false`.trim();
@@ -131,9 +135,8 @@ function buildAll(folder) {
   for (const [name, path] of Object.entries(PROGRAMS)) {
     make(join(folder, name), ["build", ...flags, path], { module, sources: [text] });
   }
-  const own = readdirSync(join(embed, "embed")).map((name) => readFileSync(join(embed, "embed", name), "utf8"));
   for (const [name, path] of Object.entries(TESTED)) {
-    make(join(folder, `${name}.test`), ["test -c -vet=off", ...flags, path], { module, sources: [text, ...own] });
+    make(join(folder, `${name}.test`), ["test -c -vet=off", ...flags, path], { module, sources: [text, ...embedSources] });
   }
   // The tests of storage paths read these fixtures through a relative path.
   const api = download(`k8s.io/api@${STAGING}`);
@@ -157,10 +160,12 @@ if (option !== undefined && (option !== "--to" || folder === undefined)) {
   console.error("usage: node scripts/fetch-kubernetes.mjs [--to FOLDER]");
   process.exit(2);
 }
-// Must run before the build, because it empties node_modules.
+// Must run first, because it empties node_modules.
 install();
 try {
-  buildAll(folder === undefined ? join(root, "node_modules", ".cache", "kubernetes") : resolve(folder));
+  const recipe = [readFileSync(import.meta.filename, "utf8"), ...embedSources];
+  if (folder !== undefined) buildAll(resolve(folder));
+  else link(cachedTool("kubernetes", recipe, buildAll), join(root, "node_modules", ".cache", "kubernetes"));
 } catch (error) {
   console.error(`Kubernetes cannot be built here: ${error.message}`);
   process.exit(1);

@@ -1,16 +1,17 @@
-// Fetches the third-party programs that tests and benchmarks use into an untracked cache folder:
+// Fetches the third-party programs that tests and benchmarks use into the tool cache (tool-cache.mjs):
 //   3.4: only etcdctl, from Debian 12, with which operators still restore snapshots;
 //   3.5: Debian's etcd-server and etcd-client from the newest suite that has 3.5, unpacked but not installed;
 //   3.6 and 3.7: built from the Go modules with the local Go toolchain;
 //   haproxy, sshd: unpacked from this system's Debian suite, together with any missing libraries.
 // Usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [haproxy] [sshd]
-// The default is all of them, into node_modules/.cache/peers.
+// The default is all of them, linked from node_modules/.cache/peers. --to copies them.
 // Result: etcdctl34; etcd35, etcdctl35 and etcdutl35, likewise for 36 and 37, haproxy and sshd. Exits with 1 if a requested etcd
 // is unavailable. Without haproxy or sshd, the tests that need them are skipped; that is an error only with CI=true.
 import { spawnSync } from "node:child_process";
 import {
   chmodSync,
   copyFileSync,
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -22,6 +23,7 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { root } from "./setup.mjs";
+import { cachedTool, link } from "./tool-cache.mjs";
 
 /** Debian packages of the servers that tests use. */
 const SERVERS = {
@@ -163,10 +165,24 @@ function install(from, to) {
   chmodSync(to, 0o755);
 }
 
-/** Whether a cached etcd was built from another module version. */
-function isOutdated(kind, program) {
-  const version = MODULE_VERSIONS[kind];
-  return version !== undefined && !capture(program, ["--version"]).includes(`Version: ${version.slice(1)}\n`);
+/** @returns the folder of the programs in the tool cache. */
+function cachedPeer(kind) {
+  const fetch = kind in SERVERS ? fetchServer : kind in DEBIAN ? fetchDebian : buildModules;
+  // Debian's programs use the system's libraries.
+  const source = MODULE_VERSIONS[kind] ?? [SERVERS[kind] ?? DEBIAN[kind], readFileSync("/etc/os-release", "utf8")];
+  return cachedTool(kind in SERVERS ? kind : `etcd-${kind}`, [String(fetch), source], (folder) => {
+    const work = mkdtempSync(join(tmpdir(), "quorate-peers-"));
+    try {
+      fetch(kind, folder, work);
+    } finally {
+      rmSync(work, { recursive: true, force: true });
+    }
+  });
+}
+
+function copy(from, to) {
+  rmSync(to, { recursive: true, force: true });
+  cpSync(from, to, { recursive: true, verbatimSymlinks: true });
 }
 
 function argumentsOf(argv) {
@@ -179,10 +195,10 @@ function argumentsOf(argv) {
     console.error("usage: node scripts/fetch-peers.mjs [--to FOLDER] [3.4] [3.5] [3.6] [3.7] [haproxy] [sshd]");
     process.exit(2);
   }
-  return { target, wanted };
+  return { target, wanted, provide: at >= 0 ? copy : link };
 }
 
-const { target, wanted } = argumentsOf(process.argv.slice(2));
+const { target, wanted, provide } = argumentsOf(process.argv.slice(2));
 mkdirSync(target, { recursive: true });
 let failed = 0;
 for (const kind of wanted) {
@@ -191,19 +207,13 @@ for (const kind of wanted) {
   const suffix = kind.replace(".", "");
   const programs = server ? [kind] : programsOf(kind).map((name) => name + suffix);
   const names = programs.map((name) => join(target, name));
-  if (!names.every((name) => existsSync(name)) || isOutdated(kind, names[0])) {
-    const work = mkdtempSync(join(tmpdir(), "quorate-peers-"));
-    try {
-      if (server) fetchServer(kind, target, work);
-      else if (kind in DEBIAN) fetchDebian(kind, target, work);
-      else buildModules(kind, target, work);
-    } catch (error) {
-      console.error(`${server ? kind : `etcd ${kind}`} is unavailable: ${error.message}`);
-      if (isRequired) failed++;
-      continue;
-    } finally {
-      rmSync(work, { recursive: true, force: true });
-    }
+  try {
+    const folder = cachedPeer(kind);
+    for (const name of readdirSync(folder)) provide(join(folder, name), join(target, name));
+  } catch (error) {
+    console.error(`${server ? kind : `etcd ${kind}`} is unavailable: ${error.message}`);
+    if (isRequired) failed++;
+    continue;
   }
   const versionFlag = server?.versionFlag ?? (kind === "3.4" ? "version" : "--version");
   // sshd prints its version to stderr; before 9.3, as part of an error.

@@ -1,7 +1,8 @@
 /** Builds the previous release from the repository's history. */
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, writeFileSync } from "node:fs";
+import { cpSync } from "node:fs";
 import { join } from "node:path";
+import { cachedTool } from "../../scripts/tool-cache.mjs";
 import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 
 const releases = [
@@ -15,22 +16,19 @@ export const previousRelease = selected;
 
 /** Returns the release's `bin/`. The build is cached. @throws in a shallow clone that lacks the commit. */
 export function buildPreviousRelease(): string {
-  const folder = join(root, "node_modules", ".cache", "releases", previousRelease.commit);
-  const marker = join(folder, "complete");
-  if (existsSync(marker)) return join(folder, "bin");
-  // Below node_modules, TypeScript would emit no declarations for imported files.
+  return join(cachedTool(`quorate-${previousRelease.version}`, [previousRelease.commit], buildInto), "bin");
+}
+
+function buildInto(folder: string): void {
   const cwd = temporaryFolder();
   try {
     execFileSync("git", ["archive", `--output=${join(cwd, "source.tar")}`, previousRelease.commit], { cwd: root });
     execFileSync("tar", ["-xf", "source.tar"], { cwd });
     const script = 'import { build, install } from "./scripts/setup.mjs"; install(); build();';
     execFileSync(process.execPath, ["--input-type=module", "--eval", script], { cwd });
-    removeFolder(folder);
     for (const part of ["package.json", "bin", "dist"])
       cpSync(join(cwd, part), join(folder, part), { recursive: true });
-    writeFileSync(marker, "");
   } finally {
     removeFolder(cwd);
   }
-  return join(folder, "bin");
 }

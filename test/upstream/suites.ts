@@ -1,12 +1,12 @@
 /** Builds etcd's e2e and robustness suites from their Go module, and lists their tests. */
 import { execFileSync } from "node:child_process";
-import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { cachedTool } from "../../scripts/tool-cache.mjs";
 import { formatVersion, newestVersion, defaultVersion, type Version } from "../../src/membership/version.ts";
 import { downloadGoModule, runGo } from "../support/go-module.ts";
 
 const testsModule = "go.etcd.io/etcd/tests/v3";
-const cache = resolve("node_modules/.cache/upstream");
 
 /** Tests whose cases get a process each, because one case panics or hangs (see expected-failures.ts), and their source files. */
 const splitTests = new Map([
@@ -28,7 +28,7 @@ export interface Suite {
  * @param lastRelease - an upstream etcd of the previous minor version, for upgrade tests and mixed clusters.
  */
 export function buildE2e(lastRelease: string): Suite {
-  const suite = compile(join(checkOut(defaultVersion), "e2e"), defaultVersion);
+  const suite = build("e2e", defaultVersion);
   const tests = suite.tests.flatMap((test) => {
     const file = splitTests.get(test);
     if (file === undefined) return test;
@@ -40,10 +40,8 @@ export function buildE2e(lastRelease: string): Suite {
 
 /** The robustness suite checks guarantees that all versions give, so it has the newest version that a member can report. */
 export function buildRobustness(): Suite {
-  const directory = join(checkOut(newestVersion), "robustness");
-  copyFileSync("test/upstream/defrag_restart_test.go", join(directory, "defrag_restart_test.go"));
-  const suite = compile(directory, newestVersion);
-  const source = readFileSync(join(directory, "scenarios/scenarios.go"), "utf8");
+  const suite = build("robustness", newestVersion, ["defrag_restart_test.go"]);
+  const source = readFileSync(join(suite.directory, "scenarios/scenarios.go"), "utf8");
   return { ...suite, tests: suite.tests.flatMap((test) => scenariosOf(test, source)) };
 }
 
@@ -61,26 +59,31 @@ function scenariosOf(test: string, source: string): string[] {
   return named(/Name:\s+"(\w+Traffic\w*)"/g).flatMap((name) => [`${name}/ClusterOfSize1`, `${name}/ClusterOfSize3`]);
 }
 
-/** Makes a writable copy of the module. A module proxy can lag behind a release; the closest earlier version is used then. */
-function checkOut(reported: Version): string {
+/**
+ * A module proxy can lag behind a release; the closest earlier version is used then.
+ *
+ * @param additions - Go files in this folder that become part of the package.
+ */
+function build(name: string, reported: Version, additions: readonly string[] = []): Suite {
   const wanted = `v${formatVersion(reported)}`;
   const { version, directory } = downloadGoModule(testsModule, `<=${wanted}`);
   console.log(`${testsModule} ${version}${version === wanted ? "" : ` (the module proxy does not list ${wanted})`}`);
-  const target = join(cache, version, "tests");
-  if (!existsSync(target)) copyModule(directory, target);
-  completeBlackhole(target, wanted);
-  return target;
+  const read = (file: string): string => readFileSync(join("test/upstream", file), "utf8");
+  const installed = cachedTool(`etcd-${name}`, [version, wanted, read("suites.ts"), additions.map(read)], (folder) => {
+    const module = join(folder, "tests");
+    copyModule(directory, module);
+    completeBlackhole(module, wanted);
+    for (const file of additions) writeFileSync(join(module, name, file), read(file));
+    compile(join(module, name), reported);
+  });
+  return suiteIn(join(installed, "tests", name));
 }
 
 function copyModule(directory: string, target: string): void {
-  const partial = `${target}.partial`;
-  rmSync(partial, { recursive: true, force: true });
-  mkdirSync(dirname(target), { recursive: true });
-  execFileSync("cp", ["-R", "--no-preserve=mode", directory, partial]);
+  execFileSync("cp", ["-R", "--no-preserve=mode", directory, target]);
   // The replacements point to other directories of etcd's repository, which are published as modules too.
-  const goMod = join(partial, "go.mod");
+  const goMod = join(target, "go.mod");
   writeFileSync(goMod, readFileSync(goMod, "utf8").replace(/^replace \([^)]*\)$/m, ""));
-  renameSync(partial, target);
 }
 
 /**
@@ -103,11 +106,14 @@ function completeBlackhole(module: string, version: string): void {
   writeFileSync(file, patched);
 }
 
-function compile(directory: string, reported: Version): Suite {
-  const executable = `${directory}.test`;
+function compile(directory: string, reported: Version): void {
   // Tests compare the reported version with this variable, which differs in an earlier module.
   const linker = `-ldflags=-s -w -X go.etcd.io/etcd/api/v3/version.Version=${formatVersion(reported)}`;
-  runGo(["test", "-c", "-vet=off", "-trimpath", linker, "-o", executable, "."], directory);
+  runGo(["test", "-c", "-vet=off", "-trimpath", linker, "-o", `${directory}.test`, "."], directory);
+}
+
+function suiteIn(directory: string): Suite {
+  const executable = `${directory}.test`;
   const listed = execFileSync(executable, ["-test.list", "^Test"], { cwd: directory, encoding: "utf8" });
   return { executable, flags: [], directory, tests: listed.split("\n").filter((line) => line.startsWith("Test")) };
 }

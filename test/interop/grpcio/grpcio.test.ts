@@ -34,8 +34,8 @@ const scenarios = [
 ];
 
 let python: string;
-beforeAll(async () => {
-  python = await installGrpcio();
+beforeAll(() => {
+  python = installGrpcio();
 }, installMs);
 
 describe.concurrent.each(["quorate", "upstream etcd 3.6"])("grpcio: %s", (server) => {

@@ -1,21 +1,18 @@
 /** Installs the pinned Python packages into a cached virtual environment. */
-import { execFile } from "node:child_process";
-import { copyFileSync, existsSync, readFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
-import { root } from "../../support/process.ts";
+import { cachedTool } from "../../../scripts/tool-cache.mjs";
 
-const run = promisify(execFile);
+const run = (command: string, ...args: string[]): string => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
 
 /** @returns the interpreter. @throws without python3 and its venv module, or if the download fails. */
-export async function installGrpcio(): Promise<string> {
-  const folder = join(root, "node_modules/.cache/tools/grpcio");
-  const python = join(folder, "bin/python");
-  const [wanted, installed] = [import.meta.dirname, folder].map((parent) => join(parent, "requirements.txt"));
-  if (existsSync(python) && existsSync(installed) && readFileSync(installed).equals(readFileSync(wanted)))
-    return python;
-  await run("python3", ["-m", "venv", "--clear", folder]);
-  await run(python, ["-m", "pip", "install", "--no-deps", "--only-binary=:all:", `--requirement=${wanted}`]);
-  copyFileSync(wanted, installed);
-  return python;
+export function installGrpcio(): string {
+  const requirements = join(import.meta.dirname, "requirements.txt");
+  const interpreter = run("python3", "-c", "import sys; print(sys.executable, sys.version)");
+  const installed = cachedTool("grpcio", [interpreter, readFileSync(requirements, "utf8")], (folder) => {
+    run("python3", "-m", "venv", folder);
+    run(join(folder, "bin/python"), "-m", "pip", "install", "--no-deps", "--only-binary=:all:", `--requirement=${requirements}`);
+  });
+  return join(installed, "bin/python");
 }
