@@ -8,7 +8,10 @@ import { cachedTool, link } from "./tool-cache.mjs";
 
 const [name, command, ...args] = process.argv.slice(2);
 const installed = cachedTool(name, [command, ...args], (folder) => {
-  const { status, error } = spawnSync(command, args, { stdio: "inherit", env: { ...process.env, TOOL_PREFIX: folder } });
+  const { status, error } = spawnSync(command, args, {
+    stdio: "inherit",
+    env: { ...process.env, TOOL_PREFIX: folder },
+  });
   if (status !== 0) throw new Error(`${name} cannot be installed`, { cause: error });
 });
 link(installed, join(root, "node_modules", ".cache", "tools", name));

@@ -136,7 +136,10 @@ function buildAll(folder) {
     make(join(folder, name), ["build", ...flags, path], { module, sources: [text] });
   }
   for (const [name, path] of Object.entries(TESTED)) {
-    make(join(folder, `${name}.test`), ["test -c -vet=off", ...flags, path], { module, sources: [text, ...embedSources] });
+    make(join(folder, `${name}.test`), ["test -c -vet=off", ...flags, path], {
+      module,
+      sources: [text, ...embedSources],
+    });
   }
   // The tests of storage paths read these fixtures through a relative path.
   const api = download(`k8s.io/api@${STAGING}`);

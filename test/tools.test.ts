@@ -147,7 +147,7 @@ test("member update rejects peer URLs that would crash upstream members", async 
 
 test("the server log states why a downgrade is rejected", async () => {
   expect(etcdctl("downgrade", "enable", "3.1").code).toBe(1);
-  await server.waitForLine("reject downgrade request");
+  expect(await server.waitForLine("reject downgrade request")).toBe(true);
   expect(server.lines.find((line) => line.includes("reject downgrade request"))).toContain(
     "invalid downgrade target version",
   );

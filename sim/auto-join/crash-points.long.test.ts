@@ -74,8 +74,11 @@ test.each(Object.entries(procedures))(
       await fleet.requireSettled();
       await fleet.runFor(500);
       await fleet.requireSettled();
-      if (oldest !== undefined)
-        expect((await fleet.keysOn(fleet.machines.at(position - 1) ?? victim))?.keys ?? [oldest]).toContain(oldest);
+      // The power failure may come after the procedure, and cause an election during the first read.
+      const witness = fleet.machines.at(position - 1) ?? victim;
+      const read = (await fleet.keysOn(witness)) ?? (await fleet.requireSettled().then(() => fleet.keysOn(witness)));
+      expect(read, `operation ${operation}`).toBeDefined();
+      if (oldest !== undefined) expect(read?.keys).toContain(oldest);
       expect(await fleet.finish(), `operation ${operation}`).toEqual([]);
       if (!isMidway) break;
       crashes++;

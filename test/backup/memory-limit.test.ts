@@ -98,7 +98,7 @@ test.runIf(process.platform === "linux")(
       10,
     );
     try {
-      await server.waitForLine("uploaded a base backup");
+      expect(await server.waitForLine("uploaded a base backup")).toBe(true);
       await execute("etcdctl --endpoints $URL put a b; quorate backup base --endpoints $URL", { URL: server.endpoint });
       expect(await server.waitForLine("postponed the replay")).toBe(true);
 

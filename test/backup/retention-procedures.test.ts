@@ -14,7 +14,7 @@ test("a retention takes effect for bases and for snapshots", async () => {
   const server = await ServerProcess.start({ dataDir: join(folder, "data"), args });
   onTestFinished(async () => void (await server.stop()));
   const run = (commands: string): Promise<string> => execute(commands, { REPOSITORY, ENDPOINT: server.endpoint });
-  await server.waitForLine("uploaded a base backup");
+  expect(await server.waitForLine("uploaded a base backup")).toBe(true);
   await run('etcdctl --endpoints "$ENDPOINT" put a b');
 
   const [takeBase, listWindows] = commandsOf("continuous-backup.md", "Retention");

@@ -95,7 +95,7 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "one data dir
     });
     for (const peer of peers) peer.process?.signal("SIGSTOP");
     cluster.launch(lagging);
-    await lagging.process?.waitForLine("restarting local member");
+    expect(await lagging.process?.waitForLine("restarting local member")).toBe(true);
     const waiter = await launchWaiter(requireUpstreamEtcd("3.6").etcd, lagging.dataDir);
     for (const peer of peers) peer.process?.signal("SIGCONT");
     await expectRejected(waiter);

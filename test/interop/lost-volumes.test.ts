@@ -169,7 +169,7 @@ for (const release of releasesOr("3.6")) {
       await expectRejected(await launch(2, "--initial-cluster-state=existing"));
       await stop(0, 1);
       const early = await launch(2);
-      await early.waitForLine("now serving peer/client/metrics");
+      expect(await early.waitForLine("now serving peer/client/metrics")).toBe(true);
       await start(0, 1);
       await expectRejected(early);
       const args = ["member", "replace", "m2", `--with=m2=${peerUrl(2)}`, `--endpoints=${endpoint(0)}`];

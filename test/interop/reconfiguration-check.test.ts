@@ -46,7 +46,7 @@ async function observe(command: string | undefined): Promise<string[]> {
 
     await cluster.moveLeader(first);
     await third.kill();
-    await first.process?.waitForLine("peer became inactive");
+    expect(await first.process?.waitForLine("peer became inactive")).toBe(true);
     await record("add a member while one is down", add(unusedUrl(5)));
     await record("add a learner while a member is down", add(unusedUrl(6), true));
     await record("remove a running member while one is down", remove(secondId));

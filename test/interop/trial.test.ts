@@ -76,7 +76,7 @@ for (const release of releasesOr("3.6")) {
 
     test("the learner's own quota raises no alarm", async () => {
       for (let bytes = 0; bytes < quotaBytes / 2; bytes += value.length) await put(client, "filler", value);
-      await learner.waitForLine("exceeded the backend quota");
+      expect(await learner.waitForLine("exceeded the backend quota")).toBe(true);
       const report = await doctorPrints(equalHash);
       expect(report).toMatch(/^WARNING +The database of the learner trial uses/m);
       expect(report).not.toMatch(/^CRITICAL.*\[space\]|quorate defrag|restart one member at a time.*\n.*disk space/m);
@@ -89,7 +89,7 @@ for (const release of releasesOr("3.6")) {
       const { header } = await client.call(methods.range, { key: Buffer.from("balance"), revision: 1n });
       // Now the voters' files have free pages. The learner reclaims its own in the round that would defragment them.
       await compact(Number(header?.revision));
-      await learner.waitForLine("returned free pages to the file system");
+      expect(await learner.waitForLine("returned free pages to the file system")).toBe(true);
       await doctorPrints(equalHash);
       expect(votersLogged("starting defragment")).toBe(0);
       expect(await alarms()).not.toEqual([]);

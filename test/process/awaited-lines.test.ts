@@ -24,7 +24,7 @@ test("a database older than the newest snapshot is rejected with etcd's message"
   await withClient(second.endpoint, async (client) => {
     for (let index = 0; index < 20; index++) await put(client, "k", "v");
   });
-  await second.waitForLine("saved snapshot");
+  expect(await second.waitForLine("saved snapshot")).toBe(true);
   await second.stop();
   copyFileSync(join(folder, "older"), database);
   const third = await ServerProcess.launch({ dataDir, args });

@@ -104,7 +104,7 @@ test("a second member on the same directory waits for the lock, and SIGTERM inte
   const first = await start();
   const second = await ServerProcess.launch({ dataDir: `${folder}/data` });
   running.push(second);
-  await second.waitForLine('"msg":"starting an etcd server"');
+  expect(await second.waitForLine('"msg":"starting an etcd server"')).toBe(true);
   await withClient(first.endpoint, (client) => put(client, "a", "1"));
   expect(second.lines.join("\n")).not.toContain("ready to serve");
   second.signal("SIGTERM");
@@ -113,7 +113,7 @@ test("a second member on the same directory waits for the lock, and SIGTERM inte
 
   const third = await ServerProcess.launch({ dataDir: `${folder}/data` });
   running.push(third);
-  await third.waitForLine('"msg":"starting an etcd server"');
+  expect(await third.waitForLine('"msg":"starting an etcd server"')).toBe(true);
   await first.stop();
   expect(await third.waitUntilReady()).toBe(true);
   await withClient(third.endpoint, async (client) => expect(await get(client, "a")).toBe("1"));

@@ -106,7 +106,7 @@ test("the file is reloaded, and the tools show usage, an invalid file and member
   write(limitsText(3));
   await eventually("the higher quota applies", async () => (await tryPut(endpoint, "/a/3")) === "ok", { pauseMs: 100 });
   write("quotas:\n  - { prefix: /, key: 100 }\n");
-  await member.process?.waitForLine("failed to reload the limits file");
+  expect(await member.process?.waitForLine("failed to reload the limits file")).toBe(true);
   expect(await tryPut(endpoint, "/a/4")).toContain(full);
   expect(member.lines.join("\n")).toMatch(/rejected writes that exceed a prefix quota.*"prefix":"\/a\/".*"keys"/);
 

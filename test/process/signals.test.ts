@@ -17,9 +17,9 @@ afterEach(() => removeFolder(folder));
 test("a member without a terminal survives SIGHUP, as nohup expects, and SIGUSR1 opens no debugger port", async () => {
   const server = await ServerProcess.start({ dataDir: `${folder}/data` });
   server.signal("SIGHUP");
-  await server.waitForLine('"msg":"received signal; ignoring it","signal":"hangup"');
+  expect(await server.waitForLine('"msg":"received signal; ignoring it","signal":"hangup"')).toBe(true);
   server.signal("SIGUSR1");
-  await server.waitForLine('"signal":"user defined signal 1"');
+  expect(await server.waitForLine('"signal":"user defined signal 1"')).toBe(true);
   await withClient(server.endpoint, async (client) => expect(await get(client, "a")).toBeUndefined());
   expect(await server.stop()).toBe(0);
   expect(server.lines.join("\n")).not.toContain("Debugger listening");
@@ -29,10 +29,10 @@ test("signals that upstream etcd ignores are ignored, and a second signal does n
   const server = await ServerProcess.start({ dataDir: `${folder}/data` });
   for (const signal of ["SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGXCPU", "SIGIO", "SIGPWR"] as const)
     server.signal(signal);
-  await server.waitForLine('"signal":"user defined signal 2"');
+  expect(await server.waitForLine('"signal":"user defined signal 2"')).toBe(true);
   await withClient(server.endpoint, async (client) => expect(await get(client, "a")).toBeUndefined());
   server.signal("SIGINT");
-  await server.waitForLine("received signal; shutting down");
+  expect(await server.waitForLine("received signal; shutting down")).toBe(true);
   expect(await server.stop()).toBe(0);
   expect(server.lines.join("\n")).toContain("closed etcd server");
 });

@@ -52,7 +52,7 @@ describe("files", () => {
         await client.call(methods.defragment, {}, { timeoutMs: 60_000 });
         for (let n = 0; n < 30; n++) await put(client, "a", `${n}`);
       });
-      await server.waitForLine("saved snapshot");
+      expect(await server.waitForLine("saved snapshot")).toBe(true);
       const modes = modesBelow(dataDir);
       expect(modes.some(([path]) => path.endsWith(".snap"))).toBe(true);
       expect(modes.some(([path]) => path.endsWith(".wal"))).toBe(true);

@@ -19,6 +19,9 @@ const base = { PATH: process.env["PATH"] ?? "", ETCD_VERIFY: process.env["ETCD_V
 /** Number of server log lines included in an error. */
 const lastLines = 30;
 
+/** The last output may arrive after the exit. The wait is bounded, because a child process may keep the pipe open. */
+const drainMs = 500;
+
 /** Path of a quorate program. `QUORATE_BIN` selects another directory than this checkout's `bin/`. */
 export function program(name: "etcd" | "etcdctl" | "etcdutl" | "quorate"): string {
   const override = process.env["QUORATE_BIN"];
@@ -267,9 +270,13 @@ export class ServerProcess {
   /** Resolves with false if the process exits without logging `text`. @throws after a timeout. */
   async waitForLine(text: string): Promise<boolean> {
     const deadline = performance.now() + defaultTimeoutMs;
+    let drainedBy: number | undefined;
     for (;;) {
       if (this.lines.some((line) => line.includes(text))) return true;
-      if (this.hasExited) return false;
+      if (this.hasExited) {
+        drainedBy ??= performance.now() + drainMs;
+        if (this.child.stderr?.readable !== true || performance.now() > drainedBy) return false;
+      }
       if (performance.now() > deadline)
         throw new Error(`${JSON.stringify(text)} was not logged:\n${this.lines.slice(-lastLines).join("\n")}`);
       await new Promise((resolve) => setTimeout(resolve, 5));

@@ -168,7 +168,7 @@ describe.skipIf(certificatesMissing !== undefined)(titleOf("the audit log"), { t
       return true;
     });
     await fetch(`${server.endpoint}/v3/kv/put`, { method: "POST", body: request });
-    await server.waitForLine("cannot write the audit log");
+    expect(await server.waitForLine("cannot write the audit log")).toBe(true);
     const { stdout } = runSync(program("quorate"), [
       "doctor",
       `--endpoints=${server.endpoint}`,

@@ -63,20 +63,8 @@ class Namespaces implements Network {
   private constructor(members: number) {
     this.#members = members;
     this.#build();
-    const hasNetem = tryIp(
-      "netns",
-      "exec",
-      this.#name(0),
-      "tc",
-      "qdisc",
-      "replace",
-      "dev",
-      "eth0",
-      "root",
-      "netem",
-      "delay",
-      "0ms",
-    );
+    const probe = ["tc", "qdisc", "replace", "dev", "eth0", "root", "netem", "delay", "0ms"];
+    const hasNetem = tryIp("netns", "exec", this.#name(0), ...probe);
     if (hasNetem) this.#runIn(0, "tc", "qdisc", "del", "dev", "eth0", "root");
     else
       this.#relays = new Relays({

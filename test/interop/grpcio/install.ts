@@ -4,7 +4,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { cachedTool } from "../../../scripts/tool-cache.mjs";
 
-const run = (command: string, ...args: string[]): string => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
+const run = (command: string, ...args: string[]): string =>
+  execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
 
 /** @returns the interpreter. @throws without python3 and its venv module, or if the download fails. */
 export function installGrpcio(): string {
@@ -12,7 +13,15 @@ export function installGrpcio(): string {
   const interpreter = run("python3", "-c", "import sys; print(sys.executable, sys.version)");
   const installed = cachedTool("grpcio", [interpreter, readFileSync(requirements, "utf8")], (folder) => {
     run("python3", "-m", "venv", folder);
-    run(join(folder, "bin/python"), "-m", "pip", "install", "--no-deps", "--only-binary=:all:", `--requirement=${requirements}`);
+    run(
+      join(folder, "bin/python"),
+      "-m",
+      "pip",
+      "install",
+      "--no-deps",
+      "--only-binary=:all:",
+      `--requirement=${requirements}`,
+    );
   });
   return join(installed, "bin/python");
 }
