@@ -5,12 +5,12 @@ import { afterAll, expect, test } from "vitest";
 import type { KubeObject } from "../kubernetes/api-client.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { chart, ofKind, template } from "./helm.ts";
-import { parentChart, releasedChart } from "./other-charts.ts";
+import { chartReleases, parentChart, releasedChart } from "./other-charts.ts";
 
 const home = temporaryFolder();
 afterAll(() => removeFolder(home));
 
-const released = releasedChart(home);
+const releases = chartReleases.map(({ version, commit }) => [version, releasedChart(home, commit)]);
 const values = {
   image: "x",
   tls: { mode: "certManager", certManager: { issuerRef: { name: "ca" } } },
@@ -30,7 +30,7 @@ function stableParts(objects: readonly KubeObject[]): object[] {
   }));
 }
 
-test("renders the released objects, also with the released defaults, as --reuse-values does", async () => {
+test.each(releases)("renders the objects of %s, also with --reuse-values", async (_, released) => {
   const reusing = join(home, "reusing");
   cpSync(chart, reusing, { recursive: true });
   copyFileSync(join(released, "values.yaml"), join(reusing, "values.yaml"));
@@ -39,7 +39,7 @@ test("renders the released objects, also with the released defaults, as --reuse-
     expect(stableParts(await template(home, ["db", path, valuesFlag]))).toEqual(expected);
 });
 
-test("renders the released objects as an aliased dependency", async () => {
+test.each(releases)("renders the objects of %s as an aliased dependency", async (_, released) => {
   const render = (child: string) => template(home, ["shop", parentChart(home, child, { store: values })]);
   const objects = await render(chart);
   expect(ofKind(objects, "StatefulSet")).toMatchObject([{ metadata: { name: "shop" } }]);

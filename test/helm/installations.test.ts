@@ -1,6 +1,7 @@
 /** Ways to install the chart, with running members: over an earlier release, as a dependency, and as Argo CD does. */
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import type { KubeObject } from "../kubernetes/api-client.ts";
+import { previousRelease } from "../upgrade/previous-release.ts";
 import { CaIssuer } from "./ca-issuer.ts";
 import { argoCdValues, chart, ofKind, setFlags, template } from "./helm.ts";
 import { parentChart, releasedChart } from "./other-charts.ts";
@@ -30,7 +31,7 @@ async function uninstall(release: Release): Promise<void> {
 
 test("upgrades from the released chart without a restart, and reinstalls over its volumes and Secrets", async () => {
   const db = named("db");
-  await db.helm("install", "db", releasedChart(cluster.plane.folder), ...setFlags(values));
+  await db.helm("install", "db", releasedChart(cluster.plane.folder, previousRelease.commit), ...setFlags(values));
   const [members, pods, secrets] = [await db.waitForMembers(3), await db.pods(), await secretsOf(db)];
   await db.exec("etcdctl put key kept");
   const specs = () =>

@@ -3,11 +3,15 @@ import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../support/process.ts";
+import { releases } from "../upgrade/previous-release.ts";
 
-/** Extracts the first released chart below `folder`. @throws in a shallow clone that lacks the commit. */
-export function releasedChart(folder: string): string {
+/** Newest first. */
+export const chartReleases = releases.filter(({ hasChart }) => hasChart);
+
+/** Extracts a release's chart below `folder`. @throws in a shallow clone that lacks the commit. */
+export function releasedChart(folder: string, commit: string): string {
   const cwd = mkdtempSync(join(folder, "released-"));
-  const input = execFileSync("git", ["archive", "29099ed2:deploy/helm"], { cwd: root });
+  const input = execFileSync("git", ["archive", `${commit}:deploy/helm`], { cwd: root });
   execFileSync("tar", ["-x"], { cwd, input });
   return join(cwd, "quorate");
 }

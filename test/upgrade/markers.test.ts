@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { currentBin, MixedCluster, run, voters } from "./mixed-cluster.ts";
-import { buildPreviousRelease } from "./previous-release.ts";
+import { buildPreviousRelease, previousRelease } from "./previous-release.ts";
 
 const autoJoin = ["--quorate-auto-join"];
 let previousBin: string;
@@ -25,6 +25,10 @@ function mark(cluster: MixedCluster, index: number, name: string): string {
 /** The markers, with `*` for their IDs and times. */
 function kinds(cluster: MixedCluster, index: number): string[] {
   return cluster.markers(index).map((name) => name.replace(/(-[\da-f]+)+$/, "-*"));
+}
+
+function legacy(name: string): string[] {
+  return previousRelease.hasLegacyMarkers ? [name] : [];
 }
 
 async function bootstrap(
@@ -59,7 +63,12 @@ async function expectWaiting(
 test.concurrent("auto-join members keep their identity, and a removed one waits until it is added", async () => {
   await using cluster = await MixedCluster.create();
   await bootstrap(cluster, voters, autoJoin);
-  const written = ["auto-join.json", ...voters.map(() => "directory-*"), "first-served.json", "initial-state-*"];
+  const written = [
+    "auto-join.json",
+    ...voters.map(() => "directory-*"),
+    ...legacy("first-served.json"),
+    "initial-state-*",
+  ];
   for (const index of voters)
     await eventually("all markers exist", () => expect(kinds(cluster, index)).toEqual(written));
   const identity = (): string[] => cluster.markers(0).filter((name) => !name.endsWith(".json"));
@@ -116,7 +125,13 @@ test.concurrent("a restored and forced member serves, and its backup names the t
     await cluster.start([1], previousBin, flags);
     await cluster.killAll();
   }
-  expect(kinds(cluster, 1)).toEqual(["directory-*", "forced", "initial-state-*", "restored", "restored-from.json"]);
+  expect(kinds(cluster, 1)).toEqual([
+    "directory-*",
+    ...legacy("forced"),
+    "initial-state-*",
+    ...legacy("restored"),
+    "restored-from.json",
+  ]);
 
   await cluster.start([1], currentBin, [backup]);
   await expectServing(cluster, [1]);

@@ -5,12 +5,15 @@ import { join } from "node:path";
 import { cachedTool } from "../../scripts/tool-cache.mjs";
 import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 
-const releases = [
-  { name: "latest", version: "0.3.0", commit: "29099ed2", hasAutoJoin: true },
-  { name: "oldest", version: "0.2.0", commit: "b2c089c6", hasAutoJoin: false },
+/** Newest first. `hasLegacyMarkers`: the release writes files in `member/` that later ones ignore. */
+export const releases = [
+  { version: "0.4.0", commit: "6a455489", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: false },
+  { version: "0.3.0", commit: "29099ed2", hasChart: true, hasAutoJoin: true, hasLegacyMarkers: true },
+  { version: "0.2.0", commit: "b2c089c6", hasChart: false, hasAutoJoin: false, hasLegacyMarkers: false },
 ];
-const selected = releases.find(({ name }) => name === (process.env["QUORATE_UPGRADE_FROM"] ?? "latest"));
-if (selected === undefined) throw new Error('QUORATE_UPGRADE_FROM must be "latest" or "oldest"');
+const versions = releases.map(({ version }) => version);
+const selected = releases.find(({ version }) => version === (process.env["QUORATE_UPGRADE_FROM"] ?? versions[0]));
+if (selected === undefined) throw new Error(`QUORATE_UPGRADE_FROM must be one of ${versions.join(", ")}`);
 
 export const previousRelease = selected;
 
