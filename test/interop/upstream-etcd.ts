@@ -13,6 +13,19 @@ export function releasesOr(sample: Release): readonly Release[] {
   return process.env["QUORATE_SAMPLE"] === "1" ? [sample] : releases;
 }
 
+export type Implementation = "upstream" | "quorate";
+
+/**
+ * For scenarios that run on each implementation separately. `QUORATE_IMPLEMENTATION` selects one, so that CI repeats the
+ * upstream runs only when a scenario or a pinned version changes.
+ */
+export function implementations(): readonly Implementation[] {
+  const selected = process.env["QUORATE_IMPLEMENTATION"];
+  if (selected === undefined) return ["upstream", "quorate"];
+  if (selected === "upstream" || selected === "quorate") return [selected];
+  throw new Error('QUORATE_IMPLEMENTATION must be "upstream" or "quorate"');
+}
+
 export interface UpstreamEtcd {
   readonly release: Release;
   readonly etcd: string;

@@ -1,5 +1,6 @@
 /** Runs each runbook on upstream etcd and on quorate. A single file lets all of them share one concurrency limit. */
 import { afterAll, beforeAll, test } from "vitest";
+import { implementations } from "../interop/upstream-etcd.ts";
 import { TlsFixture } from "../support/tls-fixture.ts";
 import { autoJoin } from "./scenarios/auto-join.ts";
 import { differences } from "./scenarios/differences.ts";
@@ -12,7 +13,7 @@ import { network } from "./scenarios/network.ts";
 import { replacement } from "./scenarios/replacement.ts";
 import { restore } from "./scenarios/restore.ts";
 import { staleMachines } from "./scenarios/stale-machines.ts";
-import { type Implementation, Site } from "./site.ts";
+import { Site } from "./site.ts";
 
 const runbooks = [
   migration,
@@ -37,8 +38,8 @@ beforeAll(() => {
 afterAll(() => tls.close());
 
 for (const runbook of runbooks) {
-  const implementations: Implementation[] = runbook.quorateOnly === undefined ? ["upstream", "quorate"] : ["quorate"];
-  for (const implementation of implementations) {
+  for (const implementation of implementations()) {
+    if (implementation === "upstream" && runbook.quorateOnly !== undefined) continue;
     test.concurrent(`${runbook.name}, on ${implementation}`, async ({ onTestFinished }) => {
       const site = await Site.create(implementation, runbook, tls);
       onTestFinished(() => site.close());

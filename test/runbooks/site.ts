@@ -1,13 +1,12 @@
 /** The machines, files and programs of one run of a runbook. */
 import { mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { requireUpstreamEtcd, type UpstreamEtcd } from "../interop/upstream-etcd.ts";
+import { type Implementation, requireUpstreamEtcd, type UpstreamEtcd } from "../interop/upstream-etcd.ts";
 import { freePorts, program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
 import type { TlsFixture } from "../support/tls-fixture.ts";
 import { Machine } from "./machine.ts";
 import type { Runbook } from "./runbook.ts";
 
-export type Implementation = "upstream" | "quorate";
 export type Programs = Omit<UpstreamEtcd, "release">;
 
 const machineCount = 9;

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, test } from "vitest";
 import { CertificateAuthority } from "../../support/certificates.ts";
 import { program, removeFolder, root, runAsync, temporaryFolder } from "../../support/process.ts";
 import { mutualTlsFlags, TlsMember } from "../../support/tls-member.ts";
-import { requireUpstreamEtcd } from "../upstream-etcd.ts";
+import { implementations, requireUpstreamEtcd } from "../upstream-etcd.ts";
 import { installGrpcio } from "./install.ts";
 
 const installMs = 600_000;
@@ -38,7 +38,7 @@ beforeAll(() => {
   python = installGrpcio();
 }, installMs);
 
-describe.concurrent.each(["quorate", "upstream etcd 3.6"])("grpcio: %s", (server) => {
+describe.concurrent.each(implementations())("grpcio: %s", (server) => {
   let folder: string;
   let member: TlsMember | undefined;
   let connection: string[];

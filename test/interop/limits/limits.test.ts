@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { program, root } from "../../support/process.ts";
-import { requireUpstreamEtcd, titleFor, upstreamEtcd } from "../upstream-etcd.ts";
+import { implementations, requireUpstreamEtcd, titleFor, upstreamEtcd } from "../upstream-etcd.ts";
 import { authRows } from "./auth-rows.ts";
 import { connectionRows } from "./connection-rows.ts";
 import { gatewayRows } from "./gateway-rows.ts";
@@ -35,21 +35,17 @@ async function outcomesOf(etcd: string, row: Row, amount: number): Promise<strin
   return outcome.split("\n");
 }
 
-describe.skipIf(upstreamEtcd("3.7") === undefined)(titleFor("3.7", "limits"), () => {
+describe.skipIf(upstreamEtcd("3.7") === undefined).each(implementations())(titleFor("3.7", "%s's limits"), (server) => {
   test.for(cells)("%s: %i", { timeout: 900_000 }, async ([, amount, row], { annotate }) => {
-    const quorate = await outcomesOf(program("etcd"), row, amount);
-    await annotate(quorate.join("; "), "quorate");
-    const upstream = await outcomesOf(requireUpstreamEtcd("3.7").etcd, row, amount);
-    await annotate(upstream.join("; "), "upstream");
-    const unexpected = (outcomes: string[], allowed: string | RegExp | undefined): string[] =>
-      outcomes.filter(
-        (text) => !(row.sharedError ?? /^ok$/).test(text) && (allowed === undefined || !text.match(allowed)),
-      );
-    expect({ quorate: unexpected(quorate, row.ownError), upstream: unexpected(upstream, row.upstreamError) }).toEqual({
-      quorate: [],
-      upstream: [],
-    });
-    if (row.requiresOwnError === true) expect(quorate.join("\n")).toMatch(new RegExp(row.ownError!));
+    const isQuorate = server === "quorate";
+    const outcomes = await outcomesOf(isQuorate ? program("etcd") : requireUpstreamEtcd("3.7").etcd, row, amount);
+    await annotate(outcomes.join("; "), server);
+    const allowed = isQuorate ? row.ownError : row.upstreamError;
+    const unexpected = outcomes.filter(
+      (text) => !(row.sharedError ?? /^ok$/).test(text) && (allowed === undefined || !text.match(allowed)),
+    );
+    expect(unexpected).toEqual([]);
+    if (isQuorate && row.requiresOwnError === true) expect(outcomes.join("\n")).toMatch(new RegExp(row.ownError!));
   });
 });
 
