@@ -274,8 +274,7 @@ async function torture(): Promise<string[]> {
   if (skipped.length > 0) console.log(`skipped, because they need root and network namespaces: ${skipped.join(", ")}`);
   const slow: string[] = [];
   const until = now() + Number(options.seconds) * 1000;
-  let round = 0;
-  for (; now() < until; round++) {
+  for (let round = 0; round < possible.length || now() < until; round++) {
     // Run every kind once before choosing at random.
     const fault = round < possible.length ? possible[round] : possible[random(possible.length)];
     const leaderNumber = await leader();
@@ -289,9 +288,6 @@ async function torture(): Promise<string[]> {
     if (took > healLimitMs) slow.push(line);
     await sleep(500);
   }
-  if (round === 0) throw new Error("no fault was injected");
-  const unused = possible.slice(round).map(({ name }) => name);
-  if (unused.length > 0) console.log(`not injected, because the run is too short: ${unused.join(", ")}`);
   return slow;
 }
 
