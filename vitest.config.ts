@@ -1,4 +1,4 @@
-/** One project per test suite. `vitest run` runs `unit` and `integration`; select another with `--project NAME`. */
+/** One project per test suite. `vitest run` runs those that need only npm; select another with `--project NAME`. */
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { defineConfig, type TestUserConfig } from "vitest/config";
@@ -16,7 +16,7 @@ const common = {
   hookTimeout: 120_000,
 };
 
-/** The suites of `npm test`. Files share modules, because reloading them takes longer than running most files. */
+/** The suites that need only npm. Files share modules, because reloading them takes longer than running most files. */
 const quick = { isolate: false, testTimeout: 120_000 };
 
 /** For suites in which a single file uses every processor. */
@@ -24,7 +24,18 @@ const sequential = { fileParallelism: false, testTimeout: 1_800_000, hookTimeout
 
 const sampled = { exclude: process.env["QUORATE_SAMPLE"] === "1" ? [...nightlyFiles] : [] };
 
+/** What `npm test` runs in addition to the unit tests: the transcripts, TLS, a three-member cluster, crashes, and backups with restores. */
+const smokeFiles = [
+  "test/{etcdctl,gateway,grpc}-transcripts/replay.test.ts",
+  "test/gateway-transcripts/metrics.test.ts",
+  "test/tls/cluster.test.ts",
+  "test/crash/kill-points.test.ts",
+  "test/cluster/kubernetes-guide-restore.test.ts",
+  "test/backup/restore.test.ts",
+];
+
 const suites = [
+  { ...common, ...quick, name: "smoke", include: smokeFiles },
   {
     ...common,
     ...quick,
@@ -41,6 +52,7 @@ const suites = [
     exclude: [
       "test/{console,helm,interop,kubernetes,control-plane,installation,runbooks,s3,upgrade}/**",
       "**/*.long.test.ts",
+      ...smokeFiles,
     ],
   },
   {
@@ -54,7 +66,13 @@ const suites = [
     // Replays each command of the transcripts in its own process.
     env: { QUORATE_TEST_ETCDCTL: program("etcdctl"), QUORATE_TEST_ETCDUTL: program("etcdutl") },
   },
-  { ...common, ...sampled, name: "interop", include: ["test/interop/**/*.test.ts"] },
+  {
+    ...common,
+    ...sampled,
+    name: "interop",
+    maxWorkers: availableParallelism() + 2,
+    include: ["test/interop/**/*.test.ts"],
+  },
   {
     ...common,
     name: "runbooks",
@@ -122,7 +140,7 @@ const suites = [
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];
 
-const defaultSuites = ["unit", "integration"];
+const defaultSuites = ["smoke", "unit", "integration"];
 
 const test: TestUserConfig = {
   project: defaultSuites,
@@ -130,9 +148,10 @@ const test: TestUserConfig = {
   // Many tests wait for other processes.
   maxWorkers: availableParallelism() + 1,
   projects: suites.map((suite, groupOrder) => {
-    const options = { ...suite, sequence: { groupOrder } };
-    if (defaultSuites.includes(suite.name)) return { plugins: [constantExports], test: options };
-    return { test: { ...options, env: { ...("env" in suite ? suite.env : {}), QUORATE_FULL: "1" } } };
+    // The default suites share the workers, so that unit tests run while the others wait for processes.
+    if (defaultSuites.includes(suite.name)) return { plugins: [constantExports], test: suite };
+    const env = { ...("env" in suite ? suite.env : {}), QUORATE_FULL: "1" };
+    return { plugins: [constantExports], test: { ...suite, env, sequence: { groupOrder } } };
   }),
 };
 

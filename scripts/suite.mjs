@@ -7,10 +7,14 @@ const [projects, ...rest] = process.argv.slice(2);
 install();
 build();
 const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
-const args = [vitest, "run", ...projects.split(",").map((name) => `--project=${name}`), ...rest];
+const names = projects.split(",");
+// `npm test -- PATH` selects among all tests that need only npm.
+if (names.includes("unit") && rest.length > 0 && !rest[0].startsWith("-")) names.push("integration");
+const args = [vitest, "run", ...names.map((name) => `--project=${name}`), ...rest];
 const namespaces = ["--net", "--pid", "--mount-proc", "--kill-child"];
 if (projects === "helm" && spawnSync("unshare", [...namespaces, "true"]).status !== 0) {
   console.log("The helm suite is skipped: the user is not root, or may not create namespaces.");
+  if (process.env.CI === "true") process.exit(1);
 } else if (projects === "helm") {
   // The suite builds a pod network, so it runs in private namespaces, where it cannot download its programs.
   run("bash", [join(root, ".ci", "install-tools"), "helm", "kubernetes-server", "prometheus", "seaweedfs"]);

@@ -58,7 +58,7 @@ test("outside CI, skips are not checked", () => {
   expect(reportersFor({}, [])).toEqual({});
 });
 
-test("every file of `npm test` that can skip is listed, so that it passes on a machine with only npm", () => {
+test("every unit or integration file that can skip is listed, so that it passes on a machine with only npm", () => {
   const otherSuites =
     /^test\/(console|control-plane|differential|helm|installation|interop|kubernetes|s3|upgrade)\/|\.long\.test\.ts$/;
   const listed = new Set(allowedSkips.flatMap(({ files }) => files));
