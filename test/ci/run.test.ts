@@ -1,7 +1,7 @@
 /** Runs `.ci/run` with steps of the test's own. */
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
@@ -9,8 +9,11 @@ import { removeFolder, root, temporaryFolder } from "../support/process.ts";
 
 const steps = `
 prepare() { [ ! -e broken ]; }
-before() { start_early early; }
-step default early 1m 'echo output of early'
+passes_folder() { echo passes; }
+step default always 1m 'until [ -e started ]; do sleep 0.01; done; echo output of always'
+step default component 10m 'touch started; echo output of component; [ ! -e fault ] || source ./fault'
+skippable component
+lane always normal component
 step nightly split 1m 'echo $QUORATE_PART >>ran; [ $QUORATE_PART != 2/3 ] || cat fixed' 3
 step other hangs 1s '(trap "" TERM; exec sleep 600) & wait'
 step other waits 10m 'sleep 600 & touch started; wait'
@@ -19,12 +22,19 @@ step other waits 10m 'sleep 600 & touch started; wait'
 describe.runIf(process.platform === "linux")(".ci/run", () => {
   let folder: string;
   const read = (name: string): string => readFileSync(join(folder, name), "utf8");
+  const write = (name: string, text: string): void => writeFileSync(join(folder, name), text);
+  const git = (...args: string[]): unknown =>
+    execFileSync("git", args, { cwd: folder, env: { PATH: process.env["PATH"] }, stdio: "pipe" });
 
   beforeEach(() => {
     folder = temporaryFolder();
     mkdirSync(join(folder, ".ci"));
     copyFileSync(join(root, ".ci/run"), join(folder, ".ci/run"));
     writeFileSync(join(folder, ".ci/steps"), steps);
+    write(".gitignore", ["passes", "started", "fault", "fixed", "ran"].join("\n"));
+    write("source", "one");
+    git("init");
+    git("add", ".");
   });
   afterEach(() => removeFolder(folder));
 
@@ -41,10 +51,57 @@ describe.runIf(process.platform === "linux")(".ci/run", () => {
     return { child, ended };
   }
 
-  test("runs only the default steps unless others are named", async () => {
-    const result = await start().ended;
-    expect(result).toMatchObject({ code: 0, last: "1 passed, 0 failed" });
-    expect(result.output).toContain("output of early");
+  test("runs the default steps and their lanes concurrently, and then skips only a skippable step", async () => {
+    const first = await start().ended;
+    expect(first).toMatchObject({ code: 0, last: "2 passed, 0 failed" });
+    expect(first.output).toMatch(/^output of component/m);
+    const second = await start().ended;
+    expect(second).toMatchObject({ code: 0, last: "1 passed, 0 failed" });
+    expect(second.output).toContain("== component: skipped");
+    expect(second.output.match(/^output of .*/gm)).toEqual(["output of always"]);
+    write("source", "two");
+    expect((await start().ended).last).toBe("2 passed, 0 failed");
+  });
+
+  test("runs a named step although it has passed, and forgets the pass if it fails", async () => {
+    await start().ended;
+    write("fault", "false");
+    expect((await start("component").ended).last).toBe("0 passed, 1 failed");
+    expect(await start().ended).toMatchObject({ code: 1, last: "1 passed, 1 failed" });
+  });
+
+  test("does not record a pass whose inputs changed while it ran", async () => {
+    write("fault", "echo two >source");
+    await start().ended;
+    write("source", "one");
+    expect((await start().ended).last).toBe("2 passed, 0 failed");
+  });
+
+  test("does not resume after any change of the inputs, or if they are unknown", async () => {
+    const changes = [
+      () => undefined,
+      () => write("source", "two"),
+      () => chmodSync(join(folder, "source"), 0o755),
+      () => rmSync(join(folder, "source")),
+      () => write("neue Größe", ""),
+      () => removeFolder(join(folder, ".git")),
+      () => undefined,
+    ];
+    for (const [index, change] of changes.entries()) {
+      change();
+      await start("--resume", "results", "split.1").ended;
+      expect(read("ran")).toBe("1/3\n".repeat(index + 1));
+    }
+  });
+
+  test("ends a lane's step on a signal", async () => {
+    // The inherited descriptor keeps the output open while the step runs.
+    write(".ci/steps", `${steps}prepare() { exec 7>&1; }`);
+    write("fault", "sleep 600");
+    const { child, ended } = start();
+    await eventually("the step has started", () => existsSync(join(folder, "started")));
+    child.kill("SIGTERM");
+    expect((await ended).code).not.toBe(0);
   });
 
   test("resumes with the parts that have not passed, and keeps the output of a failure", async () => {

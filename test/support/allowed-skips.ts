@@ -33,6 +33,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "src/platform/node/non-blocking-write.integration.test.ts",
       "src/server/bootstrap/data-dir-lock.integration.test.ts",
       "test/backup/memory-limit.test.ts",
+      "test/ci/inputs.test.ts",
       "test/ci/run.test.ts",
       "test/installation/release.test.ts",
       "test/process/installer-scripts.test.ts",
