@@ -24,10 +24,10 @@ jobs:
           - differential-full
           - upstream-full
           - simulator-full mutations-full
-          - interop-full upgrade-full upgrade-oldest
+          - interop-full upgrade-full upgrade-earlier upgrade-oldest
           - runbooks-full
           - long-full tests-26
-          - long-oldest interop-oldest
+          - integration-oldest long-oldest interop-oldest
           - stalls
           - kubernetes kubernetes-integration migration
           - installation-full node-24 node-newest

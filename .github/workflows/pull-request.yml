@@ -13,23 +13,33 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        run: |
+          steps=$(.ci/run --list | awk '$2 == "default" { print $1 }' | jq --raw-input --null-input --compact-output '[inputs]')
+          echo "steps=$steps" >>"$GITHUB_OUTPUT"
+
   test:
-    name: ${{ matrix.steps }} (Node.js ${{ matrix.node }})
+    name: ${{ matrix.step }}
+    needs: list
     runs-on: ubuntu-24.04
     # Debian provides etcd 3.5. The tests create namespaces and mounts.
     container:
       image: golang:1-bookworm
       options: --privileged --init
-    timeout-minutes: 30
+    timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { node: "20", steps: tests }
-          - { node: "26", steps: tests }
-          - { node: "26", steps: runbooks }
-          - { node: "26", steps: checks raft-traces differential simulator mutations }
-          - { node: "26", steps: upgrade }
+        step: ${{ fromJSON(needs.list.outputs.steps) }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -38,5 +48,6 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/ci
         with:
-          node-version: ${{ matrix.node }}
-          steps: ${{ matrix.steps }}
+          # The oldest supported version. Most steps install Node.js 26 themselves.
+          node-version: "20"
+          steps: ${{ matrix.step }}

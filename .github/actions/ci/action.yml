@@ -16,6 +16,11 @@ runs:
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
+    - uses: actions/cache@v4
+      with:
+        path: /var/cache/quorate-tools
+        # A stale key costs only time, because each entry is named after its own recipe.
+        key: tools-${{ inputs.steps }}-${{ hashFiles('.ci/install-tools', 'scripts/fetch-*.mjs', 'test/upgrade/previous-release.ts', 'test/upstream/suites.ts') }}
     - shell: bash
       env:
         STEPS: ${{ inputs.steps }}
