@@ -1,4 +1,4 @@
-/** The behavior of `quorate/client` that must hold for every server: quorate in `npm test`, upstream etcd in the interop suite. */
+/** The behavior of `quorate/client` that must hold for every server: quorate in the integration suite, upstream etcd in the interop suite. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
- * `npm test` runs fewer iterations of its costliest tests, unless `QUORATE_FULL=1` is set. CI sets it, and so does
- * vitest.config.ts for every other suite.
+ * The costliest unit and integration tests run fewer iterations, unless `QUORATE_FULL=1` is set. CI sets it, and so
+ * does vitest.config.ts for every other suite.
  */
 const isFull = process.env["QUORATE_FULL"] === "1";
 

@@ -1,5 +1,5 @@
 /**
- * The slow files that the default CI run leaves to the nightly steps, to stay within an hour (`QUORATE_SAMPLE=1`). Each
+ * The slow files that the default CI run leaves to the nightly steps (`QUORATE_SAMPLE=1`). Each
  * topic keeps a quicker test in the default run, which the comment names.
  */
 export const nightlyFiles: readonly string[] = [
