@@ -4,8 +4,9 @@ import { join } from "node:path";
 import { bundledFolders, licenceTexts } from "./bundle-options.mjs";
 import { bundleLibraries } from "./bundle-libraries.mjs";
 import { bundleTools } from "./bundle-tools.mjs";
-import { root, run } from "./setup.mjs";
+import { root, run, sourcesDigest } from "./setup.mjs";
 
+const sources = sourcesDigest();
 const dist = join(root, "dist");
 rmSync(dist, { recursive: true, force: true });
 const metafiles = [...(await bundleTools()), ...(await bundleLibraries())];
@@ -17,4 +18,4 @@ They are licensed under the Apache License, Version 2.0, whose text is in this p
 const licences = [...licenceTexts(metafiles), schemaLicence];
 writeFileSync(join(dist, "THIRD-PARTY-LICENSES.txt"), licences.join(`\n${"-".repeat(80)}\n\n`));
 run(process.execPath, ["scripts/run-ts.mjs", "scripts/sbom/write.ts", ...bundledFolders(metafiles)]);
-writeFileSync(join(dist, ".built"), "");
+writeFileSync(join(dist, ".built"), sources);

@@ -1,6 +1,7 @@
 // Shared by `npm start` and `npm test`: installs if the lock file changed, and builds if a source changed.
 import { spawnSync } from "node:child_process";
-import { existsSync, readdirSync, statSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -17,12 +18,21 @@ function modifiedAt(path) {
   return existsSync(path) ? statSync(path).mtimeMs : 0;
 }
 
-function newestUnder(folder) {
-  let newest = 0;
-  for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {
-    if (entry.isFile()) newest = Math.max(newest, modifiedAt(join(entry.parentPath ?? entry.path, entry.name)));
+/** Identifies what dist/ is built from. Modification times would miss a deleted file, or one that was restored from a copy. */
+export function sourcesDigest() {
+  const under = (folder) => readdirSync(join(root, folder), { recursive: true }).map((name) => join(folder, name));
+  const paths = [
+    ...under("src").filter((path) => !path.endsWith(".test.ts")),
+    ...under("scripts/sbom"),
+    ...["build", "bundle-options", "bundle-libraries", "bundle-tools"].map((name) => `scripts/${name}.mjs`),
+    ...["package", "package-lock", "tsconfig", "tsconfig.build"].map((name) => `${name}.json`),
+  ];
+  const digest = createHash("sha256");
+  for (const path of paths.sort()) {
+    if (statSync(join(root, path), { throwIfNoEntry: false })?.isFile())
+      digest.update(`\0${path}\0`).update(readFileSync(join(root, path)));
   }
-  return newest;
+  return digest.digest("hex");
 }
 
 export function hasBuildTools() {
@@ -42,19 +52,9 @@ export function install({ quiet = false } = {}) {
   });
 }
 
-/** Builds dist/ unless it is already newer than every source. */
+/** Builds dist/ unless it was built from the current sources. */
 export function build() {
-  const built = modifiedAt(join(root, "dist", ".built"));
-  const sources = Math.max(
-    newestUnder(join(root, "src")),
-    newestUnder(join(root, "scripts", "sbom")),
-    modifiedAt(join(root, "package.json")),
-    modifiedAt(join(root, "package-lock.json")),
-    ...["build.mjs", "bundle-options.mjs", "bundle-libraries.mjs", "bundle-tools.mjs"].map((script) =>
-      modifiedAt(join(root, "scripts", script)),
-    ),
-    modifiedAt(join(root, "tsconfig.build.json")),
-  );
-  if (built > sources) return;
+  const marker = join(root, "dist", ".built");
+  if (existsSync(marker) && readFileSync(marker, "utf8") === sourcesDigest()) return;
   run(process.execPath, [join(root, "scripts", "build.mjs")]);
 }

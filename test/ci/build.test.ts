@@ -1,0 +1,30 @@
+/** Runs `build` of scripts/setup.mjs in a tree whose build script only records the sources. */
+import { copyFileSync, mkdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { removeFolder, root, runSync, temporaryFolder } from "../support/process.ts";
+
+const buildScript = `
+import { writeFileSync } from "node:fs";
+import { sourcesDigest } from "./setup.mjs";
+writeFileSync("dist/.built", sourcesDigest());
+console.log("built");`;
+
+test("builds again after a source changed or was deleted, whatever its modification time", () => {
+  const cwd = temporaryFolder();
+  onTestFinished(() => removeFolder(cwd));
+  for (const folder of ["src", "dist", "scripts/sbom"]) mkdirSync(join(cwd, folder), { recursive: true });
+  copyFileSync(join(root, "scripts/setup.mjs"), join(cwd, "scripts/setup.mjs"));
+  writeFileSync(join(cwd, "scripts/build.mjs"), buildScript);
+  const args = ["--eval", 'import("./scripts/setup.mjs").then(({ build }) => build())'];
+  const source = join(cwd, "src/main.ts");
+
+  for (const text of ["one", "two"]) {
+    writeFileSync(source, text);
+    utimesSync(source, 0, 0);
+    expect(runSync(process.execPath, args, { cwd }).stdout).toBe("built\n");
+    expect(runSync(process.execPath, args, { cwd })).toMatchObject({ code: 0, stdout: "" });
+  }
+  rmSync(source);
+  expect(runSync(process.execPath, args, { cwd }).stdout).toBe("built\n");
+});
