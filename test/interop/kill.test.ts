@@ -46,13 +46,15 @@ test(`every acknowledged write survives ${rounds} rounds of kill -9 under load`,
     const before = total(all);
     const loads = Promise.all(all.map((writer) => write(client, writer, server)));
     // Vary the moment so that the kill hits different steps of the server, but always kill under load.
+    const target = before + 100 + round * 37;
     try {
-      await Promise.race([loads, waitUntil(() => server.child.killed || total(all) >= before + 100 + round * 37)]);
+      await Promise.race([loads, waitUntil(() => server.child.killed || total(all) >= target)]);
     } finally {
       await server.kill();
     }
     await loads;
     client.close();
+    expect(total(all), `writes before kill ${round}`).toBeGreaterThanOrEqual(target);
   }
 });
 

@@ -272,6 +272,7 @@ async function torture(): Promise<string[]> {
   const possible = faults.filter(({ isPossible }) => isPossible);
   const skipped = faults.filter(({ isPossible }) => !isPossible).map(({ name }) => name);
   if (skipped.length > 0) console.log(`skipped, because they need root and network namespaces: ${skipped.join(", ")}`);
+  if (skipped.length > 0 && process.env["CI"] === "true") throw new Error("CI must inject every kind of fault");
   const slow: string[] = [];
   const until = now() + Number(options.seconds) * 1000;
   for (let round = 0; round < possible.length || now() < until; round++) {
