@@ -8,8 +8,9 @@ install();
 build();
 const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
 const names = projects.split(",");
-// `npm test -- PATH` selects among all tests that need only npm.
-if (names.includes("unit") && rest.length > 0 && !rest[0].startsWith("-")) names.push("integration");
+// A filter, as in `npm test -- PATH`, selects among all tests that need only npm.
+if (names.includes("unit") && rest.some((argument) => /^([^-]|--changed|--testNamePattern)/.test(argument)))
+  names.push("integration");
 const args = [vitest, "run", ...names.map((name) => `--project=${name}`), ...rest];
 const namespaces = ["--net", "--pid", "--mount-proc", "--kill-child"];
 if (projects === "helm" && spawnSync("unshare", [...namespaces, "true"]).status !== 0) {

@@ -1,8 +1,10 @@
 /** The rules of `.ci/inputs`, applied to this repository. */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { build } from "esbuild";
 import { describe, expect, test } from "vitest";
 import { root } from "../support/process.ts";
+
+const isCheckout = spawnSync("git", ["ls-files", "--error-unmatch", ".ci/run"], { cwd: root }).status === 0;
 
 /** Runs a function of `.ci/inputs`. @returns the paths that it lists. */
 function listed(command: string): string[] {
@@ -34,7 +36,7 @@ async function importsOf(folders: string): Promise<string[]> {
   return imported;
 }
 
-describe.runIf(process.platform === "linux")(".ci/inputs", () => {
+describe.runIf(process.platform === "linux" && isCheckout)(".ci/inputs", () => {
   test.each(["helm", "s3", "console", "installation", "control-plane"])(
     "%s depends on its imports, the product and the pinned tools, but not on other tests",
     async (name) => {
@@ -49,6 +51,12 @@ describe.runIf(process.platform === "linux")(".ci/inputs", () => {
     const inputs = listed("files_of upstream-controls");
     const needed = [...(await importsOf('"${controls[@]}"')), "scripts/fetch-peers.mjs"];
     expect(needed.filter((path) => inputs.includes(path) === path.startsWith("src/"))).toEqual([]);
+  });
+
+  test("a step without vitest depends on no test file", () => {
+    const inputs = listed("files_of simulator-full");
+    expect(inputs).toEqual(expect.arrayContaining(["sim/main.ts", "src/raft/raft.ts"]));
+    expect(inputs.filter((path) => path.endsWith(".test.ts") || path === "README.md")).toEqual([]);
   });
 
   test.each([

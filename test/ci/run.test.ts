@@ -1,5 +1,5 @@
 /** Runs `.ci/run` with steps of the test's own. */
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ step other hangs 1s '(trap "" TERM; exec sleep 600) & wait'
 step other waits 10m 'sleep 600 & touch started; wait'
 `;
 
-describe.runIf(process.platform === "linux")(".ci/run", () => {
+describe.runIf(process.platform === "linux" && spawnSync("git", ["--version"]).status === 0)(".ci/run", () => {
   let folder: string;
   const read = (name: string): string => readFileSync(join(folder, name), "utf8");
   const write = (name: string, text: string): void => writeFileSync(join(folder, name), text);
@@ -72,7 +72,7 @@ describe.runIf(process.platform === "linux")(".ci/run", () => {
 
   test("does not record a pass whose inputs changed while it ran", async () => {
     write("fault", "echo two >source");
-    await start().ended;
+    expect((await start().ended).output).toMatch(/component: passed .*; not reusable/);
     write("source", "one");
     expect((await start().ended).last).toBe("2 passed, 0 failed");
   });

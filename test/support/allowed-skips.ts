@@ -104,6 +104,12 @@ export const allowedSkips: readonly AllowedSkip[] = [
     "test/password-prompt.test.ts",
     "test/tools.test.ts",
   ]),
+  without("git", "--version", ["test/ci/run.test.ts"]),
+  {
+    reason: "the sources are not a git checkout",
+    applies: () => fails("git", "ls-files", "--error-unmatch", ".ci/run"),
+    files: ["test/ci/inputs.test.ts"],
+  },
   without("python3", "--version", ["test/process/notify.test.ts"]),
   without("go", "version", ["test/process/pprof.long.test.ts"]),
   without("systemd-analyze", "--version", ["test/deploy.test.ts"]),
