@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { afterEach, expect, test, vi } from "vitest";
 import { type BackupTool, createBackupTool } from "./backup-tool.ts";
 import { ChildMemory, MemoryLimitError } from "./child-memory.ts";
@@ -11,9 +11,18 @@ function toolOf(script: string, limitBytes?: number): BackupTool {
   return createBackupTool({ file: process.execPath, args: ["-p", script, "--"] }, parent);
 }
 
+/** Includes the descendants, as the limit does: an earlier file in this worker may have started esbuild's service. */
+function usedBytes(pid: number): number {
+  const read = (name: string): string =>
+    existsSync(`/proc/${pid}/${name}`) ? readFileSync(`/proc/${pid}/${name}`, "latin1") : "";
+  const own = 1024 * Number(/RssAnon:\s*(\d+)/.exec(read("status"))?.[1] ?? 0);
+  const children = Array.from(read(`task/${pid}/children`).match(/\d+/g) ?? [], Number);
+  return children.reduce((sum, child) => sum + usedBytes(child), own);
+}
+
 /** Enough for one child, but not for two. */
 function limitForOneChild(): number {
-  return 1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync("/proc/self/status", "latin1"))?.[1]) + (170 << 20);
+  return usedBytes(process.pid) + (170 << 20);
 }
 
 afterEach(() => vi.unstubAllEnvs());
