@@ -8,7 +8,7 @@ import type { Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Member } from "../server/contract/member.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
-import { listBackups } from "./catalog.ts";
+import { describeDispute, listBackups } from "./catalog.ts";
 import { readUserText } from "../platform/node/user-file.ts";
 import { formatDuration } from "../base/duration.ts";
 import { type BackupSettings, resolveRecipients } from "./backup-settings.ts";
@@ -187,7 +187,7 @@ export class BackupScheduler implements ScheduledBackupCounters {
     try {
       const isUnconfirmed = !(await this.#confirm());
       this.#stopping.signal.throwIfAborted();
-      const { name, facts, removed } = await this.#save({
+      const { name, facts, removed, isDisputed } = await this.#save({
         isUnconfirmed,
         member: this.#member,
         tool: this.#tool,
@@ -204,6 +204,12 @@ export class BackupScheduler implements ScheduledBackupCounters {
         const summary = `The scheduled backup ${name} may be stale: no quorum confirmed it`;
         this.#member.events.record({ kind: "backup", level: "problem", summary });
         this.#log.error("saved a backup that may be stale; no quorum confirmed it", { name, directory, removed });
+        return;
+      }
+      if (isDisputed) {
+        this.failures++;
+        this.#member.events.record({ kind: "backup", level: "problem", summary: describeDispute(name) });
+        this.#log.error("saved a disputed backup, which may hold corrupt data", { name, directory, removed });
         return;
       }
       await this.#checking;

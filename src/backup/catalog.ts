@@ -8,7 +8,7 @@
  * record of its original, and is listed and restored. Only files with the names above are counted by retention and monitoring,
  * or ever removed.
  */
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import type { Disk } from "../platform/disk.ts";
 import type { Platform } from "../platform/platform.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
@@ -36,6 +36,8 @@ export interface BackupMetadata {
   readonly sequence?: number;
   /** No ReadIndex preceded the snapshot, so it may lack writes that were committed before it was taken. */
   readonly unconfirmed?: true;
+  /** The members' hashes differed, and no majority has confirmed the source since. */
+  readonly disputed?: true;
   /** Of the last entry of a base in a timeline; see repository/segment.ts. */
   readonly fingerprint?: string;
 }
@@ -45,6 +47,14 @@ export interface Backup {
   readonly clusterId: string;
   /** Undefined when the metadata file is missing or unreadable. The property name appears in `backup list -w json`. */
   readonly facts: BackupMetadata | undefined;
+}
+
+export function isDisputed({ facts }: Pick<Backup, "facts">): boolean {
+  return facts?.disputed === true;
+}
+
+export function describeDispute(name: string): string {
+  return `${name} is disputed and may hold corrupt data: the members' hashes differed, and no majority confirmed it`;
 }
 
 const namePattern = /^(etcd-([0-9a-f]{1,16})-(\d{8}T\d{6}Z)-r(\d+))(\.[^/]+)$/;
@@ -213,8 +223,16 @@ export async function removeStaleTempFiles(
   }
 }
 
+/** The record next to a snapshot file. A backup that was compressed or encrypted later still has its record. */
+export function recordOfFile(disk: Disk, path: string): BackupMetadata | undefined {
+  const name = basename(path);
+  return [`${name}.json`, `${name.replace(/\.(gz|zip)$/, "")}.json`, ...recordNames(name)]
+    .map((record) => readMetadata(disk, join(dirname(path), record)))
+    .find((record) => record !== undefined);
+}
+
 /** Undefined if the metadata file is missing or invalid. */
-export function readMetadata(disk: Disk, path: string): BackupMetadata | undefined {
+function readMetadata(disk: Disk, path: string): BackupMetadata | undefined {
   if (!disk.exists(path)) return undefined;
   const file = disk.open(path, "read");
   try {

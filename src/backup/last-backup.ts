@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Platform } from "../platform/platform.ts";
 import type { Clock } from "../platform/clock.ts";
 import { inCreationOrder, isUnconfirmed } from "./backup-order.ts";
-import type { Backup, BackupMetadata } from "./catalog.ts";
+import { type Backup, type BackupMetadata, isDisputed } from "./catalog.ts";
 import { listSnapshots } from "./repository/snapshots.ts";
 import { damageOf } from "./snapshot-retention.ts";
 import { DirectoryStore } from "./store/directory-store.ts";
@@ -97,14 +97,16 @@ export class LastBackup {
     return problems;
   }
 
-  /** Newest first. The age of a backup from the future or of an unconfirmed one is unknown, so it is left out. */
+  /** Newest first, without disputed backups. The age of a backup from the future or of an unconfirmed one is unknown, so it is left out. */
   #candidates(backups: readonly Backup[]): Known[] {
     const { clock } = this.#platform;
     const own = inCreationOrder(backups.filter(({ clusterId }) => clusterId === this.#clusterId));
     return own.reverse().flatMap(({ name, facts }) => {
       const timeMs = Date.parse(facts?.createdAt ?? "");
       const isUsable = facts !== undefined && !isUnconfirmed({ facts }) && timeMs <= clock.now() + clockToleranceMs;
-      return isUsable ? { name, facts, takenAt: new PastTime(clock, timeMs), version: undefined } : [];
+      return isUsable && !isDisputed({ facts })
+        ? { name, facts, takenAt: new PastTime(clock, timeMs), version: undefined }
+        : [];
     });
   }
 

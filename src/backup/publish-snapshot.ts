@@ -4,11 +4,16 @@ import { InvariantError } from "../base/assert.ts";
 import { asError } from "../base/errors.ts";
 import type { Disk } from "../platform/disk.ts";
 import { sequenceOf } from "./backup-order.ts";
-import { type BackupMetadata, isMetadata, parseBackupName, writeMetadata } from "./catalog.ts";
+import { type Backup, type BackupMetadata, isDisputed, isMetadata, parseBackupName, writeMetadata } from "./catalog.ts";
 import { damageOf, keepsAll, removeExpired, type RetentionJob } from "./snapshot-retention.ts";
 import { type DirectoryHost, DirectoryStore } from "./store/directory-store.ts";
 import { type ObjectStore, StoreError } from "./store/object-store.ts";
 import { getJson, putFile, putJson } from "./store/transfer.ts";
+
+export interface PublishJob extends RetentionJob {
+  /** The source had no quorum, or its comparison with the peers had no result. */
+  readonly isInconclusive?: boolean;
+}
 
 export interface Published {
   readonly facts: BackupMetadata;
@@ -20,11 +25,11 @@ export interface Published {
 export async function publishInDirectory(
   host: DirectoryHost,
   { directory, path }: { readonly directory: string; readonly path: string },
-  job: Omit<RetentionJob, "log">,
+  job: Omit<PublishJob, "log">,
 ): Promise<Published> {
   const { disk, log } = host;
   const store = new DirectoryStore(host, directory);
-  const facts = await withSequence(store, { ...job, log });
+  const facts = await completeRecord(store, { ...job, log });
   await disk.renameAsync(path, join(directory, job.name));
   await writeMetadata(disk, join(directory, `${job.name}.json`), facts);
   await disk.syncDirectory(directory);
@@ -39,7 +44,7 @@ export async function publishInDirectory(
 export async function publishInBucket(
   store: ObjectStore,
   { disk, directory }: { readonly disk: Disk; readonly directory: string },
-  job: RetentionJob,
+  job: PublishJob,
 ): Promise<Published> {
   const { name, log, signal } = job;
   // Without retention, credentials that can only write are enough.
@@ -48,7 +53,7 @@ export async function publishInBucket(
     log.warn("cannot read the bucket, so the backup is not checked after its upload", { error: asError(error) });
     return undefined;
   };
-  const facts = await withSequence(store, job);
+  const facts = await completeRecord(store, job);
   await putFile(store, name, { disk, path: join(directory, name) }, signal);
   await putJson(store, `${name}.json`, facts, signal);
   await rejectDamaged(store, job, await damageOf(store, name, facts, signal).catch(unlessDenied));
@@ -66,34 +71,51 @@ async function rejectDamaged(
   throw new Error(`${store.url}/${name} was not stored intact: ${damage}; no earlier backup was removed`, { cause });
 }
 
-/** The highest sequence number is sought among this many records with the latest times, and with the highest revisions. */
+/** The last backup is sought among this many records with the latest times, and with the highest revisions. */
 const recentRecords = 8;
 
-/** A backup without a number is still usable, and its retention run removes nothing. */
-async function withSequence(store: ObjectStore, job: RetentionJob): Promise<BackupMetadata> {
+/** Adds the fields that depend on earlier backups. A backup without them is still usable, and its retention run removes nothing. */
+async function completeRecord(store: ObjectStore, job: PublishJob): Promise<BackupMetadata> {
+  const { facts, signal } = job;
   try {
-    const sequence = await nextSequence(store, job);
-    return sequence === 0 ? job.facts : { ...job.facts, sequence };
+    const names = (await store.children("", signal)).filter(
+      (name) => parseBackupName(withoutJson(name))?.clusterId === facts.clusterId,
+    );
+    if (names.length === 0) return facts;
+    const recent = await readRecent(store, names, job);
+    return {
+      ...facts,
+      sequence: 1 + Math.max(0, ...recent.map(sequenceOf)),
+      ...(continuesDispute(recent, job) && { disputed: true }),
+    };
   } catch (error) {
-    if (error instanceof InvariantError || job.signal?.aborted === true) throw error;
+    if (error instanceof InvariantError || signal?.aborted === true) throw error;
     job.log.warn("failed to list the existing backups", { error: asError(error) });
-    return job.facts;
+    return facts;
   }
 }
 
-/** 0 for the first backup of a cluster. A record counts whatever has become of its backup. */
-async function nextSequence(store: ObjectStore, { facts, signal }: RetentionJob): Promise<number> {
-  const earlier = (await store.children("", signal)).flatMap((name) => {
-    const parsed = parseBackupName(name.replace(/\.json$/, ""));
-    return parsed?.clusterId === facts.clusterId ? { name, ...parsed } : [];
-  });
-  if (earlier.length === 0) return 0;
-  const byTime = earlier.filter(({ name }) => name.endsWith(".json"));
+/** In the order of their sequence numbers. A record counts whatever has become of its backup. */
+async function readRecent(store: ObjectStore, names: readonly string[], job: PublishJob): Promise<Backup[]> {
+  const byTime = names
+    .filter((name) => name.endsWith(".json"))
+    .map(withoutJson)
+    .map((name) => ({ name, revision: parseBackupName(name)?.revision ?? 0 }));
   const byRevision = byTime.toSorted((a, b) => a.revision - b.revision);
-  let highest = 0;
+  const recent: Backup[] = [];
   for (const { name } of new Set([byTime, byRevision].flatMap((list) => list.slice(-recentRecords)))) {
-    const record = await getJson(store, name, signal);
-    if (isMetadata(record)) highest = Math.max(highest, sequenceOf({ facts: record }));
+    const facts = await getJson(store, `${name}.json`, job.signal);
+    if (isMetadata(facts)) recent.push({ name, clusterId: job.facts.clusterId, facts });
   }
-  return highest + 1;
+  return recent.sort((a, b) => sequenceOf(a) - sequenceOf(b));
+}
+
+/** Only a comparison ends a dispute. Members may share the destination, so the source's own last backup counts too. */
+function continuesDispute(recent: readonly Backup[], job: PublishJob): boolean {
+  const own = recent.filter(({ facts }) => facts?.endpoint === job.facts.endpoint);
+  return job.isInconclusive === true && [...recent.slice(-1), ...own.slice(-1)].some(isDisputed);
+}
+
+function withoutJson(name: string): string {
+  return name.replace(/\.json$/, "");
 }

@@ -10,9 +10,9 @@ import type { KeyValueHash } from "../mvcc/hash.ts";
 import { formatTimestamp } from "../platform/node/stderr-logger.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
 import type { VerifyOutput } from "./backup-tool.ts";
-import { type BackupMetadata, backupName, removeStaleTempFiles } from "./catalog.ts";
+import { type BackupMetadata, backupName, isDisputed, removeStaleTempFiles } from "./catalog.ts";
 import type { FileDigest } from "./encrypt.ts";
-import { type Published, publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
+import { type Published, type PublishJob, publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
 import type { RetentionJob } from "./snapshot-retention.ts";
 import type { DirectoryHost } from "./store/directory-store.ts";
 import type { ObjectStore } from "./store/object-store.ts";
@@ -24,7 +24,7 @@ export interface SnapshotCopy {
   readonly digest: () => Promise<FileDigest>;
 }
 
-/** No hash has a majority, and a peer has another one (`disputed`) or compactions ended the comparison (`interrupted`). */
+/** No hash has a majority, and a peer has another one (`disputed`) or the comparison could not finish (`interrupted`). */
 export type InconclusiveComparison = "disputed" | "interrupted";
 
 /** A member in this process, or one that a client reaches. */
@@ -55,6 +55,8 @@ export interface SnapshotJob extends Pick<RetentionJob, "retention" | "schedule"
   readonly recipients: readonly string[];
   /** See {@link BackupMetadata.unconfirmed}. */
   readonly isUnconfirmed?: boolean;
+  /** The previous backup is disputed, and is not in the destination. */
+  readonly followsDispute?: boolean;
   /** Called once the copy has passed the comparisons. */
   readonly onVerified?: () => void;
 }
@@ -63,7 +65,7 @@ export interface SavedBackup extends Published {
   readonly name: string;
   /** False if compactions prevented the comparison of the copy's HashKV with the member's. */
   readonly wasCompared: boolean;
-  /** A peer has another hash, and none has a majority. */
+  /** See {@link BackupMetadata.disputed}. */
   readonly isDisputed: boolean;
 }
 
@@ -92,8 +94,8 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
   try {
     const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
     const comparison = await source.compareWithPeers(hash);
-    const isDisputed = comparison === "disputed";
-    const keepsAll = isDisputed || (comparison === "interrupted" && !wasCompared);
+    const isInconclusive = comparison !== undefined || job.isUnconfirmed === true;
+    const keepsAll = comparison === "disputed" || (comparison === "interrupted" && !wasCompared);
     const retention = keepsAll ? { count: 0, ageMs: 0 } : job.retention;
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();
@@ -111,10 +113,12 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
       verifiedAt,
       ...member,
       ...(job.isUnconfirmed === true && { unconfirmed: true }),
+      ...((comparison === "disputed" || (isInconclusive && job.followsDispute === true)) && { disputed: true }),
     };
-    const published = await publish(host, { ...job, retention }, isEncrypted ? encrypted : part, facts);
-    if (keepsAll) log.warn("the peers did not confirm the backup", { name: published.name, comparison });
-    return { taken, wasCompared, isDisputed, ...published };
+    const published = await publish(host, { ...job, retention, isInconclusive }, isEncrypted ? encrypted : part, facts);
+    if (keepsAll || isDisputed(published))
+      log.warn("the peers did not confirm the backup", { name: published.name, comparison });
+    return { taken, wasCompared, isDisputed: isDisputed(published), ...published };
   } finally {
     for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });
   }
@@ -153,7 +157,7 @@ async function takeVerified<Copy extends SnapshotCopy>(
 
 async function publish(
   host: DirectoryHost,
-  job: SnapshotJob,
+  job: SnapshotJob & Pick<PublishJob, "isInconclusive">,
   path: string,
   facts: BackupMetadata,
 ): Promise<Omit<SavedBackup, "wasCompared" | "isDisputed">> {

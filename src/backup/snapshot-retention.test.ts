@@ -8,7 +8,7 @@ import { createNodePlatform, createStderrLogger } from "../platform/node/index.t
 import { inCreationOrder } from "./backup-order.ts";
 import { backupName, type BackupMetadata, listBackups, parseBackupName, type Retention } from "./catalog.ts";
 import { LastBackup } from "./last-backup.ts";
-import { publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
+import { type PublishJob, publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
 import { DirectoryStore } from "./store/directory-store.ts";
 import { StoreError } from "./store/object-store.ts";
 
@@ -70,9 +70,10 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
     revision = nextRevision++,
     data = "data",
     changes: Partial<BackupMetadata> = {},
+    options: Partial<PublishJob> = {},
   ): Promise<string> {
     const { name, facts } = backupOf(day, revision);
-    const job = { name, facts: { ...facts, ...changes }, retention, schedule, log };
+    const job = { name, facts: { ...facts, ...changes }, retention, schedule, log, ...options };
     const path = join(folder, job.name);
     writeFileSync(path, data);
     await (kind === "bucket"
@@ -139,6 +140,19 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
       expect(await takeAll([7, 8, 9], limit)).toEqual([8, 9]);
     },
   );
+
+  test.each([last(2), { count: 0, ageMs: 86_400_000 }])("only a comparison ends a dispute: %o", async (limit) => {
+    await takeAll([1, 2], limit);
+    await take(3, limit, undefined, "data", { disputed: true });
+    for (const day of days(4, 6)) await take(day, limit, undefined, "data", {}, { isInconclusive: true });
+    expect(kept()).toEqual([1, 2, 5, 6]);
+    const newest = new LastBackup(platform, "ab", directory);
+    newest.assume(listBackups(disk, directory));
+    expect(newest.current?.takenAt.ms).toBe(timeOf(2));
+    expect(await takeAll([7], limit)).toEqual(limit.count > 0 ? [2, 5, 6, 7] : [6, 7]);
+    await take(8, limit, undefined, "data", {}, { isInconclusive: true });
+    expect(kept()).toEqual([7, 8]);
+  });
 
   test("the record of a removed backup stays for its compressed copy", async () => {
     const path = await take(1, last(1));

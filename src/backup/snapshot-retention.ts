@@ -12,6 +12,7 @@ import {
   type BackupMetadata,
   backupsAmong,
   isConverted,
+  isDisputed,
   isOriginalName,
   parseBackupName,
   recordNames,
@@ -82,7 +83,9 @@ export async function removeExpired(store: ObjectStore, job: RetentionJob): Prom
   // A member without a quorum may be stale, so its backup replaces only unconfirmed backups without later writes.
   const isReplaceable = (backup: OrderedBackup): boolean =>
     !isUnconfirmed(own) || (isUnconfirmed(backup) && backup.revision <= facts.revision);
-  const backups = inCreationOrder([...others, own], parseBackupName(name)).filter(isReplaceable);
+  const backups = inCreationOrder([...others, own], parseBackupName(name))
+    .filter(isReplaceable)
+    .filter((backup) => isDisputed(backup) || !isDisputed(own));
   // Nothing is read back unless the records alone lead to a removal.
   if ((await selectExpired(backups, job, () => Promise.resolve(true))).length === 0) return [];
   const removed: string[] = [];
@@ -94,6 +97,7 @@ export async function removeExpired(store: ObjectStore, job: RetentionJob): Prom
       "retention deletes only its own cluster's backups",
     );
     assert(isUnconfirmed(old) || !isUnconfirmed(own), "an unconfirmed backup replaces no confirmed backup");
+    assert(isDisputed(old) || !isDisputed(own), "a disputed backup replaces no undisputed backup");
     try {
       await store.remove(old.name, signal);
       const hasOtherRecord = old.facts !== undefined && isConverted(old.name, old.facts);
@@ -119,7 +123,7 @@ async function recordsOfConverted(store: ObjectStore, signal: AbortSignal | unde
 
 type IsIntact = (name: string, facts: BackupMetadata) => Promise<boolean>;
 
-/** Only intact backups with a record count toward the limit, and unconfirmed ones only among themselves. */
+/** Only intact backups with a record count toward the limit, and unconfirmed or disputed ones only among themselves. */
 async function selectExpired(
   backups: readonly OrderedBackup[],
   job: RetentionJob,
@@ -134,6 +138,7 @@ async function selectExpired(
   for (; at >= 0; at--) {
     if (ageMs > 0 && at + 1 < recorded.length) age += elapsedMs(recorded[at].timeMs, recorded[at + 1].timeMs, job);
     if ((count > 0 && kept >= count) || age > ageMs) break;
+    if (isDisputed(recorded[at]) && !isDisputed(job)) continue;
     if (await isIntact(recorded[at].name, recorded[at].facts)) kept++;
   }
   // Members that back up concurrently must not remove each other's new backups.

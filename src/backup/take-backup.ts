@@ -8,6 +8,7 @@
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";
+import { AlarmType } from "../alarm/alarm-store.ts";
 import { reading } from "../base/waits.ts";
 import { formatId } from "../membership/member.ts";
 import type { HashJob, HashSource, KeyValueHash } from "../mvcc/hash.ts";
@@ -21,6 +22,7 @@ import type { BackupTool, VerifyOutput } from "./backup-tool.ts";
 import { MemoryLimitError } from "./child-memory.ts";
 import { createEncrypter, digestFile, encryptFile, type FileDigest } from "./encrypt.ts";
 import {
+  type InconclusiveComparison,
   type SavedBackup,
   saveSnapshot,
   type SnapshotCopy,
@@ -171,14 +173,25 @@ async function encryptWithoutChild(
 }
 
 /** Detects corruption in pages that the member has not cached. The backup is kept unless a majority has a different hash. */
-async function compareWithPeers({ integrity }: Member, hash: KeyValueHash): Promise<"disputed" | void> {
+async function compareWithPeers(member: Member, hash: KeyValueHash): Promise<InconclusiveComparison | void> {
+  const { integrity } = member;
   const outcome = await integrity.compare(hash);
-  if (outcome !== "undisputed") await integrity.check();
+  if (outcome === "undisputed") {
+    // The peer that differs may be unreachable now.
+    if (isSuspected(member)) return "disputed";
+    return member.raft.leaderId === 0n ? "interrupted" : undefined;
+  }
+  await integrity.check();
   if (outcome === "disputed") return outcome;
   if (outcome === "outvoted")
     throw new Error(
       `HashKV of the restored copy at revision ${hash.revision} differs from that of a majority of the members`,
     );
+}
+
+/** Whether a CORRUPT alarm names this member, or the whole cluster. */
+function isSuspected({ alarms, memberId: ownId }: Member): boolean {
+  return alarms.list().some(({ alarm, memberId }) => alarm === AlarmType.Corrupt && [0n, ownId].includes(memberId));
 }
 
 /**

@@ -6,7 +6,7 @@ import { formatId } from "../../membership/member.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, TakenBase } from "../../server/contract/backup-counters.ts";
 import { MemoryLimitError } from "../child-memory.ts";
-import { isBaseIntact } from "../repository/bases.ts";
+import { isBaseIntact, listBasesFolder } from "../repository/bases.ts";
 import { type Base, baseKey, type Segment } from "../repository/keys.ts";
 import { rivalsOf } from "../repository/lineage.ts";
 import { overlapMsMax, prune } from "../repository/retention.ts";
@@ -201,8 +201,9 @@ export class BaseKeeper {
       await disk.removeAsync(directory, { recursive: true });
       const sinceBase = { ...this.#sinceBase };
       const retention = { count: 0, ageMs: 0 };
-      const taken = await takeBackup({ member, tool, directory, recipients, retention, signal });
-      const { name, facts, index } = taken;
+      const followsDispute = (await this.#previousBase())?.isDisputed === true;
+      const taken = await takeBackup({ member, tool, directory, recipients, retention, followsDispute, signal });
+      const { name, facts, index, isDisputed } = taken;
       const { revision, size } = facts;
       // A base must not look older than the writes that it holds, and must sort after another base of the same index.
       const twins = this.#state.bases.filter((base) => base.index === index).map((base) => base.timeMs + 1);
@@ -211,6 +212,8 @@ export class BaseKeeper {
       const key = baseKey(timeline.id, { index, timeMs, revision, member: formatId(member.memberId), isEncrypted });
       const entry = (await this.#context.readLog(index, 1))?.[0];
       const position = { timeline: timeline.id, index, fingerprint: entry && fingerprintOf(entry) };
+      // The note comes first, because a base counts without its record.
+      if (isDisputed) await this.#state.addNote({ kind: "disputed", index, timeMs });
       await putFile(store, key, { disk, path: join(directory, name) }, signal);
       counters.uploadedBytes += size;
       await putJson(store, `${key}.json`, { ...facts, ...position, manifest: manifestOf(timeline) }, signal);
@@ -225,10 +228,18 @@ export class BaseKeeper {
       await this.#state.refresh();
       log.info("uploaded a base backup", { key, revision, size, hash: facts.hash });
       member.events.record({ kind: "backup", level: "routine", summary: `Uploaded a base at revision ${revision}` });
-      return { url: `${store.url}/${key}`, timeline: timeline.id, revision, size, recipients };
+      if (isDisputed) reportProblem(this.#context, "the base is disputed, and may hold corrupt data", { key });
+      return { url: `${store.url}/${key}`, timeline: timeline.id, revision, size, recipients, isDisputed };
     } finally {
       await tryRemoveAsync(disk, directory, log, { recursive: true });
     }
+  }
+
+  /** The newest base of this Raft log. */
+  async #previousBase(): Promise<Base | undefined> {
+    const { bases, timeline, signal } = this.#state;
+    if (bases.length > 0 || timeline.parent?.reason !== "gap") return bases.at(-1);
+    return (await listBasesFolder(this.#context.store, timeline.parent.timeline, signal)).bases.at(-1);
   }
 
   /** Removes a base that the store corrupted, so that repeated attempts do not fill it. @throws {Error} always. */

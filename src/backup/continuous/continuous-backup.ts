@@ -93,6 +93,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
     if (this.#role?.isUploader === true && this.#role.bases.rivals.length > 0) problems.push("other-cluster");
     if (this.#role?.isUploader === true && this.#role.bases.isUnreadable) problems.push("unreadable");
     if (this.#role?.state.notes.some(({ kind }) => kind === "mismatch") === true) problems.push("mismatch");
+    if (this.#role?.state.newest?.isDisputed === true) problems.push("disputed");
     return problems;
   }
 

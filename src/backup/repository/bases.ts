@@ -31,7 +31,9 @@ export async function listBasesFolder(
     else if (!folder.keys.has(base.key)) folder.lostBases.push(base);
     folder.keys.add(key);
   }
-  return folder;
+  const isDisputed = ({ index, timeMs }: Base): boolean =>
+    folder.keys.has(noteKey(timeline, { kind: "disputed", index, timeMs }));
+  return { ...folder, bases: folder.bases.map((base) => (isDisputed(base) ? { ...base, isDisputed: true } : base)) };
 }
 
 export function writeNote(store: ObjectStore, timeline: string, note: Note, signal?: AbortSignal): Promise<void> {

@@ -34,7 +34,7 @@ const batchKeys = 1_000;
 
 /**
  * Keeps the newest `count` bases, and the newest base from before the age limit, with everything after them. Only the
- * timelines of the caller's Raft log are pruned, and only up to a base that was just read and found intact.
+ * timelines of the caller's Raft log are pruned, and only up to an undisputed base that was just read and found intact.
  *
  * @returns the number of deleted objects.
  */
@@ -44,23 +44,29 @@ export async function prune(pruning: Pruning): Promise<number> {
   const lineage = timelinesOfLog(pruning);
   const bases = lineage.flatMap((summary) => summary.bases.map((base) => ({ summary, base })));
   if (bases.at(-1)?.summary.timeline.id !== current) return 0;
-  const byCount = retention.count === 0 ? Infinity : bases.length - retention.count;
+  const undisputed = bases.flatMap(({ base }, at) => (base.isDisputed === true ? [] : at));
+  const byCount = retention.count === 0 ? Infinity : (undisputed.at(-retention.count) ?? 0);
   const inside = pruning.agesMs(bases.map(({ base }) => base)).findIndex((ageMs) => ageMs < retention.ageMs);
   const byAge = retention.ageMs === 0 ? Infinity : (inside < 0 ? bases.length : inside) - 1;
   // Until the operator has resolved a mismatch, the base before it may be the only correct one.
-  const disputed = bases.findIndex(({ summary, base }) =>
+  const mismatch = bases.findIndex(({ summary, base }) =>
     summary.notes.some(({ kind, index }) => kind === "mismatch" && index <= base.index),
   );
   const byVerification = Math.min(
-    disputed < 0 ? Infinity : disputed,
+    mismatch < 0 ? Infinity : mismatch,
     bases.length - (pruning.isUnverified === true ? 2 : 1),
   );
   let at = Math.max(0, Math.min(byCount, byAge, byVerification));
-  for (; at > 0 && !(await isIntact(pruning, bases[at].base)); at--) pruning.onDamaged?.(bases[at].base);
+  for (; at > 0; at--) {
+    const { base } = bases[at];
+    if (base.isDisputed === true) continue;
+    if (await isIntact(pruning, base)) break;
+    pruning.onDamaged?.(base);
+  }
   const oldest = bases[at];
   assert(at === 0 || bases.length - at >= retention.count, "retention keeps the configured number of bases");
   assert(retention.ageMs === 0 || inside < 0 || at <= inside, "retention keeps every base within the age limit");
-  assert(disputed < 0 || at <= disputed, "retention keeps the base before a mismatch");
+  assert(mismatch < 0 || at <= mismatch, "retention keeps the base before a mismatch");
   let removed = 0;
   // With `at` 0, what precedes the oldest base cannot be restored anyway.
   for (const { timeline } of lineage.slice(0, lineage.indexOf(oldest.summary))) {

@@ -1,4 +1,5 @@
 /** Builds the database of a restore point: downloads the base, then replays the changes after it. */
+import { describeDispute } from "../../backup/catalog.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { isDamage, type Point, type Repository } from "../../backup/repository/repository.ts";
 import { StoreError } from "../../backup/store/object-store.ts";
@@ -44,15 +45,17 @@ export async function materialize(
   const { toIndex, target } = plan;
   if (toIndex === undefined) throw new Error(`${repository.store.url} is encrypted: give --identity-file`);
   const failures: Error[] = [];
-  let hasReplayFailed = false;
+  /** The index of the base from which a replay has failed. */
+  let failedIndex = -1;
   for (const base of [plan.base, ...plan.otherBases]) {
     // An earlier base needs the same segments again. One at the target revision needs none.
-    if (hasReplayFailed && !(target.kind === "revision" && base.revision === target.revision)) continue;
+    if (base.index <= failedIndex && !(target.kind === "revision" && base.revision === target.revision)) continue;
     let replay: Replay | undefined;
     try {
       replay = await openUsableBase(platform, repository, plan, base, options);
       const remedy = base.index < plan.base.index ? "an earlier base" : "another base";
       if (failures.length > 0) options.onWarning?.(`${failures[failures.length - 1].message}; starting from ${remedy}`);
+      if (base !== plan.base && base.isDisputed === true) options.onWarning?.(describeDispute(base.key));
       const opened = replay;
       await replayChanges(repository, plan, toIndex, replay, options).catch((error: unknown) => {
         // Segments end with a request, so only the corrupt base had the entries after the last one.
@@ -67,12 +70,13 @@ export async function materialize(
     } catch (error) {
       if (isFinal(error)) throw error;
       failures.push(asError(error));
-      hasReplayFailed ||= replay !== undefined;
+      if (replay !== undefined) failedIndex = Math.max(failedIndex, base.index);
     } finally {
       await replay?.close();
     }
     await tryRemoveAsync(platform.disk, options.path);
   }
+  const hasReplayFailed = failedIndex >= 0;
   // A wrong identity or a denied request says nothing about what is restorable, so no advice follows it.
   const [first, last] = [failures[0], failures[failures.length - 1]];
   const undecided = (hasReplayFailed ? failures.slice(0, -1) : failures).find((failure) => !isDamage(failure));

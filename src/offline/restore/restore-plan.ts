@@ -1,10 +1,13 @@
 /** Selects the timeline, base and segments that lead to a restore point, with a number of requests that does not grow with the retention. */
+import { describeDispute } from "../../backup/catalog.ts";
 import { describeMismatch } from "../../backup/repository/bases.ts";
 import type { Base, Segment } from "../../backup/repository/keys.ts";
 import { describePoint, type Point, pointOf, type Repository } from "../../backup/repository/repository.ts";
 import { SegmentPages } from "../../backup/repository/segment-listing.ts";
 import { summarizeTimelines, type TimelineSummary } from "../../backup/repository/timeline-summary.ts";
 import type { Timeline } from "../../backup/repository/timeline.ts";
+import { StoreError } from "../../backup/store/object-store.ts";
+import { InvariantError } from "../../base/assert.ts";
 import { BrokenChainError, missingEntries } from "./broken-chain.ts";
 import { resolveTime } from "./resolve-time.ts";
 import { describeTarget, type RestoreTarget } from "./restore-target.ts";
@@ -94,7 +97,17 @@ export async function planRestore(repository: Repository, target: RestoreTarget)
     .map(
       (id) => `timeline ${id} began later, but holds no base or segment; any writes of its cluster are not included`,
     );
-  return { ...plan, warnings: [...warnings, ...mismatches, ...emptied, ...plan.warnings], highestRevision };
+  return {
+    ...plan,
+    warnings: [...warnings, ...mismatches, ...disputesOf(plan), ...emptied, ...plan.warnings],
+    highestRevision,
+  };
+}
+
+function disputesOf({ base, otherBases }: Pick<RestorePlan, "base" | "otherBases">): string[] {
+  if (base.isDisputed === true) return [describeDispute(base.key)];
+  const skipped = otherBases.find(({ key, isDisputed }) => isDisputed === true && key > base.key);
+  return skipped === undefined ? [] : [`${describeDispute(skipped.key)}; starting from an earlier base`];
 }
 
 async function planInTimeline(
@@ -151,13 +164,30 @@ async function planPosition(
     isBefore(base, target) || (target.kind === "index" && base.index === target.index);
   // A base at the target revision may hold later leases and users, so an earlier base is preferred.
   const exact = bases.filter(({ revision }) => target.kind === "revision" && revision === target.revision);
-  const [base, ...otherBases] = [...bases.filter(isUsable).reverse(), ...exact];
+  const candidates = [...bases.filter(isUsable).reverse(), ...exact];
+  const undisputed = candidates.filter(({ isDisputed }) => isDisputed !== true);
+  const preferred = [...new Set([...undisputed, ...candidates])];
+  const [base] = candidates;
+  // The segments come from the Raft log, so a replay from an earlier base avoids the corruption of a database.
+  if (preferred[0] !== base && !hasGapBetween(summary, preferred[0], base)) {
+    try {
+      const chain = await followChain(repository, summary, pages, preferred[0], target);
+      return { base: preferred[0], otherBases: preferred.slice(1), ...chain };
+    } catch (error) {
+      if (error instanceof StoreError || error instanceof InvariantError) throw error;
+    }
+  }
+  const otherBases = preferred.filter((each) => each !== base);
   try {
     return { base, otherBases, ...(await followChain(repository, summary, pages, base, target)) };
   } catch (error) {
     if (!(error instanceof BrokenChainError) || exact.length === 0) throw error;
     return { base: exact[0], otherBases: exact.slice(1), ...emptyChain(exact[0]) };
   }
+}
+
+function hasGapBetween({ notes }: TimelineSummary, from: Base, to: Base): boolean {
+  return notes.some((note) => note.kind === "gap" && note.index > from.index && note.first <= to.index);
 }
 
 async function followChain(

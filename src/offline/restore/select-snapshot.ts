@@ -1,6 +1,13 @@
 /** Selects a saved or scheduled snapshot for a restore target. One is used only where no timeline has the target. */
 import { inHistoryOrder, isUnconfirmed, sequenceOf } from "../../backup/backup-order.ts";
-import { type Backup, backupsAmong, isReadableName, parseBackupName } from "../../backup/catalog.ts";
+import {
+  type Backup,
+  backupsAmong,
+  describeDispute,
+  isDisputed,
+  isReadableName,
+  parseBackupName,
+} from "../../backup/catalog.ts";
 import type { Base } from "../../backup/repository/keys.ts";
 import { describePoint } from "../../backup/repository/repository.ts";
 import { getMetadata } from "../../backup/repository/snapshots.ts";
@@ -42,13 +49,12 @@ export async function selectSnapshot(
   if (target.kind === "revision") {
     if (summaries.some((summary) => containsTarget(summary, target))) return undefined;
     const matches = snapshots.filter(({ revision }) => revision === target.revision);
-    const snapshot = matches.at(-1);
-    return (
-      snapshot && {
-        snapshot: await withRecord(store, snapshot),
-        warnings: [...otherClusters(snapshot, matches), ...otherFormat(snapshot)],
-      }
-    );
+    if (matches.length === 0) return undefined;
+    const snapshot = await preferUndisputed(store, matches);
+    return {
+      snapshot,
+      warnings: [...otherClusters(snapshot, matches), ...dispute(snapshot), ...otherFormat(snapshot)],
+    };
   }
   const timeMs = target.kind === "time" ? target.timeMs : Infinity;
   const earlier = snapshots.filter((each) => each.timeMs <= timeMs);
@@ -75,7 +81,7 @@ export async function selectSnapshot(
       throw new Error(`${problem}; to restore without them, give --to-revision ${snapshot.revision}`);
     warnings.push(problem);
   }
-  return { snapshot, warnings: [...warnings, ...otherFormat(snapshot)] };
+  return { snapshot, warnings: [...warnings, ...dispute(snapshot), ...otherFormat(snapshot)] };
 }
 
 export function noBackup(store: ObjectStore, snapshots: readonly SavedSnapshot[], target: RestoreTarget): string {
@@ -90,6 +96,23 @@ export function noBackup(store: ObjectStore, snapshots: readonly SavedSnapshot[]
 async function withRecord(store: ObjectStore, snapshot: SavedSnapshot): Promise<RecordedSnapshot> {
   const facts = await getMetadata(store, snapshot.key);
   return { ...snapshot, timeMs: Date.parse(facts?.createdAt ?? "") || snapshot.timeMs, facts };
+}
+
+/** The last of `matches`, which have one revision, unless it is disputed and another of its cluster is not. */
+async function preferUndisputed(store: ObjectStore, matches: readonly SavedSnapshot[]): Promise<RecordedSnapshot> {
+  const last = await withRecord(store, matches[matches.length - 1]);
+  if (!isDisputed(last)) return last;
+  for (const match of matches.slice(0, -1).reverse()) {
+    const other = await withRecord(store, match);
+    if (other.clusterId === last.clusterId && other.facts !== undefined && !isDisputed(other)) return other;
+  }
+  return last;
+}
+
+/** An earlier snapshot would lose writes, so the operator chooses. */
+function dispute(snapshot: RecordedSnapshot): string[] {
+  const advice = 'to select another snapshot with --to-revision, see "quorate backup list"';
+  return isDisputed(snapshot) ? [`${describeDispute(snapshot.key)}; ${advice}`] : [];
 }
 
 /**

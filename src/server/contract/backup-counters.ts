@@ -18,8 +18,17 @@ interface WindowEnd {
  * - `other-cluster`: the repository also holds another cluster, so a restore needs `--timeline`.
  * - `mismatch`: a replay differs from the state that a member recorded.
  * - `unreadable`: the store denies the uploader a read of the newest base, or of a segment after it.
+ * - `disputed`: the members' hashes differed, and no majority confirmed the newest base.
  */
-export const backupProblems = ["no-base", "recipients", "damaged", "other-cluster", "mismatch", "unreadable"] as const;
+export const backupProblems = [
+  "no-base",
+  "recipients",
+  "damaged",
+  "other-cluster",
+  "mismatch",
+  "unreadable",
+  "disputed",
+] as const;
 export type BackupProblem = (typeof backupProblems)[number];
 
 export interface TakenBase {
@@ -28,6 +37,8 @@ export interface TakenBase {
   readonly revision: number;
   readonly size: number;
   readonly recipients: readonly string[];
+  /** Absent if the uploader runs release 0.4. */
+  readonly isDisputed?: boolean;
 }
 
 export interface ContinuousBackupCounters {

@@ -26,9 +26,9 @@ export function registerBackupService(server: MethodRegistry, context: ServiceCo
           Code.FailedPrecondition,
           "this member has no continuous backup: --quorate-backup-url is not set",
         );
-      const { url, timeline, revision, size, recipients } = base;
+      const { url, timeline, revision, size, recipients, isDisputed = false } = base;
       const numbers = { revision: BigInt(revision), size: BigInt(size) };
-      reply({ header: context.coldHeader(), url, timeline, ...numbers, recipients: [...recipients] });
+      reply({ header: context.coldHeader(), url, timeline, ...numbers, recipients: [...recipients], isDisputed });
     }),
   );
 }

@@ -1,4 +1,5 @@
 /** Rebuilds a backup into a database file that keeps all its revisions. One such file exists at a time. */
+import { describeDispute } from "../../backup/catalog.ts";
 import type { Repository } from "../../backup/repository/repository.ts";
 import { materialize } from "../../offline/restore/materialize.ts";
 import { openBase } from "../../offline/restore/open-base.ts";
@@ -34,14 +35,17 @@ export class BackupDatabase {
     const { platform, repository, path, report } = this.#options;
     if (summary !== undefined) {
       const target = { kind: "revision", revision } as const;
-      return this.openPlan(await planRestore({ ...repository, timeline: summary.timeline.id }, target), source);
+      const plan = await planRestore({ ...repository, timeline: summary.timeline.id }, target);
+      if (plan.base.isDisputed === true) report(`Warning: ${describeDispute(plan.base.key)}`);
+      return this.openPlan(plan, source);
     }
     // A plan for the revision might select another backup that has the same number.
     return this.#load(source, revision, async () => {
       const options = { timeline: undefined, path, keepHistory: true };
-      const { replay, recordProblem } = await openBase(platform, repository, snapshot, options);
+      const { replay, record, recordProblem } = await openBase(platform, repository, snapshot, options);
       try {
         if (recordProblem !== undefined) report(`${recordProblem}; the snapshot's own SHA-256 is correct`);
+        if (record?.disputed === true) report(`Warning: ${describeDispute(snapshot.key)}`);
         await replay.finish();
       } finally {
         await replay.close();

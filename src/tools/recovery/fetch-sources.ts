@@ -1,9 +1,10 @@
 /** Makes local, readable copies of remote sources, backup repositories and encrypted or compressed backups. */
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { messageOf } from "../../base/errors.ts";
+import { describeDispute, recordOfFile } from "../../backup/catalog.ts";
 import { decryptFile } from "../../backup/encrypt.ts";
 import { formatOfPath, type GivenFile } from "../../offline/unpack/file-format.ts";
-import type { Disk } from "../../platform/disk.ts";
+import { type Disk, DiskError } from "../../platform/disk.ts";
 import { copyRemote, type RemoteDisk } from "./copy-remote.ts";
 import { type FetchedSource, newestBackup } from "./open-sources.ts";
 import { isDiskDescriptor } from "./disk-descriptor.ts";
@@ -62,6 +63,16 @@ async function fetchDisk({ workspace, onProgress }: FetchContext, disk: RemoteDi
   };
 }
 
+/** An unreadable record must not prevent a recovery. */
+function isDisputedFile(disk: Disk, path: string): boolean {
+  try {
+    return recordOfFile(disk, path)?.disputed === true;
+  } catch (error) {
+    if (error instanceof DiskError) return false;
+    throw error;
+  }
+}
+
 type DecodeContext = Pick<FetchContext, "disk" | "workspace" | "identities" | "onProgress">;
 
 /** Decrypts and unpacks a backup, or the newest backup of a directory. Undefined if neither is needed. */
@@ -75,6 +86,8 @@ export async function decodeBackup(
     ? newestBackup(disk, path)
     : { path, clusterId: undefined, warning: undefined };
   if (backup?.warning !== undefined) context.onProgress(`warning: ${backup.warning}`);
+  if (backup !== undefined && isDisputedFile(disk, backup.path))
+    context.onProgress(`warning: ${describeDispute(basename(backup.path))}`);
   const format = backup && formatOfPath(disk, backup.path);
   if (backup === undefined || format === undefined) return undefined;
   const name = prefix === undefined ? backup.path : backup.path.replace(prefix.local, prefix.original);

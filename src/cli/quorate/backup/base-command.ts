@@ -45,12 +45,15 @@ async function takeBase(invocation: Invocation): Promise<void> {
       "the member runs upstream etcd or an earlier quorate: give the endpoint of another",
     );
   });
-  const { url, timeline, recipients, ...numbers } = await request(taking);
+  const { url, timeline, recipients, isDisputed, ...numbers } = await request(taking);
   const [revision, size] = [Number(numbers.revision), Number(numbers.size)];
   if (flags.text("write-out") === "json")
-    return terminal.output.write(`${JSON.stringify({ url, timeline, revision, size, recipients })}\n`);
+    return terminal.output.write(
+      `${JSON.stringify({ url, timeline, revision, size, recipients, ...(isDisputed && { isDisputed }) })}\n`,
+    );
   const encryption = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.join(", ")}`;
   terminal.output.write(
     `${terminalText(`Uploaded ${url} (revision ${revision}, ${humanSize(size)}, ${encryption})`)}\n`,
   );
+  if (isDisputed) terminal.output.write("Disputed: the members' hashes differed, so this base may be corrupt\n");
 }

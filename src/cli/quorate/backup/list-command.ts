@@ -97,8 +97,9 @@ async function readTimelines(store: ObjectStore, isScan: boolean): Promise<Liste
 
 function rowOf({ name, facts }: Backup): string[] {
   if (facts === undefined) return [name, "", "", String(name.endsWith(".age")), "never"];
-  const { revision, size, recipients, verifiedAt } = facts;
-  return [name, String(revision), humanSize(size), String(recipients.length > 0 || name.endsWith(".age")), verifiedAt];
+  const { revision, size, recipients, verifiedAt, disputed } = facts;
+  const verified = disputed === true ? `${verifiedAt} (DISPUTED)` : verifiedAt;
+  return [name, String(revision), humanSize(size), String(recipients.length > 0 || name.endsWith(".age")), verified];
 }
 
 function verifiedText({ attemptedMs, succeededMs }: Verification): string {
@@ -106,13 +107,14 @@ function verifiedText({ attemptedMs, succeededMs }: Verification): string {
   return succeededMs === 0 ? "never" : formatTime(succeededMs);
 }
 
-function windowRows({ timeline: { id, clusterId }, windows, verification }: ListedTimeline): string[][] {
+function windowRows({ timeline: { id, clusterId }, windows, verification, bases: all }: ListedTimeline): string[][] {
+  const dispute = all.at(-1)?.isDisputed === true ? " (DISPUTED)" : "";
   const ranges = windows.map(({ from, to, bases }) => [describePoint(from), describePoint(to), String(bases.length)]);
   return (ranges.length === 0 ? [["", "", "0"]] : ranges).map((range) => [
     id,
     clusterId,
     ...range,
-    verifiedText(verification),
+    verifiedText(verification) + dispute,
   ]);
 }
 
@@ -126,6 +128,7 @@ function timelineText(listed: ListedTimeline): string {
   const lines = [
     `verified: ${verifiedText(verification)}`,
     ...listed.notes.flatMap(noteText),
+    ...listed.bases.flatMap((base) => (base.isDisputed === true ? `DISPUTED: the base at ${describePoint(base)}` : [])),
     `last write: ${describeLastWrite(listed)}`,
     ...(supersededBy === undefined ? [] : [`superseded by ${supersededBy}`]),
     ...(isComplete ? [] : ["only recorded gaps are shown; --scan looks for others"]),
@@ -158,7 +161,12 @@ function timelineJson(listed: ListedTimeline): object {
     windows: windows.map(({ from, to, bases }) => ({
       from: pointJson(from),
       to: pointJson(to),
-      bases: bases.map((base) => ({ ...pointJson(base), key: base.key, size: base.size })),
+      bases: bases.map((base) => ({
+        ...pointJson(base),
+        key: base.key,
+        size: base.size,
+        ...(base.isDisputed === true && { disputed: true }),
+      })),
     })),
     verification: { attemptedAt: time(verification.attemptedMs), succeededAt: time(verification.succeededMs) },
   };

@@ -1,5 +1,5 @@
 /** `quorate backup verify`: a test restore of one file or of a whole repository. No member is needed. */
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import { describingFailure } from "../../../platform/file-error.ts";
@@ -9,7 +9,7 @@ import { withCleanup } from "../../shared/clean-up.ts";
 import { ConsoleLogger } from "../../shared/console-logger.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import type { VerifyOutput } from "../../../backup/backup-tool.ts";
-import { readMetadata, recordNames, writeMetadata } from "../../../backup/catalog.ts";
+import { describeDispute, recordOfFile, writeMetadata } from "../../../backup/catalog.ts";
 import { getMetadata } from "../../../backup/repository/snapshots.ts";
 import { writeChunks } from "../../../backup/store/transfer.ts";
 import { drill } from "../../../offline/restore/drill.ts";
@@ -96,11 +96,8 @@ async function verifyFile(path: string, shown: string, { flags, terminal }: Invo
     if (isEncrypted) await decryptFile(disk, readLines(identityFile, "identity"), path, plain);
     const given = { name: shown, isDecrypted: isEncrypted };
     const hash = await drill({ disk, clock: new NodeClock(), log }, plain, `${scratch}.drill`, given);
-    // A backup that was compressed or encrypted later still has its record.
-    const name = basename(path);
-    const facts = [`${name}.json`, `${name.replace(/\.(gz|zip)$/, "")}.json`, ...recordNames(name)]
-      .map((record) => readMetadata(disk, join(dirname(path), record)))
-      .find((record) => record !== undefined);
+    const facts = recordOfFile(disk, path);
+    if (facts?.disputed === true) terminal.error.write(`Warning: ${describeDispute(shown)}\n`);
     const asNoted = facts && facts.hash === hash.hash && facts.revision === hash.hashRevision;
     return asNoted === undefined ? hash : { ...hash, asNoted };
   });

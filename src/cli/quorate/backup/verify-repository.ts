@@ -1,5 +1,6 @@
 /** `quorate backup verify` for a whole repository. */
 import { join } from "node:path";
+import { describeDispute } from "../../../backup/catalog.ts";
 import { isIdentityProblem } from "../../../backup/encrypt.ts";
 import { describePoint, type Repository } from "../../../backup/repository/repository.ts";
 import { getMetadata } from "../../../backup/repository/snapshots.ts";
@@ -27,6 +28,8 @@ interface Report {
   readonly timelines: TimelineVerification[];
   readonly snapshots: { readonly name: string; readonly hash: number; readonly revision: number }[];
   readonly problems: string[];
+  /** The keys of the disputed bases and snapshots. */
+  readonly disputed: string[];
 }
 
 export async function verifyRepository(url: string, { flags, terminal }: Invocation): Promise<void> {
@@ -36,16 +39,19 @@ export async function verifyRepository(url: string, { flags, terminal }: Invocat
     if (!isJson) terminal.output.write(`${line}\n`);
     terminal.flush();
   };
-  const { timelines, snapshots, problems } = await withRepository(url, flags, platform, (repository) =>
+  const { timelines, snapshots, problems, disputed } = await withRepository(url, flags, platform, (repository) =>
     withScratch(flags.text("scratch-dir"), (scratch) =>
       verifyAll(platform, repository, { path: join(scratch, "db"), isNewestOnly: flags.bool("newest"), print }),
     ),
   );
+  for (const key of disputed) terminal.error.write(`Warning: ${terminalText(describeDispute(key))}\n`);
   if (isJson) {
     const windows = timelines.flatMap(({ timeline, windows }) =>
       windows.map((window) => ({ timeline, ...window, from: pointJson(window.from), to: pointJson(window.to) })),
     );
-    terminal.output.write(`${JSON.stringify({ windows, snapshots, problems })}\n`);
+    terminal.output.write(
+      `${JSON.stringify({ windows, snapshots, problems, ...(disputed.length > 0 && { disputed }) })}\n`,
+    );
   }
   if (problems.length > 0) throw new CommandFailure(ExitCode.Error, terminalText(problems.join("\n")));
 }
@@ -57,7 +63,7 @@ async function verifyAll(
 ): Promise<Report> {
   const { store } = repository;
   const { path, isNewestOnly, print } = options;
-  const report: Report = { timelines: [], snapshots: [], problems: [] };
+  const report: Report = { timelines: [], snapshots: [], problems: [], disputed: [] };
   const newest = isNewestOnly ? -1 : 0;
   for (const summary of (await summarizeTimelines(store, repository.timeline)).summaries.slice(newest)) {
     const { timeline } = summary;
@@ -65,6 +71,7 @@ async function verifyAll(
     const { windows, problems } = result;
     report.timelines.push(result);
     report.problems.push(...problems);
+    for (const { key, isDisputed } of summary.bases.slice(newest)) if (isDisputed === true) report.disputed.push(key);
     for (const { from, to, bases, segments, hashesCompared, lastHash } of windows) {
       print(
         `Timeline ${timeline.id}: replayed ${describePoint(from)} to ${describePoint(to)} (${bases} base(s), ${segments} segment(s))`,
@@ -85,8 +92,10 @@ async function verifyAll(
     try {
       const { hash, revision } = await verifySnapshot(platform, repository, snapshot, path);
       report.snapshots.push({ name: snapshot.key, hash, revision });
+      const record = await getMetadata(store, snapshot.key);
+      if (record?.disputed === true) report.disputed.push(snapshot.key);
       print(
-        `${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision},${(await getMetadata(store, snapshot.key)) === undefined ? " and no record to compare it with" : " as recorded"}`,
+        `${snapshot.key}: a restored copy has HashKV ${hash} at revision ${revision},${record === undefined ? " and no record to compare it with" : " as recorded"}`,
       );
     } catch (error) {
       report.problems.push(messageOf(error));

@@ -34,6 +34,10 @@ const problemTexts = {
     advice:
       "One of them is corrupt. Retention keeps both until you resolve it; see docs/operations/continuous-backup.md#a-mismatch.",
   },
+  disputed: {
+    summary: "The newest base of the continuous backup is disputed, and may hold corrupt data",
+    advice: "Repair the corrupt member and clear the CORRUPT alarm, then run quorate backup base.",
+  },
   "other-cluster": {
     summary: "The backup repository also holds another cluster, so a restore needs --timeline",
     advice: "Give each cluster its own repository. If this cluster replaced the other, run quorate backup adopt.",

@@ -28,6 +28,8 @@ export interface TakeBaseResponse {
   size: bigint;
   /** The age recipients; empty if the base is not encrypted. */
   recipients: string[];
+  /** The members' hashes differed, and no majority confirmed the base. */
+  isDisputed: boolean;
 }
 
 function createBaseTakeBaseRequest(): TakeBaseRequest {
@@ -83,7 +85,7 @@ export const TakeBaseRequest: MessageFns<TakeBaseRequest> = {
 };
 
 function createBaseTakeBaseResponse(): TakeBaseResponse {
-  return { header: undefined, url: "", timeline: "", revision: 0n, size: 0n, recipients: [] };
+  return { header: undefined, url: "", timeline: "", revision: 0n, size: 0n, recipients: [], isDisputed: false };
 }
 
 export const TakeBaseResponse: MessageFns<TakeBaseResponse> = {
@@ -111,6 +113,9 @@ export const TakeBaseResponse: MessageFns<TakeBaseResponse> = {
     }
     for (const v of message.recipients) {
       writer.uint32(50).string(v!);
+    }
+    if (message.isDisputed !== false) {
+      writer.uint32(56).bool(message.isDisputed);
     }
     return writer;
   },
@@ -176,6 +181,14 @@ export const TakeBaseResponse: MessageFns<TakeBaseResponse> = {
             message.recipients.push(reader.string());
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.isDisputed = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -198,6 +211,7 @@ export const TakeBaseResponse: MessageFns<TakeBaseResponse> = {
       recipients: globalThis.Array.isArray(object?.recipients)
         ? object.recipients.map((e: any) => globalThis.String(e))
         : [],
+      isDisputed: isSet(object.is_disputed) ? globalThis.Boolean(object.is_disputed) : false,
     };
   },
 
@@ -221,6 +235,9 @@ export const TakeBaseResponse: MessageFns<TakeBaseResponse> = {
     if (message.recipients?.length) {
       obj.recipients = message.recipients;
     }
+    if (message.isDisputed !== false) {
+      obj.is_disputed = message.isDisputed;
+    }
     return obj;
   },
 
@@ -237,6 +254,7 @@ export const TakeBaseResponse: MessageFns<TakeBaseResponse> = {
     message.revision = (object.revision !== undefined && object.revision !== null) ? BigInt(object.revision) : 0n;
     message.size = (object.size !== undefined && object.size !== null) ? BigInt(object.size) : 0n;
     message.recipients = object.recipients?.map((e) => e) || [];
+    message.isDisputed = object.isDisputed ?? false;
     return message;
   },
 };

@@ -1,0 +1,101 @@
+/** A backup that a peer disputes displaces no intact backup, and is never used without a warning. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { generateIdentity, identityToRecipient } from "age-encryption";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { AlarmType } from "../../src/alarm/alarm-store.ts";
+import { takeBackup } from "../../src/backup/take-backup.ts";
+import { drill } from "../../src/offline/restore/drill.ts";
+import { get } from "../support/member.ts";
+import { Scenario } from "./scenario.ts";
+
+let scenario: Scenario;
+beforeEach(async () => void (scenario = await Scenario.create()));
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await scenario.close();
+});
+
+const retention = { count: 1, ageMs: 0 };
+const disputeNext = () => vi.spyOn(scenario.member.integrity, "compare").mockResolvedValueOnce("disputed");
+const marks = async (): Promise<boolean[]> => (await scenario.bases()).map(({ isDisputed }) => isDisputed === true);
+
+/** The repository is encrypted, so that no replay by the member finds the corruption. @returns the identity flag. */
+async function uploadCorruptBase(): Promise<string> {
+  const identity = await generateIdentity();
+  const recipients = [await identityToRecipient(identity)];
+  writeFileSync(join(scenario.folder, "key.txt"), identity);
+  await scenario.start({}, { recipients });
+  await scenario.write("secret", "GOODGOOD");
+  await scenario.stop();
+  const path = join(scenario.folder, "data/member/snap/db");
+  writeFileSync(path, readFileSync(path, "latin1").replaceAll("GOODGOOD", "FOODGOOD"), "latin1");
+  await scenario.start({}, { recipients });
+  await scenario.write("a");
+  disputeNext();
+  expect(await scenario.backup.takeBase()).toMatchObject({ isDisputed: true });
+  await scenario.write("b");
+  return `--identity-file=${scenario.folder}/key.txt`;
+}
+
+test("the base before a dispute is kept and restored until a comparison ends the dispute", async () => {
+  const identity = await uploadCorruptBase();
+  const { alarms, raft } = scenario.member;
+  vi.spyOn(raft, "leaderId", "get").mockReturnValue(0n);
+  await scenario.takeBase();
+  vi.restoreAllMocks();
+  vi.spyOn(alarms, "list").mockReturnValue([{ memberId: 0n, alarm: AlarmType.Corrupt }]);
+  await scenario.takeBase();
+  vi.restoreAllMocks();
+  await scenario.prune({ retention });
+  await scenario.prune({ retention: { count: 0, ageMs: 1 } });
+  expect(await marks()).toEqual([false, true, true, true]);
+  expect(scenario.backup.problems).toEqual(["disputed"]);
+  expect(await scenario.succeed("backup", "list", `--dir=${scenario.target.url}`)).toContain("DISPUTED");
+  for (const flags of [[], ["--to-revision=4"], ["--to-time=now"]]) {
+    const values = await scenario.inspect([identity, ...flags], (member) => [get(member, "secret"), get(member, "b")]);
+    expect(values).toEqual(["GOODGOOD", "b"]);
+  }
+
+  await scenario.write("c");
+  await scenario.takeBase();
+  await scenario.prune({ retention });
+  expect(await marks()).toEqual([false]);
+  expect(scenario.backup.problems).toEqual([]);
+});
+
+test.each(["missing", "corrupt"])("a disputed base is restored with a warning if a segment is %s", async (damage) => {
+  const identity = await uploadCorruptBase();
+  await scenario.stop();
+  const { key } = await scenario.segmentOf(2);
+  if (damage === "missing") await scenario.store.remove(key);
+  else await scenario.replace(key, (await scenario.read(key)).fill(0, 30, 34));
+  const { exit, stderr } = await scenario.run(...scenario.restoreArguments(identity).args);
+  expect(stderr).toMatch(/Warning: .* is disputed .* confirmed it$/m);
+  expect(exit).toBe(0);
+});
+
+test("the commands that read a disputed snapshot report it", async () => {
+  await scenario.start();
+  await scenario.write("a");
+  const { member, folder } = scenario;
+  const directory = join(folder, "snapshots");
+  const verify = (path: string, scratch: string) => drill(member.platform, path, join(scratch, "drill"));
+  const { signal } = new AbortController();
+  const job = { member, directory, retention, signal, recipients: [], tool: { verify, encrypt: vi.fn() } };
+  const intact = await takeBackup(job);
+  disputeNext();
+  await takeBackup(job);
+  const { name } = await takeBackup({ ...job, isUnconfirmed: true });
+  const restore = ["restore", `--from=${directory}`, `--data-dir=${folder}/unused`, "--dry-run"];
+  const readers = [directory, join(directory, name)].flatMap((source) => [
+    ["backup", "verify", source],
+    ["recover", `--from=${source}`],
+  ]);
+  for (const args of [restore, ...readers]) {
+    const { stdout, stderr } = await scenario.run(...args);
+    expect(stdout + stderr, args.join(" ")).toContain(`${name} is disputed`);
+  }
+  expect((await scenario.succeed("backup", "list", `--dir=${directory}`)).match(/DISPUTED/g)).toHaveLength(2);
+  expect(await scenario.succeed(...restore, "--to-revision=2")).toContain(intact.name);
+});
