@@ -117,7 +117,7 @@ const hostGlobals = [
 const protocols = ["base", "platform", "wire", "http2", "grpc"];
 const formats = ["storage/bbolt", "storage/wal", "storage/snap", "storage/backend", "storage/member"];
 const replicated = ["mvcc", "lease", "auth", "alarm", "membership"];
-const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer"];
+const member = [...protocols, "http1", "raft", ...formats, ...replicated, "peer", "hashes"];
 const serverModules = "usage contract auth consensus apply background cluster space bootstrap statistics services"
   .split(" ")
   .map((name) => `server/${name}`);
@@ -154,6 +154,7 @@ const allowed = {
   alarm: ["base", "wire", "storage/backend"],
   membership: ["base", "wire", "storage/backend"],
   peer: [...protocols, "http1", "raft", "storage/snap", "membership"],
+  hashes: ["base", "platform", "wire", "mvcc", "membership", "peer", "client"],
   // The modules of a member, from the bottom up; "server" assembles them.
   "server/usage": ["base", "mvcc"],
   "server/contract": [...member, "server/usage"],

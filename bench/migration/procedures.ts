@@ -1,9 +1,6 @@
 /** The operator's procedures, as docs/operations/upgrade.md and membership.md give them. */
-import { execFile } from "node:child_process";
 import { rm } from "node:fs/promises";
-import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
-import { promisify } from "node:util";
 import { retryUntil } from "../../test/kubernetes/retry-until.ts";
 import { eventually } from "../../test/support/eventually.ts";
 import { type Cluster, initialClusterFlags, peerUrlOf, votersExcept } from "./cluster.ts";
@@ -13,18 +10,15 @@ import { distantHost, learnerHost, voterHosts } from "./network.ts";
 const [firstVoter] = voterHosts;
 /** The time until the operator reacts to a failure. */
 const reactionMs = 5_000;
+const doctorRunsMax = 40;
 
-/** "Hashing on upstream members". */
-async function fillPageCache(cluster: Cluster): Promise<void> {
-  await promisify(execFile)(
-    "cksum",
-    voterHosts.map((host) => join(cluster.dataDirOf(host), "member", "snap", "db")),
-  );
-}
-
-/** "Try quorate as a learner" and "Roll back". */
+/** A check and a backup with the program's own tools, then "Try quorate as a learner" and "Roll back". */
 export async function tryLearner(cluster: Cluster, program: Program): Promise<void> {
-  await fillPageCache(cluster);
+  await (program === "quorate" ? doctor(cluster) : cluster.run(firstVoter, "etcdctl endpoint status --cluster"));
+  await cluster.run(
+    firstVoter,
+    program === "quorate" ? "quorate backup save --dir backups" : "etcdctl snapshot save trial.db",
+  );
   await cluster.run(firstVoter, `etcdctl member add m${learnerHost} --learner --peer-urls=${peerUrlOf(learnerHost)}`);
   const upstreamFlags = initialClusterFlags([...voterHosts, learnerHost], "existing");
   cluster.start(learnerHost, program, program === "quorate" ? [`--join=${peerUrlOf(firstVoter)}`] : upstreamFlags);
@@ -38,19 +32,23 @@ export async function tryLearner(cluster: Cluster, program: Program): Promise<vo
   await rm(cluster.dataDirOf(learnerHost), { recursive: true });
 }
 
+/** Unrelated findings also give a non-zero exit code. */
+function doctor(cluster: Cluster): Promise<string> {
+  return cluster.run(firstVoter, "quorate doctor").catch((error: { stdout: string }) => error.stdout);
+}
+
+/** The learner has a hash after the next compaction. */
 async function compareLearner(cluster: Cluster): Promise<void> {
-  await fillPageCache(cluster);
-  const report = await retryUntil("doctor compares the learner's hash", async () => {
-    // Unrelated findings also give a non-zero exit code.
-    const text = await cluster.run(firstVoter, "quorate doctor").catch((error: { stdout: string }) => error.stdout);
-    return /its hash equals a voter's|differs from the voters'/.test(text) && text;
-  });
-  if (report.includes("differs from the voters'")) throw new Error(report);
+  for (let run = 1; ; run++) {
+    const report = await doctor(cluster);
+    if (report.includes("its hash equals a voter's")) return;
+    if (report.includes("differs from the voters'") || run === doctorRunsMax) throw new Error(report);
+    await setTimeout(reactionMs);
+  }
 }
 
 /** "Switch the binary". */
 export async function switchBinary(cluster: Cluster, program: Program): Promise<void> {
-  await fillPageCache(cluster);
   await cluster.run(firstVoter, "quorate backup save --dir backups");
   await cluster.run(firstVoter, "quorate preflight --dir backups");
   await restartInTurn(cluster, program);

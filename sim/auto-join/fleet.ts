@@ -10,7 +10,7 @@ import { fetchWhole } from "../../src/http1/fetch.ts";
 import { formatId } from "../../src/membership/member.ts";
 import { peerUrlOf } from "../../src/peer/url-picker.ts";
 import { CrashedError, SeededRandom, type VirtualDrive } from "../../src/platform/virtual/index.ts";
-import { Metrics } from "../../src/tools/diagnosis/metrics.ts";
+import { Metrics } from "../../src/base/metrics-reader.ts";
 import { fullOr } from "../../test/support/counts.ts";
 import { describeError } from "../run/expected-errors.ts";
 import { flagsOf, initialClusterOf } from "../run/recover-machines.ts";

@@ -19,8 +19,8 @@ import type { ObjectStore } from "./store/object-store.ts";
 
 export interface SnapshotCopy {
   readonly copy: VerifyOutput;
-  /** The member's HashKV at the revision of the copy; undefined if it was compacted meanwhile. */
-  readonly original: KeyValueHash | undefined;
+  /** The member's HashKV at the revision of the copy; undefined if it was compacted meanwhile, `omitted` if a scan would block it. */
+  readonly original: KeyValueHash | "omitted" | undefined;
   readonly digest: () => Promise<FileDigest>;
 }
 
@@ -63,7 +63,7 @@ export interface SnapshotJob extends Pick<RetentionJob, "retention" | "schedule"
 
 export interface SavedBackup extends Published {
   readonly name: string;
-  /** False if compactions prevented the comparison of the copy's HashKV with the member's. */
+  /** False if the copy's HashKV was not compared with the member's; see {@link SnapshotCopy.original}. */
   readonly wasCompared: boolean;
   /** See {@link BackupMetadata.disputed}. */
   readonly isDisputed: boolean;
@@ -135,6 +135,8 @@ async function takeVerified<Copy extends SnapshotCopy>(
     await disk.makeDirectoryAsync(scratch);
     const taken = await source.take(part, scratch);
     const { copy, original } = taken;
+    const hash = { hash: copy.hash, revision: copy.hashRevision, compactRevision: copy.compactRevision };
+    if (original === "omitted") return { taken, hash, wasCompared: false };
     if (copy.hashRevision === original?.revision && copy.compactRevision === original.compactRevision) {
       if (copy.hash === original.hash) return { taken, hash: original, wasCompared: true };
       await source.onMismatch?.();
@@ -148,7 +150,6 @@ async function takeVerified<Copy extends SnapshotCopy>(
       const wasCompacted = original === undefined || original.compactRevision > copy.compactRevision;
       if (source.toleratesCompaction !== true || !wasCompacted) throw new Error(reason);
       ownLog.warn("the copy is verified only by its checksum and a test restore", { reason });
-      const hash = { hash: copy.hash, revision: copy.hashRevision, compactRevision: copy.compactRevision };
       return { taken, hash, wasCompared: false };
     }
     ownLog.warn("the store was compacted during the backup; retrying", { attempt });

@@ -31,7 +31,7 @@ import {
   type Replacement,
   type Step,
 } from "./replacement.ts";
-import { DisagreementError, findCorruptVoters } from "./source-check.ts";
+import { DisagreementError, findCorruptVoters, type SourceCheck } from "./source-check.ts";
 import { quotaFlag, type StartFlags, startInstructions } from "./start-instructions.ts";
 
 export interface ReplacementJob {
@@ -108,7 +108,7 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
       }
     }
     isAnnounced = true;
-    corruptIds ??= await checkSources(cluster, { ...job, access });
+    corruptIds ??= await checkSources(cluster, { ...job, access }, { needsVerdict: true, print });
     const step = transferFromCorrupt(cluster, corruptIds, replacement) ?? nextStep(cluster, replacement, true);
     if (step.kind === "refused") {
       // The plan was feasible at the start, so a member may just have missed one poll.
@@ -138,9 +138,13 @@ function findLostLearner({ members }: ClusterReport, { old, peerUrls }: Replacem
 }
 
 /** A new member copies the leader's database. @returns the members that must not be its source. */
-async function checkSources({ members }: ClusterReport, { access, print }: ReplacementJob): Promise<readonly bigint[]> {
+async function checkSources(
+  { members }: ClusterReport,
+  { access, print }: ReplacementJob,
+  check: SourceCheck,
+): Promise<readonly bigint[]> {
   try {
-    const corruptIds = await findCorruptVoters(access);
+    const corruptIds = await findCorruptVoters(access, check);
     for (const member of members) {
       if (corruptIds.includes(member.id))
         print(`Warning: the data of ${nameOf(member)} differs from the majority's; it will not be copied.`);
@@ -321,7 +325,8 @@ function leaderCheck(job: ReplacementJob): (cluster: ClusterReport) => Promise<s
     if (clock.monotonic() < dueMs && cluster.leaderId === leaderId) return state;
     ({ leaderId } = cluster);
     try {
-      const transfer = transferFromCorrupt(cluster, await checkSources(cluster, job), job.replacement);
+      const corruptIds = await checkSources(cluster, job, { needsVerdict: false });
+      const transfer = transferFromCorrupt(cluster, corruptIds, job.replacement);
       if (transfer !== undefined) await moveLeader(transfer.from, transfer.to, cluster, job);
       state = undefined;
     } catch (error) {

@@ -58,11 +58,11 @@ export async function scaleIn(job: ScaleInJob): Promise<void> {
 }
 
 /** @returns the plan, and access through the remaining members only: a removed member stops before it responds. */
-async function prepare({ access, replicas }: ScaleInJob) {
+async function prepare({ access, replicas, print }: ScaleInJob) {
   const cluster = await inspectCluster(access);
   const plan = planScaleIn(cluster, replicas);
   if ("refused" in plan) throw new ScaleInError(plan.refused);
-  const corruptIds = plan.steps.length === 0 ? [] : await findCorruptVoters(access);
+  const corruptIds = plan.steps.length === 0 ? [] : await findCorruptVoters(access, { needsVerdict: false, print });
   const corrupt = plan.remaining.find(({ id }) => corruptIds.includes(id));
   if (corrupt !== undefined) {
     throw new ScaleInError(`the data of ${nameOf(corrupt)} differs from the majority's; repair it first`);

@@ -253,7 +253,8 @@ function independentSources(repair: SelfRepair, peers: readonly MemberReport[]):
 async function findCorruptPeers(repair: SelfRepair, access: ClusterAccess): Promise<readonly bigint[]> {
   const peers = (await inspectCluster(access)).members.filter(({ isUp }) => isUp);
   try {
-    if ((await independentSources(repair, peers)).length === peers.length) return await findCorruptVoters(access);
+    if ((await independentSources(repair, peers)).length === peers.length)
+      return await findCorruptVoters(access, { needsVerdict: true });
   } catch (error) {
     if (!(error instanceof DisagreementError)) throw error;
   }

@@ -2,21 +2,17 @@
 import { sourceVerdict } from "../base/corruption-verdicts.ts";
 import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
-import { hashAtRevision } from "../client/tools/hash-kv.ts";
+import { ClientTarget } from "../hashes/client-target.ts";
+import { HashCollector, ScanOmitted } from "../hashes/collector.ts";
+import { compareMembers, type MemberComparison } from "../hashes/compare-members.ts";
+import { differs, hashIn } from "../hashes/hash-groups.ts";
 import { sleep } from "../platform/sleep.ts";
 import { Code } from "../wire/errors.ts";
-import { HealthRequest, HealthResponse } from "../wire/gen/quoratepb/statistics.ts";
-import { type ClusterAccess, inspectCluster, type MemberReport, withClient } from "./cluster-health.ts";
+import { type ClusterAccess, inspectCluster, type MemberReport, readHttp, withClient } from "./cluster-health.ts";
 
-/** A concurrent compaction makes hashes incomparable. */
-const attemptsMax = 5;
-const retryMs = 500;
-const health = {
-  path: "/quoratepb.Statistics/Health",
-  request: HealthRequest,
-  response: HealthResponse,
-  repeatable: true,
-};
+/** A voter may stop or lag during the comparison. */
+const attemptsMax = 3;
+const retryMs = 1_000;
 
 /** The sources of a repair differ, and none has a majority. */
 export class DisagreementError extends Error {
@@ -32,65 +28,91 @@ export class DisagreementError extends Error {
   }
 }
 
+export interface SourceCheck {
+  /** Whether large upstream members scan if they have no cached hashes. They do anyway if a difference needs their vote. */
+  readonly needsVerdict: boolean;
+  /** Reports such a scan, or that the current data was not compared. */
+  readonly print?: (line: string) => void;
+}
+
 /**
  * @returns the IDs of the reachable voters that differ from the majority of the reachable voters.
  * @throws {DisagreementError} if there is no majority.
  * @throws {Error} when the hashes cannot be obtained.
  */
-export async function findCorruptVoters(access: ClusterAccess): Promise<readonly bigint[]> {
+export async function findCorruptVoters(access: ClusterAccess, check: SourceCheck): Promise<readonly bigint[]> {
+  const collector = new HashCollector(access.clock);
   for (let attempt = 1; ; attempt++) {
     try {
-      return await compareVoters(access);
+      return await compareVoters(access, collector, check);
     } catch (cause) {
-      // A mismatch is retried too: without live keys, a hash depends on the progress of a compaction.
-      if (attempt >= (cause instanceof DisagreementError ? 2 : attemptsMax)) {
-        throw cause instanceof DisagreementError
-          ? cause
-          : new Error(`cannot compare the members' data: ${messageOf(cause)}`, { cause });
-      }
+      if (cause instanceof DisagreementError) throw cause;
+      if (attempt === attemptsMax) throw new Error(`cannot compare the members' data: ${messageOf(cause)}`, { cause });
     }
     await sleep(access.clock, retryMs);
   }
 }
 
-async function compareVoters(access: ClusterAccess): Promise<readonly bigint[]> {
-  const voters = (await inspectCluster(access)).members.filter(({ isUp, isLearner }) => isUp && !isLearner);
-  if (voters.length < 2) return [];
-  const revision = Math.min(...voters.map(({ status }) => Number(status?.header?.revision)));
-  const hashes = await Promise.all(voters.map((voter) => hashOf(access, voter, revision)));
-  const readable = hashes.filter((response) => response !== undefined);
-  if (new Set(readable.map(({ compactRevision }) => compactRevision)).size > 1)
-    throw new Error("their compact revisions differ");
-  const isCopy = await Promise.all(voters.map((voter) => isUnverified(access, voter)));
+async function compareVoters(
+  access: ClusterAccess,
+  collector: HashCollector,
+  { needsVerdict, print }: SourceCheck,
+): Promise<readonly bigint[]> {
+  const reports = (await inspectCluster(access)).members.filter(({ isUp, isLearner }) => isUp && !isLearner);
+  if (reports.length < 2) return [];
+  const voters = reports.map((report) => targetOf(access, report));
+  // The cause of the alarm may be newer than the cached hashes, and the alarm has stopped the writes anyway.
+  const hasAlarm = reports.some(({ status }) => status?.errors.some((error) => error.includes("CORRUPT")));
+  const found = await compareMembers(collector, voters, hasAlarm);
+  if (!found.responses.some(({ error }) => error instanceof ScanOmitted)) return outvoted(voters, found);
+  const cached = found.groups.find(({ responses }) => responses.length === voters.length);
+  const isSuspect =
+    found.groups.some((group) => group !== cached && differs(group)) ||
+    found.responses.some(({ error }) => isUnreadable(error));
+  if (cached !== undefined && !isSuspect) {
+    print?.(`Compared the voters up to revision ${cached.revision}, by the hashes of their compactions.`);
+    return outvoted(voters, { groups: [cached], responses: cached.responses });
+  }
+  if (!needsVerdict && !isSuspect) {
+    print?.("The voters were not compared, because some have no cached hash. See `quorate doctor --scan-upstream`.");
+    return [];
+  }
+  print?.("Comparing the voters one at a time. An upstream member applies no write while it hashes its database.");
+  return outvoted(voters, await compareMembers(collector, voters, true));
+}
+
+async function outvoted(voters: readonly ClientTarget[], { groups, responses }: MemberComparison): Promise<bigint[]> {
+  const readable = responses.filter(({ error }) => !isUnreadable(error));
+  const failure = readable.find(({ hash }) => hash === undefined);
+  if (failure !== undefined) throw failure.error;
+  if (readable.length === 1) return voters.filter((voter) => voter !== readable[0].target).map(({ id }) => id);
+  if (readable.length === 0) throw new DisagreementError("no database is readable");
+  const group = groups.find((each) => each.responses.length === readable.length);
+  if (group === undefined) throw new Error("their compact revisions differ");
+  const hashes = voters.map((voter) => hashIn(group, voter)?.hash);
+  const isCopy = await Promise.all(voters.map((voter) => voter.isUnverified()));
   // An unverified copy would repeat the vote of its source. It counts only if no independent data is readable.
-  const independent = hashes.filter((response, at) => response !== undefined && !isCopy[at]);
-  const majority = sourceVerdict((independent.length > 0 ? independent : hashes).map((response) => response?.hash));
-  if (majority !== undefined) return voters.filter((_, at) => hashes[at]?.hash !== majority).map(({ id }) => id);
-  const list = voters
-    .map(({ name }, at) => `${name} ${hashes[at]?.hash ?? "unreadable"}${isCopy[at] ? " (unverified copy)" : ""}`)
-    .join(", ");
-  throw new DisagreementError(`HashKV at revision ${revision}: ${list}`);
+  const independent = hashes.filter((hash, at) => hash !== undefined && !isCopy[at]);
+  const majority = sourceVerdict(independent.length > 0 ? independent : hashes);
+  if (majority !== undefined) return voters.filter((_, at) => hashes[at] !== majority).map(({ id }) => id);
+  const list = voters.map(
+    ({ name }, at) => `${name} ${hashes[at] ?? "unreadable"}${isCopy[at] ? " (unverified copy)" : ""}`,
+  );
+  throw new DisagreementError(`HashKV at revision ${group.revision}: ${list.join(", ")}`);
 }
 
-/** Upstream members and older releases do not report it. */
-async function isUnverified(access: ClusterAccess, { clientUrls }: MemberReport): Promise<boolean> {
-  try {
-    const { metrics } = await withClient(access, clientUrls, (client) =>
-      client.call(health, {}, { timeoutMs: access.timeoutMs, mayBeMissing: true }),
-    );
-    return /^quorate_server_database_unverified 1$/m.test(metrics);
-  } catch (error) {
-    if (error instanceof ClientError && error.code === Code.Unimplemented) return false;
-    throw error;
-  }
+/** Whether the member reports that its file is corrupt. */
+function isUnreadable(error: unknown): boolean {
+  return error instanceof ClientError && error.code === Code.DataLoss;
 }
 
-/** Undefined when the member reports that its file is corrupt. */
-async function hashOf(access: ClusterAccess, { clientUrls }: MemberReport, revision: number) {
-  try {
-    return await withClient(access, clientUrls, (client) => hashAtRevision(client, revision));
-  } catch (error) {
-    if (error instanceof ClientError && error.code === Code.DataLoss) return undefined;
-    throw error;
-  }
+function targetOf(access: ClusterAccess, voter: MemberReport): ClientTarget {
+  return new ClientTarget({
+    name: voter.name,
+    status: voter.status!,
+    call: (method, fields, options) =>
+      withClient(access, voter.clientUrls, (client) => client.call(method, fields, options)),
+    scrape: () => readHttp(access, voter, "/metrics", (body) => body),
+    requestTimeoutMs: access.timeoutMs,
+  });
 }

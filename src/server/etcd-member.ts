@@ -237,21 +237,20 @@ export class EtcdMember implements Member {
   async checkBeforeStart(hasRunBefore: boolean): Promise<void> {
     const { corruption } = this.#cluster;
     if (!hasRunBefore) return;
-    if (this.config.initialCorruptCheck) return corruption.beforeStart();
+    if (this.config.initialCorruptCheck) return void (await corruption.beforeStart());
     // The alarm's member ID is unreliable: a corrupt leader raises it for its followers.
-    if (!this.alarms.isRaised(AlarmType.Corrupt) || !(await this.isOutvoted())) return;
+    if (!this.alarms.isRaised(AlarmType.Corrupt) || (await this.compareWithVoters()) !== "outvoted") return;
     throw new DifferentDataError(`the data of ${formatId(this.memberId)} differs from that of a majority`, true);
   }
 
-  async isOutvoted(): Promise<boolean> {
+  async compareWithVoters(): ReturnType<Member["compareWithVoters"]> {
     try {
-      await this.#cluster.corruption.beforeStart();
-      return false;
+      return await this.#cluster.corruption.beforeStart();
     } catch (error) {
       if (!(error instanceof DifferentDataError)) throw error;
       const advice = "compare `etcdctl endpoint hashkv --cluster`, and replace the member whose data is wrong";
       if (!error.isOutvoted) this.#base.log.error("the data of the members differs", { error, advice });
-      return error.isOutvoted;
+      return error.isOutvoted ? "outvoted" : "undecided";
     }
   }
 

@@ -152,3 +152,22 @@ test("doctor reports no inconsistency during writes and compactions, and then re
   expect(output.match(/Snapshot saved/g)).toHaveLength(3);
   expect(await cluster.hashes()).toEqual(before);
 });
+
+test("after a tie, the corrupt leader repairs itself once the third member returns, and writes resume", async () => {
+  cluster = await TestCluster.bootstrap(threeMembers, ["--quorate-repair"]);
+  const [changed, intact, absent] = cluster.members;
+  await withClient(absent.endpoint, (client) => put(client, "k", "v"));
+  await cluster.hashes();
+  await absent.kill();
+  await changed.stop();
+  await corrupt(changed);
+  await cluster.start(changed, undefined, ["--corrupt-check-time=1s"]);
+  await cluster.moveLeader(changed);
+  await eventually("the tie is found", () =>
+    changed.lines.some((line) => line.includes("the data of the members differs")),
+  );
+  expect((await alarms(intact)).map(({ memberID }) => memberID)).toEqual([0n]);
+  await cluster.start(absent);
+  await eventually("writes resume", () => withClient(intact.endpoint, (client) => put(client, "other", "v")));
+  expect(await withClient(changed.endpoint, (client) => get(client, "k"))).toBe("v");
+});

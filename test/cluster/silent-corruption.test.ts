@@ -58,10 +58,16 @@ async function backUp(beforeEachPeer?: () => Promise<void>): ReturnType<typeof s
   const access = fleet.access("m1");
   const { endpoints, timeoutMs } = access;
   const connect = async (urls: readonly string[]) => {
-    await beforeEachPeer?.();
-    return access.connect(urls);
+    const client = await access.connect(urls);
+    const call = client.call.bind(client);
+    client.call = async (method, fields, options) => {
+      if (method.path === methods.hashKv.path) await beforeEachPeer?.();
+      return call(method, fields, options);
+    };
+    return client;
   };
-  const source = { client: await access.connect(endpoints), endpoint: endpoints[0], connect, timeoutMs };
+  const upstream = { httpGet: () => Promise.reject(new Error("no HTTP")), scansUpstream: false };
+  const source = { ...upstream, client: await access.connect(endpoints), endpoint: endpoints[0], connect, timeoutMs };
   const target = { directory: "/backups", recipients: [], retention: { count: 1, ageMs: 0 } };
   return fleet.run(saveBackup(fleet.machine("m1").platform!, { ...source, ...target }));
 }
@@ -410,7 +416,9 @@ test.each(
 test("an unverified copy does not outvote the intact member when a member is added", async () => {
   await copyWithoutWitness(true);
   await fleet.run(fleet.restart("m3"));
-  await expect(fleet.run(findCorruptVoters(fleet.access("m1")))).rejects.toThrow("(unverified copy)");
+  await expect(fleet.run(findCorruptVoters(fleet.access("m1"), { needsVerdict: true }))).rejects.toThrow(
+    "(unverified copy)",
+  );
 });
 
 test("a snapshot replaces a follower's database whose newest revision is corrupt", async () => {

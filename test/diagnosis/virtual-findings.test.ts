@@ -7,7 +7,7 @@ import { checkLatency, checkReadTraffic } from "../../src/tools/diagnosis/checks
 import type { ClusterAccess } from "../../src/tools/diagnosis/connections.ts";
 import { diagnose } from "../../src/tools/diagnosis/diagnose.ts";
 import { Inspector } from "../../src/tools/diagnosis/inspector.ts";
-import { Metrics } from "../../src/tools/diagnosis/metrics.ts";
+import { Metrics } from "../../src/base/metrics-reader.ts";
 import type { Observation, ObservedMember } from "../../src/tools/diagnosis/observation.ts";
 import type { Diagnosis, Finding, HistoryPoint } from "../../src/tools/diagnosis/types.ts";
 import { NetworkError } from "../../src/platform/network.ts";

@@ -184,8 +184,13 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
   );
   registry.gauge(
     "quorate_server_database_unverified",
-    "1 while the database comes from a snapshot that no second member has confirmed.",
-    () => Number(!member.integrity.isVerified),
+    "1 while the database comes from a snapshot that no second member has confirmed, unless its verification is deferred.",
+    () => Number(!member.integrity.isVerified && !member.integrity.isVerificationDeferred),
+  );
+  registry.gauge(
+    "quorate_server_database_verification_deferred",
+    "1 while the verification of a received snapshot waits for compactions, because a scan would block upstream members.",
+    () => Number(member.integrity.isVerificationDeferred),
   );
   registry.gauge(
     "quorate_server_disk_wait_seconds",

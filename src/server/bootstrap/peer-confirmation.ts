@@ -4,6 +4,8 @@
  * committed entry, which a linearizable read on each of them proves. Their history must also include the database.
  */
 import { messageOf } from "../../base/errors.ts";
+import { HashCollector } from "../../hashes/collector.ts";
+import { peerTarget } from "../../hashes/peer-target.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { PeerClient } from "../../peer/client.ts";
@@ -21,8 +23,6 @@ import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 const WAIT_MS_MAX = 300_000;
 const RETRY_MS = 1_000;
 const REMINDER_MS = 30_000;
-/** The peer reads its whole database. */
-const HASH_TIMEOUT_MS = 120_000;
 /** The largest index that the history endpoint accepts. */
 const NEWEST_INDEX = 10 ** 15 - 1;
 const LACKS_ENTRIES = "it lacks entries that the database has applied";
@@ -52,9 +52,12 @@ export async function confirmWithPeers(member: WaitingMember): Promise<Confirmat
   const needed = Math.min(quorum, peers.length);
   const client = createPeerClient(config, platform);
   let term = 0;
-  const failureOf = async ({ name, peerUrls }: ClusterMember): Promise<{ name: string; reason: string }[]> => {
+  const hasRevision = revisionCheck(member, client);
+  const failureOf = async (peer: ClusterMember): Promise<{ name: string; reason: string }[]> => {
+    const { name, peerUrls } = peer;
+    const check = { needsRead, hasRevision: () => hasRevision(peer) };
     try {
-      const reported = await Promise.any(peerUrls.map((url) => checkPeer(member, client, url, needsRead)));
+      const reported = await Promise.any(peerUrls.map((url) => checkPeer(member, client, url, check)));
       term = Math.max(term, reported);
       return [];
     } catch (error) {
@@ -90,7 +93,12 @@ export async function confirmWithPeers(member: WaitingMember): Promise<Confirmat
 }
 
 /** @returns the term of the peer's last committed entry; 0 if unknown. */
-async function checkPeer(member: WaitingMember, client: PeerClient, url: string, needsRead: boolean): Promise<number> {
+async function checkPeer(
+  member: WaitingMember,
+  client: PeerClient,
+  url: string,
+  { needsRead, hasRevision }: { readonly needsRead: boolean; readonly hasRevision: () => Promise<boolean> },
+): Promise<number> {
   const timeoutMs = requestTimeoutMs(member.config);
   if ((await client.members(url, timeoutMs)).clusterId !== member.clusterId) throw new Error("cluster ID mismatch");
   // This endpoint makes a linearizable read, on upstream members too.
@@ -98,7 +106,7 @@ async function checkPeer(member: WaitingMember, client: PeerClient, url: string,
   const newest = (await client.history(url, NEWEST_INDEX, timeoutMs))?.entries.at(0);
   const includesDatabase =
     newest === undefined || (!needsRead && precedesDatabase(newest, member.backend))
-      ? hasRevision(member, client, url)
+      ? hasRevision()
       : hasEntry(member, client, url, newest);
   if (!(await includesDatabase)) throw new Error(LACKS_ENTRIES);
   return newest?.term ?? 0;
@@ -122,13 +130,22 @@ async function hasEntry(
   return entry === undefined || entry.term === term;
 }
 
-/** A weaker check, for a peer that does not report the entry. An upstream member reports none. */
-async function hasRevision({ backend, clusterId }: WaitingMember, client: PeerClient, url: string): Promise<boolean> {
-  try {
-    await client.hashKv(url, clusterId, backend.lastRow()?.main ?? 0, HASH_TIMEOUT_MS);
-    return true;
-  } catch (error) {
+/**
+ * A weaker check, for a peer that does not report the entry. An upstream member reports none. A peer that has the revision
+ * scans its database, so it is asked only once.
+ */
+function revisionCheck(member: WaitingMember, client: PeerClient): (peer: ClusterMember) => Promise<boolean> {
+  const { backend, clusterId, config, platform } = member;
+  const collector = new HashCollector(platform.clock);
+  const options = { client, clusterId, requestTimeoutMs: requestTimeoutMs(config), databaseBytes: backend.size };
+  const results = new Map<bigint, Promise<boolean>>();
+  const ask = async (peer: ClusterMember): Promise<boolean> => {
+    const request = { revision: backend.lastRow()?.main ?? 0, mayScan: true };
+    const [{ hash, error }] = await collector.collect([peerTarget(options, peer)], request);
+    if (hash !== undefined) return true;
+    results.delete(peer.id);
     if (error instanceof EtcdError) return error.reason === "compacted";
     throw error;
-  }
+  };
+  return (peer) => results.get(peer.id) ?? results.set(peer.id, ask(peer)).get(peer.id)!;
 }

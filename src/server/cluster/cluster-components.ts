@@ -27,6 +27,8 @@ import { waitForInstallation } from "./installation-wait.ts";
 import { Peers } from "./peers.ts";
 import { serverVersionsOf } from "./server-versions.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
+import { PeerHashes } from "./peer-hashes.ts";
+import { UnverifiedDatabase } from "./unverified-database.ts";
 import { SnapshotVerifier } from "./snapshot-verifier.ts";
 import { storageVersion, VersionMonitor } from "./version-monitor.ts";
 
@@ -47,7 +49,7 @@ export class ClusterComponents {
   readonly ownVersion: OwnVersion;
   readonly versions: VersionMonitor;
   readonly #parts: ClusterComponentsParts;
-  readonly #verifier: SnapshotVerifier;
+  readonly #database: UnverifiedDatabase;
   readonly #client: PeerClient;
 
   constructor(parts: ClusterComponentsParts) {
@@ -62,9 +64,15 @@ export class ClusterComponents {
     const client = createPeerClient(config, platform);
     this.#client = client;
     const isIsolated = (id: bigint): boolean => this.history.gate.isIsolated(id);
-    this.#verifier = new SnapshotVerifier({
+    const hashParts = { memberId, store, clock, log, requestTimeoutMs: timeoutMs };
+    const hashes = new PeerHashes({ ...hashParts, clusterId, client, backend, leaderId: () => node.lead });
+    const database = new UnverifiedDatabase({ ...parts, client, hashes, isIsolated });
+    this.#database = database;
+    const verifier = new SnapshotVerifier({
       ...parts,
       client,
+      hashes,
+      database,
       isIsolated,
       isolate: (id, difference) => this.history.isolate(id, difference),
     });
@@ -72,6 +80,7 @@ export class ClusterComponents {
     this.history = new HistoryCheck({
       ...parts,
       client,
+      hashes,
       urlsOf: (id) => this.peers.urlsOf(id),
       linkOf: (id) => this.peers.link(id),
       release: (message, isIncoming, isAdmitted) => this.peers.release(message, isIncoming, isAdmitted),
@@ -86,7 +95,7 @@ export class ClusterComponents {
       snapshotDirectory: bootstrapped.dirs.snapDir,
       checkDatabase: async (path, index, senderId) => {
         await waitForInstallation(parts.base);
-        return this.#verifier.verifyReceived(path, index, senderId);
+        return verifier.verifyReceived(path, index, senderId);
       },
       ownVersion: () => this.ownVersion.current,
       snapshots: this.snapshots,
@@ -125,17 +134,11 @@ export class ClusterComponents {
       schedule: () => parts.base.scheduler.schedule(),
       isStopping: () => lifecycle.isStopping,
     });
-    const isVerified = (): boolean => this.#verifier.isVerified;
     const checkParts = {
-      memberId,
-      clusterId,
+      ...hashParts,
+      hashes,
       membership,
-      store,
-      client,
-      clock,
-      log,
-      requestTimeoutMs: timeoutMs,
-      isVerified,
+      isVerified: () => database.isVerified,
       // An old machine may respond at the URL of a member that has not started yet. After a restore, none has.
       mayHaveOtherHistory: (id: bigint) =>
         isIsolated(id) || (isPublished(membership.member(memberId)) && !isPublished(membership.member(id))),
@@ -143,7 +146,8 @@ export class ClusterComponents {
     this.corruption = new CorruptionCheck({ ...checkParts, sharesHistory: () => this.history.sharesHistory() });
     this.integrity = new MemberIntegrity({
       ...checkParts,
-      backend,
+      isVerificationDeferred: () => database.isDeferred,
+      isConnected: (id) => peers.activeSince(id) !== undefined,
       isolatedMemberIds: () => this.history.isolated.runningIds,
       proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
     });
@@ -180,7 +184,7 @@ export class ClusterComponents {
   start(): void {
     const { config, bootstrapped, consensus } = this.#parts.base;
     this.peers.start(knownPeers(bootstrapped));
-    this.#verifier.start();
+    this.#database.start();
     this.history.start();
     this.corruption.startPeriodic({
       intervalMs: config.corruptCheckTimeMs,

@@ -2,6 +2,7 @@
  * Members with equal data must never be reported as corrupt, whatever each has compacted. A member with different data
  * must be.
  */
+import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { runToCompletion } from "../../base/steps.ts";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
@@ -12,7 +13,7 @@ import { Store } from "../../mvcc/store.ts";
 import type { LogFields, Logger, LogLevel } from "../../platform/logger.ts";
 import { AlarmRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
-import { hashKv } from "./peer-hashes.ts";
+import { hashKv, PeerHashes } from "./peer-hashes.ts";
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
 
@@ -89,28 +90,35 @@ class TestCluster {
     this.members.forEach(action);
   }
 
+  /** Advances the clock meanwhile, because a lagging peer is asked again after a delay. */
+  async settle<T>(result: Promise<T>): Promise<T> {
+    const pending = Symbol("pending");
+    while ((await Promise.race([result, setImmediate(pending)])) === pending) this.clock.advance(100);
+    return result;
+  }
+
   check(): CorruptionCheck {
     const { clock, log, members } = this;
     const list = members.map((_, position): ClusterMember => {
       return { id: BigInt(position + 1), peerUrls: [`${position}`], isLearner: false, name: "", clientUrls: [] };
     });
-    return new CorruptionCheck({
-      memberId: 1n,
+    const parts = { memberId: 1n, store: members[0].store, clock, log, requestTimeoutMs: 1_000 };
+    const hashes = new PeerHashes({
+      ...parts,
       clusterId: 9n,
-      membership: { members: () => list },
-      store: members[0].store,
+      backend: { size: 0 },
+      leaderId: () => 1n,
       client: {
+        history: () => Promise.resolve(undefined),
+        downgradeEnabled: () => Promise.resolve(false),
         hashKv: (url, _clusterId, revision) => {
           const peer = members[Number(url)];
           this.onRequest(peer, revision);
           return hashKv({ store: peer.store, clock }, revision);
         },
       },
-      clock,
-      log,
-      requestTimeoutMs: 1_000,
-      isVerified: () => true,
     });
+    return new CorruptionCheck({ ...parts, hashes, membership: { members: () => list }, isVerified: () => true });
   }
 
   /**
@@ -134,8 +142,8 @@ class TestCluster {
     const finished = kind === "all" ? "finished peer corruption check" : "finished compaction hash check";
     const done = this.log.next(finished);
     this.clock.advance(10);
-    await done;
     check.stop();
+    await this.settle(done);
     return this.alarms.splice(0);
   }
 }
@@ -153,7 +161,7 @@ test("members compacted at the current revision agree, even if one has restarted
   cluster.members[1].restart();
   expect(await cluster.runCheck("all")).toEqual([]);
   expect(await cluster.runCheck("compactions")).toEqual([]);
-  await cluster.check().beforeStart();
+  await cluster.settle(cluster.check().beforeStart());
 });
 
 test("members agree while some are compacting, lagging or ahead", async () => {
@@ -171,7 +179,7 @@ test("members agree while some are compacting, lagging or ahead", async () => {
   leader.put("c", "1");
   expect(await cluster.runCheck("all")).toEqual([]);
   expect(await cluster.runCheck("compactions")).toEqual([]);
-  await cluster.check().beforeStart();
+  await cluster.settle(cluster.check().beforeStart());
 });
 
 test("members that have deleted every key agree, regardless of compaction progress", async () => {
@@ -219,7 +227,7 @@ test("a member that was down while the last key was deleted and compacted can st
   cluster.all((member) => member.delete("a").delete("b"));
   cluster.members[1].compact(8);
   cluster.members[2].compact(8);
-  await cluster.check().beforeStart();
+  await cluster.settle(cluster.check().beforeStart());
 });
 
 test("every check detects a member with different data", async () => {
@@ -229,7 +237,7 @@ test("every check detects a member with different data", async () => {
   second.put("c", "2");
   third.put("c", "1");
   expect(await cluster.runCheck("all")).toEqual([2n]);
-  await cluster.check().beforeStart();
+  await cluster.settle(cluster.check().beforeStart());
   expect(cluster.log.messages).toContain("a majority confirms the data of this member; other members are corrupt");
   cluster.all((member) => member.compact(7));
   expect(await cluster.runCheck("compactions")).toEqual([2n]);
@@ -242,5 +250,16 @@ test("a leader that differs from the majority raises the alarm for itself and ca
   await expect(cluster.check().beforeStart()).rejects.toThrow("1 found data inconsistency with peers");
   // An idle cluster that is compacted at its current revision is compared too.
   cluster.all((member) => member.compact(7));
+  expect(await cluster.runCheck("all")).toEqual([1n]);
+});
+
+test("in a tie the alarm names no member, and the returning member decides it", async () => {
+  const cluster = populatedCluster();
+  cluster.members.forEach((member, position) => member.put("c", position === 0 ? "2" : "1"));
+  cluster.onRequest = (peer) => {
+    if (peer === cluster.members[2]) throw new Error("connection refused");
+  };
+  expect(await cluster.runCheck("all")).toEqual([0n]);
+  cluster.onRequest = () => undefined;
   expect(await cluster.runCheck("all")).toEqual([1n]);
 });

@@ -8,29 +8,30 @@ import { memberVerdict } from "../../base/corruption-verdicts.ts";
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { formatDuration } from "../../base/duration.ts";
+import { PRESENT } from "../../hashes/collector.ts";
+import type { PeerTarget } from "../../hashes/peer-target.ts";
+import { isDeclined, type Tally, tally } from "../../hashes/tally.ts";
 import { type ClusterMember, formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { RevisionHash } from "../../peer/handlers.ts";
-import type { Timer } from "../../platform/clock.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
+import type { Logger } from "../../platform/logger.ts";
 import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import type { Standing } from "../contract/member.ts";
 import { DifferentDataError } from "../contract/start-error.ts";
-import {
-  compareHashes,
-  type HashComparison,
-  hashKv,
-  isDeclined,
-  type LocalHash,
-  type PeerHash,
-  type PeerHashesParts,
-  PRESENT,
-  requestCounterpart,
-  requestHash,
-} from "./peer-hashes.ts";
+import { hashKv, type LocalHash, type PeerHash, type PeerHashes } from "./peer-hashes.ts";
 
-export interface CorruptionCheckParts extends PeerHashesParts {
+export interface CorruptionCheckParts {
+  readonly memberId: bigint;
+  readonly hashes: PeerHashes;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly requestTimeoutMs: number;
+  /** The hash of a peer with another history is no evidence of corruption. */
+  readonly mayHaveOtherHistory?: (peerId: bigint) => boolean;
   readonly membership: Pick<Membership, "members">;
   readonly store: Store;
   /** False while the database is an unverified copy, which does not count toward a majority. */
@@ -77,13 +78,14 @@ export class CorruptionCheck {
   }
 
   /** @throws {DifferentDataError} when a peer differs and no majority confirms this member. */
-  async beforeStart(): Promise<void> {
+  async beforeStart(): Promise<Standing> {
     const { log, memberId, requestTimeoutMs } = this.#parts;
     const local = { "local-member-id": formatId(memberId) };
     log.info("starting initial corruption check", { ...local, timeout: formatDuration(requestTimeoutMs) });
     const own = await hashKv(this.#parts, PRESENT);
     const peers = await this.#counterparts(own);
-    for (const { id, urls, hash, error } of peers) {
+    for (const { target, hash, error } of peers) {
+      const { id, urls } = target;
       const fields = {
         ...local,
         "local-member-revision": own.hashRevision,
@@ -110,9 +112,13 @@ export class CorruptionCheck {
         "remote-peer-hash": hash.hash,
       });
     }
-    const comparison = compareHashes(own, peers);
-    if (comparison.differing.length === 0) return log.info("initial corruption checking passed; no corruption", local);
+    const comparison = tally(own, peers);
     const majority = majorityOf(this.#parts, comparison);
+    if (comparison.differing.length === 0) {
+      log.info("initial corruption checking passed; no corruption", local);
+      if (comparison.agreeing.length === peers.length) return "unanimous";
+      return majority === "local" ? "confirmed" : "undecided";
+    }
     if (majority !== "local") {
       const isOutvoted = majority === "peers" && (await this.#parts.sharesHistory?.()) !== false;
       throw new DifferentDataError(`${formatId(memberId)} found data inconsistency with peers`, isOutvoted);
@@ -122,6 +128,7 @@ export class CorruptionCheck {
       ...local,
       "corrupt-member-ids": ids,
     });
+    return "confirmed";
   }
 
   /** Starts the periodic checks, which run only while this member is the leader. */
@@ -180,7 +187,8 @@ export class CorruptionCheck {
     await checks.readIndex();
     const after = await hashKv(this.#parts, PRESENT);
     const mismatches = [...this.#mismatchOfLeader(before, after)];
-    if (majorityOf(this.#parts, compareHashes(before, peers)) === "peers") {
+    const majority = majorityOf(this.#parts, tally(before, peers));
+    if (majority === "peers") {
       const fields = { "leader-revision": before.revision, "leader-hash": before.hash };
       mismatches.push({
         id: this.#parts.memberId,
@@ -189,7 +197,8 @@ export class CorruptionCheck {
       });
     }
     let peersChecked = 0;
-    for (const { id, hash, error } of peers) {
+    for (const { target, hash, error } of peers) {
+      const { id } = target;
       if (isDeclined(error, "corrupt")) {
         mismatches.push({
           id,
@@ -199,7 +208,7 @@ export class CorruptionCheck {
       }
       if (hash === undefined) continue;
       peersChecked++;
-      mismatches.push(...mismatchesOfFollower(id, hash, before, after));
+      mismatches.push(...mismatchesOfFollower(id, hash, { before, after, hasMajority: majority === "local" }));
     }
     return { mismatches, peersChecked };
   }
@@ -268,7 +277,8 @@ export class CorruptionCheck {
   #vote(own: KeyValueHash, peers: readonly PeerHash[]): CompactionVote {
     const members = new Map<number, bigint[]>([[own.hash, [this.#parts.memberId]]]);
     let peersCompared = 0;
-    for (const { id, hash } of peers) {
+    for (const { target, hash } of peers) {
+      const { id } = target;
       if (hash?.compactRevision !== own.compactRevision) {
         const reason =
           hash === undefined
@@ -293,7 +303,7 @@ export class CorruptionCheck {
     const present = await this.#peerHashes(PRESENT);
     const responses = await this.#peerHashes(revision);
     return responses.map((peer) => {
-      const compacted = present.find(({ id }) => id === peer.id)?.hash?.compactRevision ?? -1;
+      const compacted = present.find(({ target }) => target.id === peer.target.id)?.hash?.compactRevision ?? -1;
       return compacted >= revision ? peer : { ...peer, hash: undefined };
     });
   }
@@ -328,23 +338,36 @@ export class CorruptionCheck {
   }
 
   #peerHashes(revision: number): Promise<PeerHash[]> {
-    return Promise.all(peersOf(this.#parts).map((peer) => requestHash(this.#parts, peer, revision)));
+    return this.#parts.hashes.collect(targetsOf(this.#parts), { revision, mayScan: true });
   }
 
   #counterparts(own: LocalHash): Promise<PeerHash[]> {
-    return Promise.all(peersOf(this.#parts).map((peer) => requestCounterpart(this.#parts, peer, own)));
+    return this.#parts.hashes.counterparts(targetsOf(this.#parts), own, { mayScan: true });
   }
 }
 
 /** The other voters. */
-export function peersOf({ membership, memberId }: CorruptionCheckParts): ClusterMember[] {
+function peersOf({ membership, memberId }: CorruptionCheckParts): ClusterMember[] {
   return membership.members().filter(({ id, isLearner }) => id !== memberId && !isLearner);
+}
+
+export function targetsOf(parts: CorruptionCheckParts): PeerTarget[] {
+  return peersOf(parts).map((peer) => {
+    const target = parts.hashes.target(peer);
+    const hashOfSameHistory = async (revision: number): Promise<RevisionHash> => {
+      const hash = await target.hashKv(revision);
+      // Checked last, because a peer that has just started may be isolated while it computes the hash.
+      if (parts.mayHaveOtherHistory?.(peer.id) === true) throw new Error("the peer may have another history");
+      return hash;
+    };
+    return { ...target, hashKv: hashOfSameHistory };
+  });
 }
 
 /** Which side's data a majority holds, among the voters and this member. */
 export function majorityOf(
   parts: CorruptionCheckParts,
-  { agreeing, differing }: Pick<HashComparison, "agreeing" | "differing">,
+  { agreeing, differing }: Pick<Tally, "agreeing" | "differing">,
 ): "local" | "peers" | "none" {
   return memberVerdict({
     members: peersOf(parts).length + 1,
@@ -355,7 +378,12 @@ export function majorityOf(
 }
 
 /** The mismatches in a follower's hash, which it computed between the leader's two hashes. */
-function mismatchesOfFollower(id: bigint, hash: RevisionHash, before: RevisionHash, after: RevisionHash): Mismatch[] {
+function mismatchesOfFollower(
+  id: bigint,
+  hash: RevisionHash,
+  leader: { readonly before: RevisionHash; readonly after: RevisionHash; readonly hasMajority: boolean },
+): Mismatch[] {
+  const { before, after, hasMajority } = leader;
   const mismatches: Mismatch[] = [];
   const follower = { "follower-peer-id": formatId(id) };
   const compactRevisions = {
@@ -374,7 +402,8 @@ function mismatchesOfFollower(id: bigint, hash: RevisionHash, before: RevisionHa
   if (hash.compactRevision === before.compactRevision && hash.hash !== before.hash) {
     const hashes = { "leader-hash": before.hash, "follower-hash": hash.hash };
     const message = "same compact revision then hashes must match";
-    mismatches.push({ id, message, fields: { ...compactRevisions, ...hashes, ...follower } });
+    // In a tie the leader may be the corrupt one. ID 0 stands for the whole cluster.
+    mismatches.push({ id: hasMajority ? id : 0n, message, fields: { ...compactRevisions, ...hashes, ...follower } });
   }
   return mismatches;
 }

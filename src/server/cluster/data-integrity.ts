@@ -1,13 +1,16 @@
 /** Corruption checks on demand. Unlike the periodic checks they run on any member. */
 import { CorruptionError } from "../../base/corruption.ts";
+import { PRESENT } from "../../hashes/collector.ts";
+import { decisiveTally, type Tally, tally } from "../../hashes/tally.ts";
 import { formatId } from "../../membership/member.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
 import type { DataIntegrity } from "../contract/member.ts";
-import { type CorruptionCheckParts, majorityOf, peersOf, raiseAlarm } from "./corruption-check.ts";
-import { compareWithPeers, type HashComparison, hashKv, type LocalHash, PRESENT } from "./peer-hashes.ts";
+import { type CorruptionCheckParts, majorityOf, raiseAlarm, targetsOf } from "./corruption-check.ts";
+import { hashKv, type LocalHash } from "./peer-hashes.ts";
 
 export interface IntegrityParts extends CorruptionCheckParts {
-  readonly backend: { readonly size: number };
+  readonly isVerificationDeferred: () => boolean;
+  readonly isConnected: (peerId: bigint) => boolean;
   readonly isolatedMemberIds: () => readonly bigint[];
   readonly proposeAlarm: (request: Uint8Array) => void;
 }
@@ -23,13 +26,30 @@ export class MemberIntegrity implements DataIntegrity {
     return this.#parts.isVerified();
   }
 
+  get isVerificationDeferred(): boolean {
+    return this.#parts.isVerificationDeferred();
+  }
+
+  get connectedVoterIds(): readonly bigint[] {
+    const { membership, isConnected } = this.#parts;
+    return membership.members().flatMap(({ id, isLearner }) => (!isLearner && isConnected(id) ? id : []));
+  }
+
   get isolatedMemberIds(): readonly bigint[] {
     return this.#parts.isolatedMemberIds();
   }
 
   async compare(hash: KeyValueHash): ReturnType<DataIntegrity["compare"]> {
     const comparison = await this.#compare({ ...hash, keyCount: this.#parts.store.keyCount });
-    if (comparison.differing.length === 0) return "undisputed";
+    const { revision, agreeing, differing, omitted } = comparison;
+    const { log } = this.#parts;
+    if (agreeing.length + differing.length > 0)
+      log.info("compared the backup with the peers", { "up-to-revision": revision });
+    else if (omitted.length > 0) {
+      const advice = "backups are compared after two compactions; to compare now, run `quorate doctor --scan-upstream`";
+      log.info("the backup was not compared, because a scan would block the writes of upstream members", { advice });
+    }
+    if (differing.length === 0) return "undisputed";
     return ({ local: "confirmed", none: "disputed", peers: "outvoted" } as const)[majorityOf(this.#parts, comparison)];
   }
 
@@ -58,7 +78,18 @@ export class MemberIntegrity implements DataIntegrity {
     return { local: comparison.differing.flat(), peers: [parts.memberId], none: [0n] }[majorityOf(parts, comparison)];
   }
 
-  #compare(hash: LocalHash): Promise<HashComparison> {
-    return compareWithPeers(this.#parts, peersOf(this.#parts), hash, this.#parts.backend.size);
+  /** Large upstream members scan only to decide a difference, because the alarm must name the member to repair. */
+  async #compare(hash: LocalHash): Promise<Tally> {
+    const parts = this.#parts;
+    const { hashes, membership, memberId } = parts;
+    const peers = targetsOf(parts);
+    const scanned = tally(hash, await hashes.counterparts(peers, hash, { mayScan: false }));
+    if (scanned.omitted.length === 0) return scanned;
+    const found = decisiveTally(scanned, await hashes.compareCached(peers));
+    const isTied = found.differing.length > 0 && majorityOf(parts, found) === "none";
+    const isVoter = membership.members().some(({ id, isLearner }) => id === memberId && !isLearner);
+    if (!isTied || !isVoter) return found;
+    const decided = tally(hash, await hashes.counterparts(peers, hash, { mayScan: true }));
+    return majorityOf(parts, decided) === "none" ? found : decided;
   }
 }

@@ -93,7 +93,7 @@ export class FirstPublication {
     const { history } = this.#parts;
     for (const url of peerUrls) {
       try {
-        const difference = await history.comparison.caughtUp(url);
+        const difference = await history.comparison.caughtUp({ id, url, mayBeRestored: true });
         if (difference === undefined) this.#agreeing.add(id);
         else history.isolate(id, difference);
         return;

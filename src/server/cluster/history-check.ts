@@ -15,7 +15,7 @@ import { LogHistory } from "./log-history.ts";
 import { type Admission, type GateCheck, PeerGate, type PeerGateParts } from "./peer-gate.ts";
 import { listsAsStarted, type PeerReport, PeerReports } from "./peer-reports.ts";
 import { RemovalCheck } from "./removal-check.ts";
-import { type Difference, StateComparison, type StateComparisonParts } from "./state-comparison.ts";
+import { type ComparedPeer, type Difference, StateComparison, type StateComparisonParts } from "./state-comparison.ts";
 import { UsedIdCheck } from "./used-id-check.ts";
 
 const RETRY_MS_MAX = 60_000;
@@ -240,22 +240,26 @@ export class HistoryCheck {
     // One of the two either lags since the other's first start, or belongs to a cluster that formed without the other.
     const { comparison } = this;
     const publication = mayLackOwnHistory ? comparison.ownPublication(url) : comparison.peerPublication(peer);
-    const found = await this.#decide(publication, () => comparison.commonRevision(url));
+    // A member that was added later has no name until its publication.
+    const unstarted = mayLackOwnHistory ? members.find(({ id }) => id === this.#memberId) : membership.member(peerId);
+    const target = { id: peerId, url, mayBeRestored: (unstarted?.name ?? "") !== "" };
+    const found = await this.#decide(publication, () => comparison.commonRevision(target));
     if (found !== undefined) return found.difference;
     if (wasIsolated) return UNDECIDED;
-    void this.#compareLater(peerId, url, mayLackOwnHistory);
+    void this.#compareLater(target, mayLackOwnHistory);
     return undefined;
   }
 
   /** An initial member may have been restored from another snapshot. A quorate member checks that itself, if it can dial. */
   #compareInitialMember(peerId: bigint, { url, history }: PeerReport): void {
     const { base, linkOf } = this.#parts;
-    if (history === undefined) return void this.#compareLater(peerId, url, false);
+    const peer = { id: peerId, url, mayBeRestored: true };
+    if (history === undefined) return void this.#compareLater(peer, false);
     if (base.lifecycle.isStopping) return;
     base.lifecycle.after(DIAL_BACK_MS, () => {
       const link = linkOf(peerId);
       const isOneWay = link !== undefined && link.hasOutbound && !link.hasInbound;
-      if (isOneWay && !this.#pending.has(peerId)) void this.#compareLater(peerId, url, false);
+      if (isOneWay && !this.#pending.has(peerId)) void this.#compareLater(peer, false);
     });
   }
 
@@ -282,7 +286,8 @@ export class HistoryCheck {
   }
 
   /** Repeats the comparison while the peer stays connected, until both members are up to date and it succeeds. */
-  async #compareLater(peerId: bigint, url: string, mayLackOwnHistory: boolean): Promise<void> {
+  async #compareLater(peer: ComparedPeer, mayLackOwnHistory: boolean): Promise<void> {
+    const { id: peerId, url } = peer;
     const { config, lifecycle } = this.#parts.base;
     const running = this.#pending.get(peerId);
     if (running !== undefined) {
@@ -312,7 +317,7 @@ export class HistoryCheck {
       try {
         let difference = await this.comparison.ownPublication(url);
         if (difference === undefined) pending.mayLackOwnHistory = false;
-        difference ??= await this.comparison.caughtUp(url);
+        difference ??= await this.comparison.caughtUp(peer);
         if (difference === undefined) break;
         this.isolate(peerId, difference);
       } catch (error) {

@@ -1,67 +1,27 @@
-/** Requests HashKV from peers, over the endpoint that upstream etcd also serves, and compares it with a local hash. */
-import { messageOf } from "../../base/errors.ts";
+/** Hashes this member's store, and compares a hash with those of its peers. */
+import { sufficientWitnesses } from "../../base/corruption-verdicts.ts";
+import { HashCollector, type HashRequest, type HashResponse, ScanOmitted } from "../../hashes/collector.ts";
+import { type PeerTarget, peerTarget, type PeerTargetOptions } from "../../hashes/peer-target.ts";
+import { type ReferenceHash, type Tally, tally } from "../../hashes/tally.ts";
 import { type ClusterMember, formatId } from "../../membership/member.ts";
-import type { HashSource, KeyValueHash } from "../../mvcc/hash.ts";
+import type { HashSource } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
-import type { PeerClient } from "../../peer/client.ts";
 import type { RevisionHash } from "../../peer/handlers.ts";
-import { databaseScanMs } from "../../peer/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
-import { sleep } from "../../platform/sleep.ts";
 import { slicerOf } from "../../platform/slicer.ts";
-import { EtcdError } from "../../wire/errors.ts";
 
-/**
- * Requests the current revision without naming it, which forces a scan. For a named revision at which it was compacted, a
- * member returns the hash recorded by that compaction, which refers to the previous compact revision.
- */
-export const PRESENT = 0;
-
-/** Error texts with which a member declines to provide a hash. Upstream etcd skips such a member. */
-export const declined = {
-  unverified: "the database is an unverified copy",
-  corrupt: "the database file is corrupt",
-  learner: "a learner takes no part in corruption checks",
-} as const;
-
-/** Time for a follower to apply a revision that it reported as a future one. */
-const LAG_RETRY_MS = 200;
-
-export interface PeerHashesParts {
+export interface PeerHashesParts extends Omit<PeerTargetOptions, "databaseBytes" | "leaderId"> {
   readonly memberId: bigint;
-  readonly clusterId: bigint;
-  readonly client: Pick<PeerClient, "hashKv">;
+  readonly store: Store;
+  readonly backend: { readonly size: number };
   readonly clock: Clock;
   readonly log: Logger;
-  readonly requestTimeoutMs: number;
-  /** The hash of a peer with another history is no evidence of corruption. */
-  readonly mayHaveOtherHistory?: (peerId: bigint) => boolean;
+  readonly leaderId: () => bigint;
 }
 
-export interface LocalHash extends KeyValueHash {
-  readonly keyCount: number;
-}
-
-export interface PeerHash {
-  readonly id: bigint;
-  readonly urls: readonly string[];
-  /** Undefined when the peer is unreachable or isolated, declines, or does not have the revision. */
-  readonly hash: RevisionHash | undefined;
-  readonly error?: unknown;
-}
-
-/** Peers without a comparable hash appear in none of the lists. */
-export interface HashComparison {
-  readonly agreeing: readonly bigint[];
-  /** Grouped by hash. */
-  readonly differing: readonly (readonly bigint[])[];
-  readonly declining: readonly bigint[];
-}
-
-export function isDeclined(error: unknown, reason: keyof typeof declined): boolean {
-  return error !== undefined && messageOf(error).includes(declined[reason]);
-}
+export type LocalHash = Required<ReferenceHash>;
+export type PeerHash = HashResponse<PeerTarget>;
 
 /** Hashes this member's store, in slices. @throws {EtcdError} `compacted`, `futureRevision`. @throws {CorruptionError} */
 export async function hashKv(
@@ -75,85 +35,70 @@ export async function hashKv(
   return { ...hash, hashRevision: hash.revision, currentRevision, keyCount };
 }
 
-/** Tries each URL of the peer. Never rejects. */
-export async function requestHash(parts: PeerHashesParts, peer: ClusterMember, revision: number): Promise<PeerHash> {
-  const { client, clusterId, memberId, requestTimeoutMs, log } = parts;
-  const { id, peerUrls: urls } = peer;
-  let lastError: unknown;
-  for (const url of urls) {
-    try {
-      const hash = await client.hashKv(url, clusterId, revision, requestTimeoutMs);
-      // Checked last, because a peer that has just started may be isolated while it computes the hash.
-      return { id, urls, hash: parts.mayHaveOtherHistory?.(id) === true ? undefined : hash };
-    } catch (error) {
-      lastError = error;
-      log.warn("failed hash kv request", {
-        "local-member-id": formatId(memberId),
-        "requested-revision": revision,
-        "remote-peer-endpoint": url,
+export class PeerHashes {
+  readonly #parts: PeerHashesParts;
+  readonly #collector: HashCollector;
+
+  constructor(parts: PeerHashesParts) {
+    this.#parts = parts;
+    this.#collector = new HashCollector(parts.clock);
+  }
+
+  /** A target is valid for one comparison, because a peer may be restarted with another program. */
+  target(peer: Pick<ClusterMember, "id" | "peerUrls">, databaseBytes = this.#parts.backend.size): PeerTarget {
+    return peerTarget({ ...this.#parts, databaseBytes, leaderId: this.#parts.leaderId() }, peer);
+  }
+
+  /** @throws the reason why the peer provides no hash. */
+  async request(peer: PeerTarget, request: HashRequest<PeerTarget>): Promise<RevisionHash> {
+    const [{ hash, error }] = await this.#collector.collect([peer], request);
+    if (hash === undefined) throw error;
+    return hash;
+  }
+
+  /** Logs the failures. Never rejects. */
+  async collect(peers: readonly PeerTarget[], request: HashRequest<PeerTarget>): Promise<PeerHash[]> {
+    const responses = await this.#collector.collect(peers, request);
+    for (const { target, error } of responses) {
+      if (error === undefined || error instanceof ScanOmitted) continue;
+      this.#parts.log.warn("failed hash kv request", {
+        "local-member-id": formatId(this.#parts.memberId),
+        "requested-revision": request.revision,
+        "remote-peer-endpoint": target.urls.join(),
         error,
       });
     }
+    return responses;
   }
-  return { id, urls, hash: undefined, error: lastError };
-}
 
-/** Requests the hash at the revision of `local`. On an idle cluster compacted at that revision, only {@link PRESENT} is comparable. */
-export async function requestCounterpart(
-  parts: PeerHashesParts,
-  peer: ClusterMember,
-  local: LocalHash,
-): Promise<PeerHash> {
-  if (local.compactRevision === local.revision && local.keyCount > 0) {
-    const present = await requestHash(parts, peer, PRESENT);
-    if (present.hash === undefined || present.hash.currentRevision === local.revision) return present;
+  /** The hashes that are comparable with `local`, which comes from a scan. */
+  counterparts(
+    peers: readonly PeerTarget[],
+    { revision, compactRevision, keyCount }: LocalHash,
+    options: Pick<HashRequest<PeerTarget>, "mayScan" | "isEnough">,
+  ): Promise<PeerHash[]> {
+    return this.collect(peers, { ...options, revision, bypassesCache: compactRevision === revision && keyCount > 0 });
   }
-  return requestHash(parts, peer, local.revision);
-}
 
-export function hashTimeoutMs(requestTimeoutMs: number, databaseBytes: number): number {
-  return requestTimeoutMs + databaseScanMs(databaseBytes);
-}
-
-/**
- * @param databaseBytes - extends the timeout.
- * @param agreeingMax - if given, the peers hash one at a time, and only until this many agree. Upstream etcd applies no
- * entry while it hashes, so concurrent requests would block the clients of all peers.
- */
-export async function compareWithPeers(
-  parts: PeerHashesParts,
-  peers: readonly ClusterMember[],
-  local: LocalHash,
-  databaseBytes: number,
-  agreeingMax?: number,
-): Promise<HashComparison> {
-  const requestTimeoutMs = hashTimeoutMs(parts.requestTimeoutMs, databaseBytes);
-  const request = (peer: ClusterMember): Promise<PeerHash> =>
-    requestCounterpart({ ...parts, requestTimeoutMs }, peer, local);
-  const requestWithRetry = async (peer: ClusterMember): Promise<PeerHash> => {
-    const response = await request(peer);
-    if (!(response.error instanceof EtcdError && response.error.reason === "futureRevision")) return response;
-    await sleep(parts.clock, LAG_RETRY_MS);
-    return request(peer);
-  };
-  if (agreeingMax === undefined) return compareHashes(local, await Promise.all(peers.map(requestWithRetry)));
-  const responses: PeerHash[] = [];
-  for (const peer of peers) {
-    responses.push(await requestWithRetry(peer));
-    if (compareHashes(local, responses).agreeing.length >= agreeingMax) break;
+  /** Asks the witnesses of a copy in turn, until further responses cannot change the verdict. */
+  async confirm(witnesses: readonly PeerTarget[], copy: LocalHash, mayScan: boolean): Promise<Tally> {
+    const isEnough = (responses: readonly PeerHash[]): boolean =>
+      tally(copy, responses).agreeing.length >= sufficientWitnesses(witnesses.length);
+    return tally(copy, await this.counterparts(witnesses, copy, { mayScan, isEnough }));
   }
-  return compareHashes(local, responses);
-}
 
-export function compareHashes(local: LocalHash, peers: readonly PeerHash[]): HashComparison {
-  const groups = new Map<number, bigint[]>();
-  for (const { id, hash } of peers) {
-    if (hash?.compactRevision !== local.compactRevision) continue;
-    // Without live keys the hash depends on the progress of a compaction, so a mismatch proves nothing.
-    if (hash.hash === local.hash || local.keyCount > 0) groups.set(hash.hash, [...(groups.get(hash.hash) ?? []), id]);
+  /**
+   * Compares the cached hash of the compaction before the latest. The peer port does not show whether an upstream member has
+   * the latest hash, for which it would otherwise scan. Once it has applied a later compaction, it never scans.
+   *
+   * @returns undefined if this member has no such hash.
+   */
+  async compareCached(peers: readonly PeerTarget[]): Promise<Tally | undefined> {
+    const { compactionHashes, compactRevision } = this.#parts.store;
+    const own = compactionHashes.findLast(({ revision }) => revision < compactRevision);
+    if (own === undefined) return undefined;
+    const reads = await Promise.allSettled(peers.map((peer) => peer.catchUp()));
+    const caughtUp = peers.filter((_, at) => reads[at].status === "fulfilled");
+    return tally(own, await this.#collector.collect(caughtUp, { revision: own.revision, mayScan: true }));
   }
-  const agreeing = groups.get(local.hash) ?? [];
-  groups.delete(local.hash);
-  const declining = peers.filter(({ error }) => isDeclined(error, "unverified") || isDeclined(error, "corrupt"));
-  return { agreeing, differing: [...groups.values()], declining: declining.map(({ id }) => id) };
 }

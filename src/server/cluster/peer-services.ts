@@ -3,6 +3,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { promised } from "../../base/promised.ts";
 import { anonymous } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
+import { declined } from "../../hashes/tally.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { PeerServices, RevisionHash } from "../../peer/handlers.ts";
 import { notRenewed } from "../../peer/renewal-batch.ts";
@@ -16,7 +17,7 @@ import type { LeaseExpiry } from "../background/lease-expiry.ts";
 import type { LeaseRequests } from "./lease-requests.ts";
 import type { Reconfiguration } from "./reconfiguration.ts";
 import type { OwnVersion } from "./own-version.ts";
-import { declined, hashKv } from "./peer-hashes.ts";
+import { hashKv } from "./peer-hashes.ts";
 import { storageVersion } from "./version-monitor.ts";
 
 export interface PeerServicesParts {

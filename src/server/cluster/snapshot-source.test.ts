@@ -1,11 +1,10 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../test/support/manual-clock.ts";
 import { testPlatform } from "../../../test/support/member.ts";
-import { snapshotResponseMs } from "../../peer/limits.ts";
+import { databaseScanMs, snapshotResponseMs } from "../../peer/limits.ts";
 import type { PeerTransport } from "../../peer/transport.ts";
 import type { SnapshotImage } from "../../peer/types.ts";
 import { createMessage, MessageType } from "../../wire/raft/types.ts";
-import { hashTimeoutMs } from "./peer-hashes.ts";
 import { SnapshotSource, type SnapshotSourceParts } from "./snapshot-source.ts";
 
 const GiB = 2 ** 30;
@@ -75,7 +74,7 @@ test.each([
 test.each([2, 16, 64])("the timeouts allow for verifying a snapshot of %d GiB at 25 MB/s", (gibibytes) => {
   const size = gibibytes * GiB;
   const scanMs = size / 25_000;
-  const witnessMs = hashTimeoutMs(7000, size);
+  const witnessMs = 7000 + databaseScanMs(size);
   expect(witnessMs).toBeGreaterThan(scanMs);
   expect(snapshotResponseMs(size)).toBeGreaterThan(2 * scanMs + 3 * witnessMs);
 });

@@ -3,6 +3,8 @@
  * cannot cause a difference: after a linearizable read, a member's state includes whatever any member had applied before.
  * On a peer, `/downgrade/enabled` performs that read.
  */
+import { PRESENT, ScanOmitted } from "../../hashes/collector.ts";
+import { isDeclined } from "../../hashes/tally.ts";
 import { type ClusterMember, isPublished } from "../../membership/member.ts";
 import type { PeerClient } from "../../peer/client.ts";
 import type { RevisionHash } from "../../peer/handlers.ts";
@@ -10,7 +12,7 @@ import { slicerOf } from "../../platform/slicer.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
-import { hashKv, hashTimeoutMs, isDeclined, PRESENT } from "./peer-hashes.ts";
+import { hashKv, type PeerHashes } from "./peer-hashes.ts";
 
 const countAll = {
   key: Uint8Array.of(0),
@@ -29,8 +31,19 @@ const countAll = {
 
 export interface StateComparisonParts {
   readonly base: MemberContext;
-  readonly state: Pick<MemberState, "store" | "membership" | "backend">;
+  readonly state: Pick<MemberState, "store" | "membership">;
   readonly client: PeerClient;
+  readonly hashes: PeerHashes;
+}
+
+export interface ComparedPeer {
+  readonly id: bigint;
+  readonly url: string;
+  /**
+   * One side lists an initial member as never started, as after a restore. Only the databases then show whether the members
+   * were restored from the same snapshot, which justifies the scan of a large upstream member.
+   */
+  readonly mayBeRestored: boolean;
 }
 
 /** How the states differ; undefined if they do not. */
@@ -65,13 +78,13 @@ export class StateComparison {
   }
 
   /** Compares the revisions and HashKV after a linearizable read on both members. */
-  async caughtUp(url: string): Promise<Difference> {
+  async caughtUp(peer: ComparedPeer): Promise<Difference> {
     const { base, state } = this.#parts;
     const { store } = state;
     const before = store.currentRevision;
-    const missing = await this.ownPublication(url);
+    const missing = await this.ownPublication(peer.url);
     if (missing !== undefined) return missing;
-    const remote = await this.#remoteHash(url, PRESENT);
+    const remote = await this.#remoteHash(peer, PRESENT);
     if (remote === undefined) return undefined;
     const revision = remote.currentRevision;
     if (revision < before) return `the peer is up to date at revision ${revision}, but this member has ${before}`;
@@ -81,11 +94,11 @@ export class StateComparison {
   }
 
   /** Compares HashKV at the lower of the two revisions. Needs no quorum. */
-  async commonRevision(url: string): Promise<Difference> {
-    const present = await this.#remoteHash(url, PRESENT);
+  async commonRevision(peer: ComparedPeer): Promise<Difference> {
+    const present = await this.#remoteHash(peer, PRESENT);
     if (present === undefined) return undefined;
     const revision = Math.min(present.currentRevision, this.#parts.state.store.currentRevision);
-    const remote = revision === present.currentRevision ? present : await this.#remoteHash(url, revision);
+    const remote = revision === present.currentRevision ? present : await this.#remoteHash(peer, revision);
     // For the revision of a compaction, the peer returns a cached hash that follows other rules.
     if (remote?.compactRevision !== present.compactRevision) throw new Error("the peer has compacted");
     return this.#compareHash(remote, revision);
@@ -110,14 +123,15 @@ export class StateComparison {
     return (await slicer.run("hash", counting)).response.count > 0;
   }
 
-  /** Undefined if the peer is a learner, or its database is a copy that it received and could not verify yet. */
-  async #remoteHash(url: string, revision: number): Promise<RevisionHash | undefined> {
-    const { base, state, client } = this.#parts;
-    const timeoutMs = hashTimeoutMs(requestTimeoutMs(base.config), state.backend.size);
+  /** Undefined if the peer is a learner, has a database that it could not verify yet, or must not be scanned. */
+  async #remoteHash({ id, url, mayBeRestored }: ComparedPeer, revision: number): Promise<RevisionHash | undefined> {
+    const { base, state, hashes } = this.#parts;
+    const mayScan = mayBeRestored && state.membership.member(base.bootstrapped.memberId)?.isLearner !== true;
     try {
-      return await client.hashKv(url, base.bootstrapped.clusterId, revision, timeoutMs);
+      return await hashes.request(hashes.target({ id, peerUrls: [url] }), { revision, mayScan });
     } catch (error) {
-      if (isDeclined(error, "unverified") || isDeclined(error, "learner")) return undefined;
+      if (error instanceof ScanOmitted || isDeclined(error, "unverified") || isDeclined(error, "learner"))
+        return undefined;
       throw error;
     }
   }

@@ -202,10 +202,8 @@ export interface Member {
   readonly isReady: boolean;
   /** Settles when {@link isReady} becomes true; rejects when the member stops before. */
   whenReady(): Promise<void>;
-  /**
-   * Whether a majority of the cluster has equal data that differs from this member's. Unreachable members do not count.
-   */
-  isOutvoted(): Promise<boolean>;
+  /** Hashes the current data of this member and of the reachable voters. */
+  compareWithVoters(): Promise<Standing>;
   readonly integrity: DataIntegrity;
 
   /**
@@ -302,9 +300,16 @@ export interface Member {
   stop(): Promise<void>;
 }
 
+/** All voters have this member's data, a majority has it, a majority has other data, or no data has a majority. */
+export type Standing = "unanimous" | "confirmed" | "outvoted" | "undecided";
+
 export interface DataIntegrity {
   /** False while the database comes from a snapshot that no second member has confirmed. */
   readonly isVerified: boolean;
+  /** The database is unverified only because its witnesses are large upstream members, which have not cached a hash yet. */
+  readonly isVerificationDeferred: boolean;
+  /** The peers that can take part in a comparison. */
+  readonly connectedVoterIds: readonly bigint[];
   /** Running peers with which this member exchanges no Raft messages, because their history differs. */
   readonly isolatedMemberIds: readonly bigint[];
   /**

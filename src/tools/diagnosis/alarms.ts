@@ -2,7 +2,7 @@
 import { printableText } from "../../base/printable-text.ts";
 import { formatId } from "../../membership/member.ts";
 import type { StatusResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
-import type { Metrics } from "./metrics.ts";
+import type { Metrics } from "../../base/metrics-reader.ts";
 
 export interface RaisedAlarm {
   /** Hexadecimal; 0 if the alarm names no member. */

@@ -83,6 +83,7 @@ export function diagnose(observation: Observation, options: CheckOptions = {}): 
     hasQuorum: hasQuorum(observation),
     members: observation.members.map((member) => summarize(member, observation)),
     findings: findings.sort((one, other) => ranks[one.severity] - ranks[other.severity]),
+    comparedRevision: options.consistency?.comparedRevision,
     limitations: [...limitationsOf(observation), ...settingsLimitations(observation), ...uncomparedHashes(options)],
   };
 }

@@ -3,17 +3,18 @@
  * permits it, and `/metrics` elsewhere. Nothing here needs a quorum or writes to the cluster.
  */
 import { probeKey } from "../../wire/diagnostic-header.ts";
+import { alarmsOf } from "./alarms.ts";
 import { defaultQuotaBytes, historyQuotaShareMax } from "./checks/history.ts";
 import { slowProbeMs } from "./checks/symptoms.ts";
 import type { ClusterAccess } from "./connections.ts";
-import { compareMembers, type Consistency } from "./consistency.ts";
+import { compareData, type Consistency } from "./consistency.ts";
 import { type CheckOptions, diagnose } from "./diagnose.ts";
 import { DiagnosticConnections } from "./diagnostic-connections.ts";
 import { mergeHeat } from "./heat-map.ts";
 import { KubernetesDetector } from "./kubernetes-detector.ts";
 import { type LoadSelection, type MemberLoad, mergeLoad } from "./load.ts";
 import { differingMemberLists } from "./member-lists.ts";
-import { Metrics } from "./metrics.ts";
+import { Metrics } from "../../base/metrics-reader.ts";
 import {
   commitIndexOf,
   type EarlierState,
@@ -103,10 +104,12 @@ export class Inspector {
     return observation;
   }
 
-  /** Every voter reads its whole database for this, so {@link diagnose} does not include it. */
-  async compare({ members }: Observation): Promise<Consistency> {
+  /** Members read their whole database for this, so {@link diagnose} does not include it. */
+  async compare({ members }: Observation, { scansUpstream = false } = {}): Promise<Consistency> {
+    // The repair needs a verdict on the current data, and the alarm has stopped the writes anyway.
+    const hasAlarm = members.flatMap(alarmsOf).some(({ type }) => type === "CORRUPT");
     const [data, memberLists] = await Promise.all([
-      compareMembers(this.#connections, members),
+      compareData(this.#connections, members, scansUpstream || hasAlarm),
       this.#surveyor.votersWithLeader().then((voters) => differingMemberLists(this.#connections, voters)),
     ]);
     return { ...data, memberLists };

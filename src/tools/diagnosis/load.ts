@@ -4,7 +4,7 @@ import { compareLoad } from "../../server/contract/load-order.ts";
 import { Load as LoadSum } from "../../server/statistics/load-table.ts";
 import { codeName } from "../../wire/errors.ts";
 import type * as pb from "../../wire/gen/quoratepb/statistics.ts";
-import type { Metrics } from "./metrics.ts";
+import type { Metrics } from "../../base/metrics-reader.ts";
 import type { Increase } from "./scraper.ts";
 import { accessLimitations } from "./statistics-methods.ts";
 import { keyPrefixOf, printableClient } from "./text.ts";

@@ -1,65 +1,192 @@
-/** Requests HashKV from members over their client ports. */
-import { methods } from "../../client/methods.ts";
+/** Compares the hashes of the voters and learners, and describes how far each was compared. */
+import { ClientTarget } from "../../hashes/client-target.ts";
+import { HashCollector, hasReason, ScanOmitted } from "../../hashes/collector.ts";
+import { compareMembers, type MemberComparison } from "../../hashes/compare-members.ts";
+import { differs, type HashGroup, hashIn } from "../../hashes/hash-groups.ts";
 import { formatId } from "../../membership/member.ts";
+import { databaseScanMs } from "../../peer/limits.ts";
 import { sleep } from "../../platform/sleep.ts";
-import type { Connections } from "./connections.ts";
+import { type Connections, isDenied } from "./connections.ts";
+import type { SurveyedMember } from "./survey.ts";
+import { listNames, printableError } from "./text.ts";
 
-/** A slow disk: 20 MB/s. */
-const hashedBytesPerMs = 20_000;
-const pauseMs = 500;
+/** Granted to a learner to apply what a voter has applied. It serves no linearizable read. */
+const catchUp = { pauseMs: 500, pausesMax: 6 };
+const scanAdvice = "`quorate doctor --scan-upstream`, which blocks the writes of each upstream member in turn";
 
 export interface MemberHash {
   readonly name: string;
   readonly revision: number;
-  readonly compactRevision: number;
   readonly hash: number;
 }
 
-export interface Replica {
-  readonly id: string;
-  readonly isLearner: boolean;
-  readonly name: string;
-  readonly endpoint: string;
-  readonly revision: number;
-  readonly bytes: number;
-  readonly hasLeader: boolean;
+type Outcome =
+  | { readonly outcome: "equal"; readonly revision: number }
+  | { readonly outcome: "different"; readonly hashes: readonly MemberHash[] }
+  | { readonly outcome: "unknown"; readonly reason: string };
+
+export type LearnerComparison = Outcome & { readonly id: string; readonly name: string };
+
+export interface HashFindings {
+  /** Comparable hashes that are not all equal; empty if there are none. */
+  readonly differing: readonly MemberHash[];
+  /** IDs of the members whose hash was compared with a voter's and is equal. */
+  readonly matching: readonly string[];
+  /** One result for each learner. {@link differing} and {@link matching} include them. */
+  readonly learners: readonly LearnerComparison[];
+  /** The revision up to which all responding voters were compared. */
+  readonly comparedRevision: number | undefined;
+  /** Why the current data of some voters was not compared. */
+  readonly limitation: string | undefined;
 }
 
-export interface HashResponses {
-  readonly hashes: readonly MemberHash[];
-  readonly errors: readonly unknown[];
-  /** The lowest current revision among the members that responded. */
-  readonly lowest: number | undefined;
-}
-
-/** @param revision - 0 is each member's current one. */
-export async function hashAll(
+export async function compareHashes(
   connections: Connections,
-  replicas: readonly Replica[],
-  revision: number,
-): Promise<HashResponses> {
-  const errors: unknown[] = [];
-  const current: number[] = [];
-  const hashOf = async ({ id, name, endpoint, bytes }: Replica): Promise<MemberHash[]> => {
-    const timeoutMs = connections.access.timeoutMs + Math.ceil(bytes / hashedBytesPerMs);
-    try {
-      const response = await connections.call(endpoint, methods.hashKv, { revision: BigInt(revision) }, { timeoutMs });
-      // A load balancer or a proxy may have chosen another member.
-      if (formatId(response.header?.memberId ?? 0n) !== id) throw new Error(`another member responded for ${name}`);
-      const present = Number(response.header?.revision ?? 0n);
-      current.push(present);
-      const hashed = revision || Number(response.hashRevision) || present;
-      return [{ name, revision: hashed, compactRevision: Number(response.compactRevision), hash: response.hash }];
-    } catch (error) {
-      errors.push(error);
-      return [];
-    }
+  members: readonly SurveyedMember[],
+  mayScan: boolean,
+): Promise<HashFindings> {
+  const collector = new HashCollector(connections.access.clock);
+  const voters = members.filter(({ isLearner }) => !isLearner).flatMap((member) => targetOf(connections, member) ?? []);
+  const candidates = await Promise.all(
+    members.filter(({ isLearner }) => isLearner).map((member) => prepareLearner(connections, member, voters.at(0))),
+  );
+  const caughtUp = candidates.flatMap((learner) => ("target" in learner && learner.isCaughtUp ? learner.target : []));
+  const comparison = await compareMembers(collector, [...voters, ...caughtUp], mayScan);
+  const groups = comparison.groups.map((group) => restrictedTo(group, voters));
+  const differing = groups.find(differs);
+  const complete = groups.find(({ responses }) => responses.length === voters.length);
+  const judge = async (learner: (typeof candidates)[number]): Promise<Outcome> => {
+    if ("reason" in learner) return { outcome: "unknown", reason: learner.reason };
+    if (differing !== undefined) return { outcome: "unknown", reason: "the voters' hashes differ" };
+    // A lagging learner would lower the revision at which the voters are compared.
+    const pair = [voters.find(({ isLeader }) => !isLeader) ?? voters[0], learner.target];
+    const found = learner.isCaughtUp ? comparison : await compareMembers(collector, pair, mayScan);
+    return outcomeOf(learner.target, voters, found);
   };
-  const hashes = (await Promise.all(replicas.map(hashOf))).flat();
-  return { hashes, errors, lowest: current.length > 0 ? Math.min(...current) : undefined };
+  const learners = await Promise.all(
+    candidates.map(async (one) => ({ id: one.id, name: one.name, ...(await judge(one)) })),
+  );
+  const limitations = [voters.length > 1 ? limitationOf(voters, groups, comparison) : [], omissionOf(members) ?? []];
+  return {
+    differing: learners.find((learner) => learner.outcome === "different")?.hashes ?? hashesOf(differing),
+    matching: [
+      ...(complete !== undefined && differing === undefined ? voters.map(({ id }) => formatId(id)) : []),
+      ...learners.filter(({ outcome }) => outcome === "equal").map(({ id }) => id),
+    ],
+    learners,
+    comparedRevision: voters.length > 1 ? complete?.revision : undefined,
+    limitation: limitations.flat().join(" ") || undefined,
+  };
 }
 
-/** The delay between two attempts to compare. */
-export function pause({ access }: Connections): Promise<void> {
-  return sleep(access.clock, pauseMs);
+function targetOf(
+  connections: Connections,
+  { name, endpoint, status, isProxy }: SurveyedMember,
+): ClientTarget | undefined {
+  if (endpoint === undefined || status === undefined || isProxy === true) return undefined;
+  const { access } = connections;
+  return new ClientTarget({
+    name,
+    status,
+    call: (method, fields, options) => connections.call(endpoint, method, fields, options),
+    scrape: async () => (await access.httpGet(endpoint, "/metrics")).body,
+    requestTimeoutMs: access.timeoutMs,
+    hashTimeoutMs: access.timeoutMs + databaseScanMs(Number(status.dbSize)),
+  });
+}
+
+async function prepareLearner(
+  connections: Connections,
+  member: SurveyedMember,
+  voter: ClientTarget | undefined,
+): Promise<
+  SurveyedMember & ({ readonly reason: string } | { readonly target: ClientTarget; readonly isCaughtUp: boolean })
+> {
+  const target = targetOf(connections, member);
+  if (target === undefined) return { ...member, reason: isDenied(member.error) ? "this needs root" : "no response" };
+  if (voter === undefined) return { ...member, reason: "no voter responds" };
+  try {
+    if (await target.isUpstream()) return { ...member, reason: "upstream etcd serves no HashKV on a learner" };
+    const { raftAppliedIndex } = await voter.status();
+    for (let pauses = 0; ; pauses++) {
+      const isCaughtUp = (await target.status()).raftAppliedIndex >= raftAppliedIndex;
+      if (isCaughtUp || pauses === catchUp.pausesMax) return { ...member, target, isCaughtUp };
+      await sleep(connections.access.clock, catchUp.pauseMs);
+    }
+  } catch (error) {
+    return { ...member, reason: reasonOf(error) };
+  }
+}
+
+function outcomeOf(
+  learner: ClientTarget,
+  voters: readonly ClientTarget[],
+  { groups, responses }: MemberComparison,
+): Outcome {
+  for (const group of groups) {
+    const voter = voters.find((each) => hashIn(group, each) !== undefined);
+    if (voter === undefined || hashIn(group, learner) === undefined) continue;
+    const pair = restrictedTo(group, [voter, learner]);
+    return differs(pair)
+      ? { outcome: "different", hashes: hashesOf(pair) }
+      : { outcome: "equal", revision: pair.revision };
+  }
+  const errors = responses.filter(({ error }) => error !== undefined);
+  return {
+    outcome: "unknown",
+    reason: reasonOf((errors.find(({ target }) => target === learner) ?? errors.at(0))?.error),
+  };
+}
+
+/** @param groups - of voters only. */
+function limitationOf(
+  voters: readonly ClientTarget[],
+  groups: readonly HashGroup[],
+  { responses }: MemberComparison,
+): string[] {
+  const largest = groups
+    .filter((group) => group.responses.length > 1)
+    .toSorted((a, b) => b.responses.length - a.responses.length)
+    .at(0);
+  const missing = voters.filter((voter) => largest === undefined || hashIn(largest, voter) === undefined);
+  if (largest !== undefined && missing.length === 0)
+    return largest.isCached
+      ? [
+          `Upstream members were compared by the hashes of the compaction at revision ${largest.revision}. To compare the current data, run ${scanAdvice}.`,
+        ]
+      : [];
+  const names = (members: readonly ClientTarget[]): string => listNames(members.map(({ name }) => name));
+  const compared = names(voters.filter((voter) => !missing.includes(voter)));
+  const error = responses.find((response) => missing.includes(response.target) && response.error !== undefined)?.error;
+  return [
+    ...(largest === undefined ? [] : [`The hashes of ${compared} were compared up to revision ${largest.revision}.`]),
+    `The hashes of ${names(missing)} were not compared: ${reasonOf(error)}.`,
+  ];
+}
+
+/** Names the voters that reported no status, unless no member responded at all. */
+function omissionOf(members: readonly SurveyedMember[]): string | undefined {
+  const omitted = members.filter(({ isLearner, status }) => !isLearner && status === undefined);
+  if (omitted.length === 0) return undefined;
+  const names = listNames(omitted.map(({ name }) => name));
+  if (omitted.some(({ error }) => isDenied(error))) return `The hashes of ${names} were not compared: this needs root.`;
+  return omitted.length < members.length ? `The hashes of ${names} were not compared: no response.` : undefined;
+}
+
+function reasonOf(error: unknown): string {
+  if (error instanceof ScanOmitted)
+    return `no cached hash is available. Try again after the next compaction, or run ${scanAdvice}`;
+  if (error === undefined || hasReason(error, "compacted") || hasReason(error, "futureRevision"))
+    return "a compaction is in progress, or a member lags behind one";
+  return isDenied(error) ? "this needs root" : printableError(error);
+}
+
+function restrictedTo(group: HashGroup, members: readonly ClientTarget[]): HashGroup {
+  return { ...group, responses: group.responses.filter(({ target }) => members.includes(target)) };
+}
+
+function hashesOf(group: HashGroup | undefined): MemberHash[] {
+  return (
+    group?.responses.map(({ target, hash }) => ({ name: target.name, revision: group.revision, hash: hash.hash })) ?? []
+  );
 }

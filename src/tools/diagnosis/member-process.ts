@@ -1,7 +1,7 @@
 /** Which program a member runs, and its memory and CPU usage. */
 import { printableText } from "../../base/printable-text.ts";
 import { pointsCovering } from "../../server/statistics/metric-history.ts";
-import type { Metrics } from "./metrics.ts";
+import type { Metrics } from "../../base/metrics-reader.ts";
 import type { SurveyedMember } from "./survey.ts";
 import type { HistoryPoint, MemberProcess, StatisticsAccess } from "./types.ts";
 

@@ -6,7 +6,7 @@ import { printableText } from "../../base/printable-text.ts";
 import { parseEndpoint } from "../../client/endpoint.ts";
 import { isDenied } from "./connections.ts";
 import { processOf } from "./member-process.ts";
-import type { Metrics } from "./metrics.ts";
+import type { Metrics } from "../../base/metrics-reader.ts";
 import type { ClockOffset } from "./scraper.ts";
 import type { ServedCertificate } from "./served-certificates.ts";
 import type { Shell } from "./shell.ts";

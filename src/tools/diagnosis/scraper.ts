@@ -5,7 +5,7 @@ import { slowFsyncSeconds } from "../../server/statistics/metric-history.ts";
 import { operationKind } from "../../server/statistics/operations.ts";
 import type { ClusterAccess } from "./connections.ts";
 import type { MethodCount, Traffic } from "./diagnostic-connections.ts";
-import { Metrics } from "./metrics.ts";
+import { Metrics } from "../../base/metrics-reader.ts";
 import { mayServeHttp, type SurveyedMember } from "./survey.ts";
 import type { HistoryPoint } from "./types.ts";
 

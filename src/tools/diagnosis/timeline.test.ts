@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { Metrics } from "./metrics.ts";
+import { Metrics } from "../../base/metrics-reader.ts";
 import type { Observation } from "./observation.ts";
 import { Timeline } from "./timeline.ts";
 

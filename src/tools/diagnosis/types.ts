@@ -74,7 +74,9 @@ export interface Diagnosis {
   readonly members: readonly MemberSummary[];
   /** Most severe first. */
   readonly findings: readonly Finding[];
-  /** What could not be checked, and why. One sentence each. */
+  /** The revision up to which the hashes of all responding voters were compared. */
+  readonly comparedRevision?: number | undefined;
+  /** What could not be checked, and why. */
   readonly limitations: readonly string[];
 }
 

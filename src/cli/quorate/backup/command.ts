@@ -8,11 +8,14 @@ import { NodeClock } from "../../../platform/node/clock.ts";
 import { NodeDisk } from "../../../platform/node/disk.ts";
 import type { SavedBackup } from "../../../backup/snapshot-pipeline.ts";
 import type { ObjectStore } from "../../../backup/store/object-store.ts";
+import { httpGetter } from "../endpoint-http.ts";
 import { wantsJson } from "../output-format.ts";
+import { scanUpstreamFlag } from "../scan-flag.ts";
 import { adoptCommand } from "./adopt-command.ts";
 import { baseCommand } from "./base-command.ts";
 import { encryptCommand } from "./encrypt-command.ts";
 import { directoryFlag, listCommand } from "./list-command.ts";
+import type { Coverage } from "./peer-comparison.ts";
 import { recipientFlags, recipientsOf } from "./recipients.ts";
 import { locationOf, s3WriteFlags, withRepository } from "./repository-flags.ts";
 import { saveBackup } from "./save.ts";
@@ -29,7 +32,8 @@ export const backupCommand: Command = {
       description:
         "The file gets its final name only after the HashKV of the restored copy has matched the member's, and has been " +
         "compared with its peers'. Older backups are removed only then. If compactions prevent both comparisons, or a " +
-        "peer's hash differs and none has a majority, the backup is saved without applying the retention limits.",
+        "peer's hash differs and none has a majority, the backup is saved without applying the retention limits. " +
+        "Upstream etcd members above 32 MiB are compared only by the hashes of their compactions.",
       example: "quorate backup save --endpoints https://10.0.0.1:2379 --dir /var/backups/etcd --keep 24",
       exitCodes: { 1: "No verified backup was saved." },
       ignoresOtherFormats: true,
@@ -50,6 +54,7 @@ export const backupCommand: Command = {
           initial: 0n,
           usage: "number of verified backups of this cluster to retain; older ones are removed; 0 retains all",
         },
+        scanUpstreamFlag,
       ],
       requiredFlags: ["dir"],
       run: save,
@@ -67,18 +72,21 @@ async function save(invocation: Invocation): Promise<void> {
   if (args.length > 0) throw badArguments("backup save takes no arguments");
   const recipients = recipientsOf(flags);
   const location = locationOf(flags.text("dir"), flags);
-  const { connect, endpoints, timeoutMs } = await openContext(invocation);
+  const context = await openContext(invocation);
+  const { connect, endpoints, timeoutMs } = context;
   if (endpoints.length !== 1) {
     throw badArguments(`a backup is taken from one member: specify one endpoint, not ${endpoints.length}`);
   }
   const log = new ConsoleLogger(terminal.error, "backup/save.ts");
   const host = { disk: new NodeDisk(log), clock: new NodeClock(), log };
   const retention = { count: Number(flags.integer("keep")), ageMs: 0 };
-  const saveTo = async (directory: string, bucket?: ObjectStore): Promise<SavedBackup> =>
+  const saveTo = async (directory: string, bucket?: ObjectStore): Promise<SavedBackup & Coverage> =>
     request(
       saveBackup(host, {
         client: await connect(),
         connect,
+        httpGet: httpGetter(context),
+        scansUpstream: flags.bool(scanUpstreamFlag.name),
         endpoint: endpoints[0],
         directory,
         recipients,
@@ -87,24 +95,43 @@ async function save(invocation: Invocation): Promise<void> {
         timeoutMs,
       }),
     );
-  const upload = (): Promise<SavedBackup> =>
+  const upload = (): Promise<SavedBackup & Coverage> =>
     withRepository(flags.text("dir"), flags, host, async ({ store }) => {
       // A wrong bucket or credential fails here, before the snapshot is taken.
       await store.children("");
       return withScratch(flags.text("scratch-dir"), (directory) => saveTo(directory, store));
     });
   const saved = await (location.kind === "s3" ? upload() : saveTo(location.path));
-  const { name, facts, removed, wasCompared, isDisputed } = saved;
+  const { name, facts, removed, wasCompared, isDisputed, comparedRevision } = saved;
   if (wantsJson(flags))
     return terminal.output.write(
-      `${JSON.stringify({ name, ...facts, removed, ...(!wasCompared && { wasCompared }), ...(isDisputed && { isDisputed }) })}\n`,
+      `${JSON.stringify({ name, ...facts, removed, comparedRevision, ...(!wasCompared && { wasCompared }), ...(isDisputed && { isDisputed }) })}\n`,
     );
   const encrypted = recipients.length === 0 ? "not encrypted" : `encrypted to ${recipients.length} recipient(s)`;
-  const comparison = wasCompared ? "matching the member" : "but compactions prevented a comparison with the member";
-  terminal.output.write(
-    `Saved ${name} (${humanSize(facts.size)}, ${encrypted})\n` +
-      `Verified: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${comparison}\n`,
-  );
+  terminal.output.write(`Saved ${name} (${humanSize(facts.size)}, ${encrypted})\n`);
+  for (const line of verificationLines(saved)) terminal.output.write(`${line}\n`);
   if (isDisputed) terminal.output.write("Disputed: a peer has another HashKV, so this backup may be corrupt\n");
   for (const old of removed) terminal.output.write(`Removed ${old}\n`);
+}
+
+function verificationLines({
+  facts,
+  wasCompared,
+  comparedRevision,
+  omitsSource,
+  omitsPeers,
+}: SavedBackup & Coverage): string[] {
+  const otherwise = omitsSource
+    ? "and the file has the member's checksum"
+    : "but compactions prevented a comparison with the member";
+  const lines = [
+    `Verified: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${wasCompared ? "matching the member" : otherwise}`,
+  ];
+  if (comparedRevision !== undefined) lines.push(`Compared with its peers up to revision ${comparedRevision}`);
+  else if (omitsPeers) lines.push("Not compared with its peers: no hash of a compaction is available");
+  if (omitsSource || omitsPeers)
+    lines.push(
+      "To compare the current data, add --scan-upstream, which blocks the writes of each upstream member in turn",
+    );
+  return lines;
 }

@@ -18,15 +18,16 @@ import {
 import { NodeRandom } from "../../../platform/node/random.ts";
 import { drill } from "../../../offline/restore/drill.ts";
 import { createEncrypter, digestFile, encryptFile } from "../../../backup/encrypt.ts";
-import { compareWithPeers, hashUnlessCompacted, type RemoteMember } from "./peer-comparison.ts";
+import { BackupComparison, type Coverage, type RemoteMember } from "./peer-comparison.ts";
 
 export type SaveOptions = RemoteMember & Pick<SnapshotJob, "directory" | "bucket" | "recipients" | "retention">;
 
 /** @throws {Error} if no verified backup was produced. Only earlier backups remain in the directory then. */
-export async function saveBackup(host: RestoreHost, options: SaveOptions): Promise<SavedBackup> {
+export async function saveBackup(host: RestoreHost, options: SaveOptions): Promise<SavedBackup & Coverage> {
   const { disk } = host;
   const { directory, endpoint } = options;
-  const source = remoteSource(host, options);
+  const comparison = new BackupComparison(host, options);
+  const source = remoteSource(host, options, comparison);
   disk.makeDirectory(directory);
   const tempFiles = tempFilesOf(directory, source.id);
   const cleanUp = (): void => tempFiles.forEach((path) => void tryRemove(disk, path, host.log, { recursive: true }));
@@ -40,7 +41,7 @@ export async function saveBackup(host: RestoreHost, options: SaveOptions): Promi
       host.log.warn("the backup may be stale; no quorum confirmed it, so it replaces no confirmed backup", {
         endpoint,
       });
-    return saved;
+    return { ...saved, ...comparison.coverage };
   }).finally(stopInheriting);
 }
 
@@ -53,7 +54,11 @@ function confirm({ client, timeoutMs }: SaveOptions): Promise<boolean> {
 }
 
 /** @throws {Error} for an invalid recipient. */
-function remoteSource(host: RestoreHost, options: SaveOptions): SnapshotSource<SnapshotCopy> {
+function remoteSource(
+  host: RestoreHost,
+  options: SaveOptions,
+  comparison: BackupComparison,
+): SnapshotSource<SnapshotCopy> {
   const { client, endpoint, timeoutMs } = options;
   const encrypter = createEncrypter(options.recipients);
   return {
@@ -63,10 +68,10 @@ function remoteSource(host: RestoreHost, options: SaveOptions): SnapshotSource<S
     async take(part, scratch) {
       await download(host, options, part);
       const copy = await drill(host, part, join(scratch, "drill"));
-      const original = await hashUnlessCompacted(client, copy.hashRevision);
+      const original = await comparison.hashSource({ ...copy, revision: copy.hashRevision });
       return { copy, original, digest: () => digestFile(host.disk, part) };
     },
-    compareWithPeers: (hash) => compareWithPeers(host.log, options, hash),
+    compareWithPeers: (hash) => comparison.withPeers(hash),
     async describe() {
       const { header, members } = await client.call(methods.memberList, {}, { timeoutMs });
       return {

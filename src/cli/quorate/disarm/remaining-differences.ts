@@ -9,7 +9,8 @@ export async function remainingDifferences(context: Context): Promise<string[]> 
   const inspector = openInspector(context);
   try {
     const observation = await inspector.observe();
-    const consistency = await inspector.compare(observation);
+    // Cached hashes predate the repair.
+    const consistency = await inspector.compare(observation, { scansUpstream: true });
     const findings = [checkHistories, checkConsistency].flatMap((check) => check(observation, { consistency }));
     if (findings.length > 0) {
       return [

@@ -14,6 +14,7 @@ import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts"
 import { checkOutputPath, writeNewFile } from "../../shared/new-file.ts";
 import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
+import { scanUpstreamFlag } from "../scan-flag.ts";
 import { windowSecondsOf } from "../window-flag.ts";
 import { createBundle } from "./bundle.ts";
 import { observeTwice, ownCertificates, readBackupDirectory } from "./examine.ts";
@@ -59,6 +60,7 @@ export const doctorCommand: Command = {
       initial: defaultCertificateValidityMs,
       usage: "report a certificate that expires sooner",
     },
+    scanUpstreamFlag,
   ],
   run: (invocation) => runDoctor(invocation, observeTwice),
 };
@@ -87,7 +89,7 @@ export async function runDoctor(invocation: Invocation, observe: typeof observeT
     const observation = await observe(inspector, { windowSeconds });
     const directory = flags.text("dir");
     const diagnosis = diagnose(observation, {
-      consistency: await inspector.compare(observation),
+      consistency: await inspector.compare(observation, { scansUpstream: flags.bool(scanUpstreamFlag.name) }),
       maxBackupAgeMs: flags.duration("max-backup-age"),
       backupDirectory: directory === "" ? undefined : readBackupDirectory(disk, directory, clusterIdOf(observation)),
       minCertificateValidityMs: flags.duration("min-cert-validity"),

@@ -6,13 +6,16 @@ import { columns } from "../columns.ts";
 const labelWidth = 10;
 const unknown = "?";
 
-export function diagnosisText({ findings, members, limitations }: Diagnosis): string {
+export function diagnosisText({ findings, members, limitations, comparedRevision }: Diagnosis): string {
+  const compared =
+    comparedRevision === undefined ? [] : [`Compared the voters' hashes up to revision ${comparedRevision}.`];
+  const notes = [...compared, ...limitations];
   const header = ["MEMBER", "ENDPOINT", "ROLE", "VERSION", "LAG", "DB SIZE", "IN USE"];
   return [
     `${verdict(findings)}\n`,
     ...findings.map(findingText),
     columns([header, ...members.map(memberRow)], 4),
-    ...(limitations.length === 0 ? [] : [limitations.map((line) => `${line}\n`).join("")]),
+    ...(notes.length === 0 ? [] : [notes.map((line) => `${line}\n`).join("")]),
   ].join("\n");
 }
 

@@ -8,6 +8,7 @@ import { openContext } from "../../etcdctl/connect.ts";
 import type { Command, Invocation } from "../../shared/command.ts";
 import { badArguments, CommandFailure, ExitCode } from "../../shared/failure.ts";
 import { confirmOnTerminal, yesFlag } from "../confirm.ts";
+import { httpGetter } from "../endpoint-http.ts";
 
 export const scaleInCommand: Command = {
   name: "scale-in",
@@ -47,7 +48,7 @@ async function run(invocation: Invocation, replicas: number): Promise<void> {
   };
   try {
     await scaleIn({
-      access: { clock: new NodeClock(), endpoints, connect, timeoutMs },
+      access: { clock: new NodeClock(), endpoints, connect, timeoutMs, httpGet: httpGetter(context) },
       replicas,
       isDryRun,
       print(line) {

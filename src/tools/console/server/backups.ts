@@ -1,5 +1,5 @@
 /** The state of backups, from the members' metrics. */
-import type { Metrics } from "../../diagnosis/metrics.ts";
+import type { Metrics } from "../../../base/metrics-reader.ts";
 import type { BackupStatus } from "../api.ts";
 
 export function backupStatus(at: number, members: readonly Metrics[]): BackupStatus {

@@ -1,5 +1,5 @@
 /** Learners: one that was never promoted, and a quorate learner that is on trial among upstream voters. */
-import type { LearnerComparison } from "../learner-comparison.ts";
+import type { LearnerComparison } from "../member-hashes.ts";
 import { commitIndexOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
 import { asTable, connected } from "../shell.ts";
 import { duration, printableError } from "../text.ts";

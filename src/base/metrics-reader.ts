@@ -1,5 +1,5 @@
 /** Reads the Prometheus text format (version 0.0.4), as far as etcd uses it. */
-import type { Distribution } from "../../base/distribution.ts";
+import type { Distribution } from "./distribution.ts";
 
 type Labels = Readonly<Record<string, string>>;
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { countAbove, meanOf, quantileOf } from "../../base/distribution.ts";
-import { Metrics } from "./metrics.ts";
+import { countAbove, meanOf, quantileOf } from "./distribution.ts";
+import { Metrics } from "./metrics-reader.ts";
 
 test("samples are read with escaped labels, exponents and timestamps, and other lines are ignored", () => {
   const lines = [

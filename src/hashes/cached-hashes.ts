@@ -1,0 +1,108 @@
+/**
+ * Compares members without a scan, by the hashes that their last ten compactions cached in memory. An upstream member that
+ * lacks a requested hash responds with "compacted" for an earlier compaction, but scans for the latest one. Only the latest
+ * hash names the revision of the one before, so a member's metrics must first show that it has the latest.
+ *
+ * Source: etcd server/storage/mvcc/{hash,kvstore,kvstore_compaction}.go.
+ */
+import type { Metrics } from "../base/metrics-reader.ts";
+import type { Clock } from "../platform/clock.ts";
+import { sleep } from "../platform/sleep.ts";
+import type { ClientTarget } from "./client-target.ts";
+import type { HashCollector, HashResponse } from "./collector.ts";
+import { comparableGroups, type HashGroup } from "./hash-groups.ts";
+
+const POLL_MS = 1_000;
+const POLLS_MAX = 3;
+
+/** The counts are since the start of the process. */
+interface Compactions {
+  readonly revision: number;
+  /** Includes requests that failed with "compacted", and excludes a compaction that was resumed at startup. */
+  readonly applied: number;
+  /** Those that have compacted the index, which precedes the rows. */
+  readonly indexed: number;
+  readonly indexMs: number;
+  readonly finished: number;
+  readonly finishedAtSeconds: number;
+  readonly hasReceivedSnapshot: boolean;
+}
+
+/** @returns the groups of the latest compaction, followed by those of the one before if a member lacks the latest. */
+export async function compareCachedHashes(
+  collector: HashCollector,
+  members: readonly ClientTarget[],
+): Promise<HashGroup[]> {
+  const kinds = await Promise.all(members.map((member) => member.isUpstream().catch(() => undefined)));
+  const upstream = members.filter((_, at) => kinds[at] === true);
+  const others = members.filter((_, at) => kinds[at] === false);
+  const states = (await Promise.all(upstream.map((member) => observe(collector.clock, member)))).flat();
+  const revision = Math.max(0, ...states.map((state) => state.revision));
+  if (revision === 0) return [];
+  const newestSeconds = Math.max(...states.map((state) => state.finishedAtSeconds));
+  const withLatest = states.filter(
+    (state) =>
+      state.revision === revision &&
+      state.isIdle &&
+      state.applied > 0 &&
+      state.finished > 0 &&
+      // A snapshot advances the compact revision without a compaction.
+      (!state.hasReceivedSnapshot || state.finishedAtSeconds === newestSeconds),
+  );
+  const latest = await collectCached(collector, [...withLatest.map(({ member }) => member), ...others], revision);
+  const groups = comparableGroups(latest, { revision, isCached: true });
+  const previous = latest.at(0)?.hash?.compactRevision ?? 0;
+  if (latest.length === members.length || previous <= 0) return groups;
+  const withPrevious = states.filter((state) => state.revision > previous).map(({ member }) => member);
+  const earlier = await collectCached(collector, [...withPrevious, ...others], previous);
+  return [...groups, ...comparableGroups(earlier, { revision: previous, isCached: true })];
+}
+
+/** No metric shows that a compaction overlapped the one before and cached nothing. The first scan then ends the round. */
+async function collectCached(
+  collector: HashCollector,
+  members: readonly ClientTarget[],
+  revision: number,
+): Promise<HashResponse<ClientTarget>[]> {
+  const kinds = await Promise.all(members.map((member) => member.isUpstream()));
+  const hasBlocked = ({ target, hash }: HashResponse<ClientTarget>): boolean =>
+    kinds[members.indexOf(target)] && hash?.compactRevision === revision;
+  const responses = await collector.collect(members, {
+    revision,
+    mayScan: true,
+    isEnough: (received) => received.some(hasBlocked),
+  });
+  return responses.filter(({ hash }) => hash !== undefined && hash.compactRevision < revision);
+}
+
+/** Waits briefly for a running compaction. @returns nothing if the member has no metrics. */
+async function observe(
+  clock: Clock,
+  member: ClientTarget,
+): Promise<(Compactions & { readonly member: ClientTarget; readonly isIdle: boolean })[]> {
+  let earlier: Compactions | undefined;
+  for (let poll = 1; ; poll++) {
+    const metrics = await member.scrape();
+    if (metrics === undefined) return [];
+    const state = compactionsIn(metrics);
+    const { applied, indexed, indexMs, finished, revision } = state;
+    // While the index is being compacted, the counts look like those after a failed request. Only time separates the two.
+    const isIdle = indexed === finished && (applied === finished || earlier?.revision === revision);
+    if (isIdle || poll === POLLS_MAX) return [{ ...state, member, isIdle }];
+    earlier = state;
+    await sleep(clock, POLL_MS + (2 * indexMs) / Math.max(indexed, 1));
+  }
+}
+
+function compactionsIn(metrics: Metrics): Compactions {
+  const mvcc = (name: string): number => metrics.value(`etcd_debugging_mvcc_${name}`) ?? 0;
+  return {
+    revision: mvcc("compact_revision"),
+    applied: metrics.value("etcd_server_apply_duration_seconds_count", { op: "Compaction", success: "true" }) ?? 0,
+    indexed: mvcc("index_compaction_pause_duration_milliseconds_count"),
+    indexMs: mvcc("index_compaction_pause_duration_milliseconds_sum"),
+    finished: mvcc("db_compaction_total_duration_milliseconds_count"),
+    finishedAtSeconds: mvcc("db_compaction_last"),
+    hasReceivedSnapshot: (metrics.value("etcd_snap_db_save_total_duration_seconds_count") ?? 0) > 0,
+  };
+}

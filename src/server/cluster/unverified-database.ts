@@ -1,0 +1,201 @@
+/**
+ * Repeats the verification of a snapshot that was installed before any witness confirmed it. Meanwhile the member declines hash
+ * requests, so a copy never counts as a second vote for its source.
+ *
+ * If the witnesses are large upstream members, the verification is *deferred* until their compactions have cached a hash that
+ * covers the snapshot. That is no fault, and may last forever. They scan only if something waits for the verdict.
+ */
+import { AlarmType } from "../../alarm/alarm-store.ts";
+import { Backoff } from "../../base/backoff.ts";
+import { isCostlyToScan, PRESENT } from "../../hashes/collector.ts";
+import type { PeerTarget } from "../../hashes/peer-target.ts";
+import type { Tally } from "../../hashes/tally.ts";
+import { formatId } from "../../membership/member.ts";
+import { markers as markerKinds, type UnverifiedSnapshot } from "../../storage/member/file-kinds.ts";
+import { MemberFiles } from "../../storage/member/member-files.ts";
+import { hashKv } from "./peer-hashes.ts";
+import {
+  awaitsPromotion,
+  mismatchFields,
+  reachableWitnesses,
+  verdictOf,
+  type WitnessParts,
+  witnessesOf,
+} from "./snapshot-witnesses.ts";
+
+const POLL_MS = 1_000;
+const RETRY_MS = { first: 2_000, max: 300_000 };
+const COSTLY_SCAN_MS = { first: 30_000, max: 3_600_000 };
+
+/** The progress of the verification of one snapshot. */
+interface Verification extends UnverifiedSnapshot {
+  /** A cached hash confirms the snapshot only from this revision on. */
+  readonly revision: number;
+  readonly startedMs: number;
+  readonly retries: Backoff;
+  readonly scans: Backoff;
+  retryAtMs: number;
+  scanAtMs: number;
+  /** A change of this text makes a deferred attempt due. */
+  inputs: string;
+  state: "unconfirmed" | "deferred" | "disputed";
+}
+
+export class UnverifiedDatabase {
+  readonly #parts: WitnessParts;
+  readonly #files: MemberFiles;
+  /** In ascending index order. */
+  readonly #markers: UnverifiedSnapshot[];
+  #current: Verification | undefined;
+
+  constructor(parts: WitnessParts) {
+    this.#parts = parts;
+    this.#files = new MemberFiles(parts.base.platform.disk, parts.base.bootstrapped.dirs.memberDir);
+    this.#markers = this.#files.list(markerKinds.unverified).sort((a, b) => a.index - b.index);
+  }
+
+  get isVerified(): boolean {
+    return this.#markers.length === 0;
+  }
+
+  get isDeferred(): boolean {
+    return this.#current?.state === "deferred";
+  }
+
+  /** Resumes the verification of a snapshot that was installed before the restart. */
+  start(): void {
+    const newest = this.#markers.at(-1);
+    if (newest !== undefined) this.#begin(newest, this.#parts.state.store.currentRevision);
+  }
+
+  /** Call before the snapshot is installed. */
+  async mark(marker: UnverifiedSnapshot, revision: number, isDeferred: boolean): Promise<void> {
+    await this.#files.add(markerKinds.unverified, marker);
+    this.#markers.push(marker);
+    const verification = this.#begin(marker, revision);
+    if (isDeferred) return this.#defer(verification);
+    this.#parts.base.log.warn(
+      "no second member can confirm the snapshot; excluded from corruption checks until one does",
+      {
+        "snapshot-index": marker.index,
+        "remote-snapshot-sender-id": formatId(marker.senderId),
+      },
+    );
+  }
+
+  #begin(marker: UnverifiedSnapshot, revision: number): Verification {
+    this.#current = {
+      ...marker,
+      revision,
+      startedMs: this.#nowMs,
+      retries: new Backoff(RETRY_MS),
+      scans: new Backoff(COSTLY_SCAN_MS),
+      retryAtMs: 0,
+      scanAtMs: 0,
+      inputs: "",
+      state: "unconfirmed",
+    };
+    this.#schedule(this.#current);
+    return this.#current;
+  }
+
+  get #nowMs(): number {
+    return this.#parts.base.platform.clock.monotonic();
+  }
+
+  #schedule(verification: Verification): void {
+    this.#parts.base.lifecycle.after(POLL_MS, () => void this.#poll(verification));
+  }
+
+  async #poll(verification: Verification): Promise<void> {
+    const { log, lifecycle } = this.#parts.base;
+    const revision = await this.#attempt(verification).catch((error: unknown) => {
+      log.warn("failed to verify the installed snapshot", { error });
+    });
+    if (lifecycle.isStopping || verification !== this.#current) return;
+    if (revision === undefined) return this.#schedule(verification);
+    this.#current = undefined;
+    log.info("verified the installed snapshot", { revision });
+    try {
+      for (const marker of this.#markers.splice(0)) await this.#files.remove(markerKinds.unverified, marker);
+    } catch (error) {
+      log.warn("failed to remove a marker; the next start repeats the verification", { error });
+    }
+  }
+
+  /** @returns the revision up to which the database is confirmed. */
+  async #attempt(verification: Verification): Promise<number | undefined> {
+    const { base, state } = this.#parts;
+    if (!this.#isDue(verification)) return undefined;
+    const witnesses = witnessesOf(this.#parts, state.membership.members(), verification.senderId);
+    if (witnesses.length === 0) return state.store.currentRevision;
+    const reachable = await reachableWitnesses(this.#parts, witnesses, state.backend.size);
+    if (reachable.length === 0 || base.lifecycle.isStopping) return undefined;
+    // Probes are cheap; only comparisons back off.
+    const found = await this.#compare(verification, reachable).finally(() => {
+      verification.retryAtMs = this.#nowMs + verification.retries.nextMs();
+    });
+    if (found === undefined) return undefined;
+    const verdict = verdictOf(found, witnesses.length);
+    if (verdict === "disputed") verification.state = verdict;
+    if (found.differing.length > 0) {
+      const fields = mismatchFields(verification.senderId, found);
+      base.log.error("the installed snapshot differs from the data of other members", fields);
+    }
+    return verdict === "confirmed" && found.revision >= verification.revision ? found.revision : undefined;
+  }
+
+  #isDue(verification: Verification): boolean {
+    const { base, state } = this.#parts;
+    if (verification !== this.#current || base.applied.index < verification.index) return false;
+    const { compactRevision, compactionHashes } = state.store;
+    const inputs = [compactRevision, compactionHashes.at(-1)?.revision, this.#mayScan(verification)].join();
+    const hasNewInputs = inputs !== verification.inputs && verification.state === "deferred";
+    verification.inputs = inputs;
+    return hasNewInputs || this.#nowMs >= verification.retryAtMs;
+  }
+
+  async #compare(verification: Verification, witnesses: readonly PeerTarget[]): Promise<Tally | undefined> {
+    const { base, state, hashes } = this.#parts;
+    const isCostly = await Promise.all(witnesses.map(isCostlyToScan));
+    const mayScan = this.#mayScan(verification);
+    if (isCostly.includes(true)) {
+      const cached = await hashes.compareCached(witnesses);
+      const isCovered = cached !== undefined && cached.revision >= verification.revision && cached.agreeing.length > 0;
+      if (isCovered || (cached !== undefined && verdictOf(cached, witnesses.length) === "disputed")) return cached;
+      if (mayScan) verification.scanAtMs = this.#nowMs + verification.scans.nextMs();
+      else this.#defer(verification);
+      if (!mayScan && !isCostly.includes(false)) return cached;
+    } else if (verification.state === "deferred") verification.state = "unconfirmed";
+    return hashes.confirm(
+      witnesses,
+      await hashKv({ store: state.store, clock: base.platform.clock }, PRESENT),
+      mayScan,
+    );
+  }
+
+  /** Whether a promotion, a repair or a configured corruption check needs the verdict. */
+  #mayScan({ startedMs, scanAtMs }: Verification): boolean {
+    const { base, state } = this.#parts;
+    const { corruptCheckTimeMs } = base.config;
+    if (this.#nowMs < scanAtMs) return false;
+    if (state.membership.member(base.bootstrapped.memberId)?.isLearner !== false)
+      return awaitsPromotion(this.#parts, state.membership.members());
+    const isCheckDue = corruptCheckTimeMs > 0 && this.#nowMs >= startedMs + corruptCheckTimeMs;
+    return isCheckDue || state.alarms.isRaised(AlarmType.Corrupt);
+  }
+
+  #defer(verification: Verification): void {
+    if (verification.state !== "unconfirmed") return;
+    verification.state = "deferred";
+    this.#parts.base.log.info(
+      "the snapshot was not compared, because a scan would block the writes of upstream members",
+      {
+        "snapshot-index": verification.index,
+        revision: verification.revision,
+        advice:
+          "it is compared after two compactions at or after this revision; to compare now, run `quorate doctor --scan-upstream`",
+      },
+    );
+  }
+}
