@@ -4,8 +4,9 @@
  * `MemoryLimitError` if its child does not fit the member's memory limit.
  */
 import { execFile } from "node:child_process";
-import { constants, setPriority } from "node:os";
+import { constants } from "node:os";
 import type { ProgramCommand } from "../platform/node/own-program.ts";
+import { trySetPriority } from "../platform/node/priority.ts";
 import type { Member } from "../server/contract/member.ts";
 import type { ChildMemory, MemoryLimitError } from "./child-memory.ts";
 import type { FileDigest } from "./encrypt.ts";
@@ -123,7 +124,8 @@ function run<Output>(
       child.once("exit", fail).kill("SIGKILL");
     });
     if (child.pid === undefined) return;
-    lowerPriority(child.pid);
+    // At the lowest priority a busy machine would starve the child, and a timeline is not restorable before its first base.
+    trySetPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
     const kill = (error: MemoryLimitError): void => {
       excess = error;
       child.kill("SIGKILL");
@@ -137,13 +139,4 @@ function runtimeEnv(): NodeJS.ProcessEnv {
   const { PATH = "", LD_LIBRARY_PATH, NODE_DISABLE_COMPILE_CACHE, NODE_OPTIONS = "" } = process.env;
   const isJitless = [...process.execArgv, ...NODE_OPTIONS.split(/\s+/)].includes("--jitless");
   return { PATH, LD_LIBRARY_PATH, NODE_DISABLE_COMPILE_CACHE, ...(isJitless ? { NODE_OPTIONS: "--jitless" } : {}) };
-}
-
-/** At the lowest priority a busy machine would starve the child, and a timeline is not restorable before its first base. */
-function lowerPriority(pid: number): void {
-  try {
-    setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL);
-  } catch {
-    // The child has already exited, or the system denies the change and the child keeps the member's priority.
-  }
 }

@@ -15,6 +15,7 @@ import { promisify } from "node:util";
 import { createGzip } from "node:zlib";
 import { messageOf } from "../../base/errors.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { filterMayKill } from "../../platform/node/system-call-filter.ts";
 import type { LogRotation } from "./log-rotation.ts";
 
 const dayMs = 86_400_000;
@@ -190,8 +191,8 @@ async function fsync(path: string): Promise<void> {
 }
 
 /** Only root can change a file's owner. Logging continues if this fails. */
-function copyOwner({ uid, gid }: { readonly uid: number; readonly gid: number }, path: string): Promise<void> {
-  return lchown(path, uid, gid).catch(() => undefined);
+async function copyOwner({ uid, gid }: { readonly uid: number; readonly gid: number }, path: string): Promise<void> {
+  if (!filterMayKill()) await lchown(path, uid, gid).catch(() => undefined);
 }
 
 function exists(path: string): Promise<boolean> {

@@ -17,6 +17,7 @@ import { readAsync, type ReadSource } from "./disk-reads.ts";
 import { isListedAsLocked, openWithFlock, tryFlock } from "./flock.ts";
 import { unlessDenied } from "./inherited-owners.ts";
 import { syncThread, type SystemFailure } from "./sync-thread.ts";
+import { filterMayKill } from "./system-call-filter.ts";
 
 const close = promisify(fs.close);
 const fchmod = promisify(fs.fchmod);
@@ -167,10 +168,12 @@ export class NodeFile implements DiskFile {
       const own = await fstat(this.#descriptor);
       if (own.uid === uid && own.gid === gid && own.mode === mode) return;
       await fchmod(this.#descriptor, mode & 0o777).catch(unlessDenied);
-      // A user who cannot change the owner may still change the group.
-      await fchown(this.#descriptor, uid, gid)
-        .catch(() => fchown(this.#descriptor, own.uid, gid))
-        .catch(unlessDenied);
+      if (!filterMayKill()) {
+        // A user who cannot change the owner may still change the group.
+        await fchown(this.#descriptor, uid, gid)
+          .catch(() => fchown(this.#descriptor, own.uid, gid))
+          .catch(unlessDenied);
+      }
       await fsync(this.#descriptor);
     });
   }

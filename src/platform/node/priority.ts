@@ -5,6 +5,7 @@
  */
 import { readdirSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
+import { filterMayKill } from "./system-call-filter.ts";
 
 const EVENT_LOOP_PRIORITY = -10;
 const OTHER_THREADS_PRIORITY = 0;
@@ -33,7 +34,8 @@ function otherThreads(): number[] {
 }
 
 /** @returns false if that is not permitted or the thread has exited. */
-function trySetPriority(thread: number, priority: number): boolean {
+export function trySetPriority(thread: number, priority: number): boolean {
+  if (filterMayKill()) return false;
   try {
     setPriority(thread, priority);
     return true;

@@ -1,0 +1,82 @@
+/** Members under the seccomp filters of hardened systemd units and of containers. Needs root, python3 and libseccomp. */
+import { spawnSync } from "node:child_process";
+import { chownSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { getPriority } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { eventually } from "../support/eventually.ts";
+import { program, removeFolder, runAsync, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
+
+/** Arguments: the action, the denied calls, and the command. */
+const filterScript = `
+import ctypes as c, os, sys
+lib = c.CDLL("libseccomp.so.2")
+lib.seccomp_init.restype = c.c_void_p
+rules = c.c_void_p(lib.seccomp_init(0x7FFF0000))
+action = c.c_uint32({"kill": 0x80000000, "errno": 0x50001}[sys.argv[1]])
+for name in sys.argv[2].split():
+    assert lib.seccomp_rule_add(rules, action, lib.seccomp_syscall_resolve_name(name.encode()), 0) == 0
+assert lib.seccomp_load(rules) == 0
+os.execvp(sys.argv[3], sys.argv[3:])`;
+
+/** `@resources`, and the calls of `@privileged` that ordinary programs make. */
+const hardened = `ioprio_set mbind migrate_pages move_pages sched_setaffinity sched_setattr sched_setparam sched_setscheduler
+  set_mempolicy setpriority setrlimit chown fchown fchownat lchown capset setgroups setresuid setreuid setuid`;
+const inContainer = "unshare --pid --kill-child --mount-proc";
+const otherUser = 12345;
+
+const filter = (action: "kill" | "errno", calls: string): string => `python3 -c '${filterScript}' ${action} '${calls}'`;
+const canFilter = spawnSync("sh", ["-c", `${inContainer} ${filter("kill", hardened)} true`]).status === 0;
+
+/** Starts a member as root on another user's data directory, with a server log that is due for rotation. */
+async function start(wrapper: string): Promise<{ member: ServerProcess; folder: string; database: string }> {
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  const [command, dataDir, log] = ["start", "data", "etcd.log"].map((name) => join(folder, name));
+  writeFileSync(command, `#!/bin/sh\nexec ${wrapper} '${program("etcd")}' "$@"\n`, { mode: 0o755 });
+  writeFileSync(log, "\n".repeat(1 << 20));
+  mkdirSync(dataDir);
+  chownSync(dataDir, otherUser, otherUser);
+  const args = [
+    `--log-outputs=stderr,${log}`,
+    "--enable-log-rotation",
+    '--log-rotation-config-json={"maxsize":1,"compress":true}',
+    `--quorate-backup-url=${join(folder, "backups")}`,
+  ];
+  const member = await ServerProcess.start({ command, dataDir, args });
+  onTestFinished(() => member.kill());
+  return { member, folder, database: join(dataDir, "member/snap/db") };
+}
+
+test.runIf(canFilter)(
+  "a member rotates its log, backs up, defragments and stops under a filter that kills",
+  async () => {
+    const { member, folder, database } = await start(filter("kill", hardened));
+    const has = (pattern: RegExp): boolean =>
+      member.hasExited || readdirSync(folder, { recursive: true, encoding: "utf8" }).some((name) => pattern.test(name));
+    await eventually("the server log is compressed", () => has(/\.log\.gz$/));
+    await eventually("a base is uploaded", () => has(/^backups.*\.db/));
+    chownSync(database, otherUser, otherUser);
+    expect(await runAsync(program("etcdctl"), [`--endpoints=${member.endpoint}`, "defrag"])).toMatchObject({ code: 0 });
+    expect(await member.stop()).toBe(0);
+  },
+);
+
+test.runIf(canFilter)("a container's filter does not disable the change of owners", async () => {
+  const { database } = await start(`${inContainer} ${filter("errno", "mbind")}`);
+  expect(statSync(database).uid).toBe(otherUser);
+});
+
+test.runIf(canFilter)(
+  "with the manual's settings, Node.js starts and the member changes owners and its priority",
+  async () => {
+    const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
+    const [lines, variable] = /^SystemCallErrorNumber=EPERM\nEnvironment=(.*)$/m.exec(
+      read("docs/reference/process.md"),
+    )!;
+    expect(read("deploy/etcd.service")).toContain(lines);
+    const { member, database } = await start(`env ${variable} ${filter("errno", "pkey_alloc io_uring_setup")}`);
+    expect(statSync(database).uid).toBe(otherUser);
+    if (runSync("nice", ["-n", "-10", "nice"]).stdout === "-10\n") expect(getPriority(member.pid)).toBe(-10);
+  },
+);
