@@ -52,8 +52,34 @@ const commandOf = ({ pid }: ServerProcess): string[] => readFileSync(`/proc/${pi
 onLinux("a member that PATH leads to is listed under its short name and its path, with all arguments", async () => {
   const { pid } = await start("etcd", { PATH: folder });
   const args = readFileSync(`/proc/${pid}/cmdline`, "utf8").replace(/\0+$/, "").split("\0");
-  expect(args.slice(0, 2)).toEqual([`etcd ${join(folder, "etcd")}`, "--name=m"]);
+  expect(args.slice(0, 3)).toEqual(["etcd", join(folder, "etcd"), "--name=m"]);
   expect(args).toContain(`--initial-cluster=m=${servers[0].peerUrl}`);
+});
+
+onLinux.each([
+  { launcher: "bin/etcd", link: "bin", staysInPath: true },
+  { launcher: "bin/npm/etcd", link: "bin", staysInPath: true },
+  { launcher: "bin/npm/etcd", link: "node_modules/.bin", staysInPath: false },
+])("the listed command line of $launcher in $link starts the member again", async ({ launcher, link, staysInPath }) => {
+  const bin = join(folder, link);
+  mkdirSync(bin, { recursive: true });
+  symlinkSync(join(root, launcher), join(bin, "etcd"));
+  rmSync(join(folder, "etcd"));
+  const PATH = `${bin}:${folder}`;
+  let server = await start(join(bin, "etcd"), { PATH });
+  const listed = (): string[] => readFileSync(`/proc/${server.pid}/cmdline`, "utf8").split("\0").slice(0, -1);
+  const asInPs = (): string[] => listed().join(" ").trim().split(" ");
+  const restart = async ([command, ...flags]: string[]): Promise<void> => {
+    await server.stop();
+    const { port, peerUrl } = server;
+    server = ServerProcess.spawn({ command, flags, env: { PATH: staysInPath ? PATH : folder }, port, peerUrl });
+    servers.push(server);
+    await server.ready();
+  };
+  const first = asInPs();
+  await restart(first);
+  expect(asInPs()).toEqual(first);
+  await restart([...listed(), "--force-new-cluster"]);
 });
 
 onLinux("a systemd unit's member is listed with its path, although that is in PATH", async () => {

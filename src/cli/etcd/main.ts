@@ -12,6 +12,7 @@ import {
   raiseEventLoopPriority,
   createNodePlatform,
   createStderrLogger,
+  dropListedPath,
   failpointsOfProcess,
   showAsProgram,
 } from "../../platform/node/index.ts";
@@ -275,5 +276,6 @@ async function run(args: readonly string[]): Promise<void> {
 }
 
 export function main(): void {
+  dropListedPath();
   void run(process.argv.slice(2));
 }

@@ -37,6 +37,11 @@ export function parseArguments(args: readonly string[]): ParsedArguments {
       index++;
       break;
     }
+    // The padding of a member's /proc/PID/cmdline. A single empty argument, as from an unset variable, remains an error.
+    if (argument === "" && args[index + 1] === "") {
+      while (args[index] === "") index++;
+      continue;
+    }
     if (argument.length < 2 || !argument.startsWith("-")) break;
     index++;
     const body = argument.replace(/^--?/, "");

@@ -12,7 +12,7 @@ import { readUserBytes } from "./user-file.ts";
 
 export { failpointsOfProcess } from "./failpoints.ts";
 export { raiseEventLoopPriority } from "./priority.ts";
-export { showAsProgram } from "./program-name.ts";
+export { dropListedPath, showAsProgram } from "./program-name.ts";
 export { ProcessHold } from "./process-hold.ts";
 export { createStderrLogger } from "./stderr-logger.ts";
 

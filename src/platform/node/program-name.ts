@@ -3,7 +3,7 @@
  * match /proc/PID/comm; `pidof` and security scanners split /proc/PID/cmdline at its NUL bytes.
  */
 import { closeSync, existsSync, openSync, readFileSync, readSync, writeFileSync, writeSync } from "node:fs";
-import { basename, delimiter, resolve } from "node:path";
+import { basename, delimiter, isAbsolute, resolve } from "node:path";
 import { isSea } from "node:sea";
 
 /** `arg_start` is field 48 in proc_pid_stat(5); the fields after the command name begin with field 3. */
@@ -18,7 +18,7 @@ export function showAsProgram(): void {
     if (!isSea()) removeInterpreter(name);
   } catch {
     // Some sandboxes deny /proc/self/mem. A title cannot contain NUL bytes, but is enough for `ps` and `pidof`.
-    process.title = [commandName(program, name), ...args].join(" ");
+    process.title = [...commandWords(program, name), ...args].join(" ");
   }
   try {
     // Single executables need this too: Node.js 24 names its thread "MainThread".
@@ -28,19 +28,27 @@ export function showAsProgram(): void {
   }
 }
 
+/** Accepts the listed form `etcd /PATH/etcd ARGUMENTS`; see {@link commandWords}. Call it before reading `process.argv`. */
+export function dropListedPath(): void {
+  const first = process.argv.at(2) ?? "";
+  if (isAbsolute(first) && basename(first) === "etcd") process.argv.splice(2, 1);
+}
+
 /**
- * The first argument. The kernel passes an interpreter only the script's path, so `etcd` cannot be told from the full path that
+ * The words before the arguments. The kernel passes an interpreter only the script's path, so `etcd` cannot be told from the full path that
  * a search of PATH finds. In that case both are shown, so that `pgrep -f` matches `^etcd` as well as the path.
  */
-function commandName(script: string, name: string): string {
-  if (basename(script) !== name) return name;
+function commandWords(script: string, name: string): string[] {
+  if (basename(script) !== name) return [name];
+  // Only the server accepts both words, and only npm's own children have node_modules/.bin in PATH.
+  if (name !== "etcd" || !isAbsolute(script) || script.includes("/node_modules/.bin/")) return [script];
   const found = process.env["PATH"]
     ?.split(delimiter)
     .map((folder) => resolve(folder, name))
     .find((path) => existsSync(path));
   // The name takes the place of the interpreter's, and the arguments have no other space to grow.
   const fits = Buffer.byteLength(name) <= Buffer.byteLength(process.argv0);
-  return fits && found === resolve(script) && !parentUsesPath(script) ? `${name} ${script}` : script;
+  return fits && found === resolve(script) && !parentUsesPath(script) ? [name, script] : [script];
 }
 
 /** systemd units name full paths. `sudo`, `timeout` and `sh -c` have the command among their own arguments. */
@@ -64,10 +72,12 @@ function parentUsesPath(script: string): boolean {
 /** Overwrites the memory that the kernel serves as /proc/PID/cmdline. Node.js works on a copy of it. */
 function removeInterpreter(name: string): void {
   const original = readFileSync("/proc/self/cmdline", "latin1");
-  const [script, ...args] = original.split("\0").slice(1 + process.execArgv.length, -1);
+  const [script, ...given] = original.split("\0").slice(1 + process.execArgv.length, -1);
+  // Without a path that `dropListedPath` removed.
+  const args = given.slice(given.length - (process.argv.length - 2));
   // The size is fixed, and the kernel ignores the separators unless the last byte is NUL.
   const replacement = Buffer.alloc(original.length);
-  replacement.write([commandName(script, name), ...args].join("\0"), 0, original.length - 1, "latin1");
+  replacement.write([...commandWords(script, name), ...args].join("\0"), 0, original.length - 1, "latin1");
   const stat = readFileSync("/proc/self/stat", "latin1");
   const address = Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[argStartIndex]);
   if (!Number.isSafeInteger(address) || address === 0) throw new Error("the address of the arguments is unknown");
