@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from "node:child_process";
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { parse } from "yaml";
 import { parseArguments } from "../src/embed/settings/parse.ts";
 import { quorateVersion } from "../src/embed/version.ts";
@@ -126,6 +126,26 @@ test("the unit starts the program with what it reads", () => {
   const names = [...variables.matchAll(/ETCD_(\w+)=/g)].map(([, name]) => name.toLowerCase().replaceAll("_", "-"));
   for (const name of names) parseArguments([`--${name}=x`]);
   expect(names).toEqual(["data-dir", "name"]);
+});
+
+test.each<{ name: string; data: string[]; env?: Record<string, string>; dropIn?: string; error?: string }>([
+  { name: "a new machine", data: [] },
+  { name: "Debian's data", data: ["default"], error: "/default has data" },
+  { name: "Fedora's data", data: ["default.etcd"], error: "/default.etcd has data" },
+  { name: "Debian's flags", data: [], env: { DAEMON_ARGS: "--config-file /etc/etcd.yml" }, error: "DAEMON_ARGS" },
+  { name: "its own data and a package's", data: [".", "default"], env: { DAEMON_ARGS: "--debug" } },
+  { name: "a configuration file", data: ["default"], env: { ETCD_CONFIG_FILE: "/etc/etcd.yml" } },
+  { name: "a drop-in's command", data: ["default"], dropIn: "ExecStart=\nExecStart=etcd --config-file /etc/etcd.yml" },
+])("the unit's check for an existing member, with $name", ({ data, env, dropIn = "", error }) => {
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  for (const name of data) mkdirSync(join(folder, name, "member"), { recursive: true });
+  writeFileSync(join(folder, "override.conf"), `[Service]\n${dropIn}\n`);
+  const unit = file("deploy/etcd.service").replaceAll("\\\n", " ").replace("/etc/systemd/system/%n.d", folder);
+  const script = /^ExecStartPre=\/bin\/sh -c '(.*)'$/m.exec(unit)?.[1] ?? "";
+  const { code, stderr } = runSync("sh", ["-c", script], { env: { ETCD_DATA_DIR: folder, ...env } });
+  expect(code, stderr).toBe(error === undefined ? 0 : 1);
+  expect(stderr).toContain(error ?? "");
 });
 
 test.skipIf(!hasSystemd)("systemd finds nothing wrong with the unit (skipped without systemd-analyze)", () => {
