@@ -1,11 +1,11 @@
 /** Members under the seccomp filters of hardened systemd units and of containers. Needs root, python3 and libseccomp. */
 import { spawnSync } from "node:child_process";
-import { chownSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { chownSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { program, removeFolder, runAsync, runSync, ServerProcess, temporaryFolder } from "../support/process.ts";
+import { program, removeFolder, runAsync, ServerProcess, temporaryFolder } from "../support/process.ts";
 
 /** Arguments: the action, the denied calls, and the command. */
 const filterScript = `
@@ -51,7 +51,7 @@ async function start(wrapper: string): Promise<{ member: ServerProcess; folder: 
 test.runIf(canFilter)(
   "a member rotates its log, backs up, defragments and stops under a filter that kills",
   async () => {
-    const { member, folder, database } = await start(filter("kill", hardened));
+    const { member, folder, database } = await start(`nice -n -10 ${filter("kill", hardened)}`);
     const has = (pattern: RegExp): boolean =>
       member.hasExited || readdirSync(folder, { recursive: true, encoding: "utf8" }).some((name) => pattern.test(name));
     await eventually("the server log is compressed", () => has(/\.log\.gz$/));
@@ -68,15 +68,11 @@ test.runIf(canFilter)("a container's filter does not disable the change of owner
 });
 
 test.runIf(canFilter)(
-  "with the manual's settings, Node.js starts and the member changes owners and its priority",
+  "a unit's filter that returns errors allows Node.js, and the change of owners and priorities",
   async () => {
-    const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
-    const [lines, variable] = /^SystemCallErrorNumber=EPERM\nEnvironment=(.*)$/m.exec(
-      read("docs/reference/process.md"),
-    )!;
-    expect(read("deploy/etcd.service")).toContain(lines);
-    const { member, database } = await start(`env ${variable} ${filter("errno", "pkey_alloc io_uring_setup")}`);
+    const { member, database } = await start(`nice -n -10 ${filter("errno", "pkey_alloc io_uring_setup")}`);
     expect(statSync(database).uid).toBe(otherUser);
-    if (runSync("nice", ["-n", "-10", "nice"]).stdout === "-10\n") expect(getPriority(member.pid)).toBe(-10);
+    const priorities = readdirSync(`/proc/${member.pid}/task`).map((thread) => getPriority(Number(thread)));
+    if (getPriority(member.pid) < 0) expect(priorities).toContain(0);
   },
 );

@@ -192,7 +192,7 @@ async function fsync(path: string): Promise<void> {
 
 /** Only root can change a file's owner. Logging continues if this fails. */
 async function copyOwner({ uid, gid }: { readonly uid: number; readonly gid: number }, path: string): Promise<void> {
-  if (!filterMayKill()) await lchown(path, uid, gid).catch(() => undefined);
+  if (!filterMayKill("chown")) await lchown(path, uid, gid).catch(() => undefined);
 }
 
 function exists(path: string): Promise<boolean> {

@@ -168,7 +168,7 @@ export class NodeFile implements DiskFile {
       const own = await fstat(this.#descriptor);
       if (own.uid === uid && own.gid === gid && own.mode === mode) return;
       await fchmod(this.#descriptor, mode & 0o777).catch(unlessDenied);
-      if (!filterMayKill()) {
+      if (!filterMayKill("chown")) {
         // A user who cannot change the owner may still change the group.
         await fchown(this.#descriptor, uid, gid)
           .catch(() => fchown(this.#descriptor, own.uid, gid))

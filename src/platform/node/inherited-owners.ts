@@ -2,7 +2,7 @@
 import * as fs from "node:fs";
 import { resolve, sep } from "node:path";
 import { blocking, hasCode } from "./disk-calls.ts";
-import { filterMayKill } from "./system-call-filter.ts";
+import { filterMayKill, probeFilter } from "./system-call-filter.ts";
 
 export interface Owner {
   readonly uid: number;
@@ -14,10 +14,11 @@ export class InheritedOwners {
 
   /** @returns a function that removes the rule. */
   add(model: string, roots: readonly string[]): () => void {
-    if (process.geteuid?.() !== 0 || filterMayKill()) return () => undefined;
+    if (process.geteuid?.() !== 0) return () => undefined;
     const { uid, gid } = blocking(model, () => fs.statSync(model));
     const rule = { owner: { uid, gid }, roots: roots.map((root) => resolve(root) + sep) };
-    if (uid !== 0) this.#rules.add(rule);
+    if (uid !== 0) probeFilter("chown");
+    if (uid !== 0 && !filterMayKill("chown")) this.#rules.add(rule);
     return () => void this.#rules.delete(rule);
   }
 

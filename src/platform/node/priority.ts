@@ -5,7 +5,7 @@
  */
 import { readdirSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
-import { filterMayKill } from "./system-call-filter.ts";
+import { filterMayKill, probeFilter } from "./system-call-filter.ts";
 
 const EVENT_LOOP_PRIORITY = -10;
 const OTHER_THREADS_PRIORITY = 0;
@@ -17,6 +17,8 @@ export function raiseEventLoopPriority(): void {
   const current = getPriority();
   // Respect a priority that the operator lowered with `nice`.
   if (current > 0) return;
+  // Other threads and the backup processes would inherit a raised priority.
+  if (current < 0) probeFilter("setpriority");
   const others = otherThreads();
   if (current === 0 && !trySetPriority(0, EVENT_LOOP_PRIORITY)) return;
   for (const id of others) trySetPriority(id, OTHER_THREADS_PRIORITY);
@@ -35,7 +37,7 @@ function otherThreads(): number[] {
 
 /** @returns false if that is not permitted or the thread has exited. */
 export function trySetPriority(thread: number, priority: number): boolean {
-  if (filterMayKill()) return false;
+  if (filterMayKill("setpriority")) return false;
   try {
     setPriority(thread, priority);
     return true;
