@@ -2,6 +2,7 @@
 import type { Client } from "../../client/tools/client.ts";
 import { ClientError, isClientError } from "../../client/client-error.ts";
 import { methods } from "../../client/methods.ts";
+import { type RangeScan, scanRange } from "../../client/tools/range-scan.ts";
 import { Watches } from "../../client/tools/watches.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { Code, reasons } from "../../wire/errors.ts";
@@ -9,7 +10,8 @@ import type { WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { Event_EventType, type KeyValue } from "../../wire/gen/mvccpb/kv.ts";
 import type { Change, History, KeyRange, ReadOptions } from "./history.ts";
 
-const pageKeys = 200n;
+const valuesPerPage = 200;
+const keysPerPage = 10_000;
 /** A member ignores a progress request until the watcher has caught up, so the request is repeated. */
 const progressIntervalMs = 50;
 /** A member sends nothing while it scans history that holds no matching event. */
@@ -52,8 +54,8 @@ export class ClusterHistory implements History {
   }
 
   async *read(range: KeyRange, revision: bigint, options: ReadOptions = {}): AsyncIterable<KeyValue> {
-    const { filter, keysOnly = false } = options;
-    if (filter === undefined) return yield* this.#pages(range, revision, keysOnly);
+    const { filter, keysOnly = false, keysWanted } = options;
+    if (filter === undefined) return yield* this.#pages(range, revision, keysOnly, keysWanted);
     // Lists the keys, and reads the values of each run of selected keys as one range.
     let runStart: Uint8Array | undefined;
     for await (const kv of this.#pages(range, revision, true)) {
@@ -68,16 +70,21 @@ export class ClusterHistory implements History {
     if (runStart !== undefined) yield* this.#pages({ key: runStart, rangeEnd: range.rangeEnd }, revision, false);
   }
 
-  async *#pages({ key, rangeEnd }: KeyRange, revision: bigint, keysOnly: boolean): AsyncIterable<KeyValue> {
-    for (let start = key; ;) {
-      const request = { key: start, rangeEnd, revision, keysOnly, limit: keysOnly ? 50n * pageKeys : pageKeys };
-      const { kvs, more } = await this.#client.call(methods.range, request, { timeoutMs: this.#timeoutMs });
-      yield* kvs;
-      if (!more) return;
-      start = Buffer.concat([kvs[kvs.length - 1].key, Uint8Array.of(0)]);
-    }
+  async *#pages(
+    { key, rangeEnd }: KeyRange,
+    revision: bigint,
+    keysOnly: boolean,
+    keysWanted = Infinity,
+  ): AsyncIterable<KeyValue> {
+    const scan: RangeScan = {
+      read: (request) =>
+        this.#client.call(methods.range, { ...request, revision, keysOnly }, { timeoutMs: this.#timeoutMs }),
+      pageKeys: Math.min(keysOnly ? keysPerPage : valuesPerPage, keysWanted),
+    };
+    for await (const { kvs } of scanRange(scan, key, rangeEnd)) yield* kvs;
   }
 
+  /** Upstream etcd decodes the history of all keys from `after` to its current revision for this, and applies no write meanwhile. */
   async replay(range: KeyRange, after: bigint, until: bigint, visit: (change: Change) => void): Promise<void> {
     if (after >= until) return;
     await watchUntil(this.#client, { ...range, startRevision: after + 1n }, this.#timeoutMs, (response) => {

@@ -20,6 +20,8 @@ export interface ReadOptions {
   readonly filter?: ((key: Uint8Array) => boolean) | undefined;
   /** Values may be left empty. */
   readonly keysOnly?: boolean;
+  /** The caller stops after this many keys, so no more need to be fetched. */
+  readonly keysWanted?: number;
 }
 
 export interface History {

@@ -39,7 +39,7 @@ async function print(history: History, range: KeyRange, { args, flags, terminal 
   const limit = Number(flags.integer("limit")) || Infinity;
   let count = 0;
   let more = false;
-  for await (const kv of history.read(range, revision, { keysOnly })) {
+  for await (const kv of history.read(range, revision, { keysOnly, keysWanted: limit + 1 })) {
     if ((more = count >= limit)) break;
     const view = keysOnly ? undefined : viewValue(kv, viewOptions(flags));
     if (isJson) {

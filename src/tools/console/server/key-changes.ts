@@ -1,8 +1,11 @@
 /** Long polling for live updates. A call holds one watch, and ends it at the first event. */
+import { messageOf } from "../../../base/errors.ts";
 import { Watches } from "../../../client/tools/watches.ts";
 import type { Timer } from "../../../platform/clock.ts";
+import { reasons } from "../../../wire/errors.ts";
 import type { ByteString } from "../api.ts";
-import { prefixRange, rangeFields } from "./byte-string.ts";
+import { ApiError } from "./api-error.ts";
+import { type KeyRange, prefixRange, rangeFields } from "./byte-string.ts";
 import { ReadableKeys } from "./readable-keys.ts";
 import type { Reader } from "./reader.ts";
 
@@ -17,19 +20,25 @@ export async function awaitChange(
   { prefix, revision }: { readonly prefix: ByteString; readonly revision: number },
   user: string | undefined,
 ): Promise<void> {
-  const { client, options } = reader;
-  const { ranges } = await ReadableKeys.open(reader, prefixRange(prefix), user);
+  await ReadableKeys.use(reader, prefixRange(prefix), user, ({ ranges }) => watchOnce(reader, ranges, revision));
+}
+
+/** @throws {ApiError} if the user may not read one of the ranges. */
+async function watchOnce({ client, options }: Reader, ranges: readonly KeyRange[], revision: number): Promise<void> {
   if (options.signal.aborted) return;
   const watches = new Watches(client, { endsWithoutLeader: true });
   let timer: Timer | undefined;
   try {
-    await new Promise<void>((resolve) => {
+    await new Promise<void>((resolve, reject) => {
+      const denied = reasons.permissionDenied.message;
+      const closed = (error: unknown): void =>
+        messageOf(error).includes(denied) ? reject(new ApiError("not-permitted", denied)) : resolve();
       timer = client.channel.clock.setTimer(() => resolve(), pollMs);
       options.signal.addEventListener("abort", () => resolve(), { once: true });
       for (const range of ranges) {
         watches.watch(
           { ...rangeFields(range), startRevision: BigInt(revision + 1) },
-          { response: () => resolve(), closed: () => resolve() },
+          { response: ({ canceled }) => (canceled ? undefined : resolve()), closed },
         );
       }
     });

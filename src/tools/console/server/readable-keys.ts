@@ -1,64 +1,74 @@
 /** The keys of a range that the console's user may read. etcd rejects a range unless all of it is permitted. */
 import { methods } from "../../../client/methods.ts";
+import {
+  atOneRevision,
+  type RangeScan,
+  type ScannedPage,
+  scanRange,
+  type SendRange,
+} from "../../../client/tools/range-scan.ts";
 import { Permission_Type } from "../../../wire/gen/authpb/auth.ts";
-import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
 import { apiErrorOf } from "./api-error.ts";
 import { intersect, type KeyRange, mergeRanges, rangeFields, rangeOf, toByteString } from "./byte-string.ts";
 import type { Reader } from "./reader.ts";
 
-export interface Batch {
-  /** Without values. */
-  readonly kvs: readonly KeyValue[];
-  readonly hasMore: boolean;
-}
-
 export class ReadableKeys {
-  readonly #reader: Reader;
+  readonly #send: SendRange;
   /** Sorted and disjoint. */
   readonly ranges: readonly KeyRange[];
   readonly isFiltered: boolean;
-  total = 0;
+  /** The counts that responses have included, by `idOf` their range. Counting again would walk the member's key index again. */
+  readonly #counts = new Map<string, number>();
 
   private constructor(reader: Reader, ranges: readonly KeyRange[], isFiltered: boolean) {
-    this.#reader = reader;
+    this.#send = atOneRevision((request) => reader.range(request));
     this.ranges = ranges;
     this.isFiltered = isFiltered;
   }
 
-  /** @throws {ClientError} "permission denied" when the user may read no part of `range`. */
-  static async open(reader: Reader, range: KeyRange, user: string | undefined): Promise<ReadableKeys> {
-    let keys = new ReadableKeys(reader, [range], false);
+  /**
+   * Calls `use` with the whole range and, if that is denied, with its permitted parts.
+   *
+   * @throws {ClientError} "permission denied" when the user may read no part of `range`.
+   */
+  static async use<Result>(
+    reader: Reader,
+    range: KeyRange,
+    user: string | undefined,
+    use: (keys: ReadableKeys) => Promise<Result>,
+  ): Promise<Result> {
     try {
-      keys.total = await keys.count(range);
+      return await use(new ReadableKeys(reader, [range], false));
     } catch (error) {
       if (user === undefined || apiErrorOf(error).kind !== "not-permitted") throw error;
-      keys = new ReadableKeys(reader, intersect(await grantedRanges(reader, user), range), true);
-      if (keys.ranges.length === 0) throw error;
-      keys.total = await keys.count(range);
+      const ranges = intersect(await grantedRanges(reader, user), range);
+      if (ranges.length === 0) throw error;
+      return use(new ReadableKeys(reader, ranges, true));
     }
-    return keys;
   }
 
   async count(window: KeyRange): Promise<number> {
     let count = 0;
-    for (const range of intersect(this.ranges, window)) {
-      count += Number((await this.#reader.range({ ...rangeFields(range), countOnly: true })).count);
+    for (const range of intersect(this.ranges, window).map(rangeFields)) {
+      count += this.#counts.get(idOf(range)) ?? Number((await this.#send({ ...range, countOnly: true })).count);
     }
     return count;
   }
 
-  /** The first `limit` keys of `window`. */
-  async read(window: KeyRange, limit: number): Promise<Batch> {
-    const kvs: KeyValue[] = [];
-    for (const range of intersect(this.ranges, window)) {
-      if (kvs.length === limit) return { kvs, hasMore: true };
-      const request = { ...rangeFields(range), keysOnly: true, limit: BigInt(limit - kvs.length) };
-      const response = await this.#reader.range(request);
-      kvs.push(...response.kvs);
-      if (response.more) return { kvs, hasMore: true };
-    }
-    return { kvs, hasMore: false };
+  /** The keys of `window`, without values. A folder that spans several of `ranges` appears in several pages. */
+  async *scan(window: KeyRange, options: Omit<RangeScan, "read">): AsyncIterable<ScannedPage> {
+    const read: RangeScan["read"] = async (request) => {
+      const response = await this.#send({ ...request, keysOnly: true });
+      this.#counts.set(idOf(request), Number(response.count));
+      return response;
+    };
+    for (const { key, rangeEnd } of intersect(this.ranges, window).map(rangeFields))
+      yield* scanRange({ ...options, read }, key, rangeEnd);
   }
+}
+
+function idOf({ key, rangeEnd }: ReturnType<typeof rangeFields>): string {
+  return JSON.stringify([key, rangeEnd].map(toByteString));
 }
 
 /** Every user may read their own account and roles. */

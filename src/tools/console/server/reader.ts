@@ -1,4 +1,5 @@
 /** Range requests of one API call: linearizable while the cluster has a quorum, and serializable otherwise. */
+import { emptyBytes } from "../../../base/bytes.ts";
 import type { Client, Fields } from "../../../client/tools/client.ts";
 import { methods } from "../../../client/methods.ts";
 import type { RangeRequest, RangeResponse } from "../../../wire/gen/etcdserverpb/rpc.ts";
@@ -27,6 +28,9 @@ export class Reader {
 
   /** @throws {ClientError} */
   async range(request: Fields<RangeRequest>): Promise<RangeResponse> {
+    // Only a single key tests the quorum. A large range may be slow with a quorum too, and would then be sent twice.
+    if (this.revision === 0 && request.rangeEnd?.length)
+      await this.range({ ...request, rangeEnd: emptyBytes, countOnly: true });
     const response = await (this.revision === 0 ? this.#first(request) : this.#send(request));
     this.revision ||= Number(response.header?.revision);
     return response;
