@@ -27,13 +27,15 @@ export class KubernetesDetector {
     this.isDetected ||= compaction?.count === 1n;
     const nowMs = this.#connections.access.clock.monotonic();
     if (this.isDetected || compaction === undefined || nowMs < this.#nextRangeMs) return;
+    // Also after a timeout: the member finishes its walk regardless.
+    this.#nextRangeMs = nowMs + rangeIntervalMs;
     // An API server whose compaction is disabled never writes that key. Its --etcd-prefix is /registry by default.
-    const [registry, first] = await Promise.all([
-      read("/registry/", { rangeEnd: Buffer.from("/registry0"), limit: 1n, keysOnly: true }),
-      read("/", { rangeEnd: Buffer.from("0"), limit: 1n }),
-    ]);
-    if (registry !== undefined) this.#nextRangeMs = nowMs + rangeIntervalMs;
-    const hasObject = first?.kvs.some(({ value }) => objectStateOf(value) !== undefined) === true;
-    this.isDetected ||= hasObject || (registry?.kvs.length ?? 0) > 0;
+    for (const folder of ["/registry/namespaces", "/registry"]) {
+      const response = await read(`${folder}/`, { rangeEnd: Buffer.from(`${folder}0`), countOnly: true });
+      this.isDetected ||= (response?.count ?? 0n) > 0n;
+      if (this.isDetected || response === undefined) return;
+    }
+    const first = await read("/", { rangeEnd: Buffer.from("0"), limit: 1n });
+    this.isDetected ||= first?.kvs.some(({ value }) => objectStateOf(value) !== undefined) === true;
   }
 }

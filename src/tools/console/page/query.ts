@@ -3,6 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { type RequestError, requestErrorOf } from "./client.ts";
 
 const retryMs = 2_000;
+const costlyRetryMaxMs = 30_000;
 
 export interface Query<Data> {
   /** Undefined while loading. Kept after a transient error. */
@@ -15,6 +16,8 @@ export interface QueryOptions<Data> {
   readonly refresh?: number | ((data: Data, signal: AbortSignal) => Promise<void>) | undefined;
   /** Changing it reloads the data while the current data stays on the screen. */
   readonly generation?: unknown;
+  /** Doubles the delay after each failure: an upstream member keeps working on a request that has timed out. */
+  readonly isCostly?: boolean;
 }
 
 /**
@@ -24,7 +27,7 @@ export interface QueryOptions<Data> {
 export function useQuery<Data>(
   identity: unknown,
   load: (signal: AbortSignal, show: (partial: Data) => void) => Promise<Data>,
-  { refresh, generation }: QueryOptions<Data> = {},
+  { refresh, generation, isCostly = false }: QueryOptions<Data> = {},
 ): Query<Data> {
   const id = JSON.stringify(identity);
   const [state, setState] = useState<Query<Data> & { id: string; isComplete: boolean }>();
@@ -40,11 +43,13 @@ export function useQuery<Data>(
         !isComplete && old?.id === id && old.isComplete ? old : { id, data, error: undefined, isComplete },
       );
     };
+    let delayMs = retryMs;
     /** @returns whether to load again. */
     const step = async (): Promise<boolean> => {
       try {
         const data = await load(signal, show);
         show(data, true);
+        delayMs = retryMs;
         if (refresh === undefined) return false;
         await (typeof refresh === "number" ? pause(refresh) : refresh(data, signal));
       } catch (thrown) {
@@ -58,7 +63,8 @@ export function useQuery<Data>(
           isComplete: false,
         }));
         if (!isTransient && refresh === undefined) return false;
-        await pause(retryMs);
+        await pause(delayMs);
+        if (isCostly && error.kind === "unreachable") delayMs = Math.min(2 * delayMs, costlyRetryMaxMs);
       }
       return !signal.aborted;
     };

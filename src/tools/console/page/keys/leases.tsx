@@ -5,11 +5,13 @@ import { Bar } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Loaded, State } from "../components/states.tsx";
 import { counted, duration } from "../format.ts";
-import { useQuery } from "../query.ts";
+import { pause, useQuery } from "../query.ts";
 import { keyLink, link } from "../route.ts";
 import { List, Pager, usePages } from "./list.tsx";
 
 const refreshMs = 3_000;
+/** A member lists and sorts all its leases for each page. */
+const refreshMsPerLease = 0.5;
 
 export function leaseLink(id: string): string {
   return link("keys", { view: "leases", lease: id });
@@ -22,7 +24,8 @@ export function timeLeft({ secondsLeft }: Lease): string {
 export function LeaseList({ selected, isLive }: { selected: string; isLive: boolean }) {
   const pages = usePages("leases");
   const query = useQuery(pages.from, (signal) => call("leases", { from: pages.from }, signal), {
-    refresh: isLive ? refreshMs : undefined,
+    refresh: isLive ? ({ total }) => pause(Math.max(refreshMs, total * refreshMsPerLease)) : undefined,
+    isCostly: true,
     generation: isLive,
   });
   const itemOf = (lease: Lease) => ({

@@ -10,6 +10,8 @@ const callsPerPage = 12;
 const refreshMinMs = 1_000;
 /** Live updates keep the cluster busy for at most a tenth of the time. */
 const refreshFactor = 10;
+/** An upstream member applies no write while it counts keys. This keeps that near 1 % of the time. */
+const refreshMsPerKey = 0.05;
 
 export interface Freshness {
   readonly isLive: boolean;
@@ -39,11 +41,11 @@ export function useListing(request: Omit<ListRequest, "limit">, { isLive, writes
     loadMs.current = performance.now() - start;
     return { ...page, isLoading: false };
   };
-  const awaitChange = async ({ revision, isStale }: Page, signal: AbortSignal): Promise<void> => {
-    const earliest = pause(Math.max(refreshMinMs, loadMs.current * refreshFactor));
+  const awaitChange = async ({ revision, isStale, total }: Page, signal: AbortSignal): Promise<void> => {
+    const earliest = pause(Math.max(refreshMinMs, loadMs.current * refreshFactor, total * refreshMsPerKey));
     if (!isStale) await call("change", { prefix: request.prefix, revision }, signal);
     await earliest;
   };
   const refresh = isLive && request.contains === "" ? awaitChange : undefined;
-  return useQuery(request, load, { refresh, generation: `${isLive} ${writes}` });
+  return useQuery(request, load, { refresh, generation: `${isLive} ${writes}`, isCostly: true });
 }

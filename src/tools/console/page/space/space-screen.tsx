@@ -24,6 +24,7 @@ export function SpaceScreen() {
   const [endpoint, setEndpoint] = useState<string>();
   const query = useQuery("space", async (signal) => ({ ...(await call("space", {}, signal)), at: Date.now() }), {
     generation: loads,
+    isCostly: true,
   });
   const members = query.data?.members ?? [];
   const member =
