@@ -138,6 +138,8 @@ export interface History {
   /** Newest first. A deletion has version 0. */
   readonly versions: readonly { readonly revision: number; readonly version: number; readonly bytes: number }[];
   readonly hasMore: boolean;
+  /** Set if the search for an earlier deletion stopped at its limit. As `before`, it continues the search. */
+  readonly unsearchedBefore?: number | undefined;
   readonly compactRevision: number;
 }
 

@@ -2,8 +2,9 @@
 import { emptyBytes } from "../../base/bytes.ts";
 import type { Client } from "../../client/tools/client.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
-import { ClusterHistory } from "./cluster-history.ts";
+import { ClusterHistory, isCompacted } from "./cluster-history.ts";
 import { type Archive, type History, historyBefore, ownedKeyValue } from "./history.ts";
+import { lastPresence, replaysWithoutBlocking } from "./key-presence.ts";
 
 export interface KeyVersion {
   readonly revision: bigint;
@@ -16,6 +17,8 @@ export interface KeyHistory {
   readonly versions: KeyVersion[];
   /** Whether the limit left out older versions. */
   readonly more: boolean;
+  /** Set if `lookupsMax` ended the search: the `before` that continues it. */
+  readonly next?: bigint | undefined;
   /** 0 if the cluster was never compacted. */
   readonly compactRevision: bigint;
   /** The cluster's current revision. */
@@ -27,28 +30,60 @@ export interface KeyHistoryOptions {
   readonly timeoutMs: number;
   /** Returns only versions with a lower revision. */
   readonly before?: bigint | undefined;
+  /** On upstream etcd, ends the search after this many revisions in a row at which the key was absent. Default: no limit. */
+  readonly lookupsMax?: bigint;
+  readonly signal?: AbortSignal;
 }
+
+/** A compaction may overtake a search, which then restarts on the remaining history. */
+const attemptsMax = 3;
 
 /** @throws {ClientError} */
 export async function readKeyHistory(client: Client, key: Uint8Array, options: KeyHistoryOptions): Promise<KeyHistory> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await searchVersions(client, key, options);
+    } catch (error) {
+      if (attempt === attemptsMax || !isCompacted(error)) throw error;
+    }
+  }
+}
+
+async function searchVersions(client: Client, key: Uint8Array, options: KeyHistoryOptions): Promise<KeyHistory> {
   const history = await ClusterHistory.open(client, key, options.timeoutMs);
-  const { limit, before = history.newest + 1n } = options;
+  const { limit, before = history.newest + 1n, lookupsMax = history.newest, ...callOptions } = options;
   const versions: KeyVersion[] = [];
   let revision = before <= history.newest ? before - 1n : history.newest;
-  // While the key exists, each version costs one Range. Only a replay finds what preceded a deletion.
+  let mayReplay: boolean | undefined;
+  let next: bigint | undefined;
+  // While the key exists, each version costs one Range. What preceded its absence needs a replay or a search.
   while (versions.length <= limit && revision >= history.oldest) {
     const kv = await valueAt(history, key, revision);
-    if (kv === undefined) {
+    if (kv !== undefined) {
+      versions.push({ revision: kv.modRevision, kv });
+      revision = kv.modRevision - 1n;
+      continue;
+    }
+    mayReplay ??= await replaysWithoutBlocking(client, callOptions);
+    if (mayReplay) {
       versions.push(...(await replayVersions(history, key, revision, limit + 1 - versions.length)));
       break;
     }
-    versions.push({ revision: kv.modRevision, kv });
-    revision = kv.modRevision - 1n;
+    const first = revision - lookupsMax > history.oldest ? revision - lookupsMax : history.oldest;
+    const present = await lastPresence(client, key, { first, last: revision - 1n }, callOptions);
+    if (present === undefined) {
+      // The key may have been deleted at `first`, so the next search includes that revision.
+      if (first > history.oldest) next = first + 1n;
+      break;
+    }
+    versions.push({ revision: present + 1n, kv: undefined });
+    revision = present;
   }
   const { compactRevision, newest } = history;
   return {
     versions: versions.slice(0, limit),
     more: versions.length > limit,
+    next,
     compactRevision,
     revision: newest,
   };
@@ -64,7 +99,7 @@ async function replayVersions(history: History, key: Uint8Array, until: bigint, 
   return versions.reverse();
 }
 
-async function valueAt(history: History, key: Uint8Array, revision: bigint): Promise<KeyValue | undefined> {
+export async function valueAt(history: History, key: Uint8Array, revision: bigint): Promise<KeyValue | undefined> {
   for await (const kv of history.read({ key, rangeEnd: emptyBytes }, revision)) return ownedKeyValue(kv);
   return undefined;
 }

@@ -1,10 +1,11 @@
 /** Reads the chosen version of each key. Only the values of keys that no longer exist are kept. */
 import { humanSize } from "../../base/human-size.ts";
 import type { KeyValue } from "../../wire/gen/mvccpb/kv.ts";
+import { valueAt } from "../history/key-history.ts";
 import { type Choice, historyAt, type Sources } from "./choose-revision.ts";
 import { unrelatedKeys } from "./later-deletions.ts";
 import { inspectObject, type ObjectFacts } from "./object-facts.ts";
-import { keyText, type Scope } from "./scope.ts";
+import { keyBytes, keyText, type Scope } from "./scope.ts";
 import { pinnedUids } from "./uids.ts";
 
 export interface Candidate {
@@ -24,6 +25,8 @@ export interface Candidate {
 /** The plan is held in memory. */
 const valueBytesMax = 2 ** 30;
 const deletedKeysMax = 1_000_000;
+/** Up to this many versions are read from the cluster one by one, because a replay blocks the writes of an upstream member. */
+const singleReadsMax = 10_000;
 const none: ReadonlySet<string> = new Set();
 
 /**
@@ -40,8 +43,8 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
   }
   const candidates = new Map<string, Omit<Candidate, "isUnrelated">>();
   let bytes = 0;
-  const add = ({ key: keyBytes, value, createRevision, modRevision, lease }: KeyValue): void => {
-    const key = keyText(keyBytes);
+  const add = ({ key: storedKey, value, createRevision, modRevision, lease }: KeyValue): void => {
+    const key = keyText(storedKey);
     if (createRevisions.get(key) === createRevision) return;
     const isDeleted = !createRevisions.has(key);
     if (isDeleted) bytes += value.length - (candidates.get(key)?.value?.length ?? 0);
@@ -68,7 +71,7 @@ export async function readCandidates(scope: Scope, choice: Choice, sources: Sour
   return sorted.map((candidate) => ({ ...candidate, isUnrelated: unrelated.has(candidate.key) }));
 }
 
-/** The last visit of each key is with its version at the wanted revision. Each history is read once, whatever the number of keys. */
+/** The last visit of each key is with its version at the wanted revision. Each backup is read once, whatever the number of keys. */
 async function visitVersions(
   { range }: Scope,
   revisions: ReadonlyMap<string, bigint>,
@@ -82,10 +85,17 @@ async function visitVersions(
     const start = rest.findIndex(([, revision]) => revision >= history.oldest);
     const first = rest[start][1];
     const wanted = new Map(rest.slice(start));
+    rest = rest.slice(0, start);
+    if (history === sources.cluster && wanted.size <= singleReadsMax) {
+      for (const [key, revision] of wanted) {
+        const kv = await valueAt(history, keyBytes(key), revision);
+        if (kv !== undefined) visit(kv);
+      }
+      continue;
+    }
     for await (const kv of history.read(range, first, { filter: (key) => wanted.has(keyText(key)) })) visit(kv);
     await history.replay(range, first, last, ({ key, revision, kv }) => {
       if (kv !== undefined && revision <= (wanted.get(keyText(key)) ?? 0n)) visit(kv);
     });
-    rest = rest.slice(0, start);
   }
 }

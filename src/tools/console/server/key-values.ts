@@ -2,7 +2,8 @@
 import { hex16 } from "../../../base/hex.ts";
 import { asBuffer } from "../../../base/bytes.ts";
 import { terminalText } from "../../../base/terminal-text.ts";
-import { type KeyVersion, readKeyHistory } from "../../history/key-history.ts";
+import { ClusterHistory } from "../../history/cluster-history.ts";
+import { readKeyHistory, valueAt } from "../../history/key-history.ts";
 import { type DiffHunk, diffValues } from "../../kubernetes/diff.ts";
 import { hexDump, type StoredValue, type ValueView, viewValue } from "../../kubernetes/view.ts";
 import type { KeyValue } from "../../../wire/gen/mvccpb/kv.ts";
@@ -13,6 +14,7 @@ import { readLease } from "./leases.ts";
 import type { Reader } from "./reader.ts";
 
 const versionsPerPage = 25;
+const lookupsPerPage = 100_000n;
 const textCharactersMax = 2_000_000;
 const rawBytesMax = 64 << 10;
 const diffLinesMax = 5_000;
@@ -92,7 +94,11 @@ export function bytesOfDraft({ encoding, text }: Draft): Uint8Array {
 
 /** @param before - only revisions below it; 0 for the newest versions. */
 export async function readHistory(reader: Reader, key: ByteString, before: number): Promise<History> {
-  const { versions, more, compactRevision } = await findVersions(reader, key, versionsPerPage, before);
+  const page = { limit: versionsPerPage, lookupsMax: lookupsPerPage, before: BigInt(before) || undefined };
+  const { versions, more, next, compactRevision } = await readKeyHistory(reader.client, toBytes(key), {
+    ...page,
+    ...reader.options,
+  });
   return {
     versions: versions.map(({ revision, kv }) => ({
       revision: Number(revision),
@@ -100,6 +106,7 @@ export async function readHistory(reader: Reader, key: ByteString, before: numbe
       bytes: kv?.value.length ?? 0,
     })),
     hasMore: more,
+    unsearchedBefore: next === undefined ? undefined : Number(next),
     compactRevision: Number(compactRevision),
   };
 }
@@ -109,8 +116,7 @@ export async function readDiff(
   reader: Reader,
   { key, revision, ...options }: { key: ByteString; revision: number } & ViewOptions,
 ): Promise<Diff & { isPreviousCompacted: boolean }> {
-  const versions = await versionsFrom(reader, key, revision, 2);
-  const [after, before] = [versions[0].kv, versions.at(1)?.kv];
+  const { before, after } = await changeAt(reader, key, BigInt(revision));
   return { ...diffOf(before, after, options), isPreviousCompacted: before === undefined && after?.version !== 1n };
 }
 
@@ -132,23 +138,27 @@ export async function existingVersion(reader: Reader, key: ByteString, revision:
   // Unlike the history, the current value is also readable without a quorum.
   const current = (await reader.range({ key: toBytes(key) })).kvs.at(0);
   if (current?.modRevision === BigInt(revision)) return current;
-  const [{ kv }] = await versionsFrom(reader, key, revision, 1);
+  const { after: kv } = await changeAt(reader, key, BigInt(revision));
   if (kv === undefined) throw new ApiError("not-found", `The key was deleted at revision ${revision}.`);
   return kv;
 }
 
-/** The version written at `revision`, followed by older ones. @throws {ApiError} if there is none. */
-async function versionsFrom(reader: Reader, key: ByteString, revision: number, limit: number): Promise<KeyVersion[]> {
-  let history = await findVersions(reader, key, limit, revision + 1);
-  const isCompacted = history.compactRevision > revision;
-  // A compaction keeps the version that was current at its revision, however old that version is.
-  if (isCompacted) history = await findVersions(reader, key, limit, Number(history.compactRevision) + 1);
-  if (history.versions.at(0)?.revision === BigInt(revision)) return history.versions;
-  if (isCompacted) throw new ApiError("compacted", `Revision ${revision} of the key has been compacted.`);
+/** The key before and after `revision`; undefined where it is absent or compacted. @throws {ApiError} if it did not change. */
+async function changeAt(
+  { client, options }: Reader,
+  id: ByteString,
+  revision: bigint,
+): Promise<Record<"before" | "after", KeyValue | undefined>> {
+  const key = toBytes(id);
+  const history = await ClusterHistory.open(client, key, options.timeoutMs);
+  const { oldest, newest, compactRevision } = history;
+  if (revision <= newest) {
+    // A compaction keeps the version that was current at its revision, however old that version is.
+    const after = await valueAt(history, key, revision > oldest ? revision : oldest);
+    const before = revision > oldest ? await valueAt(history, key, revision - 1n) : undefined;
+    if (after === undefined ? before !== undefined : after.modRevision === revision) return { before, after };
+  }
+  if (revision < compactRevision)
+    throw new ApiError("compacted", `Revision ${revision} of the key has been compacted.`);
   throw new ApiError("not-found", `The key was not written at revision ${revision}.`);
-}
-
-function findVersions({ client, options }: Reader, key: ByteString, limit: number, before: number) {
-  const page = before === 0 ? {} : { before: BigInt(before) };
-  return readKeyHistory(client, toBytes(key), { limit, timeoutMs: options.timeoutMs, ...page });
 }

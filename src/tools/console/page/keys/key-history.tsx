@@ -29,12 +29,29 @@ export function KeyHistory(props: Props) {
     (signal) => call("history", { key: id, before: Number(pages.from) }, signal),
     {
       generation: modRevision,
+      isCostly: true,
     },
   );
   return (
     <Loaded query={history}>
-      {({ versions, hasMore, compactRevision }) => {
+      {({ versions, hasMore, unsearchedBefore, compactRevision }) => {
         const selected = versions.find(({ revision }) => revision === chosen) ?? versions.at(0);
+        const extent = compactRevision > 0 ? `Compacted at revision ${compactRevision}` : "Never compacted";
+        const pager = (
+          <Pager
+            summary={unsearchedBefore === undefined ? extent : `Searched back to revision ${unsearchedBefore}`}
+            pages={pages}
+            next={(hasMore ? versions.at(-1)?.revision : unsearchedBefore)?.toString()}
+          />
+        );
+        if (selected === undefined && (unsearchedBefore !== undefined || pages.number > 1)) {
+          return (
+            <>
+              <State icon="clock" title="No versions in these revisions" />
+              {pager}
+            </>
+          );
+        }
         if (selected === undefined) {
           return (
             <State icon="clock" title="No versions">
@@ -57,11 +74,7 @@ export function KeyHistory(props: Props) {
               </ul>
               <VersionDiff {...props} version={selected} />
             </div>
-            <Pager
-              summary={compactRevision > 0 ? `Compacted at revision ${compactRevision}` : "Never compacted"}
-              pages={pages}
-              next={hasMore ? String(versions.at(-1)?.revision) : undefined}
-            />
+            {pager}
           </>
         );
       }}
