@@ -4,7 +4,7 @@
  * that have none. The numbers restart if the earlier records are out of reach when a backup is taken, so they are compared
  * only within a series. A member without a quorum may be stale, so its backup is placed before those with higher revisions.
  */
-import { type Backup, parseBackupName } from "./catalog.ts";
+import { type Backup, parseBackupName, retainedBy } from "./catalog.ts";
 
 export interface OrderedBackup extends Backup {
   /** How often the numbers had restarted. */
@@ -34,12 +34,15 @@ export function inCreationOrder(
   let highest = numbered;
   let series = 0;
   const numbers = byTime.map(sequenceOf);
+  // These precede a drop of the revision, and the backups after them have expired.
+  const retained = new Set(backups.flatMap(retainedBy));
   const ordered = byTime.map((backup) => {
     const sequence = sequenceOf(backup);
     const isCurrent = backup.revision <= latest.revision && backup.timeMs <= latest.timeMs;
     const isRestart =
       sequence > 0 &&
       isCurrent &&
+      !retained.has(backup.name) &&
       backup.revision > highest.revision &&
       hasRestarted(numbers, sequence, highest.sequence);
     if (isRestart) series++;

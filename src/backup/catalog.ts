@@ -38,6 +38,8 @@ export interface BackupMetadata {
   readonly unconfirmed?: true;
   /** The members' hashes differed, and no majority has confirmed the source since. */
   readonly disputed?: true;
+  /** The names of the backups that are exempt from the retention; see revision-drop.ts. */
+  readonly retained?: readonly string[];
   /** Of the last entry of a base in a timeline; see repository/segment.ts. */
   readonly fingerprint?: string;
 }
@@ -51,6 +53,11 @@ export interface Backup {
 
 export function isDisputed({ facts }: Pick<Backup, "facts">): boolean {
   return facts?.disputed === true;
+}
+
+export function retainedBy({ facts }: Pick<Backup, "facts">): readonly string[] {
+  const names: unknown = facts?.retained;
+  return Array.isArray(names) ? names.filter((name) => typeof name === "string") : [];
 }
 
 export function describeDispute(name: string): string {

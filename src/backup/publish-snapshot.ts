@@ -5,12 +5,13 @@ import { asError } from "../base/errors.ts";
 import type { Disk } from "../platform/disk.ts";
 import { sequenceOf } from "./backup-order.ts";
 import { type Backup, type BackupMetadata, isDisputed, isMetadata, parseBackupName, writeMetadata } from "./catalog.ts";
+import { type DropJob, selectRetained } from "./revision-drop.ts";
 import { damageOf, keepsAll, removeExpired, type RetentionJob } from "./snapshot-retention.ts";
 import { type DirectoryHost, DirectoryStore } from "./store/directory-store.ts";
 import { type ObjectStore, StoreError } from "./store/object-store.ts";
 import { getJson, putFile, putJson } from "./store/transfer.ts";
 
-export interface PublishJob extends RetentionJob {
+export interface PublishJob extends DropJob {
   /** The source had no quorum, or its comparison with the peers had no result. */
   readonly isInconclusive?: boolean;
 }
@@ -83,10 +84,20 @@ async function completeRecord(store: ObjectStore, job: PublishJob): Promise<Back
     );
     if (names.length === 0) return facts;
     const recent = await readRecent(store, names, job);
+    const retained = await selectRetained(store, { names, recent }, job);
+    if (retained.length > 0)
+      job.log
+        .withCaller("backup/publish-snapshot.ts")
+        .warn("the cluster's revision has dropped; retaining the last backup from before that", {
+          retained,
+          revision: facts.revision,
+          advice: "if the cluster has lost its data, restore that backup; after a deliberate restore, delete it",
+        });
     return {
       ...facts,
       sequence: 1 + Math.max(0, ...recent.map(sequenceOf)),
       ...(continuesDispute(recent, job) && { disputed: true }),
+      ...(retained.length > 0 && { retained }),
     };
   } catch (error) {
     if (error instanceof InvariantError || signal?.aborted === true) throw error;

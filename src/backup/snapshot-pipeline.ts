@@ -14,8 +14,8 @@ import { type BackupMetadata, backupName, isDisputed, removeStaleTempFiles } fro
 import type { FileDigest } from "./encrypt.ts";
 import { type Published, type PublishJob, publishInBucket, publishInDirectory } from "./publish-snapshot.ts";
 import type { RetentionJob } from "./snapshot-retention.ts";
-import type { DirectoryHost } from "./store/directory-store.ts";
-import type { ObjectStore } from "./store/object-store.ts";
+import { type DirectoryHost, DirectoryStore } from "./store/directory-store.ts";
+import { type ObjectStore, StoreError } from "./store/object-store.ts";
 
 export interface SnapshotCopy {
   readonly copy: VerifyOutput;
@@ -92,6 +92,7 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
   for (const path of tempFiles) await disk.removeAsync(path, { recursive: true });
   await removeStaleTempFiles(host, directory, clock.now());
   try {
+    const namesAtStart = await listDestination(host, job);
     const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
     const comparison = await source.compareWithPeers(hash);
     const isInconclusive = comparison !== undefined || job.isUnconfirmed === true;
@@ -115,12 +116,28 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
       ...(job.isUnconfirmed === true && { unconfirmed: true }),
       ...((comparison === "disputed" || (isInconclusive && job.followsDispute === true)) && { disputed: true }),
     };
-    const published = await publish(host, { ...job, retention, isInconclusive }, isEncrypted ? encrypted : part, facts);
+    const published = await publish(
+      host,
+      { ...job, retention, isInconclusive, namesAtStart },
+      isEncrypted ? encrypted : part,
+      facts,
+    );
     if (keepsAll || isDisputed(published))
       log.warn("the peers did not confirm the backup", { name: published.name, comparison });
     return { taken, wasCompared, isDisputed: isDisputed(published), ...published };
   } finally {
     for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });
+  }
+}
+
+/** Undefined if the listing fails: credentials that can only write are enough for a backup. */
+async function listDestination(host: DirectoryHost, job: SnapshotJob): Promise<ReadonlySet<string> | undefined> {
+  const store = job.bucket ?? new DirectoryStore(host, job.directory);
+  try {
+    return new Set(await store.children("", job.signal));
+  } catch (error) {
+    if (error instanceof StoreError) return undefined;
+    throw error;
   }
 }
 
@@ -158,7 +175,7 @@ async function takeVerified<Copy extends SnapshotCopy>(
 
 async function publish(
   host: DirectoryHost,
-  job: SnapshotJob & Pick<PublishJob, "isInconclusive">,
+  job: SnapshotJob & Pick<PublishJob, "isInconclusive" | "namesAtStart">,
   path: string,
   facts: BackupMetadata,
 ): Promise<Omit<SavedBackup, "wasCompared" | "isDisputed">> {

@@ -111,12 +111,12 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
     expect(kept()).toEqual([2, 3, 4]);
   });
 
-  test("backups of an earlier release from the future or from before a restore are removed first", async () => {
+  test("backups of an earlier release from the future or from before a restore displace no current backup", async () => {
     writeBackup(1, 5000);
     writeBackup(900, 50);
     writeBackup(2, 50);
     writeBackup(3, 50);
-    expect(await takeAll([4], last(3))).toEqual([2, 3, 4]);
+    expect(await takeAll([4], last(3))).toEqual([2, 3, 1, 4]);
   });
 
   test("corrupt backups and backups without a record do not count, and are removed in their turn", async () => {
@@ -152,6 +152,43 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
     expect(await takeAll([7], limit)).toEqual(limit.count > 0 ? [2, 5, 6, 7] : [6, 7]);
     await take(8, limit, undefined, "data", {}, { isInconclusive: true });
     expect(kept()).toEqual([7, 8]);
+  });
+
+  test.each([last(2), { count: 0, ageMs: 86_400_000 }])(
+    "the last backup before the revision dropped stays until it is deleted: %o",
+    async (limit) => {
+      await take(1, limit);
+      const path = await take(2, limit);
+      for (const day of days(3, 5)) await take(day, limit, 1);
+      expect(kept()).toEqual([2, 4, 5]);
+      expect(lines.join()).toContain("revision has dropped");
+      // The revision catches up.
+      expect(await takeAll(days(6, 9), limit)).toEqual([2, 8, 9]);
+      rmSync(path);
+      lines.length = 0;
+      expect(await takeAll([10], limit)).toEqual([9, 10]);
+      expect(lines).toEqual([]);
+    },
+  );
+
+  test("after repeated drops, the latest and the two highest backups from before them stay", async () => {
+    for (const [at, revision] of [900, 1, 800, 1, 7, 1, 6, 1, 5, 1, 1].entries()) await take(at + 1, last(1), revision);
+    expect(kept()).toEqual([1, 3, 9, 11]);
+  });
+
+  test("the backup from before a drop is intact and undisputed, and is ordered first despite the clock", async () => {
+    await takeAll([19, 20, 21], last(2));
+    await take(22, last(0), undefined, "data", { disputed: true });
+    writeFileSync(await take(23, last(0)), "dat4");
+    for (const day of [1, 2]) await take(day, last(1), 1);
+    expect(kept()).toEqual([21, 2]);
+  });
+
+  test("a concurrent backup with a higher revision is no drop", async () => {
+    await take(1, last(2), 51);
+    await take(2, last(2), 50, "data", {}, { namesAtStart: new Set() });
+    expect(await takeAll([3], last(2))).toEqual([2, 3]);
+    expect(lines).toEqual([]);
   });
 
   test("the record of a removed backup stays for its compressed copy", async () => {

@@ -16,6 +16,7 @@ import {
   isOriginalName,
   parseBackupName,
   recordNames,
+  retainedBy,
   type Retention,
 } from "./catalog.ts";
 import { listSnapshots } from "./repository/snapshots.ts";
@@ -153,7 +154,9 @@ async function selectExpired(
     0,
     backups.findIndex(({ name }) => name === newest.name),
   );
-  return [...backups.filter(isEarlier), ...before.filter(isSuperseded), ...expired];
+  return [...backups.filter(isEarlier), ...before.filter(isSuperseded), ...expired].filter(
+    ({ name }) => !retainedBy(job).includes(name),
+  );
 }
 
 /**

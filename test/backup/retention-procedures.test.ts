@@ -6,12 +6,12 @@ import { removeFolder, ServerProcess, temporaryFolder } from "../support/process
 import { commandsOf, execute } from "./procedure.ts";
 import { Scenario } from "./scenario.ts";
 
-test("a retention takes effect for bases and for snapshots", async () => {
+test("a retention takes effect for bases and for snapshots, and keeps the data of a member that was emptied", async () => {
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));
   const REPOSITORY = join(folder, "repository");
   const args = [`--quorate-backup-url=${REPOSITORY}`, "--quorate-backup-retention=1", "--quorate-backup-interval=10ms"];
-  const server = await ServerProcess.start({ dataDir: join(folder, "data"), args });
+  let server = await ServerProcess.start({ dataDir: join(folder, "data"), args });
   onTestFinished(async () => void (await server.stop()));
   const run = (commands: string): Promise<string> => execute(commands, { REPOSITORY, ENDPOINT: server.endpoint });
   expect(await server.waitForLine("uploaded a base backup")).toBe(true);
@@ -26,6 +26,16 @@ test("a retention takes effect for bases and for snapshots", async () => {
   const [save, listSnapshots] = commandsOf("backup.md", "Retention");
   for (let count = 0; count < 3; count++) await run(save);
   expect((await run(listSnapshots)).match(/^etcd-/gm)).toHaveLength(2);
+
+  // The member restarts on an empty volume, with the same cluster ID.
+  await server.stop();
+  removeFolder(join(folder, "data"));
+  const ports = { client: server.port, peer: Number(new URL(server.peerUrl).port) };
+  server = await ServerProcess.start({ dataDir: join(folder, "data"), args, ports });
+  for (let count = 0; count < 2; count++) expect(await run(save)).toContain("revision has dropped");
+  const listing = await run(listSnapshots);
+  expect(listing.match(/r\d+\.db/g)?.sort()).toEqual(["r1.db", "r1.db", "r2.db"]);
+  expect(listing).toContain("restorable from revision 2 ");
 });
 
 test("the backup continues after an ancestor's timeline is deleted", async () => {
