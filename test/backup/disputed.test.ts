@@ -67,12 +67,15 @@ test("the base before a dispute is kept and restored until a comparison ends the
 test.each(["missing", "corrupt"])("a disputed base is restored with a warning if a segment is %s", async (damage) => {
   const identity = await uploadCorruptBase();
   await scenario.stop();
+  const clusterId = (): Promise<bigint> => scenario.inspect([identity], (member) => member.clusterId);
+  const intactId = await clusterId();
   const { key } = await scenario.segmentOf(2);
   if (damage === "missing") await scenario.store.remove(key);
   else await scenario.replace(key, (await scenario.read(key)).fill(0, 30, 34));
   const { exit, stderr } = await scenario.run(...scenario.restoreArguments(identity).args);
   expect(stderr).toMatch(/Warning: .* is disputed .* confirmed it$/m);
   expect(exit).toBe(0);
+  expect(await clusterId()).not.toBe(intactId);
 });
 
 test("the commands that read a disputed snapshot report it", async () => {

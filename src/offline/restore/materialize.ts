@@ -28,6 +28,8 @@ export interface MaterializeOptions {
   /** Keeps every revision since the base's compact revision readable. */
   readonly keepHistory?: boolean | undefined;
   readonly onProgress?: ((progress: RestoreProgress) => void) | undefined;
+  /** Reports the base from which the database was built. */
+  readonly onBuilt?: (base: Base) => void;
   /** Reports a corrupt object that other objects have replaced. The plan's warnings are the caller's to report. */
   readonly onWarning?: ((message: string) => void) | undefined;
 }
@@ -66,6 +68,7 @@ export async function materialize(
         );
       });
       await replay.finish();
+      options.onBuilt?.(base);
       return replay.point;
     } catch (error) {
       if (isFinal(error)) throw error;

@@ -1,6 +1,7 @@
 /** `quorate restore`: creates a member of a new cluster at a restore point. */
 import { createHash } from "node:crypto";
 import { boundedPeerUrls } from "../../backup/repository/deployment.ts";
+import type { Base } from "../../backup/repository/keys.ts";
 import { writeOrigin } from "../../backup/repository/origin.ts";
 import type { Point, Repository } from "../../backup/repository/repository.ts";
 import { clearCheckpoints } from "../../lease/lease-rows.ts";
@@ -49,9 +50,10 @@ export async function restorePoint(
   options: RestorePointOptions,
 ): Promise<RestoredPoint> {
   const { cluster, point } = await createMember(platform, options, async ({ memberDir, databasePath: path }) => {
-    const point = await materialize(platform, repository, plan, { ...options, path });
+    let used = plan.base;
+    const point = await materialize(platform, repository, plan, { ...options, path, onBuilt: (base) => (used = base) });
     const { index, revision } = point;
-    const { cluster, peerUrls } = await replaceCluster(platform, path, plan, { ...options, point });
+    const { cluster, peerUrls } = await replaceCluster(platform, path, plan, { ...options, point, used });
     const parent =
       plan.timeline && ({ timeline: plan.timeline.id, index, revision, reason: "restore", peerUrls } as const);
     const origin = parent === undefined ? { clusterId: plan.clusterId } : { parent, parentClusterId: plan.clusterId };
@@ -66,11 +68,13 @@ export async function restorePoint(
 async function replaceCluster(
   { disk, clock, log }: Platform,
   path: string,
-  { timeline, base }: RestorePlan,
-  options: RestorePointOptions & { readonly point: Point },
+  { timeline, base, otherBases }: RestorePlan,
+  options: RestorePointOptions & { readonly point: Point; readonly used: Base },
 ): Promise<{ readonly cluster: NewCluster; readonly peerUrls: readonly string[] }> {
-  const { point } = options;
-  const source = timeline?.id ?? base.key;
+  const { point, used } = options;
+  // Another machine may have restored the same point from the disputed base, with different data.
+  const skipsDispute = [base, ...otherBases].some(({ key, isDisputed }) => isDisputed === true && key > used.key);
+  const source = timeline === undefined || skipsDispute ? used.key : timeline.id;
   const backend = await Backend.open(disk, clock, log, path, { batchIntervalMs: 3_600_000, noSync: true });
   try {
     const replaced = timeline === undefined ? [] : Membership.open(backend, Infinity).members();
