@@ -24,8 +24,8 @@ export interface SnapshotCopy {
   readonly digest: () => Promise<FileDigest>;
 }
 
-/** No hash has a majority, and a peer has another one (`disputed`) or the comparison could not finish (`interrupted`). */
-export type InconclusiveComparison = "disputed" | "interrupted";
+/** No hash has a majority: a peer has another one, the comparison could not finish, or no peer provided one. */
+export type InconclusiveComparison = "disputed" | "interrupted" | "unreachable";
 
 /** A member in this process, or one that a client reaches. */
 export interface SnapshotSource<Copy extends SnapshotCopy> {

@@ -176,10 +176,10 @@ async function encryptWithoutChild(
 async function compareWithPeers(member: Member, hash: KeyValueHash): Promise<InconclusiveComparison | void> {
   const { integrity } = member;
   const outcome = await integrity.compare(hash);
-  if (outcome === "undisputed") {
+  if (outcome === "undisputed" || outcome === "unreachable") {
     // The peer that differs may be unreachable now.
     if (isSuspected(member)) return "disputed";
-    return member.raft.leaderId === 0n ? "interrupted" : undefined;
+    return outcome === "unreachable" ? outcome : undefined;
   }
   await integrity.check();
   if (outcome === "disputed") return outcome;

@@ -5,6 +5,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { AlarmType } from "../../src/alarm/alarm-store.ts";
 import { saveBackup } from "../../src/cli/quorate/backup/save.ts";
+import { readBackupDirectory } from "../../src/cli/quorate/doctor/examine.ts";
 import { methods } from "../../src/client/methods.ts";
 import { replaceMember } from "../../src/repair/replace-member.ts";
 import { findCorruptVoters } from "../../src/repair/source-check.ts";
@@ -412,6 +413,20 @@ test.each(
     expect(follower.hasLogged("applied snapshot")).toBe(!isCorrupt);
   },
 );
+
+test("a dispute does not end because the peers stop providing hashes", async () => {
+  await start([], 2);
+  const intact = await backUp();
+  flip("m1");
+  expect(await backUp()).toMatchObject({ isDisputed: true, removed: [] });
+  expect(readBackupDirectory(fleet.diskOf("m1"), "/backups", undefined).newest?.name).toBe(intact.name);
+  const { isDisputed, removed } = await backUp(() => Promise.reject(new Error("connection refused")));
+  expect(isDisputed).toBe(true);
+  expect(removed).not.toContain(intact.name);
+  fleet.kill("m2");
+  const own = { ...hashKv(member("m1"), 0), revision: member("m1").store.currentRevision };
+  expect(await fleet.run(member("m1").integrity.compare(own))).toBe("unreachable");
+});
 
 test("an unverified copy does not outvote the intact member when a member is added", async () => {
   await copyWithoutWitness(true);

@@ -48,7 +48,7 @@ export class MemberIntegrity implements DataIntegrity {
     else if (omitted.length > 0) {
       const advice = "backups are compared after two compactions; to compare now, run `quorate doctor --scan-upstream`";
       log.info("the backup was not compared, because a scan would block the writes of upstream members", { advice });
-    }
+    } else if (majorityOf(this.#parts, comparison) === "none") return "unreachable";
     if (differing.length === 0) return "undisputed";
     return ({ local: "confirmed", none: "disputed", peers: "outvoted" } as const)[majorityOf(this.#parts, comparison)];
   }

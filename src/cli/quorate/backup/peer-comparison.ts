@@ -87,7 +87,9 @@ export class BackupComparison {
         );
       // The second comparison cannot clear the copy: the compaction may have removed the corrupt value from the source.
       if (first.isDisputed || last.isDisputed) return "disputed";
-      if (!last.isInterrupted) return;
+      const isUnreachable =
+        peers.count > 0 && this.coverage.comparedRevision === undefined && !this.coverage.omitsPeers;
+      if (!last.isInterrupted) return isUnreachable ? "unreachable" : undefined;
       this.#log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
       return "interrupted";
     } finally {

@@ -28,6 +28,7 @@ export function readBackupDirectory(disk: Disk, path: string, clusterId: string 
     (backup) =>
       backup.facts !== undefined &&
       backup.facts.unconfirmed !== true &&
+      backup.facts.disputed !== true &&
       (clusterId === undefined || backup.clusterId === clusterId),
   );
   return { path, newest: newest?.facts && { name: newest.name, createdAt: Date.parse(newest.facts.createdAt) } };
