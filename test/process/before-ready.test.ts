@@ -4,8 +4,9 @@
  */
 import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { CertificateAuthority, certificatesMissing } from "../support/certificates.ts";
+import { eventually, TestCluster } from "../support/cluster.ts";
 import { freePorts, defaultTimeoutMs, program, removeFolder, runAsync, temporaryFolder } from "../support/process.ts";
 import { httpsRequest, TlsMember } from "../support/tls-member.ts";
 
@@ -71,6 +72,24 @@ describe.skipIf(certificatesMissing !== undefined)(title, { timeout: 2 * default
     const { text } = await httpsRequest({ authority, port: first.port, path: "/readyz" });
     expect(text).toBe("ok\n");
   });
+});
+
+test("a member with a leader is live, but not healthy until it has published its attributes", async () => {
+  const cluster = await TestCluster.plan(1);
+  onTestFinished(() => cluster.close());
+  const [member] = cluster.members;
+  const metricsUrl = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+  const env = { GOFAIL_FAILPOINTS: 'beforePublishing=sleep("1h")' };
+  cluster.launch(member, { flags: [`--listen-metrics-urls=${metricsUrl}`], env });
+  await eventually("the member has a leader", async () =>
+    (await (await fetch(`${metricsUrl}/metrics`)).text()).includes("\netcd_server_has_leader 1\n"),
+  );
+  const expected = { "/health": 503, "/readyz": 503, "/livez": 200, "/health?serializable=true": 200 };
+  for (const url of [member.endpoint, metricsUrl]) {
+    for (const [path, status] of Object.entries(expected)) expect((await fetch(url + path)).status, path).toBe(status);
+  }
+  const flags = [`--endpoints=${member.endpoint}`, "--dial-timeout=500ms", "--command-timeout=500ms"];
+  expect((await runAsync(program("etcdctl"), [...flags, "endpoint", "health"])).code).toBe(1);
 });
 
 function fetchByHttp2(

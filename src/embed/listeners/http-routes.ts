@@ -80,8 +80,8 @@ export class HttpRoutes {
   attachMember(member: Member, services: Services, grpc: GrpcServer): void {
     this.#member = member;
     this.#attachMetrics({ member, services, grpc, backups: undefined });
-    // A member with auto-join can have a leader long before it serves clients.
-    const isHeld = (): boolean => this.#settings.values["quorate-auto-join"] && !this.#isComplete;
+    // Linearizable reads succeed before the member has published its attributes, and before auto-join has promoted it.
+    const isHeld = (): boolean => !this.#isComplete;
     const handlers = this.#statusHandlers(memberHealth(member, isHeld));
     this.metrics.setRoutes({ handlers });
     this.client.setRoutes({ isOpening: true, ...this.#clientRoutes(handlers) });
