@@ -26,6 +26,7 @@ import { promoteWhenReady } from "../repair/auto-promotion.ts";
 import { Host } from "./host/host.ts";
 import { settingsReport } from "./host/settings-report.ts";
 import { LimitsFile } from "./limits/limits-file.ts";
+import { type PeerWait, stoppedPeers } from "./peer-wait/wait-cause.ts";
 import { processSources } from "./process-sources.ts";
 import { monitorCorruptAlarm } from "./corrupt-alarm.ts";
 import { startOrRepair } from "./start-or-repair.ts";
@@ -55,8 +56,12 @@ export interface RunOptions {
   readonly backupHost?: BackupHost;
   /** Started when the member has opened its data. */
   readonly stalls?: StallMonitor;
-  /** Called when the member begins to wait for other members: at a discovery service, or with auto-join. */
-  readonly onDiscovery?: () => void;
+  /**
+   * Called whenever the member begins to wait for other members: at a discovery service, with auto-join, or for a leader.
+   *
+   * @param observe - finds the current cause of the wait, and replaces the function of an earlier call.
+   */
+  readonly onWaiting?: (observe: () => Promise<PeerWait>) => void;
   /** Called when the member has stopped after a fatal error. */
   readonly onFatal: (error: Error) => void;
   /**
@@ -148,13 +153,13 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     const peerLocalAddress = settings.gates.SetMemberLocalAddr ? peerLocalAddressOf(values, log) : undefined;
     const startBackups = await prepareBackups(settings, platform, options.backupHost);
     log.info("starting an etcd server", effectiveConfiguration(settings, peerLocalAddress, platform.disk));
-    const discovery = withDiscoveryCallback(discoveryOf(values, platform), options.onDiscovery);
+    const discovery = withDiscoveryCallback(discoveryOf(values, platform), options.onWaiting);
     const config = { ...settings.member, ...discovery, peerTls: tls.peerDial, peerLocalAddress };
     if (values["quorate-auto-join"]) {
       const { createAutoJoin } = await import("./auto-join-host.ts");
       const onWaiting = (server: PeerServer): void => {
         servers.openPeersEarly(server);
-        options.onDiscovery?.();
+        options.onWaiting?.(async () => (await loadObservers()).observeJoinWait({ config, platform }));
       };
       autoJoin = createAutoJoin({ settings, config, platform, backupHost: options.backupHost, onWaiting });
       routes.autoJoin = autoJoin;
@@ -205,6 +210,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     });
     options.stalls?.start();
     options.onStarted?.(member);
+    options.onWaiting?.(async () => (await loadObservers()).observeMemberWait(member));
     await member.whenReady();
     await autoJoin?.prepareToServe(member);
     if (stoppedToRejoin !== undefined) throw new Error("the member was removed");
@@ -235,15 +241,21 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
   }
 }
 
+/** Only a slow start under a service manager needs this module. */
+function loadObservers() {
+  return import("./peer-wait/observe-peers.ts");
+}
+
 function withDiscoveryCallback(
   discoveryConfig: ReturnType<typeof discoveryOf>,
-  onDiscovery = (): void => undefined,
+  onWaiting: RunOptions["onWaiting"],
 ): typeof discoveryConfig {
   const { discovery } = discoveryConfig;
   if (discovery?.kind !== "registry") return discoveryConfig;
   const join: typeof discovery.join = (memberId, self) => {
-    onDiscovery();
-    return discovery.join(memberId, self);
+    let wait = stoppedPeers;
+    onWaiting?.(() => Promise.resolve(wait));
+    return discovery.join(memberId, self).finally(() => (wait = { cause: "pending", reason: "bootstrapping" }));
   };
   return { ...discoveryConfig, discovery: { ...discovery, join } };
 }

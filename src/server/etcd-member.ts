@@ -9,11 +9,12 @@ import type { AuthStore } from "../auth/auth-store.ts";
 import type { Caller } from "../auth/caller.ts";
 import type { Histogram } from "../base/histogram.ts";
 import type { Lessor } from "../lease/lessor.ts";
-import { formatId } from "../membership/member.ts";
+import { type ClusterMember, formatId } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { formatMinor, formatVersion } from "../membership/version.ts";
 import type { Store } from "../mvcc/store.ts";
 import type { LeaseRemaining } from "../peer/handlers.ts";
+import type { PeerLink } from "../peer/peer.ts";
 import type { PeerServer } from "../peer/server.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { RaftStatus } from "../raft/status.ts";
@@ -28,6 +29,7 @@ import { type MemberState, persistsCheckpoints } from "./apply/state.ts";
 import type { Passwords } from "./auth/passwords.ts";
 import { ClusterComponents } from "./cluster/cluster-components.ts";
 import { FirstPublication } from "./cluster/first-publication.ts";
+import { knownPeers } from "./cluster/initial-members.ts";
 import { Leadership } from "./cluster/leadership.ts";
 import { ProgressMonitor } from "./cluster/progress-monitor.ts";
 import { Publication } from "./cluster/publication.ts";
@@ -340,6 +342,14 @@ export class EtcdMember implements Member {
 
   isConnectedTo(peerId: bigint): boolean {
     return this.#cluster.peers.activeSince(peerId) !== undefined;
+  }
+
+  knownPeers(): ClusterMember[] {
+    return knownPeers(this.#base.bootstrapped);
+  }
+
+  peerLink(peerId: bigint): PeerLink | undefined {
+    return this.#cluster.peers.link(peerId);
   }
 
   raftStatus(): RaftStatus {

@@ -13,6 +13,7 @@ import { network } from "./scenarios/network.ts";
 import { replacement } from "./scenarios/replacement.ts";
 import { restore } from "./scenarios/restore.ts";
 import { staleMachines } from "./scenarios/stale-machines.ts";
+import { systemd } from "./scenarios/systemd.ts";
 import { Site } from "./site.ts";
 
 const runbooks = [
@@ -24,6 +25,7 @@ const runbooks = [
   autoJoin,
   staleMachines,
   network,
+  systemd,
   disks,
   restore,
   incidents,

@@ -34,7 +34,7 @@ import { startupError, runtimeError } from "./fatal-errors.ts";
 import { exitCodes, exitOnBugs, stopOnSignals } from "./process-exit.ts";
 import { logProcessWarnings } from "./process-warnings.ts";
 import { applyMemoryLimit, createStallMonitor, logMemoryBudget } from "../../embed/process-runtime.ts";
-import { type RunningMember, runMember } from "../../embed/run-member.ts";
+import { type RunningMember, runMember, type RunOptions } from "../../embed/run-member.ts";
 import { serviceManager } from "./service-manager/notify.ts";
 import { resolveSettings, type Settings, StartSettingError } from "../../embed/settings/settings.ts";
 import { versionText } from "../../embed/version.ts";
@@ -101,13 +101,11 @@ async function serve(args: readonly string[]): Promise<void> {
     const { GOFAIL_HTTP: address = "" } = process.env;
     if (failpoints !== undefined && address !== "") await serveFailpoints(failpoints, address, platform);
     manager.starting();
-    const onStarted = (): void => manager.waiting(log);
-    const options = {
+    const options: RunOptions = {
       settings,
       platform,
       stalls,
-      onDiscovery: onStarted,
-      onStarted,
+      onWaiting: (observe) => manager.waiting(observe, log),
       onFatal: fail,
       onRemoved,
     };

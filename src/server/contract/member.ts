@@ -19,6 +19,7 @@ import type { UsageReport } from "../../mvcc/usage/usage.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { LeaseRemaining } from "../../peer/handlers.ts";
+import type { PeerLink } from "../../peer/peer.ts";
 import type { PeerServer } from "../../peer/server.ts";
 import type { PeerTransport } from "../../peer/transport.ts";
 import type { EtcdError } from "../../wire/errors.ts";
@@ -262,6 +263,12 @@ export interface Member {
 
   /** Whether the transport currently reaches a peer. */
   isConnectedTo(peerId: bigint): boolean;
+
+  /** The other members, also before a joining member has received the membership. */
+  knownPeers(): ClusterMember[];
+
+  /** The state of the connections with a peer; undefined for an unknown peer. */
+  peerLink(peerId: bigint): PeerLink | undefined;
 
   /** Metrics of the traffic to and from peers. */
   readonly peerMetrics: PeerTransport["metrics"];

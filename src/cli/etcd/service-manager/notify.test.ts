@@ -1,10 +1,12 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { type PeerWait, stoppedPeers } from "../../../embed/peer-wait/wait-cause.ts";
 import type { Logger } from "../../../platform/logger.ts";
 import { ServiceManager } from "./notify.ts";
 
 const logged: string[] = [];
 const log = {
   info: (text: string) => logged.push(text),
+  warn: (text: string) => logged.push(text),
   error: (text: string) => logged.push(text),
 } as unknown as Logger;
 const sent: string[] = [];
@@ -28,7 +30,7 @@ afterEach(() => {
 test("a member that starts quickly sends READY once", async () => {
   const service = manager();
   service.starting();
-  service.waiting(log);
+  service.waiting(() => Promise.resolve(stoppedPeers), log);
   service.ready(log);
   await vi.advanceTimersByTimeAsync(60_000);
   expect(sent).toEqual([
@@ -46,10 +48,10 @@ test("a slow start extends the timeout repeatedly", async () => {
   expect(sent.filter((line) => line === "EXTEND_TIMEOUT_USEC=300000000")).toHaveLength(7);
 });
 
-test("a member that waits for peers sends READY after five seconds, and updates its status once it serves", async () => {
+test("a member that waits for stopped peers sends READY after five seconds, and updates its status once it serves", async () => {
   const service = manager();
   service.starting();
-  service.waiting(log);
+  service.waiting(() => Promise.resolve(stoppedPeers), log);
   await vi.advanceTimersByTimeAsync(4_900);
   expect(sent).not.toContain("READY=1");
   await vi.advanceTimersByTimeAsync(200);
@@ -61,6 +63,36 @@ test("a member that waits for peers sends READY after five seconds, and updates 
     "STATUS=Waiting for other members: no leader yet",
     "STATUS=Ready to serve client requests",
   ]);
+});
+
+test.each([
+  ["pending", true],
+  ["rejected", false],
+] as const)(
+  "a %s member sends no READY until its peers stop; it extends the timeout: %s",
+  async (cause, isExtended) => {
+    let wait: PeerWait = { cause, reason: "two\nlines" };
+    const service = manager();
+    service.starting();
+    service.waiting(() => Promise.resolve(wait), log);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(sent).not.toContain("READY=1");
+    expect(sent.at(-1)).toBe("STATUS=Starting: two lines");
+    expect(sent.slice(1).includes("EXTEND_TIMEOUT_USEC=300000000")).toBe(isExtended);
+    expect(logged).toEqual(["not notifying init daemon yet"]);
+    wait = stoppedPeers;
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect(sent).toContain("READY=1");
+  },
+);
+
+test("an observation that ends during shutdown sends no READY", async () => {
+  const service = manager();
+  service.waiting(() => new Promise((resolve) => setTimeout(resolve, 2_000, stoppedPeers)), log);
+  await vi.advanceTimersByTimeAsync(6_000);
+  service.stopping();
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(sent).toEqual(["STOPPING=1", "STATUS=Stopping"]);
 });
 
 test("a failed notification is only logged", async () => {

@@ -2,13 +2,14 @@
  * The states reported to the service manager (`Type=notify`):
  *
  *     starting ──► ready: serving clients
- *         └──────► ready: waiting for other members (after five seconds)
+ *         └──────► ready: waiting for members that are stopped (after five seconds)
  *     stopping
  *
  * The first of three members must not time out because the other two start later, nor block the command that goes on to
- * start them.
+ * start them. Any other wait is not reported as ready, because a rolling restart would go on to stop the next member.
  */
 import { asError } from "../../../base/errors.ts";
+import type { PeerWait } from "../../../embed/peer-wait/wait-cause.ts";
 import type { Logger } from "../../../platform/logger.ts";
 import { openNotifySocket, type NotifySocket } from "./notify-socket.ts";
 
@@ -16,8 +17,9 @@ import { openNotifySocket, type NotifySocket } from "./notify-socket.ts";
 const extendEveryMs = 10_000;
 /** The length of each extension. Reading a large database may delay the next one. */
 const extendByMs = 300_000;
-/** A member that has waited this long for its peers reports READY. */
+/** A member that has waited this long for its peers begins to observe them. */
 const peerWaitMs = 5_000;
+const observeEveryMs = 1_000;
 
 let instance: ServiceManager | undefined;
 
@@ -28,29 +30,45 @@ export function serviceManager(): ServiceManager {
 
 export class ServiceManager {
   readonly #socket: NotifySocket | undefined;
-  readonly #timers = new Set<NodeJS.Timeout>();
+  #extendTimer: NodeJS.Timeout | undefined;
+  #observeTimer: NodeJS.Timeout | undefined;
+  #wait: PeerWait | undefined;
   /** Messages are sent sequentially. */
   #last: Promise<void> = Promise.resolve();
   #isReady = false;
+  #isStopping = false;
 
   constructor(socket: NotifySocket | undefined) {
     this.#socket = socket;
   }
 
-  /** Extends the start timeout until {@link ready}. */
+  /** Extends the start timeout until {@link ready}, except while the peers reject the member. */
   starting(): void {
     if (this.#socket === undefined) return;
-    const extend = (): void =>
-      this.#notify(`EXTEND_TIMEOUT_USEC=${extendByMs * 1000}\nSTATUS=Starting: reading the data directory`);
-    extend();
-    this.#timers.add(setInterval(extend, extendEveryMs).unref());
+    this.#reportStarting();
+    this.#extendTimer = setInterval(() => this.#reportStarting(), extendEveryMs).unref();
   }
 
-  /** The member has started and is waiting for its peers. */
-  waiting(log: Logger): void {
-    if (this.#socket === undefined || this.#isReady) return;
-    const ready = (): void => this.#ready("STATUS=Waiting for other members: no leader yet", log);
-    this.#timers.add(setTimeout(ready, peerWaitMs).unref());
+  /** The member is waiting for its peers. @param observe - finds the current cause. */
+  waiting(observe: () => Promise<PeerWait>, log: Logger): void {
+    if (this.#socket === undefined || this.#isReady || this.#isStopping) return;
+    const check = async (): Promise<void> => {
+      const timer = this.#observeTimer;
+      const wait = await observe();
+      // The member may have become ready, stopped or begun another wait meanwhile.
+      if (timer !== this.#observeTimer) return;
+      if (wait.cause === "stopped peers") return this.#ready(`STATUS=Waiting for other members: ${wait.reason}`, log);
+      const hasChanged = wait.cause !== this.#wait?.cause;
+      this.#wait = wait;
+      if (hasChanged) {
+        log.warn("not notifying init daemon yet", { reason: wait.reason });
+        this.#reportStarting();
+      }
+      this.#observeTimer = setTimeout(() => void check(), observeEveryMs).unref();
+    };
+    clearTimeout(this.#observeTimer);
+    this.#wait = undefined;
+    this.#observeTimer = setTimeout(() => void check(), peerWaitMs).unref();
   }
 
   /** The member serves clients. Upstream's log lines are written even without a service manager. */
@@ -61,8 +79,15 @@ export class ServiceManager {
   }
 
   stopping(): void {
+    this.#isStopping = true;
     this.#clearTimers();
     this.#notify("STOPPING=1\nSTATUS=Stopping");
+  }
+
+  #reportStarting(): void {
+    // The reason may quote a peer's response, and each line of a message is a separate assignment.
+    const status = `STATUS=Starting: ${this.#wait?.reason.replaceAll(/\s+/g, " ") ?? "reading the data directory"}`;
+    this.#notify(this.#wait?.cause === "rejected" ? status : `EXTEND_TIMEOUT_USEC=${extendByMs * 1000}\n${status}`);
   }
 
   #ready(status: string, log: Logger): void {
@@ -90,7 +115,8 @@ export class ServiceManager {
   }
 
   #clearTimers(): void {
-    for (const timer of this.#timers) clearTimeout(timer);
-    this.#timers.clear();
+    clearInterval(this.#extendTimer);
+    clearTimeout(this.#observeTimer);
+    this.#observeTimer = undefined;
   }
 }
