@@ -21,14 +21,19 @@ const unidentified = 0n;
  * Without a majority the comparison is repeated, immediately if a voter connects or the membership changes.
  */
 export function monitorCorruptAlarm(member: Member, onOutvoted: (error: Error) => void): void {
-  const { alarms, memberId, lifecycle, platform, integrity, membership } = member;
+  const { alarms, memberId, lifecycle, platform, membership } = member;
   const log = platform.log.withCaller("embed/corrupt-alarm.ts");
   const backoff = new Backoff(retryMs);
   let dueMs = 0;
   let voters: string | undefined;
+  const connections = (): string =>
+    membership
+      .voters()
+      .map(({ id }) => member.isConnectedTo(id))
+      .join();
   const check = async (): Promise<void> => {
     const isRaised = alarms.isRaised(AlarmType.Corrupt);
-    const current = isRaised ? `${membership.voters().length} ${integrity.connectedVoterIds.join()}` : undefined;
+    const current = isRaised ? connections() : undefined;
     if (current !== voters && (!isRaised || dueMs < Infinity)) {
       backoff.reset();
       dueMs = 0;

@@ -147,7 +147,6 @@ export class ClusterComponents {
     this.integrity = new MemberIntegrity({
       ...checkParts,
       isVerificationDeferred: () => database.isDeferred,
-      isConnected: (id) => peers.activeSince(id) !== undefined,
       isolatedMemberIds: () => this.history.isolated.runningIds,
       proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
     });

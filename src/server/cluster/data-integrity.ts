@@ -10,7 +10,6 @@ import { hashKv, type LocalHash } from "./peer-hashes.ts";
 
 export interface IntegrityParts extends CorruptionCheckParts {
   readonly isVerificationDeferred: () => boolean;
-  readonly isConnected: (peerId: bigint) => boolean;
   readonly isolatedMemberIds: () => readonly bigint[];
   readonly proposeAlarm: (request: Uint8Array) => void;
 }
@@ -28,11 +27,6 @@ export class MemberIntegrity implements DataIntegrity {
 
   get isVerificationDeferred(): boolean {
     return this.#parts.isVerificationDeferred();
-  }
-
-  get connectedVoterIds(): readonly bigint[] {
-    const { membership, isConnected } = this.#parts;
-    return membership.members().flatMap(({ id, isLearner }) => (!isLearner && isConnected(id) ? id : []));
   }
 
   get isolatedMemberIds(): readonly bigint[] {

@@ -315,8 +315,6 @@ export interface DataIntegrity {
   readonly isVerified: boolean;
   /** The database is unverified only because its witnesses are large upstream members, which have not cached a hash yet. */
   readonly isVerificationDeferred: boolean;
-  /** The peers that can take part in a comparison. */
-  readonly connectedVoterIds: readonly bigint[];
   /** Running peers with which this member exchanges no Raft messages, because their history differs. */
   readonly isolatedMemberIds: readonly bigint[];
   /**
