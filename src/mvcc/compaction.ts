@@ -18,6 +18,7 @@ import {
   writeScheduledCompact,
 } from "../storage/backend/schema.ts";
 import type { PinnedView, RowPosition, RowVisitor } from "../storage/backend/bucket.ts";
+import { DeletionCost } from "../storage/backend/deletion-cost.ts";
 import { type RowScan, scanRows } from "../storage/backend/scan-bucket.ts";
 import type { Core } from "./core.ts";
 import { type CompactionHashes, RowHasher } from "./hash.ts";
@@ -52,8 +53,8 @@ const unitsPerSlab = 512;
 /** A slice ends after this many bytes of rows; reading and hashing them takes half a millisecond. */
 const sliceBytesMax = 256 << 10;
 /**
- * A batch ends once the slices that deleted rows have retained this many bytes. Their pages must be rewritten, and
- * client writes wait for the disk meanwhile.
+ * A batch ends once its commit has to read and rewrite this many bytes of leaves. They stay in memory until the
+ * commit ends, and client writes wait for the disk meanwhile.
  */
 const batchBytesMax = 2 << 20;
 
@@ -81,6 +82,7 @@ export class Compaction {
   #nextRow: RowPosition = { main: 0, sub: 0 };
   #batchRowsLeft = 0;
   #batchBytes = 0;
+  #cost = new DeletionCost();
   #hasher = new RowHasher();
   /** The slice that is waiting for rows. */
   #slice: { readonly steps: Waits<StepResult>; readonly wait: Wait } | undefined;
@@ -189,6 +191,7 @@ export class Compaction {
     this.#keepsAnything = false;
     this.#nextRow = { main: 0, sub: 0 };
     this.#batchRowsLeft = this.#batchRows;
+    this.#cost = new DeletionCost();
     this.#hasher = new RowHasher();
     this.#core.rows.discardStaged?.();
   }
@@ -228,11 +231,10 @@ export class Compaction {
     const dropped: { main: number; sub: number; isTombstone: boolean }[] = [];
     let visited = 0;
     let bytes = 0;
-    let keptBytes = 0;
     let reachedEnd = true;
     let last = 0;
     let lastSub = 0;
-    const visit: RowVisitor = (main, sub, isTombstone, value) => {
+    const visit: RowVisitor = (main, sub, isTombstone, value, leaf) => {
       if (visited === rowsMax || bytes >= sliceBytesMax) {
         reachedEnd = false;
         return false;
@@ -242,8 +244,8 @@ export class Compaction {
       last = main;
       lastSub = sub;
       const isKept = this.#isKept(main, sub, value);
-      if (isKept) keptBytes += value.length;
-      else dropped.push({ main, sub, isTombstone });
+      this.#batchBytes += this.#cost.add(leaf, value.length, isKept);
+      if (!isKept) dropped.push({ main, sub, isTombstone });
       if (this.#isHashed(job, main, isTombstone, isKept)) this.#hasher.add(main, sub, isTombstone, value);
       return true;
     };
@@ -257,7 +259,7 @@ export class Compaction {
     }
     this.#nextRow = { main: last, sub: lastSub + 1 };
     this.#batchRowsLeft -= visited;
-    if (dropped.length > 0) this.#batchBytes += keptBytes + dropped.length * rowWorkBytes;
+    this.#batchBytes += dropped.length * rowWorkBytes;
     if (this.#batchRowsLeft > 0 && this.#batchBytes < batchBytesMax) return "more";
     this.#batchRowsLeft = this.#batchRows;
     const batchBytes = this.#batchBytes;

@@ -30,10 +30,25 @@ test("a compaction runs only a few batches ahead of a slow backend commit", asyn
   await served.run(compact(false));
   disk.times.syncMs = 1_000;
   await served.scheduler.runFor(900);
-  expect(store.counters.compactedRows).toBeGreaterThan(200);
-  expect(store.counters.compactedRows).toBeLessThan(450);
+  // Each deleted row shares its leaf with a kept row, so 6 MiB of leaves hold about 150.
+  expect(store.counters.compactedRows).toBeGreaterThan(100);
+  expect(store.counters.compactedRows).toBeLessThan(225);
   await served.scheduler.runUntil(() => store.pendingCompactions === 0);
   expect(store.counters.compactedRows).toBe(600);
+});
+
+test("deleted values count toward that limit if they share their leaves with small live rows", async () => {
+  const { served, client, store, disk, compact } = await start();
+  for (let at = 0; at < 600; at++) {
+    await served.run(put(client, "large", value).then(() => put(client, `small${at}`, "v")));
+  }
+  await served.scheduler.runFor(500);
+  await served.run(compact(false));
+  disk.times.syncMs = 1_000;
+  await served.scheduler.runFor(900);
+  expect(store.counters.compactedRows * value.length).toBeLessThan(9 * MiB);
+  await served.scheduler.runUntil(() => store.pendingCompactions === 0);
+  expect(store.counters.compactedRows).toBe(599);
 });
 
 test("writers slow down for a compaction on a slow disk before the quota fills", async () => {

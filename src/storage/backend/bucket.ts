@@ -38,11 +38,17 @@ export interface RowPosition {
   readonly sub: number;
 }
 
+/** The leaf that stores a committed row. */
+export interface RowLeaf {
+  readonly id: number;
+  readonly bytes: { readonly length: number };
+}
+
 /**
  * Visits one row of the `key` bucket. `value` is a view of the stored `KeyValue` message. It stays valid while it is
  * referenced, but pins its 4 KiB page (or up to 1 MiB of a scan), so copy it to retain it. Return false to stop.
  */
-export type RowVisitor = (main: number, sub: number, tombstone: boolean, value: Uint8Array) => boolean;
+export type RowVisitor = (main: number, sub: number, tombstone: boolean, value: Uint8Array, leaf?: RowLeaf) => boolean;
 
 /** Visits one pair of a bucket; views as in {@link RowVisitor}. Return false to stop. */
 export type PairVisitor = (key: Uint8Array, value: Uint8Array) => boolean;

@@ -38,11 +38,11 @@ export class Layer {
 /** Wraps a visitor to assert that rows arrive in order and without duplicates. */
 function inOrder(from: RowPosition, visit: RowVisitor): RowVisitor {
   let [last, lastSub] = [from.main, from.sub - 1];
-  return (main, sub, isTombstone, value) => {
+  return (main, sub, isTombstone, value, leaf) => {
     const isNext = main > last || (main === last && (sub > lastSub || (sub === lastSub && isTombstone)));
     assert(isNext, "a scan must visit each row once, in order");
     [last, lastSub] = [main, sub];
-    return visit(main, sub, isTombstone, value);
+    return visit(main, sub, isTombstone, value, leaf);
   };
 }
 
@@ -83,7 +83,7 @@ export class LayeredReader implements BackendReader {
       while (treeRow && tree !== undefined && (layer < 0 || this.#compare(layer, next[layer], tree) > 0)) {
         if (tree.main > endMain || (tree.main === endMain && tree.sub >= endSub)) return;
         const visible = !this.#isDeleted(tree.main, tree.sub, tree.tombstone, this.#layers.length);
-        if (visible && !visit(tree.main, tree.sub, tree.tombstone, tree.value)) return;
+        if (visible && !visit(tree.main, tree.sub, tree.tombstone, tree.value, tree.leaf)) return;
         treeRow = tree.next();
       }
       if (layer < 0) return;

@@ -48,8 +48,8 @@ export function scanRows(
 ): Waits<void> {
   let { main: nextMain, sub: nextSub } = from;
   let visited = 0;
-  const visitAndRecord: RowVisitor = (main, sub, isTombstone, value) => {
-    const shouldContinue = visit(main, sub, isTombstone, value);
+  const visitAndRecord: RowVisitor = (main, sub, isTombstone, value, leaf) => {
+    const shouldContinue = visit(main, sub, isTombstone, value, leaf);
     nextMain = main;
     nextSub = sub + 1;
     visited++;

@@ -142,6 +142,10 @@ export class TreeRows {
     return this.#syncWithCursor(this.#cursor.nextLeaf());
   }
 
+  get leaf(): Page | undefined {
+    return this.#page;
+  }
+
   /** A view. */
   get value(): Uint8Array {
     const page = this.#page;
