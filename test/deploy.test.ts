@@ -136,6 +136,18 @@ test.each<{ name: string; data: string[]; env?: Record<string, string>; dropIn?:
   { name: "its own data and a package's", data: [".", "default"], env: { DAEMON_ARGS: "--debug" } },
   { name: "a configuration file", data: ["default"], env: { ETCD_CONFIG_FILE: "/etc/etcd.yml" } },
   { name: "a drop-in's command", data: ["default"], dropIn: "ExecStart=\nExecStart=etcd --config-file /etc/etcd.yml" },
+  {
+    name: "the manual's drop-in",
+    data: ["default"],
+    dropIn: "ExecStart=etcd $DAEMON_ARGS",
+    error: "/default has data",
+  },
+  {
+    name: "a drop-in that passes Debian's flags",
+    data: ["default"],
+    dropIn: "ExecStart=etcd $DAEMON_ARGS",
+    env: { DAEMON_ARGS: "--data-dir /srv/etcd" },
+  },
 ])("the unit's check for an existing member, with $name", ({ data, env, dropIn = "", error }) => {
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));

@@ -4,6 +4,7 @@ import { dirname } from "node:path";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { commandOf } from "../platform/node/own-program.ts";
+import { probeFilter } from "../platform/node/system-call-filter.ts";
 import { loadUserText, readUserText } from "../platform/node/user-file.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { BackupCounters } from "../server/contract/backup-counters.ts";
@@ -38,6 +39,8 @@ export async function prepareBackups(
   host?: BackupHost,
 ): Promise<((member: Member) => RunningBackups) | undefined> {
   if (backup === undefined && continuousBackup === undefined) return undefined;
+  // Backup processes must not compete with the member at its own priority.
+  if (host === undefined) probeFilter("setpriority");
   const memory = new ChildMemory(memoryLimit.bytes);
   const schedule = backup && (await prepareSchedule(backup, platform, memory));
   const continuous = continuousBackup && (await prepareContinuous(continuousBackup, platform, memory, host));

@@ -1,6 +1,6 @@
 /** Members under the seccomp filters of hardened systemd units and of containers. Needs root, python3 and libseccomp. */
 import { spawnSync } from "node:child_process";
-import { chownSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { chownSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -76,3 +76,13 @@ test.runIf(canFilter)(
     if (getPriority(member.pid) < 0) expect(priorities).toContain(0);
   },
 );
+
+test.runIf(canFilter)("backups have a lower priority under a unit's filter that allows it", async () => {
+  const { member } = await start(filter("kill", "iopl"));
+  const children = (): string[] =>
+    readFileSync(`/proc/${member.pid}/task/${member.pid}/children`, "utf8").match(/\d+/g) ?? [];
+  const base = runAsync(program("quorate"), ["backup", "base", `--endpoints=${member.endpoint}`]);
+  const isLowered = (): boolean => children().some((pid) => getPriority(Number(pid)) === 10);
+  await eventually("a backup process runs at a lower priority", isLowered, { pauseMs: 5 });
+  await base;
+});

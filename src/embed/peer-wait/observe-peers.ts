@@ -30,7 +30,7 @@ export async function observeMemberWait(member: Member): Promise<PeerWait> {
   const voters = member.knownPeers().filter(({ isLearner }) => !isLearner);
   const [peers, wrongListener] = await Promise.all([
     Promise.all(voters.map((peer) => observePeer(member, peer))),
-    checkOwnListener(member),
+    checkOwnListener(member, membership.member(memberId)?.peerUrls),
   ]);
   if (lifecycle.isStopping) return { cause: "pending", reason: "restarting" };
   if (raft.leaderId !== 0n && member.peerLink(raft.leaderId)?.hasInbound !== false) {
@@ -74,8 +74,10 @@ async function observePeer(member: Member, { id, peerUrls }: ClusterMember): Pro
  * Peers that all listen on the wrong address appear stopped to each other. Host names are not checked, because a machine may
  * resolve its own name to a loopback address.
  */
-async function checkOwnListener(local: Local): Promise<PeerWait | undefined> {
-  const urls = local.config.initialAdvertisePeerUrls;
+async function checkOwnListener(
+  local: Local,
+  urls = local.config.initialAdvertisePeerUrls,
+): Promise<PeerWait | undefined> {
   if (!urls.every((url) => ipVersion(peerUrlOf(url).hostname) !== 0)) return undefined;
   const { state, detail } = await probe(local, urls);
   if (state !== "stopped") return undefined;

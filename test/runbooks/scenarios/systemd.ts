@@ -49,7 +49,8 @@ export const systemd: Runbook[] = [
       await kill(...members);
 
       await expectNotReady(m1, [`--listen-peer-urls=https://127.0.0.2:${m1.ports.peer}`], "does not listen");
-      await startUnit(m1);
+      // After the bootstrap, only the membership has the peer URL.
+      await startUnit(m1, [`--initial-advertise-peer-urls=https://127.0.0.2:${m1.ports.peer}`]);
       await expectNotReady(
         m2,
         [`--listen-peer-urls=http://127.0.0.1:${m2.ports.peer}`],
@@ -91,8 +92,8 @@ async function launch(machine: Machine, flags: readonly string[]): Promise<(text
   return (text) => received.some((line) => line.includes(text));
 }
 
-async function startUnit(machine: Machine): Promise<void> {
-  const hasSent = await launch(machine, []);
+async function startUnit(machine: Machine, flags: readonly string[] = []): Promise<void> {
+  const hasSent = await launch(machine, flags);
   await retry(`${machine.name} reports readiness`, () => hasSent("READY=1"));
 }
 
