@@ -25,7 +25,8 @@ const describeHost: Method<DescribeRequest, DescribeResponse> = {
 
 /** Whether every connected endpoint is a quorate member, which serves a watch from a past revision without blocking writes. */
 export async function replaysWithoutBlocking(client: Client, options: CallOptions): Promise<boolean> {
-  // The client sends consecutive calls to its endpoints in turn.
+  // The client sends consecutive calls to its connected endpoints in turn. One that is still connecting may get only the watch.
+  if (client.channel.links.some(({ isReady, failure }) => !isReady && failure === undefined)) return false;
   const calls = client.endpoints.map(() =>
     client.call(describeHost, {}, { ...options, mayBeMissing: true }).then(
       () => true,
