@@ -14,6 +14,8 @@ import { getJson, putFile, putJson } from "./store/transfer.ts";
 export interface PublishJob extends DropJob {
   /** The source had no quorum, or its comparison with the peers had no result. */
   readonly isInconclusive?: boolean;
+  /** Default: the revision of the backup. */
+  readonly comparedRevision?: number | undefined;
 }
 
 export interface Published {
@@ -124,7 +126,10 @@ async function readRecent(store: ObjectStore, names: readonly string[], job: Pub
 /** Only a comparison ends a dispute. Members may share the destination, so the source's own last backup counts too. */
 function continuesDispute(recent: readonly Backup[], job: PublishJob): boolean {
   const own = recent.filter(({ facts }) => facts?.endpoint === job.facts.endpoint);
-  return job.isInconclusive === true && [...recent.slice(-1), ...own.slice(-1)].some(isDisputed);
+  const first = recent.at(recent.findLastIndex((backup) => !isDisputed(backup)) + 1) ?? own.at(-1);
+  // A hash that was cached before the dispute began is no evidence.
+  const isOutdated = (job.comparedRevision ?? Infinity) < Math.min(first?.facts?.revision ?? 0, job.facts.revision);
+  return (job.isInconclusive === true || isOutdated) && [...recent.slice(-1), ...own.slice(-1)].some(isDisputed);
 }
 
 function withoutJson(name: string): string {

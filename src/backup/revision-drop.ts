@@ -50,6 +50,16 @@ async function lastBeforeDrop(
   const higher = names.filter(
     (name) => isOriginalName(name) && revisionOf(name) > revision && namesAtStart?.has(name) !== false,
   );
+  // The first backup after a drop selects the one to retain. If the operator deletes that, no other takes its place.
+  const previous = recent.findLast(
+    ({ name, facts }) => facts?.unconfirmed !== true && namesAtStart?.has(name) !== false,
+  );
+  if (
+    previous?.facts?.sequence !== undefined &&
+    !higher.includes(previous.name) &&
+    !higher.includes(recent[recent.length - 1].name)
+  )
+    return undefined;
   const candidates = recent.filter(({ name }) => higher.includes(name));
   for (const name of higher.slice(-candidatesMax)) {
     if (!candidates.some((each) => each.name === name))

@@ -25,7 +25,7 @@ export interface SnapshotCopy {
 }
 
 /** No hash has a majority: a peer has another one, the comparison could not finish, or no peer provided one. */
-export type InconclusiveComparison = "disputed" | "interrupted" | "unreachable";
+export type InconclusiveComparison = "disputed" | "interrupted" | "uncompared";
 
 /** A member in this process, or one that a client reaches. */
 export interface SnapshotSource<Copy extends SnapshotCopy> {
@@ -43,6 +43,8 @@ export interface SnapshotSource<Copy extends SnapshotCopy> {
   readonly toleratesCompaction?: boolean;
   /** @throws {Error} if a majority has another hash. */
   compareWithPeers(hash: KeyValueHash): Promise<InconclusiveComparison | void>;
+  /** The revision up to which that comparison went. A cached hash precedes the copy. */
+  comparedRevision?(): number | undefined;
   describe(): Promise<Pick<BackupMetadata, "clusterId" | "endpoint" | "peerUrls">>;
   encrypt(files: { readonly source: string; readonly target: string }): Promise<FileDigest>;
 }
@@ -118,7 +120,7 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
     };
     const published = await publish(
       host,
-      { ...job, retention, isInconclusive, namesAtStart },
+      { ...job, retention, isInconclusive, namesAtStart, comparedRevision: source.comparedRevision?.() },
       isEncrypted ? encrypted : part,
       facts,
     );
@@ -175,7 +177,7 @@ async function takeVerified<Copy extends SnapshotCopy>(
 
 async function publish(
   host: DirectoryHost,
-  job: SnapshotJob & Pick<PublishJob, "isInconclusive" | "namesAtStart">,
+  job: SnapshotJob & Pick<PublishJob, "isInconclusive" | "comparedRevision" | "namesAtStart">,
   path: string,
   facts: BackupMetadata,
 ): Promise<Omit<SavedBackup, "wasCompared" | "isDisputed">> {

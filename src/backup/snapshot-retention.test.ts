@@ -171,6 +171,24 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
     },
   );
 
+  test("no other backup replaces a retained one that the operator deletes", async () => {
+    await takeAll([1, 2], last(4));
+    const path = await take(3, last(4));
+    await take(4, last(4), 1);
+    for (const file of [path, `${path}.json`]) rmSync(file);
+    for (const day of days(5, 7)) await take(day, last(4), 1);
+    expect(kept()).toEqual([4, 5, 6, 7]);
+  });
+
+  test("a cached hash ends a dispute only if it covers the first disputed backup", async () => {
+    await take(1, last(1), 10);
+    await take(2, last(1), 20, "data", { disputed: true });
+    await take(3, last(1), 30, "data", {}, { comparedRevision: 19 });
+    expect(kept()).toContain(1);
+    await take(4, last(1), 40, "data", {}, { comparedRevision: 30 });
+    expect(kept()).toEqual([4]);
+  });
+
   test("after repeated drops, the latest and the two highest backups from before them stay", async () => {
     for (const [at, revision] of [900, 1, 800, 1, 7, 1, 6, 1, 5, 1, 1].entries()) await take(at + 1, last(1), revision);
     expect(kept()).toEqual([1, 3, 9, 11]);

@@ -176,10 +176,10 @@ async function encryptWithoutChild(
 async function compareWithPeers(member: Member, hash: KeyValueHash): Promise<InconclusiveComparison | void> {
   const { integrity } = member;
   const outcome = await integrity.compare(hash);
-  if (outcome === "undisputed" || outcome === "unreachable") {
+  if (outcome === "undisputed" || outcome === "uncompared") {
     // The peer that differs may be unreachable now.
     if (isSuspected(member)) return "disputed";
-    return outcome === "unreachable" ? outcome : undefined;
+    return outcome === "uncompared" ? outcome : undefined;
   }
   await integrity.check();
   if (outcome === "disputed") return outcome;

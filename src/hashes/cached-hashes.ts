@@ -1,7 +1,8 @@
 /**
  * Compares members without a scan, by the hashes that their last ten compactions cached in memory. An upstream member that
  * lacks a requested hash responds with "compacted" for an earlier compaction, but scans for the latest one. Only the latest
- * hash names the revision of the one before, so a member's metrics must first show that it has the latest.
+ * hash names the revision of the one before, so a member's metrics must first show that it has the latest. Failing that,
+ * Kubernetes records the revisions of its compactions in a key.
  *
  * Source: etcd server/storage/mvcc/{hash,kvstore,kvstore_compaction}.go.
  */
@@ -14,6 +15,7 @@ import { comparableGroups, type HashGroup } from "./hash-groups.ts";
 
 const POLL_MS = 1_000;
 const POLLS_MAX = 3;
+const KUBERNETES_COMPACTION_KEY = "compact_rev_key";
 
 /** The counts are since the start of the process. */
 interface Compactions {
@@ -38,7 +40,6 @@ export async function compareCachedHashes(
   const others = members.filter((_, at) => kinds[at] === false);
   const states = (await Promise.all(upstream.map((member) => observe(collector.clock, member)))).flat();
   const revision = Math.max(0, ...states.map((state) => state.revision));
-  if (revision === 0) return [];
   const newestSeconds = Math.max(...states.map((state) => state.finishedAtSeconds));
   const withLatest = states.filter(
     (state) =>
@@ -49,13 +50,24 @@ export async function compareCachedHashes(
       // A snapshot advances the compact revision without a compaction.
       (!state.hasReceivedSnapshot || state.finishedAtSeconds === newestSeconds),
   );
-  const latest = await collectCached(collector, [...withLatest.map(({ member }) => member), ...others], revision);
+  const latest =
+    revision === 0
+      ? []
+      : await collectCached(collector, [...withLatest.map(({ member }) => member), ...others], revision);
   const groups = comparableGroups(latest, { revision, isCached: true });
-  const previous = latest.at(0)?.hash?.compactRevision ?? 0;
-  if (latest.length === members.length || previous <= 0) return groups;
-  const withPrevious = states.filter((state) => state.revision > previous).map(({ member }) => member);
-  const earlier = await collectCached(collector, [...withPrevious, ...others], previous);
+  if (latest.length === members.length || upstream.length === 0) return groups;
+  const previous = latest.at(0)?.hash?.compactRevision ?? (await previousOfKubernetes(upstream[0])) ?? 0;
+  if (previous <= 0) return groups;
+  const isPast = await Promise.all(members.map((member) => member.isCompacted(previous)));
+  const withPrevious = members.filter((_, at) => isPast[at] && kinds[at] !== undefined);
+  const earlier = await collectCached(collector, withPrevious, previous);
   return [...groups, ...comparableGroups(earlier, { revision: previous, isCached: true })];
+}
+
+/** The API server writes the revision to the key before each compaction, so the key has the previous one at that revision. */
+async function previousOfKubernetes(member: ClientTarget): Promise<number | undefined> {
+  const latest = await member.revisionIn(KUBERNETES_COMPACTION_KEY, 0);
+  return latest && member.revisionIn(KUBERNETES_COMPACTION_KEY, latest);
 }
 
 /** No metric shows that a compaction overlapped the one before and cached nothing. The first scan then ends the round. */

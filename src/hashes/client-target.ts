@@ -38,16 +38,19 @@ export class ClientTarget implements HashTarget {
   readonly isLeader: boolean;
   readonly databaseBytes: number;
   readonly timeoutMs: number;
+  /** Justifies a scan: the cause may be newer than the cached hashes, and the alarm has stopped the writes anyway. */
+  readonly hasCorruptAlarm: boolean;
   readonly #options: ClientTargetOptions;
   #ownMetrics: Promise<Metrics | undefined> | undefined;
 
   constructor(options: ClientTargetOptions) {
-    const { header, leader, dbSize } = options.status;
+    const { header, leader, dbSize, errors } = options.status;
     this.#options = options;
     this.id = header?.memberId ?? 0n;
     this.name = options.name;
     this.isLeader = leader === this.id;
     this.databaseBytes = Number(dbSize);
+    this.hasCorruptAlarm = errors.some((error) => error.includes("CORRUPT"));
     this.timeoutMs = options.hashTimeoutMs ?? HASH_TIMEOUT_MS;
   }
 
@@ -90,6 +93,15 @@ export class ClientTarget implements HashTarget {
       () => false,
       (error: unknown) => isClientError(error, reasons.compacted.message),
     );
+  }
+
+  /** The value of a key as a revision; undefined if it is missing, unreadable or something else. */
+  async revisionIn(key: string, revision: number): Promise<number | undefined> {
+    const { call, requestTimeoutMs: timeoutMs } = this.#options;
+    const request = { key: Buffer.from(key), revision: BigInt(revision), serializable: true };
+    const response = await call(methods.range, request, { timeoutMs }).catch(() => undefined);
+    const text = Buffer.from(response?.kvs.at(0)?.value ?? []).toString();
+    return /^[1-9]\d{0,14}$/.test(text) ? Number(text) : undefined;
   }
 
   /** Undefined unless the client URL serves the metrics of this member. */

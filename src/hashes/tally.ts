@@ -10,6 +10,9 @@ export const declined = {
   learner: "a learner takes no part in corruption checks",
 } as const;
 
+/** A future revision, with which a repair asks whether a peer is verified. The peer first completes a deferred verification. */
+export const REPAIR_PROBE_REVISION = Number.MAX_SAFE_INTEGER - 1;
+
 export interface ReferenceHash extends KeyValueHash {
   /** The number of live keys, if it is known and the hash comes from a scan. */
   readonly keyCount?: number;

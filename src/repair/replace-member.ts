@@ -108,7 +108,9 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
       }
     }
     isAnnounced = true;
-    corruptIds ??= await checkSources(cluster, { ...job, access }, { needsVerdict: true, print });
+    // With fewer than three other voters, a corrupt leader and its copy would be a majority.
+    const verdict = remainingVoters(cluster, replacement).length < 3 ? "current" : "cached";
+    corruptIds ??= await checkSources(cluster, { ...job, access }, { verdict, print });
     const step = transferFromCorrupt(cluster, corruptIds, replacement) ?? nextStep(cluster, replacement, true);
     if (step.kind === "refused") {
       // The plan was feasible at the start, so a member may just have missed one poll.
@@ -325,7 +327,7 @@ function leaderCheck(job: ReplacementJob): (cluster: ClusterReport) => Promise<s
     if (clock.monotonic() < dueMs && cluster.leaderId === leaderId) return state;
     ({ leaderId } = cluster);
     try {
-      const corruptIds = await checkSources(cluster, job, { needsVerdict: false });
+      const corruptIds = await checkSources(cluster, job, { verdict: "optional" });
       const transfer = transferFromCorrupt(cluster, corruptIds, job.replacement);
       if (transfer !== undefined) await moveLeader(transfer.from, transfer.to, cluster, job);
       state = undefined;

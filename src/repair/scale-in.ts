@@ -62,7 +62,7 @@ async function prepare({ access, replicas, print }: ScaleInJob) {
   const cluster = await inspectCluster(access);
   const plan = planScaleIn(cluster, replicas);
   if ("refused" in plan) throw new ScaleInError(plan.refused);
-  const corruptIds = plan.steps.length === 0 ? [] : await findCorruptVoters(access, { needsVerdict: false, print });
+  const corruptIds = plan.steps.length === 0 ? [] : await findCorruptVoters(access, { verdict: "optional", print });
   const corrupt = plan.remaining.find(({ id }) => corruptIds.includes(id));
   if (corrupt !== undefined) {
     throw new ScaleInError(`the data of ${nameOf(corrupt)} differs from the majority's; repair it first`);

@@ -10,10 +10,12 @@ import { dirname, join } from "node:path";
 import { assert, InvariantError } from "../base/assert.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import { messageOf } from "../base/errors.ts";
+import { REPAIR_PROBE_REVISION } from "../hashes/tally.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
 import { replaceCommand } from "../membership/member-commands.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";
 import type { ClusterMembers } from "../peer/client.ts";
+import { databaseScanMs } from "../peer/limits.ts";
 import type { LogHistory } from "../server/cluster/log-history.ts";
 import { markers } from "../storage/member/file-kinds.ts";
 import { MemberFiles } from "../storage/member/member-files.ts";
@@ -56,6 +58,8 @@ export interface Repaired {
 }
 
 const requestMs = 5_000;
+/** Of a peer and two witnesses. */
+const scansPerVerification = 3;
 
 class SecondClusterError extends Error {
   override readonly name = "SecondClusterError";
@@ -228,17 +232,19 @@ async function withVerifiedCopy<T>(
   }
 }
 
-/**
- * Omits peers whose database is an unverified copy of another. A HashKV request for a future revision detects that
- * without a scan.
- */
+/** Omits peers whose database is an unverified copy of another. */
 function independentSources(repair: SelfRepair, peers: readonly MemberReport[]): Promise<MemberReport[]> {
   return withPeerClient(repair, async (client) => {
     const errorsOf = ({ peerUrls, status }: MemberReport): Promise<unknown[]> =>
       Promise.all(
         peerUrls.map((url) =>
           client
-            .hashKv(url, status?.header?.clusterId ?? 0n, Number.MAX_SAFE_INTEGER, requestMs)
+            .hashKv(
+              url,
+              status?.header?.clusterId ?? 0n,
+              REPAIR_PROBE_REVISION,
+              requestMs + scansPerVerification * databaseScanMs(Number(status?.dbSize ?? 0n)),
+            )
             .catch((error: unknown) => error),
         ),
       );
@@ -254,7 +260,7 @@ async function findCorruptPeers(repair: SelfRepair, access: ClusterAccess): Prom
   const peers = (await inspectCluster(access)).members.filter(({ isUp }) => isUp);
   try {
     if ((await independentSources(repair, peers)).length === peers.length)
-      return await findCorruptVoters(access, { needsVerdict: true });
+      return await findCorruptVoters(access, { verdict: "current" });
   } catch (error) {
     if (!(error instanceof DisagreementError)) throw error;
   }

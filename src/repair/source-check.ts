@@ -3,7 +3,7 @@ import { sourceVerdict } from "../base/corruption-verdicts.ts";
 import { messageOf } from "../base/errors.ts";
 import { ClientError } from "../client/client-error.ts";
 import { ClientTarget } from "../hashes/client-target.ts";
-import { HashCollector, ScanOmitted } from "../hashes/collector.ts";
+import { HashCollector, isCostlyToScan, ScanOmitted } from "../hashes/collector.ts";
 import { compareMembers, type MemberComparison } from "../hashes/compare-members.ts";
 import { differs, hashIn } from "../hashes/hash-groups.ts";
 import { sleep } from "../platform/sleep.ts";
@@ -29,8 +29,11 @@ export class DisagreementError extends Error {
 }
 
 export interface SourceCheck {
-  /** Whether large upstream members scan if they have no cached hashes. They do anyway if a difference needs their vote. */
-  readonly needsVerdict: boolean;
+  /**
+   * Large upstream members scan unless their cached hashes give this verdict, and if a difference needs their vote. `current`
+   * also covers corruption since the last compaction.
+   */
+  readonly verdict: "current" | "cached" | "optional";
   /** Reports such a scan, or that the current data was not compared. */
   readonly print?: (line: string) => void;
 }
@@ -56,14 +59,18 @@ export async function findCorruptVoters(access: ClusterAccess, check: SourceChec
 async function compareVoters(
   access: ClusterAccess,
   collector: HashCollector,
-  { needsVerdict, print }: SourceCheck,
+  { verdict, print }: SourceCheck,
 ): Promise<readonly bigint[]> {
   const reports = (await inspectCluster(access)).members.filter(({ isUp, isLearner }) => isUp && !isLearner);
   if (reports.length < 2) return [];
   const voters = reports.map((report) => targetOf(access, report));
-  // The cause of the alarm may be newer than the cached hashes, and the alarm has stopped the writes anyway.
-  const hasAlarm = reports.some(({ status }) => status?.errors.some((error) => error.includes("CORRUPT")));
-  const found = await compareMembers(collector, voters, hasAlarm);
+  const scan = async (): Promise<bigint[]> => {
+    if ((await Promise.all(voters.map(isCostlyToScan))).includes(true))
+      print?.("Comparing the voters one at a time. An upstream member applies no write while it hashes its database.");
+    return outvoted(voters, await compareMembers(collector, voters, true));
+  };
+  if (verdict === "current" || voters.some(({ hasCorruptAlarm }) => hasCorruptAlarm)) return scan();
+  const found = await compareMembers(collector, voters, false);
   if (!found.responses.some(({ error }) => error instanceof ScanOmitted)) return outvoted(voters, found);
   const cached = found.groups.find(({ responses }) => responses.length === voters.length);
   const isSuspect =
@@ -73,12 +80,11 @@ async function compareVoters(
     print?.(`Compared the voters up to revision ${cached.revision}, by the hashes of their compactions.`);
     return outvoted(voters, { groups: [cached], responses: cached.responses });
   }
-  if (!needsVerdict && !isSuspect) {
+  if (verdict === "optional" && !isSuspect) {
     print?.("The voters were not compared, because some have no cached hash. See `quorate doctor --scan-upstream`.");
     return [];
   }
-  print?.("Comparing the voters one at a time. An upstream member applies no write while it hashes its database.");
-  return outvoted(voters, await compareMembers(collector, voters, true));
+  return scan();
 }
 
 async function outvoted(voters: readonly ClientTarget[], { groups, responses }: MemberComparison): Promise<bigint[]> {

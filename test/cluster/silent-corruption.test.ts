@@ -425,13 +425,13 @@ test("a dispute does not end because the peers stop providing hashes", async () 
   expect(removed).not.toContain(intact.name);
   fleet.kill("m2");
   const own = { ...hashKv(member("m1"), 0), revision: member("m1").store.currentRevision };
-  expect(await fleet.run(member("m1").integrity.compare(own))).toBe("unreachable");
+  expect(await fleet.run(member("m1").integrity.compare(own))).toBe("uncompared");
 });
 
 test("an unverified copy does not outvote the intact member when a member is added", async () => {
   await copyWithoutWitness(true);
   await fleet.run(fleet.restart("m3"));
-  await expect(fleet.run(findCorruptVoters(fleet.access("m1"), { needsVerdict: true }))).rejects.toThrow(
+  await expect(fleet.run(findCorruptVoters(fleet.access("m1"), { verdict: "current" }))).rejects.toThrow(
     "(unverified copy)",
   );
 });

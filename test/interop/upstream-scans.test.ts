@@ -2,37 +2,14 @@
  * Counts the HashKV scans that quorate causes on upstream members with a large database, which apply no write meanwhile.
  * The tests of one release share a cluster and run in order.
  */
-import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { Metrics } from "../../src/base/metrics-reader.ts";
-import { methods } from "../../src/client/methods.ts";
-import { SMALL_DATABASE_BYTES_MAX } from "../../src/hashes/collector.ts";
 import type { Diagnosis } from "../../src/tools/diagnosis/types.ts";
 import { put } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
 import { defaultTimeoutMs, program, runAsync } from "../support/process.ts";
+import { compactAt, deferred, edit, enlarge, logged, metric, unverified } from "./large-members.ts";
 import { releasesOr, requireUpstreamEtcd, titleFor, upstreamEtcd } from "./upstream-etcd.ts";
-
-const unverified = "quorate_server_database_unverified";
-const deferred = "quorate_server_database_verification_deferred";
-
-async function metric({ endpoint }: ClusterMember, name: string): Promise<number> {
-  const value = new Metrics(await (await fetch(`${endpoint}/metrics`)).text()).value(name);
-  expect(value, name).toBeDefined();
-  return value!;
-}
-
-function logged({ lines }: ClusterMember, text: string): string[] {
-  return lines.filter((line) => line.includes(text));
-}
-
-function edit({ dataDir }: ClusterMember, from: string, to: string): void {
-  const path = join(dataDir, "member/snap/db");
-  const contents = readFileSync(path, "latin1");
-  expect(contents.includes(from)).toBe(true);
-  writeFileSync(path, contents.replaceAll(from, to), "latin1");
-}
 
 for (const release of releasesOr("3.7")) {
   const options = { timeout: 3 * defaultTimeoutMs };
@@ -65,14 +42,7 @@ for (const release of releasesOr("3.7")) {
     async function compact(finishing = cluster.members): Promise<number> {
       const revision = await write();
       await write();
-      await voters[0].withClient((client) =>
-        client.call(methods.compact, { revision: BigInt(revision), physical: true }),
-      );
-      const hasFinished = (member: ClusterMember): boolean =>
-        logged(member, "finished scheduled compaction").some((line) =>
-          line.includes(`"compact-revision":${revision},`),
-        );
-      await eventually("the compaction has finished", () => finishing.every(hasFinished));
+      await compactAt(finishing, revision);
       return revision;
     }
 
@@ -106,10 +76,8 @@ for (const release of releasesOr("3.7")) {
       expectScans([1, 1, 1], async () => expect((await doctor()).comparedRevision).toBe(2)));
 
     test("without a compaction nothing is compared, nothing alerts, and backups expire", async () => {
+      await enlarge(voters[0]);
       await voters[0].withClient(async (client) => {
-        const value = new Uint8Array(1 << 20);
-        for (let bytes = 0; bytes <= SMALL_DATABASE_BYTES_MAX; bytes += value.length)
-          await put(client, `${bytes}`, value);
         // The leader keeps 5,000 entries, so the learner then needs a snapshot.
         for (let round = 0; round < 27; round++)
           await Promise.all(Array.from({ length: 200 }, () => put(client, "k", "v")));

@@ -17,6 +17,8 @@ export const nightlyFiles: readonly string[] = [
   // test/interop/mixed-snapshots.test.ts
   "test/interop/large-puts.test.ts",
   "test/interop/large-snapshot.test.ts",
+  // test/interop/upstream-scans.test.ts
+  "test/interop/cached-verdicts.test.ts",
   // test/interop/certificates.test.ts
   "test/interop/client-certificates.test.ts",
   // test/interop/member-repair.test.ts, test/cluster/silent-corruption.test.ts

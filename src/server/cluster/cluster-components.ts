@@ -198,7 +198,7 @@ export class ClusterComponents {
   register(server: PeerServer, leases: LeaseExpiry): void {
     const { bootstrapped, log, platform, consensus, config } = this.#parts.base;
     const { state } = this.#parts;
-    const { changes, ownVersion, integrity } = this;
+    const { changes, ownVersion } = this;
     const leaseParts = { leases, leaseRequests: this.leaseRequests };
     const { promotesOnRequest } = config;
     const { memberId, clusterId } = bootstrapped;
@@ -217,7 +217,7 @@ export class ClusterComponents {
         ownVersion,
         consensus,
         changes,
-        integrity,
+        database: this.#database,
         ...leaseParts,
       }),
     );

@@ -37,12 +37,14 @@ export class MemberIntegrity implements DataIntegrity {
     const comparison = await this.#compare({ ...hash, keyCount: this.#parts.store.keyCount });
     const { revision, agreeing, differing, omitted } = comparison;
     const { log } = this.#parts;
-    if (agreeing.length + differing.length > 0)
+    if (agreeing.length + differing.length > 0) {
       log.info("compared the backup with the peers", { "up-to-revision": revision });
-    else if (omitted.length > 0) {
+    } else if (majorityOf(this.#parts, comparison) === "none") {
       const advice = "backups are compared after two compactions; to compare now, run `quorate doctor --scan-upstream`";
-      log.info("the backup was not compared, because a scan would block the writes of upstream members", { advice });
-    } else if (majorityOf(this.#parts, comparison) === "none") return "unreachable";
+      if (omitted.length > 0)
+        log.info("the backup was not compared, because a scan would block the writes of upstream members", { advice });
+      return "uncompared";
+    }
     if (differing.length === 0) return "undisputed";
     return ({ local: "confirmed", none: "disputed", peers: "outvoted" } as const)[majorityOf(this.#parts, comparison)];
   }
@@ -72,18 +74,21 @@ export class MemberIntegrity implements DataIntegrity {
     return { local: comparison.differing.flat(), peers: [parts.memberId], none: [0n] }[majorityOf(parts, comparison)];
   }
 
-  /** Large upstream members scan only to decide a difference, because the alarm must name the member to repair. */
+  /**
+   * Large upstream members scan only to decide a difference. The alarm stops all writes, so it must not depend on a cached hash,
+   * which also covers values that no longer exist.
+   */
   async #compare(hash: LocalHash): Promise<Tally> {
     const parts = this.#parts;
     const { hashes, membership, memberId } = parts;
     const peers = targetsOf(parts);
     const scanned = tally(hash, await hashes.counterparts(peers, hash, { mayScan: false }));
     if (scanned.omitted.length === 0) return scanned;
+    if (scanned.differing.length > 0 && majorityOf(parts, scanned) !== "none") return scanned;
     const found = decisiveTally(scanned, await hashes.compareCached(peers));
-    const isTied = found.differing.length > 0 && majorityOf(parts, found) === "none";
     const isVoter = membership.members().some(({ id, isLearner }) => id === memberId && !isLearner);
-    if (!isTied || !isVoter) return found;
+    if (found.differing.length === 0 || !isVoter) return found;
     const decided = tally(hash, await hashes.counterparts(peers, hash, { mayScan: true }));
-    return majorityOf(parts, decided) === "none" ? found : decided;
+    return decided.agreeing.length + decided.differing.length > 0 ? decided : scanned;
   }
 }

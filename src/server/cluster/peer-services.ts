@@ -3,7 +3,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { promised } from "../../base/promised.ts";
 import { anonymous } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
-import { declined } from "../../hashes/tally.ts";
+import { declined, REPAIR_PROBE_REVISION } from "../../hashes/tally.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { PeerServices, RevisionHash } from "../../peer/handlers.ts";
 import { notRenewed } from "../../peer/renewal-batch.ts";
@@ -12,12 +12,12 @@ import type { Logger } from "../../platform/logger.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import type { MemberState } from "../apply/state.ts";
 import type { Consensus } from "../consensus/consensus.ts";
-import type { DataIntegrity } from "../contract/member.ts";
 import type { LeaseExpiry } from "../background/lease-expiry.ts";
 import type { LeaseRequests } from "./lease-requests.ts";
 import type { Reconfiguration } from "./reconfiguration.ts";
 import type { OwnVersion } from "./own-version.ts";
 import { hashKv } from "./peer-hashes.ts";
+import type { UnverifiedDatabase } from "./unverified-database.ts";
 import { storageVersion } from "./version-monitor.ts";
 
 export interface PeerServicesParts {
@@ -28,7 +28,7 @@ export interface PeerServicesParts {
   readonly state: MemberState;
   readonly ownVersion: OwnVersion;
   readonly consensus: Consensus;
-  readonly integrity: DataIntegrity;
+  readonly database: UnverifiedDatabase;
   readonly changes: Reconfiguration;
   readonly leaseRequests: LeaseRequests;
   readonly leases: LeaseExpiry;
@@ -72,10 +72,11 @@ export function peerServices(parts: PeerServicesParts): PeerServices {
 }
 
 async function hashForPeer(
-  { memberId, integrity, state: { store, membership }, clock }: PeerServicesParts,
+  { memberId, database, state: { store, membership }, clock }: PeerServicesParts,
   revision: number,
 ): Promise<RevisionHash> {
-  if (!integrity.isVerified) throw new Error(declined.unverified);
+  if (revision === REPAIR_PROBE_REVISION) await database.verifyForRepair();
+  if (!database.isVerified) throw new Error(declined.unverified);
   // If a learner's hash differs, upstream etcd raises CORRUPT for the cluster, or refuses to start. A request for a future
   // revision only asks whether the database is verified.
   const isLearner = membership.member(memberId)?.isLearner ?? membership.members().length > 0;

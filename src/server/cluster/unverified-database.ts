@@ -36,6 +36,8 @@ interface Verification extends UnverifiedSnapshot {
   readonly scans: Backoff;
   retryAtMs: number;
   scanAtMs: number;
+  /** A peer wants to repair itself from this database. */
+  isRequested?: boolean;
   /** A change of this text makes a deferred attempt due. */
   inputs: string;
   state: "unconfirmed" | "deferred" | "disputed";
@@ -83,6 +85,14 @@ export class UnverifiedDatabase {
     );
   }
 
+  /** Ends a deferral with a scan. */
+  async verifyForRepair(): Promise<void> {
+    const verification = this.#current;
+    if (verification?.state !== "deferred") return;
+    verification.isRequested = true;
+    await this.#verify(verification).finally(() => (verification.isRequested = false));
+  }
+
   #begin(marker: UnverifiedSnapshot, revision: number): Verification {
     this.#current = {
       ...marker,
@@ -104,18 +114,22 @@ export class UnverifiedDatabase {
   }
 
   #schedule(verification: Verification): void {
-    this.#parts.base.lifecycle.after(POLL_MS, () => void this.#poll(verification));
+    const { lifecycle } = this.#parts.base;
+    if (lifecycle.isStopping || verification !== this.#current) return;
+    lifecycle.after(POLL_MS, () => void this.#verify(verification).then(() => this.#schedule(verification)));
   }
 
-  async #poll(verification: Verification): Promise<void> {
+  async #verify(verification: Verification): Promise<void> {
     const { log, lifecycle } = this.#parts.base;
-    const revision = await this.#attempt(verification).catch((error: unknown) => {
+    const found = await this.#attempt(verification).catch((error: unknown) => {
       log.warn("failed to verify the installed snapshot", { error });
     });
-    if (lifecycle.isStopping || verification !== this.#current) return;
-    if (revision === undefined) return this.#schedule(verification);
+    if (lifecycle.isStopping || verification !== this.#current || found === undefined) return;
     this.#current = undefined;
-    log.info("verified the installed snapshot", { revision });
+    log.info("verified the installed snapshot", {
+      revision: found.revision,
+      "agreeing-peer-ids": found.agreeing.map(formatId),
+    });
     try {
       for (const marker of this.#markers.splice(0)) await this.#files.remove(markerKinds.unverified, marker);
     } catch (error) {
@@ -123,12 +137,12 @@ export class UnverifiedDatabase {
     }
   }
 
-  /** @returns the revision up to which the database is confirmed. */
-  async #attempt(verification: Verification): Promise<number | undefined> {
+  /** @returns the confirmation. No peer agrees in it if none can ever vote. */
+  async #attempt(verification: Verification): Promise<Pick<Tally, "revision" | "agreeing"> | undefined> {
     const { base, state } = this.#parts;
     if (!this.#isDue(verification)) return undefined;
     const witnesses = witnessesOf(this.#parts, state.membership.members(), verification.senderId);
-    if (witnesses.length === 0) return state.store.currentRevision;
+    if (witnesses.length === 0) return { revision: state.store.currentRevision, agreeing: [] };
     const reachable = await reachableWitnesses(this.#parts, witnesses, state.backend.size);
     if (reachable.length === 0 || base.lifecycle.isStopping) return undefined;
     // Probes are cheap; only comparisons back off.
@@ -142,7 +156,7 @@ export class UnverifiedDatabase {
       const fields = mismatchFields(verification.senderId, found);
       base.log.error("the installed snapshot differs from the data of other members", fields);
     }
-    return verdict === "confirmed" && found.revision >= verification.revision ? found.revision : undefined;
+    return verdict === "confirmed" && found.revision >= verification.revision ? found : undefined;
   }
 
   #isDue(verification: Verification): boolean {
@@ -175,10 +189,11 @@ export class UnverifiedDatabase {
   }
 
   /** Whether a promotion, a repair or a configured corruption check needs the verdict. */
-  #mayScan({ startedMs, scanAtMs }: Verification): boolean {
+  #mayScan({ startedMs, scanAtMs, isRequested }: Verification): boolean {
     const { base, state } = this.#parts;
     const { corruptCheckTimeMs } = base.config;
     if (this.#nowMs < scanAtMs) return false;
+    if (isRequested === true) return true;
     if (state.membership.member(base.bootstrapped.memberId)?.isLearner !== false)
       return awaitsPromotion(this.#parts, state.membership.members());
     const isCheckDue = corruptCheckTimeMs > 0 && this.#nowMs >= startedMs + corruptCheckTimeMs;

@@ -3,7 +3,6 @@
  * permits it, and `/metrics` elsewhere. Nothing here needs a quorum or writes to the cluster.
  */
 import { probeKey } from "../../wire/diagnostic-header.ts";
-import { alarmsOf } from "./alarms.ts";
 import { defaultQuotaBytes, historyQuotaShareMax } from "./checks/history.ts";
 import { slowProbeMs } from "./checks/symptoms.ts";
 import type { ClusterAccess } from "./connections.ts";
@@ -106,10 +105,8 @@ export class Inspector {
 
   /** Members read their whole database for this, so {@link diagnose} does not include it. */
   async compare({ members }: Observation, { scansUpstream = false } = {}): Promise<Consistency> {
-    // The repair needs a verdict on the current data, and the alarm has stopped the writes anyway.
-    const hasAlarm = members.flatMap(alarmsOf).some(({ type }) => type === "CORRUPT");
     const [data, memberLists] = await Promise.all([
-      compareData(this.#connections, members, scansUpstream || hasAlarm),
+      compareData(this.#connections, members, scansUpstream),
       this.#surveyor.votersWithLeader().then((voters) => differingMemberLists(this.#connections, voters)),
     ]);
     return { ...data, memberLists };

@@ -43,10 +43,11 @@ export interface HashFindings {
 export async function compareHashes(
   connections: Connections,
   members: readonly SurveyedMember[],
-  mayScan: boolean,
+  scansUpstream: boolean,
 ): Promise<HashFindings> {
   const collector = new HashCollector(connections.access.clock);
   const voters = members.filter(({ isLearner }) => !isLearner).flatMap((member) => targetOf(connections, member) ?? []);
+  const mayScan = scansUpstream || voters.some(({ hasCorruptAlarm }) => hasCorruptAlarm);
   const candidates = await Promise.all(
     members.filter(({ isLearner }) => isLearner).map((member) => prepareLearner(connections, member, voters.at(0))),
   );
@@ -175,7 +176,7 @@ function omissionOf(members: readonly SurveyedMember[]): string | undefined {
 
 function reasonOf(error: unknown): string {
   if (error instanceof ScanOmitted)
-    return `no cached hash is available. Try again after the next compaction, or run ${scanAdvice}`;
+    return `a cached hash needs a compaction since the member started, and /metrics on its client URL. To compare now, run ${scanAdvice}`;
   if (error === undefined || hasReason(error, "compacted") || hasReason(error, "futureRevision"))
     return "a compaction is in progress, or a member lags behind one";
   return isDenied(error) ? "this needs root" : printableError(error);

@@ -7,7 +7,7 @@ import { compareCachedHashes } from "../../../hashes/cached-hashes.ts";
 import { ClientTarget } from "../../../hashes/client-target.ts";
 import { HashCollector, type HashResponse, hasReason, PRESENT, ScanOmitted } from "../../../hashes/collector.ts";
 import { differs, hashIn } from "../../../hashes/hash-groups.ts";
-import { decisiveTally, type Tally, tally } from "../../../hashes/tally.ts";
+import { decisiveTally, declined, type Tally, tally } from "../../../hashes/tally.ts";
 import type { KeyValueHash } from "../../../mvcc/hash.ts";
 import type { RestoreHost } from "../../../offline/restore/restore.ts";
 import type { Logger } from "../../../platform/logger.ts";
@@ -56,17 +56,21 @@ export class BackupComparison {
   readonly #log: Logger;
   readonly #source: RemoteMember;
   readonly #collector: HashCollector;
+  #mayScan: boolean;
 
   constructor({ log, clock }: RestoreHost, source: RemoteMember) {
     this.#log = log;
     this.#source = source;
+    this.#mayScan = source.scansUpstream;
     this.#collector = new HashCollector(clock);
   }
 
   /** The hash of the source that is comparable with one at these revisions. */
   async hashSource({ revision, compactRevision }: Omit<KeyValueHash, "hash">): Promise<SnapshotCopy["original"]> {
-    const request = { revision, bypassesCache: compactRevision === revision, mayScan: this.#source.scansUpstream };
-    const [{ hash, error }] = await this.#collector.collect([await this.#sourceTarget()], request);
+    const source = await this.#sourceTarget();
+    this.#mayScan ||= source.hasCorruptAlarm;
+    const request = { revision, bypassesCache: compactRevision === revision, mayScan: this.#mayScan };
+    const [{ hash, error }] = await this.#collector.collect([source], request);
     if (hash !== undefined) return { ...hash, revision: revision || hash.hashRevision || hash.currentRevision };
     if (hasReason(error, "compacted")) return undefined;
     if (!(error instanceof ScanOmitted)) throw error;
@@ -87,9 +91,8 @@ export class BackupComparison {
         );
       // The second comparison cannot clear the copy: the compaction may have removed the corrupt value from the source.
       if (first.isDisputed || last.isDisputed) return "disputed";
-      const isUnreachable =
-        peers.count > 0 && this.coverage.comparedRevision === undefined && !this.coverage.omitsPeers;
-      if (!last.isInterrupted) return isUnreachable ? "unreachable" : undefined;
+      const isUncompared = peers.count > 0 && this.coverage.comparedRevision === undefined;
+      if (!last.isInterrupted) return isUncompared ? "uncompared" : undefined;
       this.#log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
       return "interrupted";
     } finally {
@@ -121,7 +124,7 @@ export class BackupComparison {
     const responses = await this.#collector.collect(peers.reachable, {
       revision: own.revision,
       bypassesCache: own.compactRevision === own.revision,
-      mayScan: this.#source.scansUpstream,
+      mayScan: this.#mayScan,
       isEnough: (received) =>
         received.some(isCompacted) || tally(own, received).agreeing.length >= sufficientWitnesses(peers.count),
     });
@@ -175,6 +178,8 @@ export class BackupComparison {
         clients.push(peer);
         const target = await this.#targetOf(peer, name);
         if (target.id !== ID) throw new Error("its client URL leads to another member");
+        // It would repeat the vote of its source.
+        if (await target.isUnverified()) throw new Error(declined.unverified);
         return [target];
       } catch (error) {
         this.#log.warn("cannot compare the backup with a peer", { peer: name, error });
