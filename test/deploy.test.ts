@@ -148,6 +148,7 @@ test.each<{ name: string; data: string[]; env?: Record<string, string>; dropIn?:
     dropIn: "ExecStart=etcd $DAEMON_ARGS",
     env: { DAEMON_ARGS: "--data-dir /srv/etcd" },
   },
+  { name: "a drop-in's own variable", data: ["default"], dropIn: "ExecStart=\nExecStart=etcd $ETCD_OPTS" },
 ])("the unit's check for an existing member, with $name", ({ data, env, dropIn = "", error }) => {
   const folder = temporaryFolder();
   onTestFinished(() => removeFolder(folder));

@@ -38,6 +38,8 @@ export interface BackupMetadata {
   readonly unconfirmed?: true;
   /** The members' hashes differed, and no majority has confirmed the source since. */
   readonly disputed?: true;
+  /** The revision of the first backup of the dispute, if this one continues it. */
+  readonly disputedSince?: number;
   /** The names of the backups that are exempt from the retention; see revision-drop.ts. */
   readonly retained?: readonly string[];
   /** Of the last entry of a base in a timeline; see repository/segment.ts. */

@@ -98,7 +98,7 @@ async function completeRecord(store: ObjectStore, job: PublishJob): Promise<Back
     return {
       ...facts,
       sequence: 1 + Math.max(0, ...recent.map(sequenceOf)),
-      ...(continuesDispute(recent, job) && { disputed: true }),
+      ...continuedDispute(recent, job),
       ...(retained.length > 0 && { retained }),
     };
   } catch (error) {
@@ -124,12 +124,18 @@ async function readRecent(store: ObjectStore, names: readonly string[], job: Pub
 }
 
 /** Only a comparison ends a dispute. Members may share the destination, so the source's own last backup counts too. */
-function continuesDispute(recent: readonly Backup[], job: PublishJob): boolean {
+function continuedDispute(
+  recent: readonly Backup[],
+  job: PublishJob,
+): Pick<BackupMetadata, "disputed" | "disputedSince"> {
   const own = recent.filter(({ facts }) => facts?.endpoint === job.facts.endpoint);
-  const first = recent.at(recent.findLastIndex((backup) => !isDisputed(backup)) + 1) ?? own.at(-1);
+  const previous = [...recent.slice(-1), ...own.slice(-1)].find(isDisputed)?.facts;
+  if (previous === undefined) return {};
+  // A restore may have lowered the revision.
+  const disputedSince = Math.min(Number(previous.disputedSince) || previous.revision, job.facts.revision);
   // A hash that was cached before the dispute began is no evidence.
-  const isOutdated = (job.comparedRevision ?? Infinity) < Math.min(first?.facts?.revision ?? 0, job.facts.revision);
-  return (job.isInconclusive === true || isOutdated) && [...recent.slice(-1), ...own.slice(-1)].some(isDisputed);
+  const isOutdated = (job.comparedRevision ?? Infinity) < disputedSince;
+  return job.isInconclusive === true || isOutdated ? { disputed: true, disputedSince } : {};
 }
 
 function withoutJson(name: string): string {

@@ -185,7 +185,7 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
     await take(2, last(1), 20, "data", { disputed: true });
     await take(3, last(1), 30, "data", {}, { comparedRevision: 19 });
     expect(kept()).toContain(1);
-    await take(4, last(1), 40, "data", {}, { comparedRevision: 30 });
+    await take(4, last(1), 40, "data", {}, { comparedRevision: 20 });
     expect(kept()).toEqual([4]);
   });
 

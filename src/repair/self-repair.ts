@@ -9,7 +9,8 @@
 import { dirname, join } from "node:path";
 import { assert, InvariantError } from "../base/assert.ts";
 import { CorruptionError } from "../base/corruption.ts";
-import { messageOf } from "../base/errors.ts";
+import { asError, messageOf } from "../base/errors.ts";
+import { hasReason } from "../hashes/collector.ts";
 import { REPAIR_PROBE_REVISION } from "../hashes/tally.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
 import { replaceCommand } from "../membership/member-commands.ts";
@@ -28,7 +29,6 @@ import {
 } from "../server/contract/start-error.ts";
 import { adoptDatabase } from "../server/bootstrap/adopt-database.ts";
 import { storedIdentity, hasWal } from "../server/bootstrap/stored-identity.ts";
-import { EtcdError } from "../wire/errors.ts";
 import { type ClusterAccess, inspectCluster, type MemberReport } from "./cluster-health.ts";
 import { fetchMembers, type PeerAccess, withPeerClient } from "./fetch-members.ts";
 import { initialClusterOf } from "./joining.ts";
@@ -232,26 +232,24 @@ async function withVerifiedCopy<T>(
   }
 }
 
-/** Omits peers whose database is an unverified copy of another. */
+/** Omits peers whose database is an unverified copy of another. A HashKV request for a future revision detects that. */
 function independentSources(repair: SelfRepair, peers: readonly MemberReport[]): Promise<MemberReport[]> {
   return withPeerClient(repair, async (client) => {
-    const errorsOf = ({ peerUrls, status }: MemberReport): Promise<unknown[]> =>
-      Promise.all(
-        peerUrls.map((url) =>
-          client
-            .hashKv(
-              url,
-              status?.header?.clusterId ?? 0n,
-              REPAIR_PROBE_REVISION,
-              requestMs + scansPerVerification * databaseScanMs(Number(status?.dbSize ?? 0n)),
-            )
-            .catch((error: unknown) => error),
-        ),
-      );
-    const errors = await Promise.all(peers.map(errorsOf));
-    return peers.filter((_, at) =>
-      errors[at].some((error) => error instanceof EtcdError && error.reason === "futureRevision"),
-    );
+    const isVerified = async ({ peerUrls, status }: MemberReport, revision: number, timeoutMs: number) => {
+      for (const url of peerUrls) {
+        const response = await client.hashKv(url, status?.header?.clusterId ?? 0n, revision, timeoutMs).catch(asError);
+        if (hasReason(response, "futureRevision")) return true;
+      }
+      return false;
+    };
+    const verified = await Promise.all(peers.map((peer) => isVerified(peer, Number.MAX_SAFE_INTEGER, requestMs)));
+    // A peer scans upstream members to complete a deferred verification, so only as many are asked as a comparison needs.
+    for (const [at, peer] of peers.entries()) {
+      if (verified.filter(Boolean).length >= 2) break;
+      const timeoutMs = requestMs + scansPerVerification * databaseScanMs(Number(peer.status?.dbSize ?? 0n));
+      verified[at] ||= await isVerified(peer, REPAIR_PROBE_REVISION, timeoutMs);
+    }
+    return peers.filter((_, at) => verified[at]);
   });
 }
 

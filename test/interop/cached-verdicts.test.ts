@@ -90,7 +90,9 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(
         await quorate("backup", "base");
         return logged(m1, "compared the backup with the peers").length > 0;
       });
-      expect(await metric(m2, "etcd_mvcc_hash_rev_duration_seconds_count")).toBeGreaterThan(0);
+      await write();
+      expect((await quorate("backup", "base")).code).toBe(0);
+      expect(await metric(m2, "etcd_mvcc_hash_rev_duration_seconds_count")).toBe(1);
       expect(logged(m1, "on-demand corruption check")).toEqual([]);
     });
 

@@ -16,6 +16,8 @@ export interface IntegrityParts extends CorruptionCheckParts {
 
 export class MemberIntegrity implements DataIntegrity {
   readonly #parts: IntegrityParts;
+  /** A compaction whose hashes differ, although a later scan found equal data. */
+  #outdatedRevision = 0;
 
   constructor(parts: IntegrityParts) {
     this.#parts = parts;
@@ -39,12 +41,11 @@ export class MemberIntegrity implements DataIntegrity {
     const { log } = this.#parts;
     if (agreeing.length + differing.length > 0) {
       log.info("compared the backup with the peers", { "up-to-revision": revision });
-    } else if (majorityOf(this.#parts, comparison) === "none") {
+    } else if (omitted.length > 0) {
+      // This may last forever, so it does not continue a dispute. The CORRUPT alarm does.
       const advice = "backups are compared after two compactions; to compare now, run `quorate doctor --scan-upstream`";
-      if (omitted.length > 0)
-        log.info("the backup was not compared, because a scan would block the writes of upstream members", { advice });
-      return "uncompared";
-    }
+      log.info("the backup was not compared, because a scan would block the writes of upstream members", { advice });
+    } else if (majorityOf(this.#parts, comparison) === "none") return "uncompared";
     if (differing.length === 0) return "undisputed";
     return ({ local: "confirmed", none: "disputed", peers: "outvoted" } as const)[majorityOf(this.#parts, comparison)];
   }
@@ -85,10 +86,17 @@ export class MemberIntegrity implements DataIntegrity {
     const scanned = tally(hash, await hashes.counterparts(peers, hash, { mayScan: false }));
     if (scanned.omitted.length === 0) return scanned;
     if (scanned.differing.length > 0 && majorityOf(parts, scanned) !== "none") return scanned;
-    const found = decisiveTally(scanned, await hashes.compareCached(peers));
+    const cached = await hashes.compareCached(peers);
+    const found = decisiveTally(scanned, cached?.revision === this.#outdatedRevision ? undefined : cached);
     const isVoter = membership.members().some(({ id, isLearner }) => id === memberId && !isLearner);
     if (found.differing.length === 0 || !isVoter) return found;
     const decided = tally(hash, await hashes.counterparts(peers, hash, { mayScan: true }));
+    const differing = found.differing.flat();
+    if (found === cached && differing.every((id) => decided.agreeing.includes(id))) {
+      this.#outdatedRevision = found.revision;
+      const fields = { revision: found.revision, "differing-peer-ids": differing.map(formatId) };
+      parts.log.warn("the members differed in values that were compacted since; check their disks", fields);
+    }
     return decided.agreeing.length + decided.differing.length > 0 ? decided : scanned;
   }
 }

@@ -319,7 +319,7 @@ export interface DataIntegrity {
   readonly isolatedMemberIds: readonly bigint[];
   /**
    * Compares the hash of a copy of this member's data with the reachable peers. If any differs, a majority has this hash
-   * (`confirmed`), another one (`outvoted`), or none (`disputed`). `uncompared`: no peer provided a hash.
+   * (`confirmed`), another one (`outvoted`), or none (`disputed`). `uncompared`: every request to a peer failed.
    */
   compare(hash: KeyValueHash): Promise<"uncompared" | "undisputed" | "confirmed" | "disputed" | "outvoted">;
   /** Runs a corruption check now, and raises the CORRUPT alarm if it fails. */

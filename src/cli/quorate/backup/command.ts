@@ -111,6 +111,10 @@ async function save(invocation: Invocation): Promise<void> {
   terminal.output.write(`Saved ${name} (${humanSize(facts.size)}, ${encrypted})\n`);
   for (const line of verificationLines(saved)) terminal.output.write(`${line}\n`);
   if (isDisputed) terminal.output.write("Disputed: a peer has another HashKV, so this backup may be corrupt\n");
+  if (facts.disputedSince !== undefined)
+    terminal.output.write(
+      `The difference was found at revision ${facts.disputedSince}; only a later comparison ends the dispute\n`,
+    );
   for (const old of removed) terminal.output.write(`Removed ${old}\n`);
 }
 

@@ -7,7 +7,7 @@ import { compareCachedHashes } from "../../../hashes/cached-hashes.ts";
 import { ClientTarget } from "../../../hashes/client-target.ts";
 import { HashCollector, type HashResponse, hasReason, PRESENT, ScanOmitted } from "../../../hashes/collector.ts";
 import { differs, hashIn } from "../../../hashes/hash-groups.ts";
-import { decisiveTally, declined, type Tally, tally } from "../../../hashes/tally.ts";
+import { decisiveTally, type Tally, tally } from "../../../hashes/tally.ts";
 import type { KeyValueHash } from "../../../mvcc/hash.ts";
 import type { RestoreHost } from "../../../offline/restore/restore.ts";
 import type { Logger } from "../../../platform/logger.ts";
@@ -178,9 +178,8 @@ export class BackupComparison {
         clients.push(peer);
         const target = await this.#targetOf(peer, name);
         if (target.id !== ID) throw new Error("its client URL leads to another member");
-        // It would repeat the vote of its source.
-        if (await target.isUnverified()) throw new Error(declined.unverified);
-        return [target];
+        // An unverified copy would repeat the vote of its source.
+        return (await target.isUnverified()) ? [] : [target];
       } catch (error) {
         this.#log.warn("cannot compare the backup with a peer", { peer: name, error });
         return [];
