@@ -40,8 +40,8 @@ async function uploadCorruptBase(): Promise<string> {
 
 test("the base before a dispute is kept and restored until a comparison ends the dispute", async () => {
   const identity = await uploadCorruptBase();
-  const { alarms, raft } = scenario.member;
-  vi.spyOn(raft, "leaderId", "get").mockReturnValue(0n);
+  const { alarms, integrity } = scenario.member;
+  vi.spyOn(integrity, "compare").mockResolvedValue("uncompared");
   await scenario.takeBase();
   vi.restoreAllMocks();
   vi.spyOn(alarms, "list").mockReturnValue([{ memberId: 0n, alarm: AlarmType.Corrupt }]);

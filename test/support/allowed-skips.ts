@@ -55,6 +55,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       "test/process/full-disk.long.test.ts",
       "test/process/gateway.long.test.ts",
       "test/process/recover-remote.long.test.ts",
+      "test/process/system-call-filter.test.ts",
       "test/scheduled-backup.long.test.ts",
       "test/systemd-paths.test.ts",
     ],
@@ -111,6 +112,11 @@ export const allowedSkips: readonly AllowedSkip[] = [
     files: ["test/ci/inputs.test.ts"],
   },
   without("python3", "--version", ["test/process/notify.test.ts"]),
+  {
+    reason: "python3 cannot load libseccomp",
+    applies: () => fails("python3", "-c", "import ctypes; ctypes.CDLL('libseccomp.so.2')"),
+    files: ["test/process/system-call-filter.test.ts"],
+  },
   without("go", "version", ["test/process/pprof.long.test.ts"]),
   without("systemd-analyze", "--version", ["test/deploy.test.ts"]),
   {
