@@ -19,6 +19,7 @@
  * revocation of an expired lease: it is appended to this member's log in the term of the decision, or it fails.
  */
 import { type Caller, anonymous } from "../../auth/caller.ts";
+import { assert, verify } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import { RaftError } from "../../raft/errors.ts";
@@ -35,6 +36,8 @@ import { SequenceTable } from "./sequence-table.ts";
 
 /** The memory of a queued proposal and its call, besides the entry. */
 const QUEUED_OVERHEAD_BYTES = 1024;
+/** The request of a larger entry has reserved its memory in the client budget. The rest is for the header. */
+const SMALL_ENTRY_BYTES_MAX = 17 * 1024;
 /** Maximum number of configuration changes queued while there is no leader. */
 const QUEUED_CHANGES_MAX = 100;
 
@@ -86,6 +89,7 @@ export class Proposals {
   #urgent: Urgent[] = [];
   /** Total size of `#queued`. */
   #queuedBytes = 0;
+  #queuedSmallBytes = 0;
   /** Total size of the unsettled proposals after `#lostThrough`. */
   #pendingBytes = 0;
   /** Sequence of the last proposal that left `#queued` for Raft. */
@@ -127,6 +131,11 @@ export class Proposals {
     return this.#queuedBytes;
   }
 
+  /** The part of {@link queuedBytes} that only flow control can limit. */
+  get queuedSmallBytes(): number {
+    return this.#queuedSmallBytes;
+  }
+
   /**
    * Encodes and queues a request; the caller must ensure that {@link flush} runs in this cycle of the loop.
    *
@@ -149,6 +158,7 @@ export class Proposals {
     this.#queued.push(entry);
     this.#queuedSequences.push(sequence);
     this.#queuedBytes += entry.length;
+    this.#queuedSmallBytes += smallBytesOf(entry);
   }
 
   /**
@@ -264,7 +274,7 @@ export class Proposals {
     this.#markSubmitted(this.#queued.length);
     this.#queued = [];
     this.#queuedSequences = [];
-    this.#queuedBytes = 0;
+    this.#queuedBytes = this.#queuedSmallBytes = 0;
   }
 
   /** Flushes proposals until the capacity is used up. The last one may exceed it. */
@@ -274,7 +284,7 @@ export class Proposals {
     if (count > 0) {
       this.#options.node.proposeBatch(this.#queued.slice(0, count));
       this.#markSubmitted(count);
-      this.#queued.splice(0, count);
+      for (const entry of this.#queued.splice(0, count)) this.#queuedSmallBytes -= smallBytesOf(entry);
       this.#queuedSequences.splice(0, count);
       this.#queuedBytes -= bytes;
     }
@@ -361,6 +371,7 @@ export class Proposals {
    * @param reasonFor - the likely cause of the timeout of a proposal that started at the given time.
    */
   expire(nowMs: number, reasonFor: (startedMs: number) => ReasonName): void {
+    if (this.#pending.size === 0) verify(() => this.#assertEmpty());
     this.#dropCancelled();
     const unqueued = this.#unqueue(({ startedMs }) => nowMs - startedMs >= this.#options.timeoutMs);
     for (let sequence = this.#pending.oldest(); sequence >= 0; sequence = this.#pending.oldest()) {
@@ -371,6 +382,11 @@ export class Proposals {
       const waitedForLeader = wasQueued && this.#options.node.lead === NONE;
       this.#fail(sequence, waitedForLeader ? "contextDeadlineExceeded" : reasonFor(startedMs));
     }
+  }
+
+  #assertEmpty(): void {
+    const isEmpty = this.#pendingBytes === 0 && this.#queuedBytes === 0 && this.#queuedSmallBytes === 0;
+    assert(isEmpty, "without proposals, their accounts hold zero bytes");
   }
 
   #dropCancelled(): void {
@@ -385,7 +401,7 @@ export class Proposals {
   failAll(reason: ReasonName): void {
     this.#queued = [];
     this.#queuedSequences = [];
-    this.#queuedBytes = 0;
+    this.#queuedBytes = this.#queuedSmallBytes = 0;
     this.#urgent = [];
     for (let sequence = this.#pending.oldest(); sequence >= 0; sequence = this.#pending.oldest()) {
       this.#fail(sequence, reason);
@@ -404,6 +420,7 @@ export class Proposals {
     this.#queued = this.#queued.filter((_, position) => !removed.has(this.#queuedSequences[position]));
     this.#queuedSequences = this.#queuedSequences.filter((sequence) => !removed.has(sequence));
     this.#queuedBytes = this.#queued.reduce((bytes, entry) => bytes + entry.length, 0);
+    this.#queuedSmallBytes = this.#queued.reduce((bytes, entry) => bytes + smallBytesOf(entry), 0);
     return removed;
   }
 
@@ -418,4 +435,8 @@ export class Proposals {
     this.failed++;
     this.#settle(sequence, new EtcdError(reason), undefined, false);
   }
+}
+
+function smallBytesOf({ length }: Uint8Array): number {
+  return length <= SMALL_ENTRY_BYTES_MAX ? length : 0;
 }

@@ -5,6 +5,7 @@
  *
  * A waiting write has not been proposed, so dropping it when its call has ended is certain to have no effect.
  */
+import { assert, isVerified } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
 import { RoundRobin } from "../../platform/round-robin.ts";
@@ -57,6 +58,7 @@ export class Tenant implements ProposalWindow {
   readonly #writes: Queue = new RoundRobin();
   /** The queues that have a job in the slicer. */
   readonly #served = new Set<Queue>();
+  #proposedCount = 0;
   #proposedBytes = 0;
   /** The part that was pending at a stall. Proposals sent to a failed leader settle only at their timeout. */
   #lostBytes = 0;
@@ -107,11 +109,14 @@ export class Tenant implements ProposalWindow {
   }
 
   proposed(entryBytes: number): void {
+    this.#proposedCount++;
     this.#proposedBytes += entryBytes + entryOverheadBytes;
   }
 
   settled(entryBytes: number): void {
     this.#proposedBytes -= entryBytes + entryOverheadBytes;
+    if (--this.#proposedCount === 0 && isVerified("assert"))
+      assert(this.#proposedBytes === 0, "an empty window holds zero bytes");
     this.#lostBytes = Math.min(this.#lostBytes, this.#proposedBytes);
     this.#isStalled = false;
     this.#stallTimer?.cancel();

@@ -5,6 +5,7 @@
  *
  *     0 ──────── 1/4 ── flow control for heavy tenants ── 7/8 ── only light tenants ── limit
  */
+import { assert, isVerified } from "../../base/assert.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import type { ClientConnection, StreamCall, UnaryCall } from "../../grpc/calls.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -31,6 +32,8 @@ export class WaitingRequests {
   readonly limitBytes: number;
   /** The part of `bytes` that waits for a turn. */
   #optionalBytes = 0;
+  /** The number of waiting messages. */
+  #count = 0;
   readonly #auth: IdentitySource;
   readonly #backlogs = new Map<string, Backlog>();
 
@@ -52,7 +55,10 @@ export class WaitingRequests {
    */
   park(call: ClientCall, borrowed: Uint8Array, outlivesCall = false): Parked {
     const { tenant } = identityOf(call, this.#auth);
-    const parked = new Parked((change) => this.#account(tenant, call.connection, change));
+    const parked = new Parked((change, messages) => {
+      this.#account(tenant, call.connection, change);
+      this.#counted(messages);
+    });
     parked.add(borrowed);
     return outlivesCall ? parked : releasedWith(call, parked);
   }
@@ -62,12 +68,20 @@ export class WaitingRequests {
    * renewals on its connection.
    */
   parkInSpare(call: ClientCall, borrowed: Uint8Array): Parked {
-    const parked = new Parked((change) => {
+    const parked = new Parked((change, messages) => {
       this.bytes += change;
       this.#optionalBytes += change;
+      this.#counted(messages);
     });
     parked.add(borrowed);
     return releasedWith(call, parked);
+  }
+
+  #counted(messages: number): void {
+    this.#count += messages;
+    if (this.#count > 0 || !isVerified("assert")) return;
+    const isEmpty = this.bytes === 0 && this.#optionalBytes === 0 && this.#backlogs.size === 0;
+    assert(isEmpty, "without waiting requests, their account holds zero bytes");
   }
 
   #account(tenant: string, connection: ClientConnection | undefined, change: number): void {
@@ -97,12 +111,12 @@ function releasedWith(call: ClientCall, parked: Parked): Parked {
 
 /** The waiting request of a call, or the waiting messages of a stream in order. It is empty once the call has ended. */
 export class Parked {
-  readonly #account: (change: number) => void;
+  readonly #account: (change: number, messages: number) => void;
   #messages: (Uint8Array | undefined)[] = [];
   #head = 0;
   #bytes = 0;
 
-  constructor(account: (change: number) => void) {
+  constructor(account: (change: number, messages: number) => void) {
     this.#account = account;
   }
 
@@ -113,7 +127,7 @@ export class Parked {
 
   /** @throws {EtcdError} `overloaded`. The caller must then fail the call. */
   add(borrowed: Uint8Array): void {
-    this.#charge(borrowed.length + overheadBytes);
+    this.#charge(borrowed.length + overheadBytes, 1);
     this.#messages.push(copyBytes(borrowed));
   }
 
@@ -126,18 +140,19 @@ export class Parked {
       this.#messages = this.#messages.slice(this.#head);
       this.#head = 0;
     }
-    this.#charge(-first.length - overheadBytes);
+    this.#charge(-first.length - overheadBytes, -1);
     return first;
   }
 
   release(): void {
+    const count = this.#messages.length - this.#head;
     this.#messages = [];
     this.#head = 0;
-    if (this.#bytes > 0) this.#charge(-this.#bytes);
+    if (count > 0) this.#charge(-this.#bytes, -count);
   }
 
-  #charge(change: number): void {
-    this.#account(change);
+  #charge(change: number, messages: number): void {
+    this.#account(change, messages);
     this.#bytes += change;
   }
 }
