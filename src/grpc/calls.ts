@@ -4,7 +4,7 @@
  * loss of the connection. Whatever the handler does afterwards is ignored, so handlers need no checks of their own.
  */
 import type { Histogram } from "../base/histogram.ts";
-import type { Holder } from "../http2/client-budget.ts";
+import type { Holder } from "../http2/holder.ts";
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import type { MessageType } from "../wire/message-type.ts";
@@ -86,18 +86,19 @@ interface CallContext extends MeteredCall, CallProgress {
   readonly holder: Holder;
   /** Adjusts by `change` bytes the memory charged for this client. The charge is released when the call ends. */
   hold(change: number): void;
+  /**
+   * Reserves the memory of a response before it is produced, until the call ends or {@link unreserve}.
+   *
+   * @returns false if the response must wait. `granted` is then called when it may start, unless the call ends first.
+   */
+  reserve(bytes: number, granted: () => void): boolean;
+  unreserve(): void;
 }
 
 /** One request, one response. */
 export interface UnaryCall extends CallContext {
   /** The response, which the handler may set like `request`. */
   response?: unknown;
-  /**
-   * Backpressure for a response that can be produced later.
-   * @returns true if the connection's backlog is full. `retry` is then called when it has capacity, unless the call
-   * ends first.
-   */
-  waitForConnection(retry: () => void): boolean;
   /**
    * Called once if the call is cancelled (by the client, the deadline or a lost connection) before the response;
    * immediately if it is already cancelled.
@@ -214,6 +215,11 @@ export type HandledListener = (call: HandledCall, code: number, tookMs: number, 
 
 /** @param tookMs - time since the request headers arrived. */
 export type SentListener = (call: HandledCall, tookMs: number) => void;
+
+/** Whether a request keeps its reservation until its response. A lock or a campaign may wait indefinitely, and must not. */
+export function keepsReservation({ service, type }: MethodStats): boolean {
+  return type === "unary" && service === "etcdserverpb.KV";
+}
 
 export type MethodType = "unary" | "server_stream" | "bidi_stream";
 

@@ -4,20 +4,24 @@
  *     Compressed-Flag (1 byte) | Message-Length (4, big-endian) | Message
  *
  * A message contained in one chunk is delivered as a view. Others are collected in a buffer that grows with the bytes
- * received, so a large declared length alone allocates almost nothing.
+ * received, so a large declared length alone allocates almost nothing, or in one of their full size once the sink allows it.
  */
 import { readUint32 } from "../http2/frame.ts";
-import { emptyBytes, viewOf } from "../base/bytes.ts";
+import { bufferPool } from "../base/buffer-pool.ts";
+import { copyBytes, emptyBytes, viewOf } from "../base/bytes.ts";
 
 export const prefixSize = 5;
 const firstBufferBytes = 16 * 1024;
 /** Largest buffer that is kept for reuse after its message was delivered. */
 const spareBytesMax = 256 * 1024;
+const chunkOverheadBytes = 256;
 let spare: Uint8Array = emptyBytes;
 
 export interface MessageSink {
   /** One message, borrowed unless `isOwned`. `flag` is its Compressed-Flag. Returns false to stop the reader. */
   receiveMessage(message: Uint8Array, flag: number, isOwned?: boolean): boolean;
+  /** Whether the memory of an incomplete message is reserved. Asked for each chunk until it is. */
+  mayAllocate?(length: number): boolean;
   /** The declared length exceeds the limit; reading stops. */
   messageTooLarge(length: number): void;
 }
@@ -28,6 +32,9 @@ export class MessageReader {
   #flag = 0;
   #length = 0;
   #buffer: Uint8Array = emptyBytes;
+  #isPooled = false;
+  /** Replaces `#buffer` while the sink allows no allocation. */
+  #chunks: Uint8Array[] | undefined;
   #bytesRead = 0;
 
   constructor(maxBytes: number) {
@@ -44,7 +51,9 @@ export class MessageReader {
 
   /** Bytes of memory held for a message that is not complete. */
   get heldBytes(): number {
-    return this.#buffer.length;
+    return this.#chunks === undefined
+      ? this.#buffer.length
+      : this.#bytesRead + this.#chunks.length * chunkOverheadBytes;
   }
 
   /** Bytes received of the current message, including its prefix. */
@@ -77,19 +86,25 @@ export class MessageReader {
         if (!sink.receiveMessage(message, this.#flag)) return position;
         continue;
       }
-      this.#collect(bytes, position, take);
+      this.#collect(bytes.subarray(position, position + take), sink);
       position += take;
       if (this.#bytesRead < this.#length) return end;
-      const memory = this.#buffer;
-      this.#prefixBytesRead = 0;
-      this.#bytesRead = 0;
-      this.#buffer = emptyBytes;
-      const isOwned = memory.length > spareBytesMax;
-      const shouldContinue = sink.receiveMessage(memory.subarray(0, this.#length), this.#flag, isOwned);
-      if (!isOwned && memory.length > spare.length) spare = memory;
-      if (!shouldContinue) return position;
+      if (!this.#deliver(sink)) return position;
     }
     return end;
+  }
+
+  #deliver(sink: MessageSink): boolean {
+    const [memory, isPooled] = [this.#buffer, this.#isPooled];
+    this.#prefixBytesRead = 0;
+    this.#bytesRead = 0;
+    this.#buffer = emptyBytes;
+    this.#isPooled = false;
+    const isOwned = !isPooled && memory.length > spareBytesMax;
+    const shouldContinue = sink.receiveMessage(memory.subarray(0, this.#length), this.#flag, isOwned);
+    if (isPooled) bufferPool.release(memory);
+    else if (!isOwned && memory.length > spare.length) spare = memory;
+    return shouldContinue;
   }
 
   #prefixByte(byte: number): void {
@@ -102,15 +117,29 @@ export class MessageReader {
     this.#prefixBytesRead++;
   }
 
-  #collect(bytes: Uint8Array, start: number, count: number): void {
-    const needed = this.#bytesRead + count;
-    if (this.#buffer.length < needed) {
+  #collect(chunk: Uint8Array, sink: MessageSink): void {
+    const needed = this.#bytesRead + chunk.length;
+    if (this.#buffer.length === 0 && sink.mayAllocate !== undefined) {
+      if (needed === this.#length || sink.mayAllocate(this.#length)) this.#allocateWhole();
+      else (this.#chunks ??= []).push(copyBytes(chunk));
+    } else if (this.#buffer.length < needed) {
       const grown = acquireBuffer(needed, Math.min(this.#length, Math.max(needed * 2, firstBufferBytes)));
       grown.set(this.#buffer.subarray(0, this.#bytesRead));
       this.#buffer = grown;
     }
-    this.#buffer.set(bytes.subarray(start, start + count), this.#bytesRead);
+    if (this.#chunks === undefined) this.#buffer.set(chunk, this.#bytesRead);
     this.#bytesRead = needed;
+  }
+
+  #allocateWhole(): void {
+    this.#buffer = bufferPool.take(this.#length);
+    this.#isPooled = true;
+    let offset = 0;
+    for (const chunk of this.#chunks ?? []) {
+      this.#buffer.set(chunk, offset);
+      offset += chunk.length;
+    }
+    this.#chunks = undefined;
   }
 }
 

@@ -49,7 +49,6 @@ export function receiveData(
   end: number,
   endStream: boolean,
 ): void {
-  call.session.consumed(call, end - start);
   if (!call.isSettled) {
     const length = end - start - prefixSize;
     // Fast path: the frame holds exactly one uncompressed message.
@@ -60,6 +59,8 @@ export function receiveData(
       reassemble(call, bytes, start, end);
     }
   }
+  // Only now is it known whether the request must wait.
+  call.session.consumed(call, end - start);
   if (endStream && !call.isSettled) receiveHalfClose(call);
 }
 

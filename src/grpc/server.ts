@@ -8,6 +8,7 @@ import { ClientBudget, type EvictionListener } from "../http2/client-budget.ts";
 import { InputBudget } from "../http2/input.ts";
 import { type Http2Limits, defaultLimits } from "../http2/limits.ts";
 import { BufferPool, FlushQueue } from "../http2/output.ts";
+import { sharedStreamWindow } from "../http2/request-windows.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import { slicerOf } from "../platform/slicer.ts";
@@ -66,6 +67,8 @@ export interface GrpcServerOptions {
 const defaultMaxReceiveBytes = 2 * 1024 * 1024;
 const defaultMaxSendBytes = 0x7fff_ffff;
 const defaultMaxHeldBytes = 512 * 1024 * 1024;
+/** A connection's window is what it can send before it learns that its requests must wait. */
+const connectionWindowMin = 2 * 1024 * 1024;
 const defaultKeepaliveMinTimeMs = 5000;
 const unsetKeepaliveMinTimeMs = 300_000;
 const defaultKeepaliveIntervalMs = 7_200_000;
@@ -92,11 +95,17 @@ export class GrpcServer {
   #closed = false;
   #holdsWindows = false;
   #isLimitingStreams = false;
+  #streamWindow = Infinity;
 
   constructor(options: GrpcServerOptions) {
-    const limits: Http2Limits = { ...defaultLimits, ...options.limits };
     this.budget = new ClientBudget(options.clock, options.maxHeldBytes ?? defaultMaxHeldBytes);
     this.budget.onEvicted = options.onEvicted;
+    const { limitBytes } = this.budget;
+    const connectionWindow = Math.min(
+      Math.max(Math.floor(limitBytes / 32), connectionWindowMin),
+      defaultLimits.connectionWindow,
+    );
+    const limits: Http2Limits = { ...defaultLimits, connectionWindow, ...options.limits };
     this.#measuresHandling = options.measuresHandling ?? false;
     const intervalMs = options.keepaliveIntervalMs ?? 0;
     const timeoutMs = options.keepaliveTimeoutMs ?? 0;
@@ -110,7 +119,7 @@ export class GrpcServer {
           ? limits
           : { ...limits, maxConcurrentStreams: options.maxConcurrentStreams },
       inputBudget: new InputBudget(options.clock),
-      pool: new BufferPool(),
+      pool: new BufferPool(limitBytes / 16),
       flushQueue: new FlushQueue(),
       sending: { budget: this.budget, lastRequestMs: -Infinity },
       deadlines: new DeadlineQueue(options.clock),
@@ -196,6 +205,8 @@ export class GrpcServer {
     }
     const serverConnection = new ServerConnection(connection, this.#shared, service);
     this.#connections.add(serverConnection);
+    if (this.#sharedWindow < this.#streamWindow) this.#resizeWindows();
+    else serverConnection.session.windows.resize(this.#streamWindow);
     if (this.#holdsWindows) serverConnection.holdWindow(this, true);
     this.#checking ??= this.#shared.clock.setTicker(() => this.#check(), checkPeriodMs);
     serverConnection.session.start(firstBytes);
@@ -251,7 +262,18 @@ export class GrpcServer {
     return stats;
   }
 
+  get #sharedWindow(): number {
+    return sharedStreamWindow(this.budget.limitBytes, this.#connections.size);
+  }
+
+  /** Also restores the windows of connections whose requests no longer wait. */
+  #resizeWindows(): void {
+    this.#streamWindow = this.#sharedWindow;
+    for (const { session } of this.#connections) if (!session.closing) session.windows.resize(this.#streamWindow);
+  }
+
   #check(): void {
+    this.#resizeWindows();
     const nowMs = this.#shared.clock.monotonic();
     for (const connection of this.#connections) connection.check(nowMs);
     if (this.#isLimitingStreams) return;

@@ -19,6 +19,8 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   #producer: (() => Uint8Array | undefined) | undefined = undefined;
   #halfClosed = false;
   #ended = false;
+  /** The server is producing a response, or waits for its memory. */
+  #hasReservation = false;
 
   constructor(start: CallStart) {
     super(start);
@@ -30,7 +32,21 @@ abstract class StreamingCall extends ServerCall implements StreamCall {
   }
 
   get isBacklogged(): boolean {
-    return this.session.scheduler.backlog.isAboveHighWater;
+    return this.session.scheduler.isBacklogged;
+  }
+
+  override reserve(bytes: number, granted: () => void): boolean {
+    this.#hasReservation = true;
+    return super.reserve(bytes, granted);
+  }
+
+  override unreserve(): void {
+    this.#hasReservation = false;
+    super.unreserve();
+  }
+
+  protected override get waitsForServer(): boolean {
+    return (this.#hasReservation && this.partialBytes === 0) || super.waitsForServer;
   }
 
   onMessage(callback: (message: Uint8Array) => void): void {

@@ -1,8 +1,10 @@
 /** A call with one request and one response. */
 import { assert } from "../base/assert.ts";
+import { copyBytes } from "../base/bytes.ts";
 import { Code } from "../wire/errors.ts";
 import { ErrorCode } from "../http2/error-code.ts";
-import type { ChunkReader, UnaryCall, UnaryHandler } from "./calls.ts";
+import { isReserved } from "../http2/holder.ts";
+import { type ChunkReader, keepsReservation, type UnaryCall, type UnaryHandler } from "./calls.ts";
 import { prefixSize, writePrefix } from "./message-reader.ts";
 import { type CallStart, ServerCall } from "./server-call.ts";
 
@@ -20,6 +22,8 @@ interface ChunkSource {
 export class UnaryServerCall extends ServerCall implements UnaryCall {
   readonly #handler: UnaryHandler;
   #requested = false;
+  /** A complete request that waits for its reservation. */
+  #waitingRequest: Uint8Array | undefined = undefined;
   #cancelCallback: (() => void) | undefined = undefined;
   #source: ChunkSource | undefined = undefined;
 
@@ -42,10 +46,6 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
         callback();
       };
     }
-  }
-
-  waitForConnection(retry: () => void): boolean {
-    return this.session.scheduler.backlog.wait(this, retry);
   }
 
   respond(message: Uint8Array): void {
@@ -109,8 +109,6 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     const source = this.#source;
     if (source === undefined || source.remainingBytes === 0 || source.isWaiting) return true;
     const resume = (): void => this.#resume(source);
-    // A large value is loaded only now, so the connection may have filled since the read was admitted.
-    if (this.heldBytes < chunkBytes && this.waitForConnection(resume)) return (source.isWaiting = true);
     const chunk = source.next(Math.min(chunkBytes, source.remainingBytes), resume);
     if (chunk === "later") return (source.isWaiting = true);
     if (chunk === undefined || chunk.length === 0 || chunk.length > source.remainingBytes) {
@@ -134,12 +132,43 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     else this.finishPending();
   }
 
+  protected override get waitsForServer(): boolean {
+    return this.#requested || super.waitsForServer;
+  }
+
+  mayAllocate(length: number): boolean {
+    return !this.#requested && this.#reserveRequest(length);
+  }
+
+  #reserveRequest(length: number): boolean {
+    if (this.isWithheld) return false;
+    if (isReserved(length) || this.session.reserve(this, "request", length, () => this.#resumeRequest())) return true;
+    this.session.windows.withhold(this);
+    return false;
+  }
+
+  #resumeRequest(): void {
+    const request = this.#waitingRequest;
+    this.#waitingRequest = undefined;
+    this.session.windows.resume(this);
+    if (request === undefined) return this.session.consumed(this, 0);
+    this.hold(-request.length);
+    this.#handle(request);
+  }
+
+  #handle(request: Uint8Array): void {
+    if (!isReserved(request.length) && !keepsReservation(this.method)) this.unreserve();
+    if (!this.isSettled) this.#handler(this, request);
+  }
+
   handleMessage(message: Uint8Array): void {
     if (this.#requested) return; // like grpc-go, ignore a second request
     this.#requested = true;
     this.method.started++;
     this.method.messagesReceived++;
-    this.#handler(this, message);
+    if (this.#reserveRequest(message.length)) return this.#handle(message);
+    this.#waitingRequest = copyBytes(message);
+    this.hold(message.length);
   }
 
   handleHalfClose(): void {

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../test/support/manual-clock.ts";
-import { ClientBudget, type Holder } from "./client-budget.ts";
+import { ClientBudget } from "./client-budget.ts";
+import type { Holder } from "./holder.ts";
 
 const KiB = 1024;
 const MiB = 1024 * KiB;

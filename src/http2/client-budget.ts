@@ -1,49 +1,30 @@
 /**
- * The memory that a server holds for its clients, and the eviction of those that do not release it. Streams, connections
- * and gateway requests are all {@link Holder}s. See docs/internals/isolation.md.
+ * The memory that a server holds for its clients. Streams, connections and gateway requests are all {@link Holder}s.
+ * Requests and responses wait until they can reserve their memory, and stalled holders are evicted to make room for them.
+ * See docs/internals/isolation.md.
  *
- *     0 ──────────── 1/2 ──────────── 3/4 ───────────────── 7/8 ───────────────────── the limit and its slack
- *                     short backlogs   stalled holders       only small responses;     any stream is evicted
- *                     only             are evicted           after 3 s, any holder     immediately
- *
- * Responses start to wait at the level at which eviction starts, so a client never waits while nothing is evicted.
+ *     0 ──────────────── 3/4 ──────────────────────── 7/8 ─────────────── the limit and its slack
+ *                         large messages wait, and     small messages      the ceiling, for memory that
+ *                         stalled holders are evicted  wait too            cannot wait
  */
+import { assert, verify } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
-import type { Address } from "../platform/address.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
-import type { TlsIdentity } from "../platform/network.ts";
-import { type Share, type Slicer, slicerOf } from "../platform/slicer.ts";
+import { type Slicer, slicerOf } from "../platform/slicer.ts";
 import { EvictionQueue } from "./eviction-queue.ts";
+import { type Holder, isReserved, largeLevel, smallLevel } from "./holder.ts";
+import { type Direction, Reservations } from "./reservations.ts";
 
 /** The resource that the holder withheld from other clients: memory, database pages, or a stream slot. */
 export const evictionReasons = ["memory", "database", "streams"] as const;
 export type EvictionReason = (typeof evictionReasons)[number];
 
-export interface Holder {
-  readonly remote: Address;
-  readonly tls: TlsIdentity | undefined;
-  /** The method or URL path. Undefined for a connection, which is evicted only after streams. */
-  readonly path: string | undefined;
-  /** Identifies the HTTP/2 connection of a stream. */
-  readonly session?: object | undefined;
-  /** The identity that is charged for producing and sending its response. Without one, that work never waits for a turn. */
-  share?: Share | undefined;
-  /** The memory that {@link ClientBudget.update} charges. */
-  readonly heldBytes: number;
-  /** The size of the chunks that it has charged with {@link ClientBudget.retain}. */
-  readonly queuedBytes: number;
-  /** @returns the bytes that the client has read or sent since the last call; Infinity if it is waiting for the server. */
-  takeProgress(): number;
-  /** For how long {@link takeProgress} can report nothing although the client reads steadily. Default 0. */
-  readonly progressDelayMs?: number;
-  /** Releases its memory and ends with an error that clients retry. */
-  terminate(): void;
-}
-
 export type EvictionListener = (holder: Holder, reason: EvictionReason, heldBytes: number, stalledMs: number) => void;
 
 interface Account {
   chargedBytes: number;
+  /** The least that it is charged while it has nothing queued. */
+  reservedBytes: number;
   /** Held and queued, at the last charge. */
   sizeBytes: number;
   /** The sum of `sizeBytes` over the streams of its session, whose accounts share this object. */
@@ -57,23 +38,23 @@ interface Account {
 const checkPeriodMs = 100;
 /** A holder is stalled after this long with less than {@link progressBytesMin}. */
 export const stallMs = 1000;
-const progressBytesMin = 64 * 1024;
+const progressBytesMin = 16 * 1024;
+/** Applies instead while waiting messages advance: on a saturated link or machine, healthy clients pause too. */
+const burstStallMs = 10_000;
 
 // Shares of the limit.
+const ampleShare = 1 / 8;
 const backpressureShare = 1 / 2;
 const evictedToShare = 5 / 8;
-export const pressureShare = 3 / 4;
-const fullShare = 7 / 8;
 /** Evicting the last stalled holders would not help anyone. */
 const harmlessShare = 1 / 16;
-const fullChecksMax = 30;
 /** Lets a short burst pass a small limit. */
 const slackBytesMax = 16 * 1024 * 1024;
 /** The work of ending one stream. */
 export const evictionUnits = 8;
 
-/** A response up to this size never waits for memory, and a holder of no more is evicted last. */
-const reserveBytes = 16 * 1024;
+/** Part of the fixed cost of a stream. */
+const unreservedBytesMax = 1024;
 /** A stream with a larger backlog gets no further response; the second limit applies above {@link backpressureShare}. */
 const backlogBytesMax = 1024 * 1024;
 const backpressureBacklogBytesMax = 64 * 1024;
@@ -90,6 +71,7 @@ export class ClientBudget {
   readonly #clock: Clock;
   readonly #slicer: Slicer;
   readonly #ceilingBytes: number;
+  readonly #reservations: Reservations;
   readonly #accounts = new Map<Holder, Account>();
   readonly #sessionTotals = new WeakMap<object, Account["total"]>();
   readonly #references = new Map<Uint8Array, number>();
@@ -97,7 +79,6 @@ export class ClientBudget {
   #connectionBytes = 0;
   /** See {@link exempt}. */
   #exempt: { readonly holder: Holder; readonly bytes: number } | undefined;
-  #fullChecks = 0;
   #ticker: Timer | undefined;
   #isChecking = false;
   #isEnforcing = false;
@@ -109,10 +90,48 @@ export class ClientBudget {
     this.#slicer = slicerOf(clock);
     this.limitBytes = limitBytes;
     this.#ceilingBytes = limitBytes + Math.min(limitBytes / 2, slackBytesMax);
+    this.#reservations = new Reservations(this.#slicer, {
+      limitBytes,
+      usedBytes: () => this.#countedBytes,
+      charge: (holder, bytes) => {
+        this.#accountOf(holder).reservedBytes = bytes;
+        this.update(holder);
+      },
+    });
+  }
+
+  /** The number of requests and responses that wait for memory. */
+  get waitingCount(): number {
+    return this.#reservations.waitingCount;
+  }
+
+  /** Little of the budget is in use. */
+  get isAmple(): boolean {
+    return !this.#exceeds(ampleShare);
   }
 
   /**
-   * Whether a response that can also be produced later should be queued now.
+   * Reserves memory before it is spent, until the holder ends or {@link unreserve}. A holder has one reservation, which a
+   * further call replaces; within its direction and size class, that needs no wait.
+   *
+   * @returns false if the holder must wait. `granted` is then called when the memory is reserved, unless the holder ends first.
+   */
+  reserve(holder: Holder, direction: Direction, bytes: number, granted: () => void): boolean {
+    if (bytes <= unreservedBytesMax || (isReserved(bytes) && this.isAmple)) return true;
+    this.#accountOf(holder);
+    return this.#reservations.reserve(holder, direction, bytes, granted);
+  }
+
+  unreserve(holder: Holder): void {
+    const account = this.#accounts.get(holder);
+    if (account === undefined) return;
+    account.reservedBytes = 0;
+    this.#reservations.release(holder);
+    this.#charge(holder, account);
+  }
+
+  /**
+   * Whether a watch response should be queued now. It needs no reservation, because it is in memory already.
    *
    * @param backlogBytes - already waiting in its stream.
    * @param isBulk - the stream has recently had a backlog. It leaves some memory to the streams that have not.
@@ -120,7 +139,7 @@ export class ClientBudget {
   admits(bytes: number, backlogBytes: number, isBulk: boolean): boolean {
     if (backlogBytes > backpressureBacklogBytesMax)
       return backlogBytes < backlogBytesMax && !this.#exceeds(backpressureShare);
-    return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? pressureShare : fullShare);
+    return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? largeLevel : smallLevel);
   }
 
   /** Charges a queued chunk until {@link release}. Its holder must then be passed to {@link update}. */
@@ -140,6 +159,7 @@ export class ClientBudget {
       this.#references.delete(chunk);
     }
     this.bytes -= Math.max(chunk.length, chunkBytesMin);
+    this.#reservations.wake();
   }
 
   /**
@@ -155,13 +175,8 @@ export class ClientBudget {
    * stream, this one included, may be terminated before this returns.
    */
   update(holder: Holder): void {
-    let account = this.#accounts.get(holder);
-    if (account === undefined) {
-      if (sizeOf(holder) === 0) return;
-      this.#accounts.set(holder, (account = this.#newAccount(holder)));
-      this.#ticker ??= this.#clock.setTicker(() => this.#startCheck(), checkPeriodMs);
-    }
-    this.#charge(holder, account, holder.heldBytes);
+    if (!this.#accounts.has(holder) && holder.heldBytes + holder.queuedBytes === 0) return;
+    this.#charge(holder, this.#accountOf(holder));
     this.#victims?.update(holder);
     if (holder.path !== undefined && this.#exceedsCeiling) this.#enforceCeiling(holder);
   }
@@ -171,6 +186,7 @@ export class ClientBudget {
     if (this.#exempt?.holder === holder) this.#exempt = undefined;
     const account = this.#accounts.get(holder);
     if (account === undefined) return;
+    this.#reservations.release(holder);
     this.#charge(holder, account, 0, 0);
     this.#accounts.delete(holder);
   }
@@ -187,7 +203,7 @@ export class ClientBudget {
 
   evict(holder: Holder, reason: EvictionReason): void {
     this.evictions[reason]++;
-    this.onEvicted?.(holder, reason, sizeOf(holder), this.#idleMs(holder));
+    this.onEvicted?.(holder, reason, this.#sizeOf(holder), this.#idleMs(holder));
     holder.terminate();
     this.remove(holder);
   }
@@ -204,19 +220,35 @@ export class ClientBudget {
     return this.#countedBytes - this.#connectionBytes > this.#ceilingBytes;
   }
 
-  #newAccount({ session }: Holder): Account {
+  #accountOf(holder: Holder): Account {
+    let account = this.#accounts.get(holder);
+    if (account !== undefined) return account;
+    const { session } = holder;
     const total = (session && this.#sessionTotals.get(session)) ?? { bytes: 0 };
     if (session !== undefined) this.#sessionTotals.set(session, total);
-    return { chargedBytes: 0, sizeBytes: 0, total, progressBytes: 0, idleChecks: 0 };
+    account = { chargedBytes: 0, reservedBytes: 0, sizeBytes: 0, total, progressBytes: 0, idleChecks: 0 };
+    this.#accounts.set(holder, account);
+    this.#ticker ??= this.#clock.setTicker(() => this.#startCheck(), checkPeriodMs);
+    return account;
   }
 
-  #charge(holder: Holder, account: Account, bytes: number, sizeBytes = bytes + holder.queuedBytes): void {
+  #sizeOf(holder: Holder): number {
+    return chargeOf(holder, this.#accounts.get(holder)) + holder.queuedBytes;
+  }
+
+  #charge(
+    holder: Holder,
+    account: Account,
+    bytes = chargeOf(holder, account),
+    sizeBytes = bytes + holder.queuedBytes,
+  ): void {
     account.total.bytes += sizeBytes - account.sizeBytes;
     account.sizeBytes = sizeBytes;
     const change = bytes - account.chargedBytes;
     account.chargedBytes = bytes;
     this.bytes += change;
     if (holder.path === undefined) this.#connectionBytes += change;
+    if (change < 0) this.#reservations.wake();
   }
 
   #startCheck(): void {
@@ -224,49 +256,55 @@ export class ClientBudget {
     if (this.#accounts.size === 0) {
       this.#ticker?.cancel();
       this.#ticker = undefined;
+      verify(() => this.#assertIdle());
     }
     if (this.#isChecking) return;
     this.#isChecking = true;
     this.#slicer.start("client eviction", this.#check(), () => (this.#isChecking = false));
   }
 
+  #assertIdle(): void {
+    const isEmpty = this.bytes === 0 && this.#connectionBytes === 0 && this.#references.size === 0;
+    assert(isEmpty, "a client budget without holders holds zero bytes");
+    this.#reservations.assertIdle();
+  }
+
   *#check(): Steps<void> {
     const stalled: Holder[] = [];
-    let stalledBytes = 0;
+    this.#reservations.beginCheck();
     for (const holder of Array.from(this.#accounts.keys())) {
       this.#sample(holder);
       if (this.#idleMs(holder) >= stallMs) {
         if (this.#exempt?.holder === holder) this.#exempt = undefined;
         stalled.push(holder);
-        stalledBytes += sizeOf(holder);
       }
       if (this.#slicer.meter.spend(1 / 2)) yield;
     }
-    if (this.#exceeds(pressureShare)) {
-      yield* this.#evictWhile(stalled, (next) => {
-        const helps = stalledBytes > this.limitBytes * harmlessShare;
-        stalledBytes -= sizeOf(next);
-        return helps && this.#exceeds(evictedToShare);
-      });
-    }
-    this.#fullChecks = this.#exceeds(fullShare) ? this.#fullChecks + 1 : 0;
-    if (this.#fullChecks < fullChecksMax) return;
-    yield* this.#evictWhile(this.#accounts.keys(), () => this.#exceeds(pressureShare));
+    if (stalled.length > 0 && this.#countedBytes >= this.limitBytes * largeLevel) yield* this.#evictStalled(stalled);
+    this.#reservations.wake();
   }
 
   #sample(holder: Holder): void {
     const account = this.#accounts.get(holder);
     if (account === undefined) return;
-    this.#charge(holder, account, holder.heldBytes);
-    if (sizeOf(holder) === 0) this.#accounts.delete(holder);
-    account.progressBytes += holder.takeProgress();
+    this.#charge(holder, account);
+    if (account.sizeBytes === 0 && !this.#reservations.has(holder)) this.#accounts.delete(holder);
+    account.progressBytes += this.#reservations.sample(holder, holder.takeProgress(), this.#idleMs(holder) >= stallMs);
     if (account.progressBytes < progressBytesMin) account.idleChecks++;
     else account.progressBytes = account.idleChecks = 0;
   }
 
-  *#evictWhile(holders: Iterable<Holder>, isNeeded: (next: Holder) => boolean): Steps<void> {
-    const queue = this.#ranked(holders);
-    for (let holder = queue.take(); holder !== undefined && isNeeded(holder); holder = queue.take()) {
+  *#evictStalled(candidates: readonly Holder[]): Steps<void> {
+    const starvedBytes = this.#reservations.starvedBytes();
+    const isBurst = starvedBytes === 0 && this.#reservations.isMoving && !this.#exceeds(smallLevel);
+    const stalled = isBurst ? candidates.filter((holder) => this.#idleMs(holder) >= burstStallMs) : candidates;
+    const harmlessBytes = starvedBytes > 0 ? 0 : this.limitBytes * harmlessShare;
+    let stalledBytes = stalled.reduce((sum, holder) => sum + this.#sizeOf(holder), 0);
+    const queue = this.#ranked(stalled);
+    while (stalledBytes > harmlessBytes && this.#exceeds(evictedToShare - starvedBytes / this.limitBytes)) {
+      const holder = queue.take();
+      if (holder === undefined) return;
+      stalledBytes -= this.#sizeOf(holder);
       this.evict(holder, "memory");
       if (this.#slicer.meter.spend(evictionUnits)) yield;
     }
@@ -277,9 +315,9 @@ export class ClientBudget {
     if (this.#isEnforcing) return;
     this.#isEnforcing = true;
     // Evicting others could not make it fit.
-    if (sizeOf(grown) > this.#ceilingBytes && grown !== this.#exempt?.holder) this.evict(grown, "memory");
+    if (this.#sizeOf(grown) > this.#ceilingBytes && grown !== this.#exempt?.holder) this.evict(grown, "memory");
     if (this.#victims === undefined) {
-      for (const [holder, account] of this.#accounts) this.#charge(holder, account, holder.heldBytes);
+      for (const [holder, account] of this.#accounts) this.#charge(holder, account);
       this.#victims = this.#ranked(this.#accounts.keys());
     }
     while (this.#exceedsCeiling) {
@@ -305,7 +343,7 @@ export class ClientBudget {
   #rankOf(holder: Holder): number | undefined {
     const account = this.#accounts.get(holder);
     if (account === undefined || holder === this.#exempt?.holder) return undefined;
-    const bytes = sizeOf(holder);
+    const bytes = this.#sizeOf(holder);
     const checksUntilStalled = Math.max(0, stallMs - this.#idleMs(holder)) / checkPeriodMs;
     const group = (checksUntilStalled > 0 ? 3 : 0) + (isReserved(bytes) ? 2 : Number(holder.path === undefined));
     const weight = checksUntilStalled > 0 ? Math.min(account.total.bytes, 2 ** 31) : bytes;
@@ -313,11 +351,6 @@ export class ClientBudget {
   }
 }
 
-/** Whether this much memory is available to every stream at any time. */
-export function isReserved(bytes: number): boolean {
-  return bytes <= reserveBytes;
-}
-
-function sizeOf(holder: Holder): number {
-  return holder.heldBytes + holder.queuedBytes;
+function chargeOf({ heldBytes, queuedBytes }: Holder, account: Account | undefined): number {
+  return queuedBytes > 0 ? heldBytes : Math.max(heldBytes, account?.reservedBytes ?? 0);
 }

@@ -47,6 +47,10 @@ export class ControlFrames {
     if (extra > 0) this.windowUpdate(0, extra);
   }
 
+  initialWindow(bytes: number): void {
+    this.#output.append(settingsFrame([[SettingId.initialWindowSize, bytes]]));
+  }
+
   settingsAcknowledged(): void {
     this.reserve(frameHeaderSize);
     this.#header(0, FrameType.settings, Flag.ack, 0);

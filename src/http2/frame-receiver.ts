@@ -143,7 +143,7 @@ export class FrameReceiver implements FrameSink {
     }
     stream.receivedBytes += size;
     stream.progressBytes += size;
-    if (stream.receivedBytes > this.#limits.streamWindow) {
+    if (stream.receivedBytes > this.#limits.streamWindow + stream.extraWindow) {
       session.streamError(id, ErrorCode.flowControlError);
       return;
     }
@@ -292,6 +292,7 @@ export class FrameReceiver implements FrameSink {
     if (id !== 0) throw protocolError("SETTINGS on a stream");
     if ((flags & Flag.ack) !== 0) {
       if (end !== start) throw sizeError("SETTINGS acknowledgement with a payload");
+      this.#session.windows.unacknowledged--;
       return;
     }
     const session = this.#session;

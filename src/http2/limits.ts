@@ -21,7 +21,7 @@ export interface Http2Limits {
   readonly maxHeaderBlockBytes: number;
   /** CONTINUATION frames per header block. Tiny frames cost more than their size suggests. */
   readonly maxContinuations: number;
-  /** SETTINGS_INITIAL_WINDOW_SIZE. It holds at least one whole request, so unary calls need no WINDOW_UPDATE. */
+  /** SETTINGS_INITIAL_WINDOW_SIZE. It holds a whole request, unless a server reduces it: see request-windows.ts. */
   readonly streamWindow: number;
   /** The connection's receive window. As in grpc-go, it is replenished as data arrives, without waiting for handlers. */
   readonly connectionWindow: number;

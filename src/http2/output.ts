@@ -16,9 +16,8 @@ export const outputBufferSize = 64 * 1024 + 512;
  * collector.
  */
 const smallBufferSize = 4096;
-/** Free buffers kept by a pool: 32 MiB at most of each size. */
-const pooledLargeMax = 512;
-const pooledSmallMax = 8192;
+/** The client is charged as soon as this much waits in its socket, and for less at the next check. */
+const chargedBytesMin = 32 * 1024;
 /** This much output is flushed without waiting for the end of the callback, so that backpressure is detected. */
 const flushAtBytes = 1024 * 1024;
 
@@ -26,6 +25,12 @@ const flushAtBytes = 1024 * 1024;
 export class BufferPool {
   readonly #large: Uint8Array[] = [];
   readonly #small: Uint8Array[] = [];
+  readonly #idleBytesMax: number;
+
+  /** @param idleBytesMax - limits the free buffers of each size. */
+  constructor(idleBytesMax = 32 << 20) {
+    this.#idleBytesMax = idleBytesMax;
+  }
 
   take(isLarge: boolean): Uint8Array {
     return isLarge
@@ -34,11 +39,8 @@ export class BufferPool {
   }
 
   release(buffer: Uint8Array): void {
-    if (buffer.length === smallBufferSize) {
-      if (this.#small.length < pooledSmallMax) this.#small.push(buffer);
-    } else if (this.#large.length < pooledLargeMax) {
-      this.#large.push(buffer);
-    }
+    const idle = buffer.length === smallBufferSize ? this.#small : this.#large;
+    if (idle.length * buffer.length < this.#idleBytesMax) idle.push(buffer);
   }
 }
 
@@ -72,7 +74,7 @@ export class Output {
   readonly #connection: Connection;
   readonly #pool: BufferPool;
   readonly #queue: FlushQueue;
-  readonly #onBlocked: (() => void) | undefined;
+  readonly #charge: (() => void) | undefined;
   /** `bytes[#start, position)` is not flushed. */
   #start = 0;
   #queued = false;
@@ -84,10 +86,11 @@ export class Output {
   readonly #held: Uint8Array[] = [];
   /** The current or previous flush was too big for a small buffer, so the next buffer is large. */
   #isBusy = false;
+  #isCharged = false;
   #written = 0;
 
-  constructor(connection: Connection, pool: BufferPool, queue: FlushQueue, onBlocked?: () => void) {
-    this.#onBlocked = onBlocked;
+  constructor(connection: Connection, pool: BufferPool, queue: FlushQueue, charge?: () => void) {
+    this.#charge = charge;
     this.#connection = connection;
     this.#pool = pool;
     this.#queue = queue;
@@ -135,9 +138,10 @@ export class Output {
       isAccepted = this.#writeTail();
     }
     if (connection.waitingBytes === 0) return this.#release();
-    if (isAccepted) return;
-    this.blocked = true;
-    this.#onBlocked?.();
+    if (isAccepted && connection.waitingBytes < chargedBytesMin) return;
+    this.blocked ||= !isAccepted;
+    this.#isCharged = true;
+    this.#charge?.();
   }
 
   /** Total bytes that the kernel has accepted. If this stays constant while bytes are waiting, the peer is stalled. */
@@ -196,6 +200,8 @@ export class Output {
 
   /** Returns the buffers to the pool. The socket's write buffer must be empty. */
   #release(): void {
+    if (this.#isCharged) this.#charge?.();
+    this.#isCharged = false;
     for (let buffer = this.#held.pop(); buffer !== undefined; buffer = this.#held.pop()) this.#pool.release(buffer);
     if (this.bytes.length > 0 && this.position === this.#start) {
       this.#pool.release(this.bytes);

@@ -9,7 +9,6 @@ import type { Clock } from "../platform/clock.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { type Job, sendingOperation, type Share, type Slicer, slicerOf } from "../platform/slicer.ts";
 import type { ClientBudget } from "./client-budget.ts";
-import { ConnectionBacklog } from "./connection-backlog.ts";
 import { sliceBytes } from "./limits.ts";
 import type { Http2Session } from "./session.ts";
 import type { Http2Stream } from "./stream.ts";
@@ -24,6 +23,7 @@ const recentRequestMs = 10;
 const runMsMax = 2;
 /** Above this part of the client budget, responses do not wait for turns: more of them could cause evictions. */
 const waitingShareMax = 1 / 4;
+const backlogBytesMax = 16 * 1024 * 1024;
 /** A queue is compacted when it starts with this many served entries. */
 const compactAt = 1024;
 
@@ -37,7 +37,8 @@ export interface SharedSending {
 export class SendScheduler {
   /** Bytes queued in all streams of the session. */
   queuedBytes = 0;
-  readonly backlog: ConnectionBacklog;
+  /** The part in streams whose own window is open. A stream that the peer does not read adds nothing. */
+  #backlogBytes = 0;
   readonly #session: Http2Session;
   readonly #clock: Clock;
   readonly #slicer: Slicer;
@@ -61,7 +62,11 @@ export class SendScheduler {
     this.#clock = clock;
     this.#slicer = slicerOf(clock);
     this.#shared = shared;
-    this.backlog = new ConnectionBacklog(this.#slicer, shared?.budget.limitBytes);
+  }
+
+  /** While true, a watch stream gets one response at a time. */
+  get isBacklogged(): boolean {
+    return this.#backlogBytes > Math.min(backlogBytesMax, (this.#shared?.budget.limitBytes ?? Infinity) / 4);
   }
 
   /** Appends a chunk to the stream's send queue, which takes ownership of it. */
@@ -78,12 +83,17 @@ export class SendScheduler {
     // A chunk stays in memory until all of it is sent, and a paced response holds the value from which it is cut.
     const heldBytes = stream.queuedBytes > 0 ? stream.heldBytes : 0;
     const bytes = stream.sendWindow > 0 ? stream.queuedBytes + stream.queueOffset + heldBytes : 0;
-    this.backlog.count(stream, bytes, heldBytes);
+    this.#countBacklog(stream, bytes);
     if (stream.listed || stream.listedBytes === 0) return;
     stream.listed = true;
     if (this.#ready.length === this.#head) this.#commonShare = stream.share;
     else if (stream.share !== this.#commonShare) this.#stopSharing();
     this.#ready.push(stream);
+  }
+
+  #countBacklog(stream: Http2Stream, bytes: number): void {
+    this.#backlogBytes += bytes - stream.listedBytes;
+    stream.listedBytes = bytes;
   }
 
   /** A watch or a keep-alive must not wait for the turn of the responses next to it. */
@@ -103,8 +113,7 @@ export class SendScheduler {
 
   /** Drops the send queue of a closing stream. */
   drop(stream: Http2Stream): void {
-    this.backlog.remove(stream);
-    this.#wakeReads();
+    this.#countBacklog(stream, 0);
     this.queuedBytes -= stream.queuedBytes;
     const { queue } = stream;
     if (queue === undefined) return;
@@ -120,7 +129,6 @@ export class SendScheduler {
 
   /** Serves streams until none is ready, or the connection window, the socket or this iteration's allowance is exhausted. */
   run(): void {
-    this.#wakeReads();
     if (this.#running || this.#isWaitingForSlice || this.#ready.length === this.#head) return;
     if (!this.#slicer.hasTurn(this.#share)) return this.#requestSlice();
     const session = this.#session;
@@ -152,11 +160,6 @@ export class SendScheduler {
     this.#slicer.chargeShare(this.#commonShare, (allowance - budget) / bytesMax);
     if (this.#sentBytes > 0 || this.#isOutOfTime) this.#runNextIteration();
     this.#running = false;
-    this.#wakeReads();
-  }
-
-  #wakeReads(): void {
-    if (this.#session.sendWindow > 0 && !this.#session.output.blocked) this.backlog.wake();
   }
 
   get #maySend(): boolean {

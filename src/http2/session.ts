@@ -15,7 +15,7 @@ import type { Connection, NetworkError } from "../platform/network.ts";
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { slicerOf } from "../platform/slicer.ts";
-import type { ClientBudget } from "./client-budget.ts";
+import { type ClientBudget, stallMs } from "./client-budget.ts";
 import { ConnectionHolder } from "./connection-holder.ts";
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import { FrameReader } from "./frame-reader.ts";
@@ -23,6 +23,8 @@ import { FrameReceiver } from "./frame-receiver.ts";
 import { FrameWriter } from "./frame-writer.ts";
 import { Input } from "./input.ts";
 import type { Http2Limits } from "./limits.ts";
+import { RequestWindows } from "./request-windows.ts";
+import type { Direction } from "./reservations.ts";
 import { SendScheduler } from "./send-scheduler.ts";
 import type { SessionOptions, SessionOwner } from "./session-owner.ts";
 import { SessionStreams } from "./session-streams.ts";
@@ -46,6 +48,7 @@ export class Http2Session extends FrameWriter {
   // Shared with the receiving half and the scheduler.
   readonly streams: SessionStreams;
   readonly scheduler: SendScheduler;
+  readonly windows: RequestWindows;
 
   readonly #owner: SessionOwner;
   readonly #clock: Clock;
@@ -80,6 +83,7 @@ export class Http2Session extends FrameWriter {
     this.lastReceivedMs = this.now;
     this.#openedMs = this.now;
     this.streams = new SessionStreams({ isServer });
+    this.windows = new RequestWindows(this.control, this.streams.open, limits.streamWindow);
     this.scheduler = new SendScheduler(this, clock, options.sharedSending);
     this.#receiver = new FrameReceiver(this, owner, limits, isServer);
     this.#reader = new FrameReader(this.#receiver, { expectsPreface: isServer });
@@ -105,6 +109,11 @@ export class Http2Session extends FrameWriter {
 
   get holdsWindow(): boolean {
     return this.#receiver.holdsWindow;
+  }
+
+  /** The peer has acknowledged the windows of its streams, or is still sending. */
+  get isResponsive(): boolean {
+    return this.windows.unacknowledged <= 0 || this.#clock.monotonic() - this.lastReceivedMs < stallMs / 2;
   }
 
   get streamCount(): number {
@@ -191,6 +200,15 @@ export class Http2Session extends FrameWriter {
     this.#budget?.update(stream);
   }
 
+  /** @see ClientBudget.reserve */
+  reserve(stream: Http2Stream, direction: Direction, bytes: number, granted: () => void): boolean {
+    return !stream.closed && (this.#budget?.reserve(stream, direction, bytes, granted) ?? true);
+  }
+
+  unreserve(stream: Http2Stream): void {
+    this.#budget?.unreserve(stream);
+  }
+
   protected chargeOutput(): void {
     if (!this.closing) this.#budget?.update(this.#holder);
   }
@@ -238,7 +256,9 @@ export class Http2Session extends FrameWriter {
   /** Marks `size` bytes of a stream's data as consumed, and sends WINDOW_UPDATE when they add up to half the window. */
   consumed(stream: Http2Stream, size: number): void {
     stream.consumedBytes += size;
-    if (stream.receivedEnd || stream.closed || stream.consumedBytes < this.#limits.streamWindow / 2) return;
+    if (stream.receivedEnd || stream.closed || stream.isWithheld) return;
+    this.windows.extend(stream);
+    if (stream.consumedBytes < this.#limits.streamWindow / 2) return;
     this.control.windowUpdate(stream.id, stream.consumedBytes);
     stream.receivedBytes -= stream.consumedBytes;
     stream.consumedBytes = 0;
@@ -315,6 +335,7 @@ export class Http2Session extends FrameWriter {
   /** Closes a stream and drops its send queue. @param reset - this endpoint reset it. */
   remove(stream: Http2Stream, reset: boolean): void {
     this.#budget?.remove(stream);
+    this.windows.resume(stream);
     this.scheduler.drop(stream);
     this.streams.close(stream, reset);
     if (this.streams.open.count === 0) this.#owner.lastStreamClosed(this);

@@ -5,7 +5,7 @@
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import type { Share } from "../platform/slicer.ts";
-import type { Holder } from "./client-budget.ts";
+import type { Holder } from "./holder.ts";
 import type { HeaderList } from "./hpack-decoder.ts";
 import type { Http2Session } from "./session.ts";
 import { ErrorCode } from "./error-code.ts";
@@ -29,10 +29,14 @@ export abstract class Http2Stream implements Holder {
   readonly id: number;
   /** The stream's send window. It may be negative after the peer lowers SETTINGS_INITIAL_WINDOW_SIZE. */
   sendWindow: number;
-  /** Bytes received and not yet returned by WINDOW_UPDATE. Invariant: at most the advertised stream window. */
+  /** Bytes received and not yet returned by WINDOW_UPDATE. Invariant: at most the stream window plus `extraWindow`. */
   receivedBytes = 0;
   /** The consumed part of `receivedBytes`. It is returned when it reaches half the window. */
   consumedBytes = 0;
+  /** Granted beyond the initial window; see request-windows.ts. */
+  extraWindow = 0;
+  /** Its request waits for memory. */
+  isWithheld = false;
   /** END_STREAM was received. */
   receivedEnd: boolean;
   /** END_STREAM was sent. */
@@ -48,7 +52,6 @@ export abstract class Http2Stream implements Holder {
   listed = false;
   /** This stream's contribution to the connection's backlog. */
   listedBytes = 0;
-  listedHeldBytes = 0;
   /** Set by the layer above. */
   share: Share | undefined = undefined;
   /** Memory outside the queue: see {@link Http2Session.hold}. */
@@ -81,10 +84,18 @@ export abstract class Http2Stream implements Holder {
     const connectionBytes = session.output.takenBytes - this.#takenBytesSeen;
     this.#takenBytesSeen += connectionBytes;
     this.progressBytes = 0;
-    if (this.queuedBytes === 0) return this.receivedEnd || session.holdsWindow ? Infinity : progressBytes;
+    if (this.queuedBytes === 0) return this.waitsForServer ? Infinity : progressBytes;
     if (this.sendWindow < usefulWindowBytes) return progressBytes;
-    // The stream is waiting for the connection, so the connection's progress counts.
-    return session.output.blocked || session.sendWindow < usefulWindowBytes ? connectionBytes : Infinity;
+    return this.waitsForConnection ? connectionBytes : Infinity;
+  }
+
+  get waitsForConnection(): boolean {
+    return this.session.output.blocked || this.session.sendWindow < usefulWindowBytes;
+  }
+
+  /** With nothing queued: whether the client has sent all that it can. */
+  protected get waitsForServer(): boolean {
+    return this.receivedEnd || this.session.holdsWindow || (this.isWithheld && this.session.isResponsive);
   }
 
   terminate(): void {

@@ -70,6 +70,8 @@ export class Core {
   onCommit: ((main: number, changes: readonly Change[] | undefined) => void) | undefined = undefined;
   onWork: (() => void) | undefined = undefined;
   onCompacted: ((revision: number) => void) | undefined = undefined;
+  /** An entry cannot wait for the memory of its response, so the pairs beyond this size are deferred. */
+  writeResponseBytesMax: () => number = () => Infinity;
   readonly counters: StoreCounters;
   /**
    * Revisions that sliced readers of the index (cursors, hashes) still need: no compaction of a later revision starts

@@ -15,19 +15,27 @@ import type { KeyRange, KeyVisitor } from "./index/key-ranges.ts";
 import { pairWithoutValue } from "./key-pairs.ts";
 import { needsSort, sortPairs } from "./range-sort.ts";
 import type { StoreResult, ReadView } from "./read-view.ts";
+import { readPostponed, type ReserveMemory } from "./response-memory.ts";
 import { Selection } from "./selection.ts";
 import type { PairReader } from "./stored-pair.ts";
 
 const noPairs: readonly Uint8Array[] = [];
 
 /** The fast path for one key. @returns undefined if the request needs {@link executeRange}. */
-export function readKey(core: Core, request: RangeRequest, revision: number): RangeResponse | undefined {
+export function readKey(
+  core: Core,
+  request: RangeRequest,
+  revision: number,
+  reserve?: ReserveMemory,
+): RangeResponse | undefined {
   if (request.rangeEnd.length > 0 || request.countOnly || hasFilter(request)) return undefined;
   const { index, rows, meter } = core;
   const slot = index.find(request.key);
   if (slot < 0 || !index.findAt(slot, revision)) return { kvs: noPairs, more: false, count: 0 };
   const { foundMain: main, foundSub: sub } = index;
-  if (index.rowBytesAt(slot, main) > meter.bytesPerStep) return undefined;
+  const bytes = index.rowBytesAt(slot, main);
+  if (bytes > meter.bytesPerStep) return undefined;
+  if (!request.keysOnly && reserve?.(bytes) === false) throw readPostponed;
   const pair = request.keysOnly ? pairWithoutValue(core, rows, slot, main, sub) : core.row(rows, slot, main, sub);
   if (isVerified("assert")) checkRead(core.pair.read(pair), request, revision);
   return { kvs: [pair], more: false, count: 1 };
@@ -35,7 +43,7 @@ export function readKey(core: Core, request: RangeRequest, revision: number): Ra
 
 /** @throws {EtcdError} `compacted`, `futureRevision`. */
 export function* serveRange(view: ReadView, request: RangeRequest): Steps<StoreResult<RangeResponse>> {
-  view.core.counters.ranges++;
+  view.countRange();
   const revision = view.core.readableRevision(request.revision, view.revision);
   return view.result(view.revision, yield* executeRange(view, request, revision));
 }
@@ -45,10 +53,11 @@ export function* executeRange(view: ReadView, request: RangeRequest, revision: n
   const count = yield* view.core.ranges.scan(request, revision);
   if (request.countOnly || count === 0) return { kvs: noPairs, more: false, count };
   const limit = request.limit > 0 ? Math.min(request.limit, count) : count;
+  view.beforeSelecting(needsSort(request) ? count : limit);
   const { pairs, more } = needsSort(request)
     ? yield* selectSorted(view, request, revision, limit, count)
     : yield* select(view, request, revision, limit);
-  if (!view.admit(pairs.length, pairs.bytes)) return { kvs: noPairs, deferred: pairs, more, count };
+  if (!view.admit(pairs.length, pairs.bytes, pairs.bufferBytes)) return { kvs: noPairs, deferred: pairs, more, count };
   const kvs = yield* view.isInApply ? withoutWaiting(pairs.read()) : pairs.read();
   if (kvs === undefined) {
     view.defer(pairs.length);

@@ -7,9 +7,11 @@ import type { Steps } from "../base/steps.ts";
 import { attempt, reading, readingEach, Wait, withReadAhead } from "../base/waits.ts";
 import type { BackendReader, PinnedView, RowUse } from "../storage/backend/bucket.ts";
 import { EtcdError } from "../wire/errors.ts";
+import { deferredPairBytes } from "../wire/hot/response-parts.ts";
 import type { Core } from "./core.ts";
 import type { KeyRange, KeyVisitor } from "./index/key-ranges.ts";
 import type { RevisionList } from "./index/revision-list.ts";
+import { readPostponed, type ReserveMemory } from "./response-memory.ts";
 import type { PairReader } from "./stored-pair.ts";
 
 /** Keeps the rows of a response's deferred pairs readable. Reference-counted; the creator has one reference. */
@@ -31,6 +33,8 @@ export interface StoreResult<Response> {
 const overheadBytes = 128;
 /** A response may list every key twice, or this many pairs if that is more. Each takes 20 bytes until it is sent. */
 const deferredPairsMin = 4_000_000;
+/** Up to this many keys are selected before memory is reserved, so that a small response is known to be small. */
+const unreservedKeysMax = 256;
 /** Keys whose rows a scan reads ahead. */
 const keysAheadMax = 256;
 
@@ -42,12 +46,16 @@ export class ReadView implements RowPin {
   /** The request is a Raft entry, so all later entries wait for it. Rows that only its response needs must not delay it. */
   isInApply = false;
   #inlineBytesLeft: number;
+  #inlineBytes = 0;
+  #ranges = 0;
   #deferredPairs = 0;
+  readonly #reserve: ReserveMemory | undefined;
   #pinned: PinnedView | undefined;
   #references = 0;
 
   /** @param inlineBytes - pairs beyond this size are deferred. Default: what one step can copy. */
-  constructor(core: Core, inlineBytes = core.meter.bytesPerStep) {
+  constructor(core: Core, inlineBytes = core.meter.bytesPerStep, reserve?: ReserveMemory) {
+    this.#reserve = reserve;
     this.core = core;
     this.revision = core.currentRevision;
     this.compactRevision = core.compactRevision;
@@ -82,13 +90,37 @@ export class ReadView implements RowPin {
     }
   }
 
-  /** Accounts for one operation's part of the response. @returns whether its pairs may be read into memory. */
-  admit(pairs: number, bytes: number): boolean {
+  /** Call before selecting keys. Their size is not known yet, so it assumes the largest response that is not deferred. */
+  beforeSelecting(keys: number): void {
+    if (keys > unreservedKeysMax) this.#requireMemory(keys * deferredPairBytes + this.core.meter.bytesPerStep);
+  }
+
+  /**
+   * Accounts for one operation's part of the response.
+   *
+   * @param bufferBytes - the memory for sending the pairs if they are deferred.
+   * @returns whether its pairs may be read into memory.
+   */
+  admit(pairs: number, bytes: number, bufferBytes = 0): boolean {
     this.#inlineBytesLeft -= bytes + (pairs + 1) * overheadBytes;
     // Deferring a few bytes takes more memory than copying them.
-    if (this.#inlineBytesLeft >= 0 || (pairs <= 2 && bytes <= 2 * overheadBytes)) return true;
-    this.#deferredPairs += pairs;
-    return false;
+    const isInline = this.#inlineBytesLeft >= 0 || (pairs <= 2 && bytes <= 2 * overheadBytes);
+    if (isInline) this.#inlineBytes += bytes;
+    else this.#deferredPairs += pairs;
+    this.#requireMemory(isInline ? 0 : bufferBytes);
+    return isInline;
+  }
+
+  #requireMemory(extraBytes: number): void {
+    if (this.#reserve?.(this.#inlineBytes + this.#deferredPairs * deferredPairBytes + extraBytes) !== false) return;
+    // The repeated read counts them again.
+    this.core.counters.ranges -= this.#ranges;
+    throw readPostponed;
+  }
+
+  countRange(): void {
+    this.#ranges++;
+    this.core.counters.ranges++;
   }
 
   /** Defers pairs that were admitted, and all later ones. */

@@ -1,5 +1,6 @@
 /** The pairs that a range returns, as 20 bytes each instead of their contents, which are read as the client receives them. */
 import { assert } from "../base/assert.ts";
+import { bufferPool } from "../base/buffer-pool.ts";
 import type { Steps } from "../base/steps.ts";
 import { reading, readingEach, type Wait, type Waits, withReadAhead } from "../base/waits.ts";
 import type { DeferredPairs } from "../wire/hot/types.ts";
@@ -24,6 +25,7 @@ export class Selection implements DeferredPairs {
   readonly slot: Uint32Array<ArrayBuffer>;
   length = 0;
   bytes = 0;
+  #largestBytes = 0;
   /** Encoded size of each pair with its tag and length. */
   readonly #size: Uint32Array;
   readonly #view: ReadView;
@@ -54,6 +56,11 @@ export class Selection implements DeferredPairs {
     this.slot[at] = slot;
     this.#size[at] = sizeOfLength(length);
     this.bytes += this.#size[at];
+    this.#largestBytes = Math.max(this.#largestBytes, this.#size[at]);
+  }
+
+  get bufferBytes(): number {
+    return Math.max(Math.min(this.bytes, chunkBytes), this.#largestBytes);
   }
 
   *read(): Steps<Uint8Array[]> {
@@ -72,8 +79,16 @@ export class Selection implements DeferredPairs {
   }
 
   *encode(tag: number): Generator<Uint8Array | Wait, void, undefined> {
+    const buffer = bufferPool.take(this.bufferBytes);
+    try {
+      yield* this.#encodeIn(new PairMemory(buffer), tag);
+    } finally {
+      bufferPool.release(buffer);
+    }
+  }
+
+  *#encodeIn(memory: PairMemory, tag: number): Generator<Uint8Array | Wait, void, undefined> {
     const { index } = this.#view.core;
-    let memory = new PairMemory(Math.min(this.bytes, chunkBytes));
     for (let from = 0; from < this.length;) {
       let size = 0;
       let to = from;
@@ -86,7 +101,6 @@ export class Selection implements DeferredPairs {
         if (!this.#keysOnly) cost += rowCostBytes;
         else if (!index.isNewest(this.slot[to], this.main[to], this.sub[to])) cost += oldKeyCostBytes;
       }
-      if (size > memory.bytes.length) memory = new PairMemory(size);
       memory.end = 0;
       yield* this.#write(tag, from, to, memory);
       assert(memory.end === size, "pairs have the size that the index recorded");

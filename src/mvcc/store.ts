@@ -38,6 +38,7 @@ import { noLeases, type LeaseBook } from "./lease-book.ts";
 import { leasedKeys } from "./leased-keys.ts";
 import { serveRange, readKey } from "./range.ts";
 import { type StoreResult, ReadView } from "./read-view.ts";
+import type { ReserveMemory } from "./response-memory.ts";
 import { restore } from "./restore.ts";
 import type { RowStore } from "./row-store.ts";
 import { StreamedRange } from "./streamed-range.ts";
@@ -138,6 +139,7 @@ export class Store {
     core.onCommit = previous.onCommit;
     core.onWork = previous.onWork;
     core.onCompacted = previous.onCompacted;
+    core.writeResponseBytesMax = previous.writeResponseBytesMax;
     core.index.observer = previous.index.observer;
     previous.index.observer = undefined;
     core.index.observer?.replaced();
@@ -237,6 +239,11 @@ export class Store {
     this.#core.onCompacted = callback;
   }
 
+  /** @see Core.writeResponseBytesMax */
+  set writeResponseBytesMax(limit: () => number) {
+    this.#core.writeResponseBytesMax = limit;
+  }
+
   get counters(): StoreCounters {
     return this.#core.counters;
   }
@@ -247,11 +254,15 @@ export class Store {
    * @param inlineBytes - the pairs of a larger response are deferred; see {@link ReadView}.
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
-  *rangeInSteps(request: RangeRequest, inlineBytes?: number): Steps<StoreResult<RangeResponse>> {
+  *rangeInSteps(
+    request: RangeRequest,
+    inlineBytes?: number,
+    reserve?: ReserveMemory,
+  ): Steps<StoreResult<RangeResponse>> {
     // One key is read from the state in which its row is available, so it pins nothing while it waits.
-    const result = request.rangeEnd.length === 0 ? yield* reading(() => this.#readKey(request)) : undefined;
+    const result = request.rangeEnd.length === 0 ? yield* reading(() => this.#readKey(request, reserve)) : undefined;
     if (result !== undefined) return result;
-    const view = new ReadView(this.#core, inlineBytes);
+    const view = new ReadView(this.#core, inlineBytes, reserve);
     return yield* view.isolate(serveRange(view, request));
   }
 
@@ -261,13 +272,13 @@ export class Store {
   }
 
   /** The fast path for one key. @returns a wait for its row, or undefined if the request needs {@link rangeInSteps}. */
-  readKey(request: RangeRequest): StoreResult<RangeResponse> | Wait | undefined {
-    return attempt(() => this.#readKey(request));
+  readKey(request: RangeRequest, reserve?: ReserveMemory): StoreResult<RangeResponse> | Wait | undefined {
+    return attempt(() => this.#readKey(request, reserve));
   }
 
-  #readKey(request: RangeRequest): StoreResult<RangeResponse> | undefined {
+  #readKey(request: RangeRequest, reserve?: ReserveMemory): StoreResult<RangeResponse> | undefined {
     const core = this.#core;
-    const response = readKey(core, request, core.readableRevision(request.revision, core.currentRevision));
+    const response = readKey(core, request, core.readableRevision(request.revision, core.currentRevision), reserve);
     if (response === undefined) return undefined;
     core.counters.ranges++;
     return { revision: core.currentRevision, response };
@@ -343,8 +354,8 @@ export class Store {
    *
    * @throws {EtcdError} `compacted`, `futureRevision`.
    */
-  *readTxn(request: TxnRequest): Steps<StoreResult<TxnResponse>> {
-    const view = new ReadView(this.#core);
+  *readTxn(request: TxnRequest, reserve?: ReserveMemory): Steps<StoreResult<TxnResponse>> {
+    const view = new ReadView(this.#core, undefined, reserve);
     return yield* view.isolate(readTxn(view, request));
   }
 

@@ -57,11 +57,12 @@ export function applyPut(
       : undefined;
   if (previous instanceof Wait) return undefined;
   if ((ignoreValue || ignoreLease) && previous === undefined) throw new EtcdError("keyNotFound");
+  if (needsPrevious && (previous?.length ?? 0) > core.writeResponseBytesMax()) return undefined;
   executePut(core, write.begin(), request, previous);
   return { revision: write.end(), response: needsPrevious ? { prevKv: previous } : noPrevious };
 }
 
-/** Applies a put that must first read the key's previous row from disk. */
+/** Applies a put that must first read the key's previous row from disk, or defer it. */
 export function* applyPutInSteps(
   core: Core,
   write: WriteTxn,
@@ -74,7 +75,7 @@ export function* applyPutInSteps(
 }
 
 function viewOfEntry(core: Core): ReadView {
-  const view = new ReadView(core);
+  const view = new ReadView(core, Math.min(core.meter.bytesPerStep, core.writeResponseBytesMax()));
   view.isInApply = true;
   return view;
 }
@@ -119,7 +120,7 @@ export function* readTxn(view: ReadView, request: TxnRequest): Steps<StoreResult
   for (const op of succeeded ? request.success : request.failure) {
     assert(op.kind === "range", "a read-only transaction has only ranges");
     if (view.isOverLimit) break;
-    core.counters.ranges++;
+    view.countRange();
     const range = yield* executeRange(view, op.range, op.range.revision > 0 ? op.range.revision : revision);
     responses.push({ kind: "range", revision, range });
     if (core.meter.spend()) yield;

@@ -1,5 +1,7 @@
 /** Charges one gateway request to the server's client budget, until its connection or stream has closed. */
-import type { ClientBudget, Holder } from "../../http2/client-budget.ts";
+import type { ClientBudget } from "../../http2/client-budget.ts";
+import type { Holder } from "../../http2/holder.ts";
+import type { Direction } from "../../http2/reservations.ts";
 import type { Address } from "../../platform/address.ts";
 
 /**
@@ -15,6 +17,8 @@ export interface HeldExchange {
   readonly path: string;
   /** The incomplete part of the request. */
   requestBytes(): number;
+  /** The body is not being read, because it waits for memory or its request has started. */
+  waitsForServer(): boolean;
   /** Responses that are not yet encoded. */
   unencodedBytes(): number;
   /** JSON text that is buffered for the client. */
@@ -63,6 +67,15 @@ export class ExchangeHolder implements Holder {
     this.update();
   }
 
+  /** @see ClientBudget.reserve */
+  reserve(direction: Direction, bytes: number, granted: () => void): boolean {
+    return !this.#isClosed && this.#budget.reserve(this, direction, bytes, granted);
+  }
+
+  unreserve(): void {
+    this.#budget.unreserve(this);
+  }
+
   /** The exchange may be aborted before this returns. */
   update(): void {
     if (!this.#isClosed) this.#budget.update(this);
@@ -72,7 +85,9 @@ export class ExchangeHolder implements Holder {
     const unsentBytes = this.#exchange.unsentBytes();
     const bytes = this.#transferredBytes - unsentBytes - this.#progressSeen;
     this.#progressSeen += bytes;
-    return unsentBytes === 0 && this.#exchange.unencodedBytes() > 0 ? Infinity : bytes;
+    return unsentBytes === 0 && (this.#exchange.unencodedBytes() > 0 || this.#exchange.waitsForServer())
+      ? Infinity
+      : bytes;
   }
 
   terminate(): void {

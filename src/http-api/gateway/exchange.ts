@@ -6,7 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { ChunkReader } from "../../grpc/calls.ts";
-import type { CallOrigin } from "../../grpc/calls.ts";
+import { type CallOrigin, keepsReservation } from "../../grpc/calls.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
@@ -16,6 +16,7 @@ import { Code, EtcdError } from "../../wire/errors.ts";
 import { methodTypes } from "../../wire/gen/schema.ts";
 import { messageType, type MessageType } from "../../wire/message-type.ts";
 import { normalizeRequest, widthOf } from "../../wire/wide-request.ts";
+import { BodyReservation } from "./body-reservation.ts";
 import { ExchangeHolder } from "./exchange-holder.ts";
 import { jsonToMessage } from "./json-decode.ts";
 import { messageToJsonText } from "./json-encode.ts";
@@ -109,6 +110,7 @@ export class GatewayExchange {
   #bodyError: Status | undefined;
   readonly #writer: ResponseWriter;
   #source: ResponseSource | undefined;
+  readonly #reservation: BodyReservation | undefined;
 
   constructor({ grpc, clock }: GatewayContext, request: GatewayRequest, output: GatewayOutput) {
     const slicer = slicerOf(clock);
@@ -118,6 +120,8 @@ export class GatewayExchange {
       path: request.path,
       isHttp1: request.isHttp1 ?? false,
       requestBytes: () => this.#splitter.heldBytes + (request.pendingBytes?.() ?? 0),
+      waitsForServer: () =>
+        this.#reservation?.isDone === false || (this.#running !== undefined && this.#call?.kind !== "bidi"),
       unencodedBytes: () => this.#writer.queuedBytes,
       unsentBytes: () => output.bufferedBytes,
       abort: () => this.#abort(),
@@ -167,6 +171,11 @@ export class GatewayExchange {
     };
     switch (route.type) {
       case "unary":
+        this.#reservation = BodyReservation.of(
+          holder,
+          first(request.headers["content-length"]),
+          grpc.maxReceiveBytes * jsonPerMessageByte,
+        );
         this.#call = {
           kind: "unary",
           start: (message) => {
@@ -176,6 +185,7 @@ export class GatewayExchange {
               failed: (status) => this.#fail(status),
             });
             this.#running = call;
+            if (!keepsReservation(route.stats)) call.unreserve();
             call.start(route.handler, message);
             return call;
           },
@@ -209,6 +219,7 @@ export class GatewayExchange {
 
   /** Like {@link push}, for a caller that runs the steps itself. */
   *read(bytes: Uint8Array): Steps<void> {
+    if (this.#reservation?.isDone === false) yield this.#reservation;
     for (let start = 0; start < bytes.length && !this.#isDone; start += scanBytes) {
       const part = bytes.subarray(start, start + scanBytes);
       yield* this.#scan(() => this.#splitter.push(part));

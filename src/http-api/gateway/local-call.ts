@@ -87,6 +87,14 @@ abstract class LocalCall implements HandledCall {
     this.holder.hold(change);
   }
 
+  reserve(bytes: number, granted: () => void): boolean {
+    return !this.isSettled && this.holder.reserve("response", bytes, granted);
+  }
+
+  unreserve(): void {
+    this.holder.unreserve();
+  }
+
   metadata(name: string): string | undefined {
     return this.context.metadata.get(name);
   }
@@ -111,6 +119,7 @@ abstract class LocalCall implements HandledCall {
     if (this.isSettled) return;
     this.isSettled = true;
     this.#timer?.cancel();
+    if (status.code !== Code.OK) this.unreserve();
     const { handled, handlingSeconds } = this.method;
     handled[status.code] = (handled[status.code] ?? 0) + 1;
     const tookMs = this.context.clock.monotonic() - this.#startedMs;
@@ -172,10 +181,6 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
   onCancel(callback: () => void): void {
     if (this.cancelled) callback();
     else this.#onCancel.push(callback);
-  }
-
-  waitForConnection(): boolean {
-    return false;
   }
 
   respond(message: Uint8Array): void {

@@ -15,7 +15,7 @@ test("pairs are encoded like their rows, for any key length and any size of the 
   const creates = [2, 127, 128, 16_383, 2 ** 14, 2 ** 21 - 1, 2 ** 21, 2 ** 28 - 1, 2 ** 28, 2 ** 32, 2 ** 52];
   const index = new KeyIndex();
   const list = new RevisionList();
-  const expected = new PairMemory(1 << 18);
+  const expected = new PairMemory(new Uint8Array(1 << 18));
   for (const [at, length] of lengths.entries()) {
     const key = Uint8Array.from({ length }, (_, position) =>
       position === 0 ? at : nanBytes[(position * at + (position >> 3)) & 3],
@@ -30,7 +30,7 @@ test("pairs are encoded like their rows, for any key length and any size of the 
     const pair = new PairEncoder().encode(key, create, last, puts, emptyBytes, 0n);
     expected.end = writeBytes(expected.bytes, expected.end, tag, pair);
   }
-  const memory = new PairMemory(1 << 18);
+  const memory = new PairMemory(new Uint8Array(1 << 18));
   expect(index.newestPairs.write(tag, list, 0, list.length, memory)).toBe(list.length);
   expect(memory.end).toBe(expected.end);
   expect(Buffer.compare(memory.bytes, expected.bytes)).toBe(0);
@@ -50,7 +50,7 @@ test("writing stops before a modified, leased or deleted key, and when the buffe
   put("deleted", 6);
   index.tombstone(index.find(Buffer.from("deleted")), 7, 0, 10);
   for (let main = 10; main < 20; main++) put(`key${main}`, main);
-  const memory = new PairMemory(150);
+  const memory = new PairMemory(new Uint8Array(150));
   const stops = [0, 2, 3, 4].map((from) => index.newestPairs.write(tag, list, from, list.length, memory));
   expect(stops.slice(0, 3)).toEqual([1, 2, 3]);
   expect(stops[3]).toBeGreaterThan(6);

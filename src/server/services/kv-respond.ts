@@ -106,32 +106,37 @@ function send(context: ServiceContext, call: UnaryCall, parts: ResponseParts, pi
     );
   }
   const untrack = context.pinnedViews.add(call, alwaysPinned);
-  call.hold(parts.heldBytes);
   const chunks = parts.chunks();
-  call.respondChunked(size, chunkReader(call, chunks, slicerOf(context.member.platform.clock)), () => {
+  const done = (): void => {
     chunks.return(undefined);
     untrack();
     pin.release();
+  };
+  let hasStarted = false;
+  const start = (): void => {
+    hasStarted = true;
+    call.hold(parts.bufferBytes);
+    call.respondChunked(size, chunkReader(call, chunks, slicerOf(context.member.platform.clock)), done);
+  };
+  call.hold(parts.heldBytes);
+  // A read has its reservation already. The response of a write cannot be produced again, and waits with its pin.
+  if (call.reserve(parts.heldBytes + parts.bufferBytes, start)) return start();
+  call.onCancel(() => {
+    if (!hasStarted) done();
   });
 }
 
 /** Splits chunks to the sizes that flow control allows. */
 function chunkReader(call: UnaryCall, chunks: Iterator<Uint8Array | Wait, undefined>, slicer: Slicer): ChunkReader {
   let rest: Uint8Array = emptyBytes;
-  let chunkBytes = 0;
   return (maxBytes, resume) => {
     const chunk = rest.length > 0 ? rest : (chunks.next().value ?? emptyBytes);
     if (chunk instanceof Wait) {
       slicer.after("response sending", chunk, resume, call.holder.share);
       return "later";
     }
-    rest = chunk;
-    if (rest.length > chunkBytes) {
-      call.hold(rest.length - chunkBytes);
-      chunkBytes = rest.length;
-    }
-    const slice = rest.subarray(0, maxBytes);
-    rest = rest.subarray(slice.length);
+    const slice = chunk.subarray(0, maxBytes);
+    rest = chunk.subarray(slice.length);
     return slice.length === 0 ? undefined : slice;
   };
 }

@@ -3,6 +3,7 @@
  * returns is copied.
  */
 import type { RowPin } from "../../mvcc/read-view.ts";
+import { readPostponed, type ReserveMemory } from "../../mvcc/response-memory.ts";
 import { copyShortLived, copyBytes } from "../../base/bytes.ts";
 import type { StreamCall, UnaryCall, UnaryHandler } from "../../grpc/calls.ts";
 import { runToCompletion, type Steps } from "../../base/steps.ts";
@@ -38,6 +39,9 @@ import { checkDeleteRange, checkRange, checkTxn, isReadOnly, isSerializable } fr
  * Transactions up to this size are copied and kept until the response, so that they can be logged if they are slow.
  */
 const retainedTxnBytesMax = 4096;
+
+/** A postponed read starts again when its response has memory. */
+type ReadOutcome = "served" | "postponed" | "failed";
 
 export class KvService {
   readonly #context: ServiceContext;
@@ -114,24 +118,23 @@ export class KvService {
       this.#rangeEnded(startedMs, false);
       this.#context.fail(call, error);
     }, call);
-    if (isConfirmed) return;
-    // The socket's buffer is invalid once this returns.
-    request.key = copyBytes(request.key);
-    request.rangeEnd = copyBytes(request.rangeEnd);
+    if (!isConfirmed) retain(request);
   }
 
   /** @param startedMs - -1 if this request is not sampled. */
   #serveRange(call: UnaryCall, request: RangeRequest, startedMs: number, hasWaited = false): void {
     if (call.cancelled) return;
-    if (this.#waitsForConnection(call, request, startedMs)) return;
-    const outcome = request.rangeEnd.length === 0 && this.#serveSingleKey(call, request, startedMs);
-    if (outcome === true) return;
-    request.key = copyBytes(request.key);
-    request.rangeEnd = copyBytes(request.rangeEnd);
     const context = this.#context;
+    const reserve: ReserveMemory = (bytes) =>
+      call.reserve(bytes, () => context.attempt(call, () => this.#serveRange(call, request, startedMs)));
+    const outcome =
+      request.rangeEnd.length === 0 ? this.#serveSingleKey(call, request, startedMs, reserve) : "needs steps";
+    if (outcome === "served") return;
+    retain(request);
+    if (outcome === "postponed") return;
     const { share } = call.holder;
-    if (outcome === false || hasWaited)
-      return context.attemptInSlices(call, "range", this.#serveInSteps(call, request, startedMs), share);
+    if (outcome === "needs steps" || hasWaited)
+      return context.attemptInSlices(call, "range", this.#serveInSteps(call, request, startedMs, reserve), share);
     // One disk read is nearly always enough, and retrying costs less than running in steps.
     call.onCancel(() => outcome.release());
     const retry = (): void => {
@@ -141,51 +144,50 @@ export class KvService {
     slicerOf(context.member.platform.clock).after("range", outcome, retry, share);
   }
 
-  #waitsForConnection(call: UnaryCall, request: RangeRequest, startedMs: number): boolean {
-    const retry = (): void => this.#context.attempt(call, () => this.#serveRange(call, request, startedMs));
-    if (!call.waitForConnection(retry)) return false;
-    request.key = copyBytes(request.key);
-    request.rangeEnd = copyBytes(request.rangeEnd);
-    return true;
-  }
-
-  /** The fast path. @returns a wait for the row, or false if the request needs {@link #serveInSteps}. */
-  #serveSingleKey(call: UnaryCall, request: RangeRequest, startedMs: number): boolean | Wait {
+  /** The fast path. @returns the outcome, or a wait for the row. */
+  #serveSingleKey(
+    call: UnaryCall,
+    request: RangeRequest,
+    startedMs: number,
+    reserve: ReserveMemory,
+  ): "served" | "postponed" | "needs steps" | Wait {
     const context = this.#context;
     let readMs = -1;
     try {
       context.requireRead(context.callers.of(call), request.key, request.rangeEnd);
       if (startedMs >= 0) readMs = context.member.platform.clock.monotonic();
-      const result = context.member.store.readKey(request);
-      if (result === undefined || result instanceof Wait) return result ?? false;
+      const result = context.member.store.readKey(request, reserve);
+      if (result === undefined || result instanceof Wait) return result ?? "needs steps";
       respondRange(context, call, result);
     } catch (error) {
+      if (error === readPostponed) return "postponed";
       this.#rangeEnded(startedMs, false, readMs);
       throw error;
     }
     this.#rangeEnded(startedMs, true, readMs);
-    return true;
+    return "served";
   }
 
-  *#serveInSteps(call: UnaryCall, request: RangeRequest, startedMs: number): Steps<void> {
-    // Earlier jobs may have filled the connection's send buffer.
-    if (this.#waitsForConnection(call, request, startedMs)) return;
+  *#serveInSteps(call: UnaryCall, request: RangeRequest, startedMs: number, reserve: ReserveMemory): Steps<void> {
     const context = this.#context;
     let readMs = -1;
-    let isOk = false;
+    let outcome: ReadOutcome = "failed";
     let pin: RowPin | undefined;
     try {
       const caller = context.callers.of(call);
       yield* context.requireRange(caller, request);
       if (startedMs >= 0) readMs = context.member.platform.clock.monotonic();
-      const result = yield* context.member.store.rangeInSteps(request);
+      const result = yield* context.member.store.rangeInSteps(request, undefined, reserve);
       ({ pin } = result);
       context.requireCurrent(caller);
       respondRange(context, call, result);
-      isOk = true;
+      outcome = "served";
+    } catch (error) {
+      if (error !== readPostponed) throw error;
+      outcome = "postponed";
     } finally {
       pin?.release();
-      this.#rangeEnded(startedMs, isOk, readMs);
+      if (outcome !== "postponed") this.#rangeEnded(startedMs, outcome === "served", readMs);
     }
   }
 
@@ -298,22 +300,24 @@ export class KvService {
   }
 
   *#serveReadTxn(call: UnaryCall, request: TxnRequest, ended: (isOk: boolean) => void, retry: () => void): Steps<void> {
-    if (call.waitForConnection(retry)) return;
     const context = this.#context;
-    let isOk = false;
+    let outcome: ReadOutcome = "failed";
     let pin: RowPin | undefined;
     try {
       const caller = context.callers.of(call);
       yield* context.requireTxn(caller, request);
       context.requireCurrent(caller);
-      const result = yield* context.member.store.readTxn(request);
+      const result = yield* context.member.store.readTxn(request, (bytes) => call.reserve(bytes, retry));
       ({ pin } = result);
       context.requireCurrent(caller);
       respondTxn(context, call, result);
-      isOk = true;
+      outcome = "served";
+    } catch (error) {
+      if (error !== readPostponed) throw error;
+      outcome = "postponed";
     } finally {
       pin?.release();
-      ended(isOk);
+      if (outcome !== "postponed") ended(outcome === "served");
     }
   }
 
@@ -337,6 +341,12 @@ export class KvService {
       else respond(error, result);
     });
   }
+}
+
+/** Copies the keys of a request that outlives the socket's buffer. */
+function retain(request: RangeRequest): void {
+  request.key = copyBytes(request.key);
+  request.rangeEnd = copyBytes(request.rangeEnd);
 }
 
 /** The fields of a put that are retained until the response: all but the value. */

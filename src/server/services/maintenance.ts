@@ -99,7 +99,8 @@ export class MaintenanceService {
       ),
     );
     server.serverStream(path("Snapshot"), (call) => {
-      if (context.admit(call, "stream")) context.attemptLater(call, () => this.#snapshot(call));
+      const start = (): void => context.attemptLater(call, () => this.#snapshot(call));
+      if (context.admit(call, "stream") && call.reserve(snapshotBufferBytes, start)) start();
     });
   }
 

@@ -27,6 +27,8 @@ import { checkRange } from "./txn-check.ts";
 const firstPairs = 10;
 /** A message is complete once it reaches this size. */
 const messageBytes = 64 * 1024;
+/** Reserved at the start, when the sizes of the pairs are not known. */
+const assumedBytes = 512 * 1024;
 
 /** @throws {EtcdError} */
 export function streamRange(context: ServiceContext, call: StreamCall, bytes: Uint8Array): void {
@@ -35,7 +37,8 @@ export function streamRange(context: ServiceContext, call: StreamCall, bytes: Ui
   call.request = request;
   context.statistics.requests.noteRange(call, request);
   const serve = (): void => {
-    if (!call.cancelled) context.attemptInSlices(call, "range", begin(context, call, request), call.holder.share);
+    if (call.cancelled || !(request.countOnly || call.reserve(assumedBytes, serve))) return;
+    context.attemptInSlices(call, "range", begin(context, call, request), call.holder.share);
   };
   if (request.serializable) return serve();
   context.member.readIndex((error) => {

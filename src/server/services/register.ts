@@ -1,5 +1,6 @@
 /** All gRPC services of a member, on one server. */
 import type { GrpcServer } from "../../grpc/server.ts";
+import { reserveBytes } from "../../http2/holder.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { RequestAudit } from "../contract/audit.ts";
 import type { HostSource } from "../contract/host.ts";
@@ -59,6 +60,7 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   const statistics = new MemberStatistics(member, () => hub.watcherCount, options.process);
   const context = new ServiceContext(member, statistics, server.budget, options.streamTracer);
   member.lifecycle.onCongested = (isCongested) => server.holdWindows(isCongested);
+  member.store.writeResponseBytesMax = () => (server.budget.isAmple ? Infinity : reserveBytes);
   const guard = new LeaderGuard(member);
   const methods = tokenGate(options.audit?.observe(server) ?? server, context);
   new KvService(context, guard).register(methods);

@@ -43,6 +43,7 @@ export class WatchOutbox implements PacedReader {
   /** Set while the outbox is busy. */
   #endReading: (() => void) | undefined;
   #chargedBytes = 0;
+  #hasMemory = false;
   #isClosed = false;
 
   constructor(call: StreamCall, context: WatchContext, pinnedViews: PinnedViews, onIdle: () => void) {
@@ -80,12 +81,18 @@ export class WatchOutbox implements PacedReader {
     if (this.isBusy) return;
     this.#sender = this.#sendWaiting();
     this.#endReading = this.#pinnedViews.add(this.#call, this);
-    this.resume();
+    const start = (): void => {
+      this.#hasMemory = true;
+      this.resume();
+    };
+    // A chunk has whole events, and each stream encodes its own.
+    const { encodedBytes, length } = response.events;
+    if (this.#call.reserve(chunkBytes + Math.ceil(encodedBytes / Math.max(length, 1)), start)) start();
   }
 
   /** Call when the stream accepts more data. */
   resume(): void {
-    if (this.isBusy) this.#job ??= this.#context.defer("watch response", this.#run());
+    if (this.isBusy && this.#hasMemory) this.#job ??= this.#context.defer("watch response", this.#run());
   }
 
   close(): void {
@@ -106,6 +113,8 @@ export class WatchOutbox implements PacedReader {
       if (this.#isClosed) return;
       if (done === true) {
         this.#sender = this.#job = undefined;
+        this.#hasMemory = false;
+        this.#call.unreserve();
         this.#endReading?.();
         return this.#onIdle();
       }

@@ -18,7 +18,7 @@ import { sizeOfBoolField, sizeOfLength, writeBoolField, writeVarint } from "./wi
 
 /** Small parts are joined into one chunk. */
 const joinedPartsMax = 1024;
-const deferredPairBytes = 20;
+export const deferredPairBytes = 20;
 const slab = new Slab();
 
 /** The `header` arguments are complete header fields, and are copied immediately. */
@@ -26,6 +26,8 @@ export class ResponseParts {
   size = 0;
   /** The memory that the parts hold until they are sent. */
   heldBytes = 0;
+  /** What sending them takes in addition. */
+  bufferBytes = 0;
   readonly #parts: (Uint8Array | Iterable<Uint8Array | Wait>)[] = [];
 
   addRange({ kvs, deferred, more, count }: RangeResponse, header: Uint8Array): void {
@@ -90,6 +92,7 @@ export class ResponseParts {
     if (pairs === undefined) return;
     this.#parts.push(pairs.encode(tag));
     this.size += pairs.bytes;
+    this.bufferBytes = Math.max(this.bufferBytes, pairs.bufferBytes);
     this.heldBytes += pairs.length * deferredPairBytes;
   }
 }

@@ -118,6 +118,8 @@ export interface DeferredPairs {
   readonly bytes: number;
   /** The number of pairs. */
   readonly length: number;
+  /** The memory that {@link encode} uses. */
+  readonly bufferBytes: number;
   /** The pairs as fields with `tag`. Each chunk is valid until the next is requested. */
   encode(tag: number): Iterable<Uint8Array | Wait>;
   /** Reads all pairs into memory. */

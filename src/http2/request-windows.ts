@@ -1,0 +1,70 @@
+/**
+ * The receive windows of a server connection's streams: how much of a request a client may send before its memory is
+ * reserved. A large window saves a round trip, so it is reduced only when the server has many connections, or while
+ * requests of this connection wait. A stream that does not wait then gets a full window of its own.
+ *
+ * Data may be in flight when a window is reduced, so only the full window is enforced.
+ */
+import type { ControlFrames } from "./control-frames.ts";
+import type { StreamTable } from "./stream-table.ts";
+import type { Http2Stream } from "./stream.ts";
+
+/** grpcio and grpc-js start the next request when one is blocked, so thousands may each send this much. */
+const waitingWindowBytes = 1024;
+const sharedWindowBytesMin = 16 * 1024;
+
+/** The stream window with which one request on every connection takes at most a quarter of the budget. */
+export function sharedStreamWindow(budgetBytes: number, connections: number): number {
+  return Math.max(2 ** Math.floor(Math.log2(budgetBytes / 4 / Math.max(connections, 1))), sharedWindowBytesMin);
+}
+
+export class RequestWindows {
+  /** SETTINGS frames that the client has not acknowledged. */
+  unacknowledged = 1;
+  readonly #control: ControlFrames;
+  readonly #streams: StreamTable;
+  readonly #fullBytes: number;
+  #bytes: number;
+  #waitingCount = 0;
+
+  constructor(control: ControlFrames, streams: StreamTable, fullBytes: number) {
+    this.#control = control;
+    this.#streams = streams;
+    this.#fullBytes = this.#bytes = fullBytes;
+  }
+
+  /** Sets the window of streams, unless requests are waiting. */
+  resize(bytes: number): void {
+    if (this.#waitingCount === 0) this.#announce(Math.min(bytes, this.#fullBytes));
+  }
+
+  /** The stream gets no window updates until {@link resume}. */
+  withhold(stream: Http2Stream): void {
+    if (stream.isWithheld || stream.closed) return;
+    stream.isWithheld = true;
+    this.#waitingCount++;
+    this.#announce(Math.min(waitingWindowBytes, this.#fullBytes));
+  }
+
+  resume(stream: Http2Stream): void {
+    if (stream.isWithheld) this.#waitingCount--;
+    stream.isWithheld = false;
+  }
+
+  /** Gives a stream its own window once it has used half of the reduced one. */
+  extend(stream: Http2Stream): void {
+    if (this.#bytes === this.#fullBytes || 2 * stream.receivedBytes < this.#bytes) return;
+    if (stream.extraWindow > 0 || stream.isWithheld || stream.receivedEnd) return;
+    stream.extraWindow = this.#fullBytes;
+    this.#control.windowUpdate(stream.id, stream.extraWindow);
+  }
+
+  #announce(bytes: number): void {
+    if (bytes === this.#bytes) return;
+    const isReduced = bytes < this.#bytes;
+    this.#bytes = bytes;
+    this.unacknowledged++;
+    this.#control.initialWindow(bytes);
+    if (isReduced) for (const stream of this.#streams.all()) this.extend(stream);
+  }
+}

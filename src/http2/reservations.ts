@@ -1,0 +1,266 @@
+/**
+ * Decides when a request or response may take its memory from the client budget. Each direction and size class has its
+ * own queue, which serves connections round-robin. A reservation is granted while
+ *
+ * - the budget is below the queue's level;
+ * - its connection holds less than a quarter of what is left, so that some always remains for others; and
+ * - the queue's recent grants fit in its window, so that a burst uses no more memory than keeps the server busy.
+ *
+ * A queue without grants always makes one. Waiters hold memory too, and could otherwise wait for each other.
+ */
+import { assert } from "../base/assert.ts";
+import type { Steps } from "../base/steps.ts";
+import type { Slicer } from "../platform/slicer.ts";
+import { type Holder, isReserved, largeLevel, smallLevel } from "./holder.ts";
+
+export type Direction = "request" | "response";
+
+const smallBytesMax = 128 * 1024;
+/** Bounds the large writes that a small one finds ahead of it in the WAL. */
+const windowBytesMax = 16 * 1024 * 1024;
+const windowShare = 1 / 8;
+const connectionFactor = 4;
+/** Of responses that are within a stream's reserve, every connection may hold this much at any level. */
+const connectionReserveBytes = 64 * 1024;
+/** A grant leaves the window after this many checks. A lost proposal or a slow client must not keep the others out. */
+const windowChecks = { waitingForClient: 3, waitingForServer: 10 };
+const recentChecks = 10;
+const grantUnits = 16;
+
+/** One connection's part of a queue. */
+interface Client {
+  weight: number;
+  /** The sum over its requests. */
+  progressBytes: number;
+  readonly waiters: Set<Reservation>;
+}
+
+class Queue {
+  /** Those with waiters, in the order of service. */
+  readonly waiting = new Set<Client>();
+  readonly clients = new WeakMap<object, Client>();
+  grants = 0;
+  windowWeight = 0;
+  /** The check during which a waiter last got its grant. */
+  movedAt = -Infinity;
+  readonly direction: Direction;
+  /** 0 within a stream's reserve, 1 for small and 2 for large messages. */
+  readonly sizeClass: number;
+
+  constructor(direction: Direction, sizeClass: number) {
+    this.direction = direction;
+    this.sizeClass = sizeClass;
+  }
+}
+
+interface Reservation {
+  readonly holder: Holder;
+  readonly queue: Queue;
+  readonly client: Client;
+  bytes: number;
+  /** Undefined once it is granted. */
+  granted: (() => void) | undefined;
+  /** What it adds to the queue's window and to its connection. */
+  windowWeight: number;
+  clientWeight: number;
+  grantedAt: number;
+  progressSeen: number;
+}
+
+export interface ReservedMemory {
+  readonly limitBytes: number;
+  usedBytes(): number;
+  /** The holder may be evicted before this returns. */
+  charge(holder: Holder, bytes: number): void;
+}
+
+export class Reservations {
+  waitingCount = 0;
+  readonly #memory: ReservedMemory;
+  readonly #slicer: Slicer;
+  readonly #windowBytes: number;
+  readonly #requests = [0, 1, 2].map((sizeClass) => new Queue("request", sizeClass));
+  readonly #responses = [0, 1, 2].map((sizeClass) => new Queue("response", sizeClass));
+  readonly #queues = [...this.#responses, ...this.#requests];
+  readonly #byHolder = new Map<Holder, Reservation>();
+  #checks = 0;
+  #isWaking = false;
+
+  constructor(slicer: Slicer, memory: ReservedMemory) {
+    this.#slicer = slicer;
+    this.#memory = memory;
+    this.#windowBytes = Math.min(memory.limitBytes * windowShare, windowBytesMax);
+  }
+
+  /** Whether a waiter has recently got its grant. */
+  get isMoving(): boolean {
+    return this.#queues.some((queue) => this.#hasMoved(queue));
+  }
+
+  /** What connections without a grant wait for, in the queues that have not moved recently. */
+  starvedBytes(): number {
+    let bytes = 0;
+    for (const queue of this.#queues.filter((each) => !this.#hasMoved(each))) {
+      for (const { waiters, weight } of queue.waiting) {
+        const [first] = waiters;
+        if (weight === 0) bytes += first.bytes;
+      }
+    }
+    return bytes;
+  }
+
+  has(holder: Holder): boolean {
+    return this.#byHolder.has(holder);
+  }
+
+  /** @see ClientBudget.reserve */
+  reserve(holder: Holder, direction: Direction, bytes: number, granted: () => void): boolean {
+    const sizeClass = isReserved(bytes) ? 0 : bytes <= smallBytesMax ? 1 : 2;
+    const earlier = this.#byHolder.get(holder);
+    if (earlier?.queue.direction === direction && earlier.queue.sizeClass >= sizeClass) {
+      earlier.bytes = bytes;
+      if (earlier.granted === undefined) this.#charge(earlier, earlier.windowWeight > 0);
+      return earlier.granted === undefined;
+    }
+    this.release(holder);
+    const queue = (direction === "request" ? this.#requests : this.#responses)[sizeClass];
+    const client = clientOf(queue, holder.session ?? holder);
+    const counts = { windowWeight: 0, clientWeight: 0, grantedAt: 0, progressSeen: 0 };
+    const reservation: Reservation = { holder, queue, client, bytes, granted, ...counts };
+    this.#byHolder.set(holder, reservation);
+    const wouldOvertake = client.waiters.size > 0 || (this.#isWaking && queue.waiting.size > 0);
+    if (!wouldOvertake && this.#hasRoom(queue, client.weight)) {
+      this.#grant(reservation);
+      return true;
+    }
+    client.waiters.add(reservation);
+    queue.waiting.add(client);
+    this.waitingCount++;
+    return false;
+  }
+
+  release(holder: Holder): void {
+    const reservation = this.#byHolder.get(holder);
+    if (reservation === undefined) return;
+    this.#byHolder.delete(holder);
+    if (reservation.granted !== undefined) return this.#stopWaiting(reservation);
+    reservation.queue.grants--;
+    weigh(reservation, 0, 0);
+    this.wake();
+  }
+
+  /** Call when memory has been released. */
+  wake(): void {
+    if (this.waitingCount === 0 || this.#isWaking) return;
+    this.#isWaking = true;
+    this.#slicer.defer("memory admission", this.#grantWaiters(), () => undefined);
+  }
+
+  /** Call at each periodic check, before {@link sample}. */
+  beginCheck(): void {
+    this.#checks++;
+  }
+
+  /**
+   * Ages the holder's grant.
+   *
+   * @returns its progress. A client sends its requests in any order, so those of one connection share theirs.
+   */
+  sample(holder: Holder, progressBytes: number, isStalled: boolean): number {
+    const reservation = this.#byHolder.get(holder);
+    if (reservation === undefined || reservation.granted !== undefined) return progressBytes;
+    const { client, queue, windowWeight, clientWeight, grantedAt, progressSeen } = reservation;
+    const waitsForServer = progressBytes === Infinity;
+    const isOld = this.#checks - grantedAt >= windowChecks[waitsForServer ? "waitingForServer" : "waitingForClient"];
+    const isRequest = queue.direction === "request";
+    // Neither an unread stream nor a lost proposal delays the other streams of its connection.
+    const isDetached = (isStalled && holder.waitsForConnection !== true) || (isRequest && waitsForServer && isOld);
+    weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : clientWeight);
+    if (!isRequest || waitsForServer) return progressBytes;
+    reservation.progressSeen = client.progressBytes += progressBytes;
+    return client.progressBytes - progressSeen;
+  }
+
+  assertIdle(): void {
+    assert(this.#byHolder.size === 0 && this.waitingCount === 0, "an idle client budget has no reservations");
+    for (const { grants, windowWeight, waiting } of this.#queues) {
+      assert(grants === 0 && windowWeight === 0 && waiting.size === 0, "an idle reservation queue holds zero bytes");
+    }
+  }
+
+  #hasMoved({ movedAt }: Queue): boolean {
+    return this.#checks - movedAt < recentChecks;
+  }
+
+  #hasRoom({ grants, sizeClass, windowWeight }: Queue, clientWeight: number): boolean {
+    if (grants === 0 || (sizeClass === 0 && clientWeight < connectionReserveBytes)) return true;
+    const levelBytes = this.#memory.limitBytes * (sizeClass === 2 ? largeLevel : smallLevel);
+    return windowWeight < this.#windowBytes && this.#memory.usedBytes() + connectionFactor * clientWeight < levelBytes;
+  }
+
+  #grant(reservation: Reservation): void {
+    reservation.granted = undefined;
+    reservation.grantedAt = this.#checks;
+    reservation.progressSeen = reservation.client.progressBytes;
+    reservation.queue.grants++;
+    this.#charge(reservation, true);
+  }
+
+  #charge(reservation: Reservation, isInWindow: boolean): void {
+    // One very large message fills neither the window nor its connection's part.
+    const weight = Math.min(reservation.bytes, Math.ceil(this.#windowBytes / 4));
+    if (weight < reservation.clientWeight) this.wake();
+    weigh(reservation, isInWindow ? weight : 0, weight);
+    this.#memory.charge(reservation.holder, reservation.bytes);
+  }
+
+  #stopWaiting(reservation: Reservation): void {
+    const { client, queue } = reservation;
+    client.waiters.delete(reservation);
+    if (client.waiters.size === 0) queue.waiting.delete(client);
+    this.waitingCount--;
+  }
+
+  /** Takes one waiter from each queue in turn. */
+  *#grantWaiters(): Steps<void> {
+    for (let hasGranted = true; hasGranted;) {
+      hasGranted = false;
+      for (const queue of this.#queues) {
+        if (!this.#grantNext(queue)) continue;
+        hasGranted = true;
+        if (this.#slicer.meter.spend(grantUnits)) yield;
+      }
+    }
+    this.#isWaking = false;
+  }
+
+  #grantNext(queue: Queue): boolean {
+    if (!this.#hasRoom(queue, 0)) return false;
+    // Only connections with grants are skipped, and the budget bounds their number.
+    for (const client of queue.waiting) {
+      if (!this.#hasRoom(queue, client.weight)) continue;
+      const [reservation] = client.waiters;
+      const { granted, holder } = reservation;
+      this.#stopWaiting(reservation);
+      if (queue.waiting.delete(client)) queue.waiting.add(client);
+      queue.movedAt = this.#checks;
+      this.#grant(reservation);
+      if (this.has(holder)) granted?.();
+      return true;
+    }
+    return false;
+  }
+}
+
+function clientOf({ clients }: Queue, connection: object): Client {
+  let client = clients.get(connection);
+  if (client === undefined) clients.set(connection, (client = { weight: 0, progressBytes: 0, waiters: new Set() }));
+  return client;
+}
+
+function weigh(reservation: Reservation, windowWeight: number, clientWeight: number): void {
+  reservation.queue.windowWeight += windowWeight - reservation.windowWeight;
+  reservation.client.weight += clientWeight - reservation.clientWeight;
+  reservation.windowWeight = windowWeight;
+  reservation.clientWeight = clientWeight;
+}
