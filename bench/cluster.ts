@@ -113,9 +113,9 @@ export class RunningCluster {
     return this.#members.some(({ server }) => server.hasCrashed);
   }
 
-  /** @returns a function that restarts the follower and resolves when it is healthy. */
-  async stopFollower(): Promise<() => Promise<unknown>> {
-    const member = this.#members[1];
+  /** Kills the member at `index` of {@link ports}. @returns a function that restarts it and resolves when it is healthy. */
+  async stopMember(index: number): Promise<() => Promise<unknown>> {
+    const member = this.#members[index];
     await member.server.stop({ keep: true, signal: "SIGKILL" });
     const adopt = (server: RunningServer): void => void (member.server = server);
     return () => RunningServer.startAt(this.#contender, member.folder, member.addresses, this.#listeners, adopt);

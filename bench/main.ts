@@ -5,6 +5,7 @@ import { dirname, resolve } from "node:path";
 import { removeFolder } from "../test/support/process.ts";
 import { audit } from "./audit.ts";
 import { autoJoin } from "./auto-join.ts";
+import { bursts } from "./bursts/compare.ts";
 import { capacity } from "./capacity.ts";
 import { client } from "./client.ts";
 import { help, parseCommandLine } from "./command-line.ts";
@@ -36,6 +37,7 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   matrix,
   nodes,
   stalls,
+  bursts,
   growth,
   lists,
   heartbeats,

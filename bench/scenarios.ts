@@ -29,6 +29,14 @@ const connections = {
   expected: 'a positive integer or "each"',
   parse: (given: string) => (given === "each" ? Infinity : count.parse(given)),
 };
+const seedRange = {
+  expected: "a number or a range such as 1-20",
+  parse: (given: string) => {
+    const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(given) ?? [];
+    const length = Number(last) - Number(first) + 1;
+    return length > 0 && length <= 1e6 ? Array.from({ length }, (_, index) => Number(first) + index) : undefined;
+  },
+};
 const servers = { go, contender };
 const listeners = { tls: flag, split: flag };
 
@@ -96,6 +104,18 @@ export const scenarios = {
   stalls: {
     summary: "Other clients' delay during large operations, and with a stalled client or disk",
     options: { only, sizes: withDefault(listOf(count), [100_000, 1_000_000]), seconds: positive, ...servers, json },
+  },
+  bursts: {
+    summary: "Failed calls, memory and CPU time of seeded loads under a memory limit; needs Go",
+    options: {
+      seeds: listOf(seedRange),
+      fresh: { ...count, expected: "a number of random seeds" },
+      plans: flag,
+      explore: flag,
+      logs: text("a directory that keeps the server logs"),
+      go,
+      json,
+    },
   },
   growth: {
     summary: "Cost by number of keys, watchers and members",

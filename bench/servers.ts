@@ -11,9 +11,13 @@ export interface Contender {
   readonly args: readonly string[];
   /** `--quota-backend-bytes`; the default is large enough for any benchmark. */
   readonly quotaBytes?: number;
-  /** Receives the whole server log. Otherwise only errors are kept, in memory. */
+  /** Receives the whole server log. Otherwise only errors are kept, in memory. `{member}` stands for its name. */
   readonly logFile?: string;
   readonly readyTimeoutMs?: number;
+  /** Overrides the inherited environment. */
+  readonly env?: Readonly<NodeJS.ProcessEnv>;
+  /** Called for each process before it is ready. */
+  readonly onSpawned?: (server: RunningServer) => void;
 }
 
 const defaultReadyTimeoutMs = 120_000;
@@ -86,7 +90,8 @@ export class RunningServer {
     const metrics = addresses.metricsPort ?? spare;
     const scheme = tls === undefined ? "http" : "https";
     const { port, peerUrl } = addresses;
-    const { command, logFile } = contender;
+    const { command } = contender;
+    const logFile = contender.logFile?.replace("{member}", addresses.name);
     const flags = [
       ...contender.args,
       ...memberFlags({ ...addresses, dataDir: join(folder, "data"), clientUrl: `${scheme}://127.0.0.1:${port}` }),
@@ -100,14 +105,15 @@ export class RunningServer {
     const child = ServerProcess.spawn({
       command,
       flags,
-      env: inheritedEnv,
+      env: { ...inheritedEnv, ...contender.env },
       port,
       peerUrl,
       ...(logFile !== undefined && { logFile }),
     });
     const server = new RunningServer(child, metrics, folder);
     onSpawned?.(server);
-    await server.#ready(contender);
+    contender.onSpawned?.(server);
+    await server.#ready(logFile, contender.readyTimeoutMs);
     return server;
   }
 
@@ -149,7 +155,7 @@ export class RunningServer {
     if (!keep) rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  async #ready({ logFile, readyTimeoutMs = defaultReadyTimeoutMs }: Contender): Promise<void> {
+  async #ready(logFile: string | undefined, readyTimeoutMs = defaultReadyTimeoutMs): Promise<void> {
     const deadline = performance.now() + readyTimeoutMs;
     while (performance.now() < deadline) {
       if (this.#process.hasExited)

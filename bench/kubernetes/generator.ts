@@ -4,6 +4,7 @@ import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { runGo } from "../../test/support/go-module.ts";
+import type { Plan } from "../bursts/plan.ts";
 import type { TlsFiles } from "../servers.ts";
 import { UsageError } from "../usage-error.ts";
 import type { Load, ObjectCounts } from "./loads.ts";
@@ -33,22 +34,37 @@ export class Generator {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>;
   readonly #lines: AsyncIterator<string, unknown>;
 
-  constructor(executable: string, ports: readonly number[], tls: TlsFiles, counts: ObjectCounts) {
-    const config = { endpoints: ports.map((port) => `https://127.0.0.1:${port}`), ...tls, ...counts };
+  constructor(
+    executable: string,
+    ports: readonly number[],
+    tls: TlsFiles | undefined,
+    work: ObjectCounts | { plan: Plan },
+  ) {
+    const scheme = tls === undefined ? "http" : "https";
+    const config = { endpoints: ports.map((port) => `${scheme}://127.0.0.1:${port}`), ...tls, ...work };
     this.#child = spawn("nice", ["-n", "1", executable, JSON.stringify(config)], {
       stdio: ["pipe", "pipe", "inherit"],
     });
-    // `run` reports an early exit.
+    // `#send` reports an early exit.
     this.#child.stdin.on("error", () => undefined);
     this.#lines = createInterface(this.#child.stdout)[Symbol.asyncIterator]();
     process.once("exit", this.stop);
   }
 
-  async run(load: Load): Promise<LoadResult> {
+  run(load: Load): Promise<LoadResult> {
+    return this.#send(load.name, load) as Promise<LoadResult>;
+  }
+
+  /** Runs a step of the plan. */
+  step(operation: "fill" | "backlog" | "connect" | "disconnected" | "burst"): Promise<unknown> {
+    return this.#send(operation, { operation });
+  }
+
+  async #send(name: string, load: object): Promise<unknown> {
     this.#child.stdin.write(`${JSON.stringify(load)}\n`);
     const line = await this.#lines.next();
-    if (line.done === true) throw new Error(`the load generator exited during ${load.name}`);
-    return JSON.parse(line.value) as LoadResult;
+    if (line.done === true) throw new Error(`the load generator exited during ${name}`);
+    return JSON.parse(line.value) as unknown;
   }
 
   readonly stop = (): void => {

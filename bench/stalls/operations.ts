@@ -86,7 +86,7 @@ export const operations: Readonly<Record<string, Operation>> = {
     dataset: "keys",
     flags: ["--snapshot-count=20", "--snapshot-catchup-entries=5"],
     async prepare({ cluster, leader }) {
-      const restart = await cluster.stopFollower();
+      const restart = await cluster.stopMember(1);
       for (let index = 0; index < 150; index++) await leader.call(methods.put, smallPut);
       return restart;
     },

@@ -12,9 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 )
 
 const (
@@ -48,12 +46,8 @@ type workload struct {
 
 func newWorkload(settings config) *workload {
 	w := &workload{}
-	tls, err := transport.TLSInfo{CertFile: settings.Cert, KeyFile: settings.Key, TrustedCAFile: settings.Cert}.ClientConfig()
-	exitOn(err)
-	for _, endpoint := range settings.Endpoints {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: tls, Logger: zap.NewNop()})
-		exitOn(err)
-		w.clients = append(w.clients, client)
+	for index := range settings.Endpoints {
+		w.clients = append(w.clients, must(clientv3.New(settings.client(index))))
 	}
 	w.pods = newObjects("pods", settings.Pods, podBytes)
 	w.leases = newObjects("leases", settings.Nodes, leaseBytes)

@@ -1,0 +1,105 @@
+/** Writes a plan's database, and runs the plan on one server. */
+import { join } from "node:path";
+import { RunningCluster } from "../cluster.ts";
+import { Generator } from "../kubernetes/generator.ts";
+import { type Contender, RunningServer, type TlsFiles } from "../servers.ts";
+import { Meter } from "./meter.ts";
+import type { Plan } from "./plan.ts";
+import type { Outcome } from "./verdict.ts";
+
+export interface Setup {
+  readonly plan: Plan;
+  readonly servers: Readonly<Record<Contender["name"], Contender & { etcdutl: string }>>;
+  readonly generator: string;
+  readonly tls: TlsFiles | undefined;
+  /** Holds the data directories. The caller removes it. */
+  readonly folder: string;
+  readonly logs: string;
+}
+
+export interface Trial {
+  run(): Promise<Outcome>;
+  stop(): Promise<void>;
+}
+
+type CallResults = Omit<Outcome, "peakMiB" | "cpuSeconds">;
+
+/** Tolerates a busy machine. It also sets the servers' request timeout, to 15 s. */
+const electionTimeoutMs = 5_000;
+
+/** @returns the path of the database file. */
+export async function writeDatabase({ plan, servers, generator: executable, folder, logs }: Setup): Promise<string> {
+  const writer = servers[plan.writer];
+  const flags = ["--unsafe-no-fsync", "--heartbeat-interval=20", "--election-timeout=200"];
+  const logFile = join(logs, `${plan.seed}-writer.log`);
+  const server = await RunningServer.start({ ...writer, args: [...writer.args, ...flags], logFile }, folder);
+  const generator = new Generator(executable, server.ports, undefined, { plan });
+  try {
+    await generator.step("fill");
+  } finally {
+    generator.stop();
+    await server.stop({ keep: true });
+  }
+  return join(server.folder, "data", "member", "snap", "db");
+}
+
+export async function startTrial(setup: Setup, name: Contender["name"], database: string): Promise<Trial> {
+  const { plan, servers, tls } = setup;
+  const meter = new Meter();
+  const contender: Contender = {
+    ...servers[name],
+    args: [
+      ...servers[name].args,
+      `--election-timeout=${electionTimeoutMs}`,
+      ...(plan.background === "snapshot catch-up" ? shortLogFlags(plan) : []),
+    ],
+    env: { GOMEMLIMIT: plan.limitMiB === undefined ? undefined : `${plan.limitMiB}MiB` },
+    logFile: join(setup.logs, `${plan.seed}-${name}-{member}.log`),
+    onSpawned: meter.add,
+  };
+  const listeners = { tls, isMutual: plan.hasTls, isSplit: false };
+  const source = { database, etcdutl: servers[plan.writer].etcdutl };
+  try {
+    const cluster = await RunningCluster.start(contender, setup.folder, plan.members, listeners, source);
+    return {
+      run: () => measure(setup, cluster, meter),
+      stop: () => cluster.stop("SIGKILL").finally(() => meter.stop()),
+    };
+  } catch (error) {
+    meter.stop();
+    throw error;
+  }
+}
+
+/** The leader discards the start of the backlog from its Raft log. */
+function shortLogFlags({ backlog }: Plan): string[] {
+  const entries = Math.ceil(backlog.count / 3);
+  return [`--snapshot-count=${entries}`, `--snapshot-catchup-entries=${entries}`];
+}
+
+async function measure(setup: Setup, cluster: RunningCluster, meter: Meter): Promise<Outcome> {
+  const { plan } = setup;
+  await cluster.findLeader();
+  const last = plan.members - 1;
+  const isCatchUp = plan.background.endsWith("catch-up");
+  const ports = isCatchUp ? cluster.ports.slice(0, last) : cluster.ports;
+  const generator = new Generator(setup.generator, ports, setup.tls, { plan });
+  try {
+    let restart = isCatchUp ? await cluster.stopMember(last) : undefined;
+    await generator.step("backlog");
+    await generator.step("connect");
+    if (plan.background === "restart") {
+      restart = await cluster.stopMember(last);
+      await generator.step("disconnected");
+    }
+    const before = meter.read();
+    // A member is healthy when it serves a linearizable read, so the restart includes its catch-up.
+    const burst = Promise.all([generator.step("burst") as Promise<CallResults>, restart?.()]);
+    const finished = await Promise.race([burst, meter.crash()]);
+    if (finished === undefined || cluster.hasCrashed) throw new Error("a member exited; --logs keeps its server log");
+    const { peakMiB, cpuSeconds } = meter.read();
+    return { ...finished[0], peakMiB, cpuSeconds: cpuSeconds - before.cpuSeconds };
+  } finally {
+    generator.stop();
+  }
+}

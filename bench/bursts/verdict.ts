@@ -1,0 +1,94 @@
+/** Judges a seed from both servers' outcomes, and summarizes a run. */
+import { median } from "../quantiles.ts";
+import type { Plan } from "./plan.ts";
+
+export interface Outcome {
+  /** The number of failed calls by source and message. */
+  readonly failures: Readonly<Record<string, number>>;
+  /** Anonymous memory of the worst member, from its start. */
+  readonly peakMiB: number;
+  /** The sum over all members, during the burst. */
+  readonly cpuSeconds: number;
+  readonly seconds: number;
+  /** The bystander's slowest call. */
+  readonly bystanderSeconds: number;
+}
+
+export interface SeedResult {
+  readonly plan: Plan;
+  readonly quorate?: Outcome;
+  readonly etcd?: Outcome;
+  /** Why the seed could not be measured. */
+  readonly error?: string;
+}
+
+/** UNSERVED: upstream failed a call or exceeded the limit, so the seed demands nothing of quorate. */
+const verdicts = ["PASS", "FAIL", "UNSERVED", "ERROR"] as const;
+type Verdict = (typeof verdicts)[number];
+
+export function isServed({ limitMiB = Infinity }: Plan, outcome: Outcome): boolean {
+  return failedCalls(outcome) === 0 && outcome.peakMiB <= limitMiB;
+}
+
+function failedCalls({ failures }: Outcome): number {
+  return Object.values(failures).reduce((sum, count) => sum + count, 0);
+}
+
+function hasWrongResponse({ failures }: Outcome): boolean {
+  return Object.keys(failures).some((message) => message.includes("wrong response"));
+}
+
+export function verdictOf({ plan, quorate, etcd, error }: SeedResult): Verdict {
+  if (error !== undefined || quorate === undefined) return "ERROR";
+  if (etcd === undefined) return isServed(plan, quorate) ? "PASS" : "ERROR";
+  // Upstream is the specification, so the generator's check is wrong.
+  if (hasWrongResponse(etcd)) return "ERROR";
+  if (hasWrongResponse(quorate)) return "FAIL";
+  if (!isServed(plan, etcd)) return "UNSERVED";
+  return isServed(plan, quorate) ? "PASS" : "FAIL";
+}
+
+/** A run without a passed seed has shown nothing. */
+export function isSuccess(results: readonly SeedResult[]): boolean {
+  const found = new Set(results.map(verdictOf));
+  return found.has("PASS") && !found.has("FAIL") && !found.has("ERROR");
+}
+
+export function describeOutcomes(result: SeedResult): string[] {
+  return (["quorate", "etcd"] as const).flatMap((name) => {
+    const outcome = result[name];
+    if (outcome === undefined) return [];
+    const { peakMiB, cpuSeconds, seconds, bystanderSeconds } = outcome;
+    const excess = peakMiB > (result.plan.limitMiB ?? Infinity) ? " (over the limit)" : "";
+    return [
+      `  ${name.padEnd(8)}${failedCalls(outcome)} failed, ${peakMiB} MiB${excess}, CPU ${cpuSeconds.toFixed(2)} s, ` +
+        `burst ${seconds.toFixed(1)} s, slowest bystander call ${bystanderSeconds.toFixed(2)} s`,
+      ...Object.entries(outcome.failures).map(([message, count]) => `          ${count} x ${message}`),
+    ];
+  });
+}
+
+export function summarize(results: readonly SeedResult[]): string[] {
+  const counts = verdicts.map((verdict) => {
+    const seeds = results.filter((result) => verdictOf(result) === verdict).map(({ plan }) => plan.seed);
+    return `${seeds.length} ${verdict}${verdict === "PASS" || seeds.length === 0 ? "" : ` (${seeds.join(",")})`}`;
+  });
+  return [
+    counts.join(", "),
+    describeRatios(results, "CPU", "cpuSeconds"),
+    describeRatios(results, "memory", "peakMiB"),
+  ];
+}
+
+/** Omits seeds with failed calls, which did less work, and unserved seeds, where upstream's garbage collector thrashes. */
+function describeRatios(results: readonly SeedResult[], title: string, figure: "cpuSeconds" | "peakMiB"): string {
+  const ratios = results.flatMap(({ plan, quorate, etcd }) =>
+    quorate && etcd && failedCalls(quorate) === 0 && isServed(plan, etcd)
+      ? [{ seed: plan.seed, ratio: quorate[figure] / etcd[figure] }]
+      : [],
+  );
+  if (ratios.length === 0) return `${title}, quorate / etcd: no comparable seed`;
+  const worst = ratios.reduce((a, b) => (b.ratio > a.ratio ? b : a));
+  const middle = median(ratios.map(({ ratio }) => ratio));
+  return `${title}, quorate / etcd: median ${middle.toFixed(2)}, worst ${worst.ratio.toFixed(2)} (seed ${worst.seed}) of ${ratios.length}`;
+}

@@ -1,0 +1,154 @@
+// The steps of the bursts scenario, which prepare and run one plan. An error during the preparation ends the program.
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/connectivity"
+)
+
+const (
+	burstPrefix             = "/burst/"
+	valueBytesMax           = 1_000_000
+	txnOpsMax               = 128
+	rootUser, rootPassword  = "root", "password"
+	stepTimeout             = 90 * time.Second
+	fillers, dialers        = 4, 16
+	distinctValues, hotKeys = 4096, txnOpsMax
+)
+
+// plan mirrors Plan in ../../bursts/plan.ts.
+type plan struct {
+	Live, Dead, Backlog series
+	Background          string
+	Burst               struct {
+		Kind                                                       string
+		Connections, Callers, Rounds, Keys, ValueBytes, PutsPerTxn int
+		Watchers                                                   int
+		HasPrevKV, IsReplay                                        bool
+	}
+}
+
+type series struct {
+	Count      int
+	ValueBytes []int
+}
+
+type burstRun struct {
+	plan
+	settings config
+	noise    string
+	// The operator and the bystander have their own connections, to the leader and to the last endpoint.
+	operator, bystander *clientv3.Client
+	clients             []*clientv3.Client
+	// The revision before the burst.
+	revision int64
+	failures failures
+}
+
+func newBurstRun(settings config) *burstRun {
+	noise := make([]byte, valueBytesMax+distinctValues)
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	r := &burstRun{plan: *settings.Plan, settings: settings, noise: string(noise)}
+	r.failures.counts = map[string]int{}
+	r.operator = must(clientv3.New(settings.client(0)))
+	return r
+}
+
+func (r *burstRun) step(name string) any {
+	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
+	defer cancel()
+	switch name {
+	case "fill":
+		r.fill(ctx)
+	case "backlog":
+		closedLoop(load{Total: r.Backlog.Count, Clients: fillers}, func(id int) {
+			must(r.operator.Do(ctx, r.putOf("/backlog/", r.Backlog, id, hotKeys)))
+		})
+	case "connect":
+		r.connect(ctx)
+	case "disconnected":
+		// The last endpoint was killed. A write on a connection that still seems open would fail with any server.
+		for _, client := range append(r.clients, r.operator, r.bystander) {
+			if client.Endpoints()[0] == r.bystander.Endpoints()[0] {
+				client.ActiveConnection().WaitForStateChange(ctx, connectivity.Ready)
+			}
+		}
+	case "burst":
+		return r.run(ctx)
+	default:
+		log.Fatalf("unknown step %q", name)
+	}
+	exitOn(ctx.Err())
+	return nil
+}
+
+func keyOf(prefix string, id int) string { return fmt.Sprintf("%s%07d", prefix, id) }
+
+func (r *burstRun) valueOf(id, bytes int) string { return r.noise[id%distinctValues:][:bytes] }
+
+func (r *burstRun) putOf(prefix string, s series, number, keys int) clientv3.Op {
+	return clientv3.OpPut(keyOf(prefix, number%keys), r.valueOf(number, s.ValueBytes[number%len(s.ValueBytes)]))
+}
+
+// fill interleaves live keys, dead versions and the burst's keys evenly, so that they share the leaves of the database.
+func (r *burstRun) fill(ctx context.Context) {
+	parts := []struct {
+		series
+		prefix string
+		keys   int
+	}{
+		{r.Live, "/live/", r.Live.Count},
+		{r.Dead, "/dead/", hotKeys},
+		{series{r.Burst.Keys, []int{r.Burst.ValueBytes}}, burstPrefix, r.Burst.Keys},
+	}
+	const sliceCount = 64
+	steps := max(r.Live.Count, r.Dead.Count, r.Burst.Keys)
+	closedLoop(load{Total: sliceCount, Clients: fillers}, func(slice int) {
+		var ops []clientv3.Op
+		bytes := 0
+		flush := func() {
+			must(r.operator.Txn(ctx).Then(ops...).Commit())
+			ops, bytes = nil, 0
+		}
+		for step := slice * steps / sliceCount; step < (slice+1)*steps/sliceCount; step++ {
+			for _, part := range parts {
+				if number := step * part.Count / steps; number < (step+1)*part.Count/steps {
+					op := r.putOf(part.prefix, part.series, number, part.keys)
+					if len(ops) == txnOpsMax || bytes+len(op.ValueBytes()) > valueBytesMax {
+						flush()
+					}
+					ops, bytes = append(ops, op), bytes+len(op.ValueBytes())
+				}
+			}
+		}
+		flush()
+	})
+	must(r.operator.Delete(ctx, "/dead/", clientv3.WithPrefix()))
+}
+
+func (r *burstRun) connect(ctx context.Context) {
+	dial := func(index int, user, password string) *clientv3.Client {
+		settings := r.settings.client(index)
+		settings.Username, settings.Password, settings.DialTimeout = user, password, stepTimeout
+		client := must(clientv3.New(settings))
+		must(client.Get(ctx, "/"))
+		return client
+	}
+	r.clients = make([]*clientv3.Client, r.Burst.Connections)
+	closedLoop(load{Total: len(r.clients), Clients: dialers}, func(index int) { r.clients[index] = dial(index, "", "") })
+	last := len(r.settings.Endpoints) - 1
+	r.bystander = dial(last, "", "")
+	if r.Burst.Kind == "logins" {
+		must(r.bystander.UserAdd(ctx, rootUser, rootPassword))
+		must(r.bystander.UserGrantRole(ctx, rootUser, "root"))
+		must(r.bystander.AuthEnable(ctx))
+		r.operator, r.bystander = dial(0, rootUser, rootPassword), dial(last, rootUser, rootPassword)
+	}
+	r.revision = must(r.operator.Get(ctx, "/")).Header.Revision
+}
