@@ -407,3 +407,19 @@ test("random writes, commits and pinned views match a reference model", async ()
     { numRuns: fullOr(60, 12) },
   );
 });
+
+test.each([false, true])(
+  "deleted rows leave the size in use without a further commit; pinned: %s",
+  async (isPinned) => {
+    const backend = await openBackend();
+    const value = new Uint8Array(1 << 20);
+    backend.putRow(2, 0, false, value);
+    await backend.commit();
+    const view = isPinned ? backend.pin() : undefined;
+    backend.deleteRow(2, 0, false);
+    await backend.commit();
+    expect(backend.sizeInUse > value.length).toBe(isPinned);
+    view?.release();
+    expect(backend.sizeInUse).toBeLessThan(value.length);
+  },
+);

@@ -226,10 +226,7 @@ export class Backend implements BackendReader {
     return this.size - this.#file.db.freePages * this.#file.db.meta.pageSize;
   }
 
-  /**
-   * `sizeInUse` minus the pending pages, which the next commit can reuse; after a compaction that commit may be far
-   * off. An open reader may still hold them.
-   */
+  /** `sizeInUse` minus the pending pages, which an open reader or the running commit may still hold. */
   get sizeNeeded(): number {
     return this.sizeInUse - this.#file.db.pendingPages * this.#file.db.meta.pageSize;
   }

@@ -90,7 +90,7 @@ export class BoltDb {
   #closed = false;
   #closeWhenIdle = false;
   #isRetired = false;
-  #freeAfterCommit = 0;
+  #freePages = 0;
 
   private constructor({ file, reads, size }: OpenFile, path: string, options: BoltOptions, meta: Meta) {
     this.#file = file;
@@ -155,7 +155,7 @@ export class BoltDb {
       const db = new BoltDb({ file, reads, size }, path, options, meta);
       db.#checkBounds();
       if (options.readOnly !== true) db.#host.freelist = yield* db.#findFree();
-      db.#freeAfterCommit = db.#host.freelist.freeCount;
+      db.#freePages = db.#host.freelist.freeCount;
       return db;
     } catch (error) {
       file.close();
@@ -168,9 +168,9 @@ export class BoltDb {
     return this.#host.meta;
   }
 
-  /** Pages that were allocatable after the last commit, as bbolt's `FreePageN`. */
+  /** Allocatable pages, as bbolt's `FreePageN`. Constant during a write transaction. */
   get freePages(): number {
-    return this.#freeAfterCommit;
+    return this.#freePages;
   }
 
   /** Bytes of the file, which may be larger than the database in it. */
@@ -188,7 +188,7 @@ export class BoltDb {
     return this.#host.freelist.tailStart(from, countMax);
   }
 
-  /** Pages that the next commit may allocate, unless a reader still needs them; as bbolt's `PendingPageN`. */
+  /** Freed pages that an open transaction may still need; as bbolt's `PendingPageN`. */
   get pendingPages(): number {
     return this.#host.freelist.pendingCount;
   }
@@ -263,6 +263,17 @@ export class BoltDb {
     this.close();
   }
 
+  /** bbolt releases pending pages only at the next write, so an idle database would report them as in use indefinitely. */
+  #transactionEnded(): void {
+    const { freelist } = this.#host;
+    if (this.#writing || freelist.readerCount > 0) return;
+    if (this.#writeError === undefined) {
+      freelist.releasePending();
+      this.#freePages = freelist.freeCount;
+    }
+    this.#closeIfIdle();
+  }
+
   #closeIfIdle(): void {
     if (this.#closed || !this.#closeWhenIdle || this.#writing || this.#host.freelist.readerCount > 0) return;
     this.#closed = true;
@@ -296,22 +307,22 @@ export class BoltDb {
       committed: (next) => {
         this.#host.meta = next;
         this.#reserveForBranches(next);
-        this.#freeAfterCommit = this.#host.freelist.freeCount;
+        this.#freePages = this.#host.freelist.freeCount;
         this.#writing = false;
-        this.#closeIfIdle();
+        this.#transactionEnded();
       },
       rolledBack: () => {
         this.#writing = false;
-        this.#closeIfIdle();
+        this.#transactionEnded();
       },
       failed: (error) => {
         this.#writeError = error;
         this.#writing = false;
-        this.#closeIfIdle();
+        this.#transactionEnded();
       },
       readerClosed: (txid) => {
         this.#host.freelist.removeReader(txid);
-        this.#closeIfIdle();
+        this.#transactionEnded();
       },
     };
   }

@@ -2,7 +2,7 @@
  * Tracks which pages may be reused, and when.
  *
  * A page that transaction F frees was written by some transaction A <= F. Exactly the snapshots r with A <= r < F can
- * see it. It stays *pending* until no open reader is in that interval, and at least until the next write transaction: a
+ * see it. It stays *pending* until no open reader is in that interval, and at least until F is durable: a
  * crash during F must find the state before F intact.
  *
  * Free pages are bits; a run is allocated at the lowest position where it fits. bbolt offers "array" (same policy) and
@@ -84,7 +84,7 @@ export class Freelist {
     if (this.#readers.length === 0) this.#writtenBy.clear();
   }
 
-  /** Makes pending pages that no reader can see allocatable. Call when a write transaction begins. */
+  /** Makes pending pages that no reader can see allocatable. Call only between write transactions. */
   releasePending(): void {
     const stillPending: Pending[] = [];
     for (const entry of this.#pending) {
