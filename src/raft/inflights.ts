@@ -60,6 +60,7 @@ export class Inflights {
       this.#count--;
     }
     assert(this.#bytes >= 0, "bytes in flight are not negative");
+    assert(this.#count > 0 || this.#bytes === 0, "an empty window holds no bytes");
   }
 
   reset(): void {

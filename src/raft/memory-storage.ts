@@ -172,6 +172,7 @@ export class MemoryStorage implements Storage {
   #remove(start: number, count: number): Entry[] {
     const removed = this.#entries.splice(start, count);
     this.#unarchivedBytes -= entryMemory(removed);
+    assert(this.#entries.length > 0 || this.#unarchivedBytes === 0, "a fully archived log has no unarchived bytes");
     return removed;
   }
 

@@ -5,7 +5,9 @@ import { everyNth } from "../../../test/support/counts.ts";
 import { type ServedCluster, type ServedMember, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { methods } from "../../client/methods.ts";
 import { MemoryStorage } from "../../raft/memory-storage.ts";
+import { MessageType } from "../../wire/raft/types.ts";
 import { memoryBudget } from "../contract/memory-budget.ts";
+import { Consensus } from "./consensus.ts";
 
 const limitBytes = 256 << 10;
 const valueBytes = 32 << 10;
@@ -78,3 +80,20 @@ test.each(everyNth(2, ["follower", "leader"] as const))(
     await expectEqualData(served);
   },
 );
+
+test("the leader limits the bytes in flight to a follower that acknowledges nothing", async () => {
+  const { cluster, leader, follower } = await startServedCluster({ memory: { ...memory, raftLogBytes: 4 << 20 } });
+  const resume = follower.pauseAt("walBeforeSync");
+  let receivedBytes = 0;
+  const undo = wrap(Consensus.prototype, "receive", function (this: Consensus, receive, message) {
+    if (message.type === MessageType.App && message.to === follower.member.memberId)
+      for (const { data } of message.entries) receivedBytes += data.length;
+    return receive.call(this, message);
+  });
+  onTestFinished(undo);
+  for (let count = 0; count < 7; count++)
+    await leader.call(methods.put, { key: Buffer.from(`k${count}`), value: Buffer.alloc(512 << 10) });
+  expect(receivedBytes >> 19).toBe(4);
+  resume();
+  await cluster.scheduler.runUntil(() => follower.member.store.keyCount === 7);
+});

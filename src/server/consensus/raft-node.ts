@@ -1,6 +1,7 @@
 /** Configures the Raft core, adapts its logging to etcd's logger name, and exposes a live view of its state. */
 import { formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
+import { streamQueueBytesMax } from "../../peer/limits.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Random } from "../../platform/random.ts";
 import type { RaftLogger } from "../../raft/logger.ts";
@@ -15,6 +16,14 @@ import type { Applied } from "./applied.ts";
 const MESSAGE_BYTES_MAX = 1024 * 1024;
 /** Maximum number of in-flight appends per follower. */
 const INFLIGHT_MESSAGES_MAX = 512;
+
+/**
+ * Maximum bytes of in-flight appends per follower. The leader retains them even after it has compacted its log. They fill at most
+ * half of the stream's queue, and half of the log backlog of a follower with the same budget, so that neither drops them.
+ */
+function inflightBytesMax({ memory }: MemberConfig): number {
+  return Math.max(MESSAGE_BYTES_MAX, Math.min(memory.raftLogBytes, streamQueueBytesMax) / 2);
+}
 
 export interface RaftNodeParts {
   readonly config: MemberConfig;
@@ -35,6 +44,7 @@ export function createRaftNode({ config, memberId, storage, random, log }: RaftN
     asyncStorageWrites: true,
     messageBytesMax: MESSAGE_BYTES_MAX,
     inflightCountMax: INFLIGHT_MESSAGES_MAX,
+    inflightBytesMax: inflightBytesMax(config),
     emptyRepeatedProbes: true,
     checkQuorum: true,
     preVote: config.preVote,
