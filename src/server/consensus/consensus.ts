@@ -331,7 +331,10 @@ export class Consensus {
   }
 
   #releaseHeldProposals(): void {
-    for (const message of this.#heldProposals.take()) {
+    const messages = this.#heldProposals.take(this.node.isLeader ? this.backlog.freeBytes : Infinity);
+    // If Raft drops these proposals, no apply follows that would release the rest.
+    if (this.#heldProposals.count > 0) this.#scheduler.schedule();
+    for (const message of messages) {
       try {
         this.node.step(message);
       } catch (error) {

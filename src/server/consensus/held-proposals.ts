@@ -4,20 +4,20 @@
  * in the first case, because its Raft node takes no proposals without a leader, but drops proposals during a transfer.
  * They also wait here while the leader's log backlog is full.
  */
+import { assert } from "../../base/assert.ts";
+import { payloadSize } from "../../raft/entries.ts";
 import type { Message } from "../../wire/raft/types.ts";
 
 /** The size of the per-peer proposal buffer in etcd's transport. */
 const heldMax = 4_096;
-/** Limit on buffered entry data. One proposal can exceed 1.5 MiB. */
-const heldBytesMax = 64 << 20;
 
 export class HeldProposals {
-  #messages: Message[] = [];
+  readonly #messages: Message[] = [];
   #bytes = 0;
   readonly #bytesMax: number;
 
-  constructor(bytesMax = heldBytesMax) {
-    this.#bytesMax = Math.min(bytesMax, heldBytesMax);
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
   }
 
   get count(): number {
@@ -26,24 +26,19 @@ export class HeldProposals {
 
   /** @returns false if the buffer is full and the proposal is dropped. */
   hold(message: Message): boolean {
-    const bytes = bytesOf(message);
-    if (this.#messages.length >= heldMax || this.#bytes + bytes > this.#bytesMax) return false;
+    if (this.#messages.length >= heldMax || this.#bytes >= this.#bytesMax) return false;
     this.#messages.push(message);
-    this.#bytes += bytes;
+    this.#bytes += payloadSize(message.entries);
     return true;
   }
 
-  /** Removes and returns all proposals in arrival order. */
-  take(): Message[] {
+  /** Removes and returns the oldest proposals, until their data reaches `bytesMax`. The last proposal may exceed it. */
+  take(bytesMax: number): Message[] {
     const messages = this.#messages;
-    this.#messages = [];
-    this.#bytes = 0;
-    return messages;
+    let [count, bytes] = [0, 0];
+    while (count < messages.length && bytes < bytesMax) bytes += payloadSize(messages[count++].entries);
+    this.#bytes -= bytes;
+    assert(count < messages.length || this.#bytes === 0, "an empty proposal buffer holds no bytes");
+    return messages.splice(0, count);
   }
-}
-
-function bytesOf({ entries }: Message): number {
-  let bytes = 0;
-  for (const { data } of entries) bytes += data.length;
-  return bytes;
 }

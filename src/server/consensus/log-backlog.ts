@@ -2,6 +2,7 @@
  * Tracks the entries that are in memory because they are not yet in the WAL or not yet applied. When they fill their
  * budget, a leader holds proposals back, and a follower drops appends, which the leader resends later.
  */
+import { assert } from "../../base/assert.ts";
 import { entryMemory, type MemoryStorage } from "../../raft/memory-storage.ts";
 import type { Entry } from "../../wire/raft/types.ts";
 
@@ -15,13 +16,19 @@ export interface LogBacklogParts {
 export class LogBacklog {
   readonly #parts: LogBacklogParts;
   #unsavedBytes = 0;
+  #unsavedCount = 0;
 
   constructor(parts: LogBacklogParts) {
     this.#parts = parts;
   }
 
   get isFull(): boolean {
-    return this.#unsavedBytes + this.#parts.storage.unarchivedBytes >= this.#parts.bytesMax;
+    return this.freeBytes <= 0;
+  }
+
+  /** An entry counts from the Ready that contains it. */
+  get freeBytes(): number {
+    return this.#parts.bytesMax - this.#unsavedBytes - this.#parts.storage.unarchivedBytes;
   }
 
   /** A backlog of uncommitted entries must not reject appends, because it may take a further entry to commit them. */
@@ -31,9 +38,12 @@ export class LogBacklog {
 
   saving(entries: readonly Entry[]): void {
     this.#unsavedBytes += entryMemory(entries);
+    this.#unsavedCount += entries.length;
   }
 
   saved(entries: readonly Entry[]): void {
     this.#unsavedBytes -= entryMemory(entries);
+    this.#unsavedCount -= entries.length;
+    assert(this.#unsavedCount > 0 || this.#unsavedBytes === 0, "a fully saved log has no unsaved bytes");
   }
 }
