@@ -99,7 +99,7 @@ export class AppendDecoder implements StreamDecoder {
   }
 
   push(chunk: Uint8Array, sink: (message: Message) => void): void {
-    this.#queue.push(chunk);
+    this.#queue.push(chunk, this.#needed());
     while (this.#queue.length >= this.#needed()) {
       const message = this.#step();
       if (message !== undefined) sink(message);

@@ -1,8 +1,12 @@
 /** A queue of received, undecoded bytes. Chunks are appended as they arrive, and fields are read as contiguous bytes. */
+import { assert } from "../base/assert.ts";
+import { copyBytes } from "../base/bytes.ts";
 import { RaftDecodeError } from "../wire/raft/reader.ts";
 
 const TWO_32 = 0x1_0000_0000;
 const HIGH_MAX = 0x1f_ffff;
+/** A field within these sizes is assembled as it arrives. The maximum limits what a declared size alone can allocate. */
+const assembledBytes = { min: 32 << 10, max: 16 << 20 } as const;
 
 export class ByteQueue {
   /** Number of unread bytes. */
@@ -10,12 +14,36 @@ export class ByteQueue {
   readonly #chunks: Uint8Array[] = [];
   /** Read offset in the first chunk. */
   #offset = 0;
+  /** The field that is being assembled. It contains all unread bytes, and becomes a chunk when it is complete. */
+  #field: Uint8Array | undefined;
 
-  /** @param chunk - the queue takes ownership; results may be views of it. */
-  push(chunk: Uint8Array): void {
-    if (chunk.length === 0) return;
-    this.#chunks.push(chunk);
-    this.length += chunk.length;
+  /**
+   * @param chunk - borrowed until the call returns.
+   * @param fieldBytes - the size of the next read, if it is known. A large field is then copied once instead of twice.
+   */
+  push(chunk: Uint8Array, fieldBytes = 0): void {
+    const isLarge = fieldBytes >= assembledBytes.min && fieldBytes <= assembledBytes.max;
+    const rest = isLarge && this.length < fieldBytes ? this.#assemble(chunk, fieldBytes) : chunk;
+    if (rest.length === 0) return;
+    this.#chunks.push(copyBytes(rest));
+    this.length += rest.length;
+  }
+
+  /** @returns the part of `chunk` after the field. */
+  #assemble(chunk: Uint8Array, fieldBytes: number): Uint8Array {
+    const filled = this.length;
+    if (this.#field === undefined) {
+      this.#field = new Uint8Array(Buffer.allocUnsafeSlow(fieldBytes).buffer, 0, fieldBytes);
+      this.#moveTo(this.#field, filled);
+    }
+    const count = Math.min(chunk.length, fieldBytes - filled);
+    this.#field.set(chunk.subarray(0, count), filled);
+    this.length = filled + count;
+    if (this.length === fieldBytes) {
+      this.#chunks.push(this.#field);
+      this.#field = undefined;
+    }
+    return chunk.subarray(count);
   }
 
   /** Reads one byte. The queue must not be empty. */
@@ -43,15 +71,19 @@ export class ByteQueue {
       return view;
     }
     const joined = new Uint8Array(count);
+    this.#moveTo(joined, count);
+    return joined;
+  }
+
+  #moveTo(target: Uint8Array, count: number): void {
     let filled = 0;
     while (filled < count) {
       const chunk = this.#chunks[0];
       const part = Math.min(count - filled, chunk.length - this.#offset);
-      joined.set(chunk.subarray(this.#offset, this.#offset + part), filled);
+      target.set(chunk.subarray(this.#offset, this.#offset + part), filled);
       filled += part;
       this.#advance(part);
     }
-    return joined;
   }
 
   #advance(count: number): void {
@@ -60,6 +92,7 @@ export class ByteQueue {
     if (this.#offset < this.#chunks[0].length) return;
     this.#chunks.shift();
     this.#offset = 0;
+    assert(this.#chunks.length > 0 || this.length === 0, "an empty byte queue holds no bytes");
   }
 }
 

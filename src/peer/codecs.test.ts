@@ -32,7 +32,9 @@ function encode(encoder: StreamEncoder, messages: readonly Message[]): Uint8Arra
 function decode(decoder: StreamDecoder, bytes: Uint8Array, chunkBytes = bytes.length): Message[] {
   const messages: Message[] = [];
   for (let at = 0; at < bytes.length; at += chunkBytes) {
-    decoder.push(new Uint8Array(bytes.subarray(at, at + chunkBytes)), (message) => messages.push(message));
+    const chunk = new Uint8Array(bytes.subarray(at, at + chunkBytes));
+    decoder.push(chunk, (message) => messages.push(message));
+    chunk.fill(0xdb);
   }
   return messages;
 }
@@ -184,4 +186,17 @@ test("a snapshot message round-trips through the message codec", () => {
   snapshot.metadata.index = 12;
   const message = { ...createMessage(MessageType.Snap, local), from: remote, snapshot };
   expect(decode(new MessageDecoder(), encode(new MessageEncoder(), [message]))).toEqual([message]);
+});
+
+test.each([1, 8, 1000, 16_384, 65_536])("large entries are assembled from chunks of %i bytes", (chunkBytes) => {
+  const messages = [40_000, 3, 32_758, 70_000, 0].map((size, index) => {
+    const data = Uint8Array.from({ length: size }, (_, at) => at % 251);
+    return append({ term: 1, logTerm: 1, index, entries: [entry(1, index + 1, data)] });
+  });
+  const plain = encode(new MessageEncoder(), messages);
+  for (const decoded of [
+    decode(new MessageDecoder(), plain, chunkBytes),
+    decode(new AppendDecoder(local, remote), encode(new AppendEncoder(), messages), chunkBytes),
+  ])
+    expect(Buffer.compare(encode(new MessageEncoder(), decoded), plain)).toBe(0);
 });

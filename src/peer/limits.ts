@@ -26,6 +26,8 @@ export const streamQueueMax = 4096;
 export const streamQueueBytesMax = 64 << 20;
 /** Maximum size of one write to a stream, so that a slow link still shows progress. */
 export const streamWriteBytesMax = 256 << 10;
+/** A larger batch of forwarded proposals is split, because a message needs one buffer, which each of its entries retains. */
+export const proposalBatchBytesMax = 1 << 20;
 /** Maximum messages queued for the pipeline. etcd: `pipelineBufSize`. */
 export const pipelineQueueMax = 64;
 /** Maximum concurrent requests per pipeline. etcd: `connPerPipeline`. */

@@ -32,7 +32,7 @@ export class MessageDecoder implements StreamDecoder {
   #size = -1;
 
   push(chunk: Uint8Array, sink: (message: Message) => void): void {
-    this.#queue.push(chunk);
+    this.#queue.push(chunk, this.#size);
     for (;;) {
       if (this.#size < 0) {
         if (this.#queue.length < 8) return;

@@ -67,7 +67,7 @@ export class SnapshotReceiver {
   #data(view: Uint8Array): void {
     if (this.#isFinished) return;
     if (this.#file !== undefined) return this.#append(copyBytes(view));
-    this.#messageQueue.push(copyBytes(view));
+    this.#messageQueue.push(view);
     this.#decodeMessage();
   }
 

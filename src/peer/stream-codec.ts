@@ -13,7 +13,7 @@ export interface StreamEncoder {
 /** Decodes the messages of one stream; stateful. */
 export interface StreamDecoder {
   /**
-   * @param chunk - the decoder takes ownership; messages hold views of it.
+   * @param chunk - borrowed until the call returns.
    * @throws {RaftDecodeError}, {@link SizeLimitError}: the stream cannot be decoded any further.
    */
   push(chunk: Uint8Array, sink: (message: Message) => void): void;

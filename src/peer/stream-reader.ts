@@ -6,7 +6,6 @@
  *
  * Source: etcd rafthttp/stream.go, `streamReader`.
  */
-import { copyBytes } from "../base/bytes.ts";
 import type { Url } from "../base/url.ts";
 import { formatId } from "../membership/member.ts";
 import type { Timer } from "../platform/clock.ts";
@@ -147,7 +146,7 @@ export class StreamReader {
     counters.receivedBytes += view.length;
     this.#drip.received(view.length, this.#receivedMs);
     try {
-      this.#decoder?.push(copyBytes(view), this.#deliver);
+      this.#decoder?.push(view, this.#deliver);
     } catch (error) {
       if (!(error instanceof RaftDecodeError || error instanceof SizeLimitError)) throw error;
       this.#exchange?.fail(error);

@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../test/support/manual-clock.ts";
 import { listLogger } from "../../test/support/peer-cluster.ts";
 import type { Connection } from "../platform/network.ts";
-import { createMessage, MessageType } from "../wire/raft/types.ts";
-import { MessageEncoder } from "./message-codec.ts";
+import { createMessage, EntryType, MessageType } from "../wire/raft/types.ts";
+import { MessageDecoder, MessageEncoder } from "./message-codec.ts";
 import { PeerCounters } from "./metrics.ts";
 import { PeerStatus } from "./peer-status.ts";
 import { StreamWriter } from "./stream-writer.ts";
@@ -41,13 +41,13 @@ function attached() {
     connection.waitingBytes = 0;
     return held.splice(0).filter(({ chunk, copy }) => !copy.equals(chunk)).length;
   };
-  return { send, complete, buffers };
+  return { writer, held, send, complete, buffers };
 }
 
-test("writes that complete later share one buffer", () => {
+test.each([2000, 1_000_000])("writes of %i bytes that complete later share one buffer", (size) => {
   const { send, complete, buffers } = attached();
-  for (let round = 0; round < 200; round++) {
-    send(2000);
+  for (let round = 0; round < 50; round++) {
+    send(size);
     send(10);
     expect(complete()).toBe(0);
   }
@@ -58,4 +58,28 @@ test("a chunk is not overwritten while the connection holds it", () => {
   const { send, complete } = attached();
   for (let size = 65_400; size < 65_560; size++) for (const each of [size % 7, size, 3001, 40_003]) send(each);
   expect(complete()).toBe(0);
+});
+
+test("a large batch of proposals is split, in order", () => {
+  const { writer, held } = attached();
+  const entries = [400_000, 400_001, 3_000_000, 400_002, 1].map((size) => ({
+    type: EntryType.Normal,
+    term: 0,
+    index: 0,
+    data: new Uint8Array(size),
+  }));
+  writer.push({ ...createMessage(MessageType.Prop, 2n), entries });
+  writer.flush();
+  const sizes: number[][] = [];
+  for (const { copy } of held) {
+    const body = copy.subarray(copy.indexOf("\n") + 1, -2);
+    new MessageDecoder().push(body, (message) => sizes.push(message.entries.map(({ data }) => data.length)));
+  }
+  expect(sizes).toEqual([[400_000, 400_001], [3_000_000], [400_002, 1]]);
+});
+
+test("an empty queue accepts a message that exceeds its limit", () => {
+  const { writer } = attached();
+  const message = { ...createMessage(MessageType.Heartbeat, 2n), context: new Uint8Array(65 << 20) };
+  expect([writer.push(message), writer.push(message)]).toEqual([true, false]);
 });

@@ -7,15 +7,23 @@
  * Under backpressure, messages stay in the queue. A full queue drops messages, which Raft tolerates. Source: etcd
  * rafthttp/stream.go, `streamWriter`.
  */
+import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Connection } from "../platform/network.ts";
 import { formatId } from "../membership/member.ts";
-import type { Message } from "../wire/raft/types.ts";
+import { endOfRun } from "../raft/entries.ts";
+import { type Message, MessageType } from "../wire/raft/types.ts";
 import { chunkHeaderBytes, chunkTailBytes, lastChunk, writeChunkHeader, writeChunkTail } from "../http1/body.ts";
 import { connectionTimeoutMs, lingerMs } from "../http1/limits.ts";
-import { linkHeartbeatMs, streamQueueBytesMax, streamQueueMax, streamWriteBytesMax } from "./limits.ts";
+import {
+  linkHeartbeatMs,
+  proposalBatchBytesMax,
+  streamQueueBytesMax,
+  streamQueueMax,
+  streamWriteBytesMax,
+} from "./limits.ts";
 import { mergeMessages } from "./merge-messages.ts";
 import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
@@ -23,6 +31,8 @@ import { linkHeartbeat, type StreamEncoder } from "./stream-codec.ts";
 
 /** Chunks are encoded consecutively into a buffer of this size, which is reused once the socket has accepted all of them. */
 const bufferBytes = 64 << 10;
+/** The size of that buffer while larger messages are being sent. */
+const largeBufferBytes = 2 << 20;
 
 export interface StreamWriterParts {
   readonly localId: bigint;
@@ -53,6 +63,8 @@ export class StreamWriter {
   #buffer = emptyBytes;
   /** The connection may still hold the bytes before this offset: with TLS, no write completes immediately. */
   #bufferUsed = 0;
+  /** A message has needed the large buffer since the last tick. */
+  #hasSentLarge = false;
 
   constructor(parts: StreamWriterParts) {
     this.#parts = parts;
@@ -89,12 +101,22 @@ export class StreamWriter {
 
   /** Queues a message until {@link flush}; false when the queue is full. Call only while {@link isAttached}. */
   push(message: Message): boolean {
+    if (message.type !== MessageType.Prop || message.entries.length <= 1) return this.#enqueue(message);
+    const { entries } = message;
+    for (let start = 0, end; start < entries.length; start = end) {
+      end = endOfRun(entries, start, entries.length, proposalBatchBytesMax);
+      if (!this.#enqueue({ ...message, entries: entries.slice(start, end) })) return false;
+    }
+    return true;
+  }
+
+  #enqueue(message: Message): boolean {
     const queue = this.#queue;
     const last = queue.length - 1;
     const merged = last < 0 ? undefined : mergeMessages(queue[last], message);
     if (merged === undefined && queue.length >= streamQueueMax) return false;
     const bytes = roughSizeOf(merged ?? message) - (merged === undefined ? 0 : roughSizeOf(queue[last]));
-    if (this.#queueBytes + bytes > streamQueueBytesMax) return false;
+    if (queue.length > 0 && this.#queueBytes + bytes > streamQueueBytesMax) return false;
     this.#queueBytes += bytes;
     if (merged === undefined) queue.push(message);
     else queue[last] = merged;
@@ -108,13 +130,9 @@ export class StreamWriter {
     const queue = this.#queue;
     let next = 0;
     while (next < queue.length && !this.#isBlocked) next = this.#writeChunk(connection, queue, next);
-    if (next === queue.length) {
-      this.#queue = [];
-      this.#queueBytes = 0;
-    } else {
-      for (let index = 0; index < next; index++) this.#queueBytes -= roughSizeOf(queue[index]);
-      this.#queue = queue.slice(next);
-    }
+    for (let index = 0; index < next; index++) this.#queueBytes -= roughSizeOf(queue[index]);
+    this.#queue = queue.slice(next);
+    assert(next < queue.length || this.#queueBytes === 0, "an empty stream queue holds no bytes");
   }
 
   stop(): void {
@@ -142,7 +160,7 @@ export class StreamWriter {
     this.#parts.counters.sentBytes += end - chunkHeaderBytes;
     const start = writeChunkHeader(end - chunkHeaderBytes, buffer, chunkHeaderBytes);
     const chunk = buffer.subarray(start, writeChunkTail(buffer, end));
-    if (buffer.length <= bufferBytes) this.#bufferUsed += start + chunk.length;
+    if (buffer.length <= largeBufferBytes) this.#bufferUsed += start + chunk.length;
     this.#writtenBytes += chunk.length;
     if (!connection.write(chunk)) this.#isBlocked = true;
     return next;
@@ -150,9 +168,10 @@ export class StreamWriter {
 
   /** At least `size` bytes of buffer that the connection does not reference. */
   #freeSpace(size: number): Uint8Array {
-    if (size > bufferBytes) return Buffer.allocUnsafeSlow(size);
+    if (size > largeBufferBytes) return Buffer.allocUnsafeSlow(size);
+    this.#hasSentLarge ||= size > bufferBytes;
     if (this.#bufferUsed + size > this.#buffer.length) {
-      this.#buffer = Buffer.allocUnsafeSlow(bufferBytes);
+      this.#buffer = Buffer.allocUnsafeSlow(size > bufferBytes ? largeBufferBytes : bufferBytes);
       this.#bufferUsed = 0;
     }
     return this.#bufferUsed === 0 ? this.#buffer : this.#buffer.subarray(this.#bufferUsed);
@@ -172,6 +191,8 @@ export class StreamWriter {
     if (connection.waitingBytes === 0 || takenBytes > this.#takenBytes) this.#lastProgressMs = nowMs;
     this.#takenBytes = takenBytes;
     if (nowMs - this.#lastProgressMs >= connectionTimeoutMs) return this.#connectionLost(connection, "i/o timeout");
+    if (this.#buffer.length > bufferBytes && !this.#hasSentLarge) this.#buffer = emptyBytes;
+    this.#hasSentLarge = false;
     if (this.#queue.length === 0) this.push(linkHeartbeat);
     this.flush();
   };
