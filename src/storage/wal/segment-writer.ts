@@ -88,7 +88,8 @@ export class SegmentWriter {
     const position = this.#offset;
     const end = position + batch.length;
     if (batch.isLast) await this.#file.truncateAsync(end);
-    const zeros = batch.isLast ? 0 : this.#extendZeros(end);
+    // Another batch of this size would pass the zeros, so they would only add to the bytes written.
+    const zeros = batch.isLast || batch.length >= ZEROS_SIZE ? 0 : this.#extendZeros(end);
     const write = { source: batch.bytes.subarray(0, batch.length), position, zeros };
     await (this.#options.noSync === true ? this.#writeWithoutSync(write) : this.#writeDurably(write));
     this.#offset = end;
