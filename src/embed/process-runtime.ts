@@ -12,6 +12,7 @@ import {
   releaseGarbage,
 } from "../platform/node/heap.ts";
 import { processMetrics } from "../platform/node/process-metrics.ts";
+import { limitTlsBuffers } from "../platform/node/tls-buffers.ts";
 import type { Platform } from "../platform/platform.ts";
 import { slicerOf } from "../platform/slicer.ts";
 import { memoryBudget } from "../server/contract/memory-budget.ts";
@@ -39,6 +40,7 @@ export function applyMemoryLimit(limit: MemoryLimit, log: Logger): void {
   for (const warning of limit.warnings) log.warn(warning);
   processMetrics.memoryLimitBytes = limit.bytes ?? 0;
   limitHeap(budget);
+  limitTlsBuffers(limit.bytes);
   bufferPool.idleBytesMax = budget.pooledBytes;
   Buffer.poolSize = bufferPoolBytes;
   if (budget.garbageBytes < bufferCheckBelowBytes) {

@@ -463,7 +463,7 @@ test("an incomplete request ends with DeadlineExceeded at its deadline", async (
 
 test("incomplete requests are bounded: their streams are evicted, not their connection", async () => {
   const peer = new RawPeer({ maxHeldBytes: 200_000 });
-  const prefix = [0, 0, 0x10, 0, 0];
+  const prefix = [0, ...uint32(16_000)];
   const replies = await peer.open(
     ...many(50, (n) => Buffer.concat([peer.headers(2 * n + 1), frame(data, 0, 2 * n + 1, [...prefix, 1, 2, 3])])),
   );
@@ -549,6 +549,7 @@ test("one response above the budget is delivered to a client that reads, but not
     await peer.clock.advanceAsync(500);
     await peer.send(frame(windowUpdate, 0, 1, uint32(100_000)));
   }
+  await peer.clock.advanceAsync(100);
   expect([handled[Code.OK], handled[Code.Unavailable], peer.server.budget.bytes]).toEqual([1, 1, 0]);
   // This response is never read.
   await peer.send(...bigRequest(5));

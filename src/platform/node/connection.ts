@@ -19,6 +19,7 @@ import type { Address } from "../address.ts";
 import type { ConnectionSlot } from "../connection-limiter.ts";
 import type { Connection, ConnectionHandlers, NetworkError, TlsIdentity } from "../network.ts";
 import { networkError } from "./network-errors.ts";
+import { RecordWriter, type TlsBuffers } from "./tls-buffers.ts";
 
 /** `write` returns false when more than this is queued. A fast link drains it in a few milliseconds. */
 export const WAITING_BYTES_HIGH = 256 << 10;
@@ -28,6 +29,8 @@ const DETACHABLE_BYTES = 24;
 
 /** Captured at load time, because a test with fake timers may replace it later. */
 const nextTick = process.nextTick.bind(process);
+
+const isNode = !("bun" in process.versions || "deno" in process.versions);
 
 /** Shared by all connections. Each chunk is consumed before the next read. */
 const readBuffer = new Uint8Array(64 << 10);
@@ -47,6 +50,7 @@ export class NodeConnection implements Connection {
   /** The remote end closed before sending anything. */
   #closedWithoutData = false;
   readonly #earlyCloseError: (() => NetworkError) | undefined;
+  readonly #tlsWriter: RecordWriter | undefined;
 
   /**
    * @param slot - released when the socket closes.
@@ -58,7 +62,9 @@ export class NodeConnection implements Connection {
     tls: TlsIdentity | undefined,
     slot: ConnectionSlot | undefined,
     earlyCloseError?: () => NetworkError,
+    tlsBuffers?: TlsBuffers,
   ) {
+    this.#tlsWriter = tls && new RecordWriter(socket, tlsBuffers, this.#onWritten);
     this.tls = tls;
     this.#earlyCloseError = earlyCloseError;
     this.slot = slot;
@@ -82,7 +88,7 @@ export class NodeConnection implements Connection {
   }
 
   get waitingBytes(): number {
-    return this.#socket.writableLength;
+    return this.#socket.writableLength + (this.#tlsWriter?.queuedBytes ?? 0);
   }
 
   setHandlers(handlers: ConnectionHandlers): void {
@@ -101,9 +107,9 @@ export class NodeConnection implements Connection {
     // The kernel has accepted all earlier writes, so a client that only receives counts as active.
     if (socket.writableLength === 0) this.slot?.touch();
     // With TLS the write is always asynchronous, so the owner of the bytes must be notified when it completes.
-    if (this.tls === undefined) socket.write(bytes);
-    else socket.write(bytes, this.#onWritten);
-    if (socket.writableLength <= WAITING_BYTES_HIGH) return true;
+    if (this.#tlsWriter === undefined) socket.write(bytes);
+    else this.#tlsWriter.write(bytes);
+    if (this.waitingBytes <= WAITING_BYTES_HIGH) return true;
     this.#needsDrain = true;
     return false;
   }
@@ -125,6 +131,7 @@ export class NodeConnection implements Connection {
   }
 
   end(): void {
+    this.#tlsWriter?.flush();
     this.#socket.end();
   }
 
@@ -155,7 +162,27 @@ export class NodeConnection implements Connection {
   readonly #onData = (chunk: Uint8Array): void => {
     this.receive(chunk);
     this.#receivedBytes += chunk.length;
-    if (this.#receivedBytes >= DETACHABLE_BYTES && this.tls === undefined) nextTick(this.#useReadBuffer);
+    if (this.#receivedBytes < DETACHABLE_BYTES) return;
+    if (this.tls === undefined) nextTick(this.#useReadBuffer);
+    else if (this.tls.alpn === "h2" && this.#isStreamMode) nextTick(this.#useReadBufferWithTls);
+  };
+
+  /**
+   * node:tls ignores `onread` for a socket that it wraps, so this sets the same fields, if they exist. Records that have
+   * been received are then delivered even after {@link pause}, which HTTP/2 allows for.
+   */
+  readonly #useReadBufferWithTls = (): void => {
+    const socket = this.#socket as net.Socket & { _handle?: StreamHandle | null };
+    if (!this.#isStreamMode || this.#handlers === undefined || socket.readableLength > 0 || socket.isPaused()) return;
+    this.#isStreamMode = false;
+    const [buffer, callback] = ["kBuffer", "kBufferCb"].map((name) =>
+      Object.getOwnPropertySymbols(socket).find(({ description }) => description === name),
+    );
+    if (!isNode || buffer === undefined || callback === undefined || socket._handle?.useUserBuffer === undefined)
+      return;
+    const onread = readInto((chunk) => this.receive(chunk));
+    Object.assign(socket, { [buffer]: readBuffer, [callback]: onread.callback.bind(onread) });
+    socket._handle.useUserBuffer(readBuffer);
   };
 
   /**
@@ -215,7 +242,7 @@ export class NodeConnection implements Connection {
 
   /** Node also emits `drain` after a write that completed immediately. Report it only after `write` returned false. */
   readonly #onDrain = (): void => {
-    if (!this.#needsDrain) return;
+    if (!this.#needsDrain || this.waitingBytes > 0) return;
     this.#needsDrain = false;
     this.#handlers?.drained();
   };
@@ -226,8 +253,9 @@ export class NodeConnection implements Connection {
     if (isReset && this.#receivedBytes === 0) this.#error = this.#earlyCloseError?.() ?? this.#error;
   };
 
-  readonly #onWritten = (error?: Error | null): void => {
-    if ((error === undefined || error === null) && this.#socket.writableLength === 0) this.#handlers?.emptied?.();
+  readonly #onWritten = (): void => {
+    this.#handlers?.emptied?.();
+    this.#onDrain();
   };
 
   readonly #onClose = (): void => {
@@ -240,6 +268,7 @@ export class NodeConnection implements Connection {
 interface StreamHandle {
   reading: boolean;
   readStop(): number;
+  useUserBuffer?(buffer: Uint8Array): void;
 }
 
 export function readInto(receive: (chunk: Uint8Array) => void): net.OnReadOpts {

@@ -67,7 +67,7 @@ export class NodeNetwork implements Network {
         acceptor?.slots.raiseTo(options?.handshakesMax?.() ?? 0);
         const secure = (tlsAcceptor: TlsAcceptor): void =>
           void tlsAcceptor.accept(socket, (secured, identity) =>
-            onConnection(new NodeConnection(secured, true, identity, slot)),
+            onConnection(new NodeConnection(secured, true, identity, slot, undefined, tlsAcceptor.buffers)),
           );
         if (acceptor === undefined) acceptPlaintext();
         else if (options?.acceptsPlaintext !== true) secure(acceptor);

@@ -19,6 +19,7 @@ import { checkAllowed, checkClientAddress, checkRevoked } from "./certificate-ch
 import { NodeClock } from "./clock.ts";
 import { chainLengthMax, issuersOf } from "./issuers.ts";
 import type { NodeResolver } from "./resolver.ts";
+import { TlsBuffers } from "./tls-buffers.ts";
 import { type LoadedTls, RevocationList, TlsContextSource } from "./tls-files.ts";
 import { handshakeText } from "./tls-errors.ts";
 import { presentedCertificates, type Trust, type VerifiedChain } from "./trust.ts";
@@ -56,6 +57,7 @@ export class TlsAcceptor {
   readonly #files: TlsContextSource;
   readonly #revoked: RevocationList | undefined;
   readonly slots = new ConnectionLimiter(handshakesMax, clock, () => undefined);
+  readonly buffers = new TlsBuffers();
   readonly #inProgress = new Set<Socket>();
 
   private constructor(tls: ServerTls, resolver: NodeResolver, files: TlsContextSource, revoked?: RevocationList) {
@@ -85,6 +87,7 @@ export class TlsAcceptor {
     };
     this.#inProgress.add(tcpSocket);
     tcpSocket.on("error", () => undefined).once("close", release);
+    await this.buffers.prepareInput(tcpSocket, handshakeTimeoutMs);
     const [prepared] = await Promise.all([this.#files.current(), this.#revoked?.refresh()]);
     if (!tcpSocket.destroyed) this.#handshake(tcpSocket, prepared, { remote, release, accepted });
   }
