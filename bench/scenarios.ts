@@ -112,6 +112,7 @@ export const scenarios = {
       fresh: { ...count, expected: "a number of random seeds" },
       plans: flag,
       explore: flag,
+      contender: oneOf("quorate"),
       logs: text("a directory that keeps the server logs"),
       go,
       json,

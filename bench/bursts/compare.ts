@@ -23,7 +23,11 @@ export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
     return plans;
   }
   const [etcd] = findContenders({ root: ".", go: options.go || undefined, contender: "etcd" });
-  const servers = { quorate: withEtcdutl(quorateOf(options.root)), etcd: withEtcdutl(etcd) };
+  // Upstream has the generator's priority. quorate may raise its own, as in production, and then outpaces its clients.
+  const servers = {
+    quorate: withEtcdutl(quorateOf(options.root)),
+    etcd: { ...withEtcdutl(etcd), ...atEqualPriority(etcd) },
+  };
   const [generator, tls] = [buildGenerator(), makeCertificate(options.work)];
   if (options.logs !== undefined) mkdirSync(options.logs, { recursive: true });
   console.log(`${options.root} on Node.js ${process.version}, and ${etcd.command}`);
@@ -41,7 +45,7 @@ export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
       tls: plan.hasTls ? tls : undefined,
       logs: options.logs ?? folder,
     };
-    const result = await runSeed(setup, options.explore);
+    const result = await runSeed(setup, options);
     removeFolder(folder);
     results.push(result);
     const verdict = verdictOf(result);
@@ -58,10 +62,10 @@ export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
 function withEtcdutl(contender: Contender): Contender & { etcdutl: string } {
   const { command } = contender;
   const etcdutl = requireFile(join(dirname(command), basename(command).replace("etcd", "etcdutl")));
-  return { ...atEqualPriority(contender), etcdutl };
+  return { ...contender, etcdutl };
 }
 
-async function runSeed(setup: Setup, isExploring: boolean): Promise<SeedResult> {
+async function runSeed(setup: Setup, { explore, contender }: OptionsOf<"bursts">): Promise<SeedResult> {
   let result: SeedResult = { plan: setup.plan };
   let stage = "writing the database";
   const trials: Partial<Record<Contender["name"], Promise<Trial>>> = {};
@@ -69,14 +73,14 @@ async function runSeed(setup: Setup, isExploring: boolean): Promise<SeedResult> 
     const database = await writeDatabase(setup);
     const start = (name: Contender["name"]): Promise<Trial> => (trials[name] ??= startTrial(setup, name, database));
     // Upstream idles for seconds before its first election, so it starts early. The loop reports a failed start.
-    if (!isExploring) start("etcd").catch(() => undefined);
+    if (!explore && contender === undefined) start("etcd").catch(() => undefined);
     for (const name of ["quorate", "etcd"] as const) {
       stage = name;
       const trial = await start(name);
       const outcome = await trial.run();
       await trial.stop();
       result = { ...result, [name]: outcome };
-      if (isExploring && isServed(setup.plan, outcome)) break;
+      if (contender === name || (explore && isServed(setup.plan, outcome))) break;
     }
     return result;
   } catch (error) {

@@ -46,6 +46,8 @@ export interface Plan {
   readonly backlog: Series;
   readonly background: (typeof backgrounds)[number] | (typeof catchUps)[number];
   readonly burst: Burst;
+  /** The members write the burst's keys again before it, so the keys are adjacent in the database and cached. */
+  readonly isWarm: boolean;
 }
 
 const [kB, MB] = [1_000, 1_000_000];
@@ -64,7 +66,7 @@ export function planOf(seed: number): Plan {
   const scale = ((limitMiB ?? 512) / 256) ** 0.75;
   const deadBytes = dice.pick(background === "compaction" ? [100, 300, 450] : [0, 20, 100]) * MB;
   const hasBacklog = background === "restart" || background.endsWith("catch-up");
-  return {
+  const plan: Plan = {
     seed,
     limitMiB,
     members,
@@ -75,17 +77,25 @@ export function planOf(seed: number): Plan {
     dead: drawSeries(dice, deadBytes / members, storedPutsMax),
     backlog: drawSeries(dice, hasBacklog ? dice.pick([10, 40]) * MB * scale : 0, backlogPutsMax),
     burst: drawBurst(dice, scale, members),
+    isWarm: dice.chance(0.5),
+  };
+  if (background !== "compaction" || dice.chance(0.5)) return plan;
+  // Independent draws rarely give the hardest layout to compact: each leaf keeps a few bytes and loses many.
+  return {
+    ...plan,
+    live: drawSeries(dice, MB, storedPutsMax, [[100]]),
+    dead: drawSeries(dice, deadBytes / members, storedPutsMax, [[100 * kB], [MB]]),
   };
 }
 
-function drawSeries(dice: Dice, bytes: number, countMax: number): Series {
-  const valueBytes = dice.pick(sizeMixes);
+function drawSeries(dice: Dice, bytes: number, countMax: number, mixes = sizeMixes): Series {
+  const valueBytes = dice.pick(mixes);
   return { count: Math.min(countMax, Math.ceil(bytes / mean(valueBytes))), valueBytes };
 }
 
 function drawBurst(dice: Dice, scale: number, members: number): Burst {
   const kind = dice.pick([...burstKinds, "puts", "gets", "lists", "watches"]);
-  const intensity = scale * (0.4 + 0.6 * Math.sqrt(dice.float()));
+  const intensity = scale * (0.35 + 0.65 * dice.float());
   const defaults = { rounds: 1, keys: 16, putsPerTxn: 1, watchers: 0, hasPrevKv: dice.chance(0.7), isReplay: false };
   const perConnection = dice.pick([1, 1, 10, Infinity]);
   const burst = { kind, ...defaults, ...drawShape(dice, kind, intensity, members) };
@@ -105,17 +115,20 @@ function drawShape(
     case "puts":
     case "transactions": {
       const putsPerTxn = kind === "puts" ? 1 : dice.pick(size < 100 * kB ? [1, 4] : [1, 10, 100]);
-      const callers = atMost(((members > 1 ? 50 : 80) * MB * intensity) / size, clients);
+      // Upstream needs over three times the bytes in flight, so these are proportional to the limit.
+      const callers = atMost(((members > 1 ? 50 : 85) * MB * intensity ** (4 / 3)) / size, clients);
       const watchers = dice.pick([0, 0, 1]);
       return { callers, rounds, putsPerTxn, keys: 16 * putsPerTxn, valueBytes: size / putsPerTxn, watchers };
     }
     case "gets":
-      return { callers: atMost((320 * MB * intensity) / size, clients), rounds, valueBytes: size };
+      return { callers: atMost((300 * MB * intensity) / size, clients), rounds, valueBytes: size };
     case "lists": {
       const listBytes = dice.pick([100 * kB, 500 * kB, 500 * kB, 5 * MB]);
       const valueBytes = dice.pick([kB, kB, 10 * kB, 100 * kB]);
       const keys = listBytes / valueBytes;
-      return { callers: atMost((750 * MB * intensity) / listBytes, clients, listedKeysMax / keys), keys, valueBytes };
+      // Upstream encodes large values faster than clients read them, and then holds most responses in memory.
+      const bytes = (valueBytes > kB ? 300 : 750) * MB * intensity;
+      return { callers: atMost(bytes / listBytes, clients, listedKeysMax / keys), keys, valueBytes };
     }
     case "watches": {
       const [callers, events] = [4, Math.min(eventsMax, (200 * MB * intensity) / size)];
@@ -143,7 +156,7 @@ export function describePlan(plan: Plan): string {
   const { limitMiB, members, hasTls, backlog } = plan;
   return [
     `seed ${plan.seed}: ${limitMiB === undefined ? "no limit" : `${limitMiB} MiB`}, ${members > 1 ? `${members} members` : "1 member"}, ${hasTls ? "TLS" : "plaintext"}`,
-    describeBurst(plan.burst),
+    `${plan.isWarm ? "warm" : "cold"} ${describeBurst(plan.burst)}`,
     `with ${plan.background}${backlog.count > 0 ? ` after ${describeSeries(backlog)}` : ""}`,
     `${plan.writer} wrote live ${describeSeries(plan.live)}, dead ${describeSeries(plan.dead)}`,
   ].join("; ");

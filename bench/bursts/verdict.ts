@@ -17,6 +17,7 @@ export interface Outcome {
 export interface SeedResult {
   readonly plan: Plan;
   readonly quorate?: Outcome;
+  /** Undefined if only quorate ran. */
   readonly etcd?: Outcome;
   /** Why the seed could not be measured. */
   readonly error?: string;
@@ -40,7 +41,7 @@ function hasWrongResponse({ failures }: Outcome): boolean {
 
 export function verdictOf({ plan, quorate, etcd, error }: SeedResult): Verdict {
   if (error !== undefined || quorate === undefined) return "ERROR";
-  if (etcd === undefined) return isServed(plan, quorate) ? "PASS" : "ERROR";
+  if (etcd === undefined) return isServed(plan, quorate) ? "PASS" : "FAIL";
   // Upstream is the specification, so the generator's check is wrong.
   if (hasWrongResponse(etcd)) return "ERROR";
   if (hasWrongResponse(quorate)) return "FAIL";
@@ -73,11 +74,20 @@ export function summarize(results: readonly SeedResult[]): string[] {
     const seeds = results.filter((result) => verdictOf(result) === verdict).map(({ plan }) => plan.seed);
     return `${seeds.length} ${verdict}${verdict === "PASS" || seeds.length === 0 ? "" : ` (${seeds.join(",")})`}`;
   });
+  const worse = results.filter((result) => verdictOf(result) === "UNSERVED" && isWorse(result));
   return [
     counts.join(", "),
+    ...(worse.length > 0 ? [`unserved, and worse on quorate: ${worse.map(({ plan }) => plan.seed).join(",")}`] : []),
     describeRatios(results, "CPU", "cpuSeconds"),
     describeRatios(results, "memory", "peakMiB"),
   ];
+}
+
+function isWorse({ plan, quorate, etcd }: SeedResult): boolean {
+  if (quorate === undefined || etcd === undefined) return false;
+  return (
+    failedCalls(quorate) > failedCalls(etcd) || quorate.peakMiB > Math.max(etcd.peakMiB, plan.limitMiB ?? Infinity)
+  );
 }
 
 /** Omits seeds with failed calls, which did less work, and unserved seeds, where upstream's garbage collector thrashes. */

@@ -25,6 +25,7 @@ const (
 // plan mirrors Plan in ../../bursts/plan.ts.
 type plan struct {
 	Live, Dead, Backlog series
+	IsWarm              bool
 	Background          string
 	Burst               struct {
 		Kind                                                       string
@@ -65,11 +66,15 @@ func (r *burstRun) step(name string) any {
 	defer cancel()
 	switch name {
 	case "fill":
-		r.fill(ctx)
+		r.fill(ctx, r.Live, r.Dead)
+		must(r.operator.Delete(ctx, "/dead/", clientv3.WithPrefix()))
 	case "backlog":
 		closedLoop(load{Total: r.Backlog.Count, Clients: fillers}, func(id int) {
 			must(r.operator.Do(ctx, r.putOf("/backlog/", r.Backlog, id, hotKeys)))
 		})
+		if r.IsWarm {
+			r.fill(ctx, series{}, series{})
+		}
 	case "connect":
 		r.connect(ctx)
 	case "disconnected":
@@ -97,26 +102,25 @@ func (r *burstRun) putOf(prefix string, s series, number, keys int) clientv3.Op 
 }
 
 // fill interleaves live keys, dead versions and the burst's keys evenly, so that they share the leaves of the database.
-func (r *burstRun) fill(ctx context.Context) {
+func (r *burstRun) fill(ctx context.Context, live, dead series) {
 	parts := []struct {
 		series
 		prefix string
 		keys   int
 	}{
-		{r.Live, "/live/", r.Live.Count},
-		{r.Dead, "/dead/", hotKeys},
+		{live, "/live/", live.Count},
+		{dead, "/dead/", hotKeys},
 		{series{r.Burst.Keys, []int{r.Burst.ValueBytes}}, burstPrefix, r.Burst.Keys},
 	}
-	const sliceCount = 64
-	steps := max(r.Live.Count, r.Dead.Count, r.Burst.Keys)
-	closedLoop(load{Total: sliceCount, Clients: fillers}, func(slice int) {
+	steps := max(live.Count, dead.Count, r.Burst.Keys)
+	closedLoop(load{Total: fillers, Clients: fillers}, func(slice int) {
 		var ops []clientv3.Op
 		bytes := 0
 		flush := func() {
 			must(r.operator.Txn(ctx).Then(ops...).Commit())
 			ops, bytes = nil, 0
 		}
-		for step := slice * steps / sliceCount; step < (slice+1)*steps/sliceCount; step++ {
+		for step := slice * steps / fillers; step < (slice+1)*steps/fillers; step++ {
 			for _, part := range parts {
 				if number := step * part.Count / steps; number < (step+1)*part.Count/steps {
 					op := r.putOf(part.prefix, part.series, number, part.keys)
@@ -129,7 +133,6 @@ func (r *burstRun) fill(ctx context.Context) {
 		}
 		flush()
 	})
-	must(r.operator.Delete(ctx, "/dead/", clientv3.WithPrefix()))
 }
 
 func (r *burstRun) connect(ctx context.Context) {
