@@ -150,7 +150,7 @@ describe("passwords", () => {
     });
   });
 
-  test("a flood of logins has a bounded queue and does not block other clients", async () => {
+  test("a flood of logins waits and does not block other clients", async () => {
     const attacker = connectClient(server.endpoint);
     const owner = connectClient(server.endpoint, { user: "root", password: "root" });
     await put(owner, "a", "before");
@@ -166,16 +166,15 @@ describe("passwords", () => {
         },
       );
     }
-    await expect
-      .poll(() => texts.get("etcdserver: too many requests") ?? 0, { timeout: defaultTimeoutMs })
-      .toBeGreaterThan(1000);
-    // The queue is full, and hashing all of it takes many seconds.
+    await expect.poll(() => rejectedCount, { timeout: defaultTimeoutMs }).toBeGreaterThan(0);
+    // Hashing the whole queue takes many seconds.
     let puts = 0;
     while (puts < 100) {
       await put(owner, "a", `${puts}`);
       puts++;
     }
     expect(rejectedCount).toBeLessThan(3000);
+    expect(texts.has("etcdserver: too many requests")).toBe(false);
     attacker.close();
     owner.close();
   });

@@ -1,9 +1,11 @@
-import { afterEach, expect, test } from "vitest";
+import { Worker } from "node:worker_threads";
+import { afterEach, expect, test, vi } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
 import { Passwords } from "./passwords.ts";
 
 const opened: Passwords[] = [];
 afterEach(async () => {
+  vi.restoreAllMocks();
   for (const instance of opened.splice(0)) await instance.close();
 });
 
@@ -53,7 +55,7 @@ test("concurrent logins with the same name and password share one hash, whether 
     [hash, true],
     [undefined, false],
   ] as const) {
-    // This would exceed the queue limit if each login were hashed separately.
+    // This would time out if each login were hashed separately.
     const logins = await Promise.all(Array.from({ length: 1_500 }, () => bcrypt.matches("p", stored, "u")));
     expect(new Set(logins)).toEqual(new Set([isMatch]));
   }
@@ -61,10 +63,40 @@ test("concurrent logins with the same name and password share one hash, whether 
   expect([right, wrong]).toEqual([true, false]);
 });
 
-test("different nonexistent users do not share a hash, which would reveal which users exist", async () => {
+test("all logins of a burst are hashed, and a shared hash does not reveal nonexistent users", async () => {
   const bcrypt = passwords(4);
-  const logins = Array.from({ length: 1_500 }, (_, index) => bcrypt.matches("p", undefined, `u${index}`));
-  await expect(Promise.all(logins)).rejects.toThrow("etcdserver: too many requests");
+  const hashed = vi.spyOn(Worker.prototype, "postMessage");
+  await Promise.all(Array.from({ length: 1_001 }, (_, index) => bcrypt.matches("p", undefined, `u${index}`)));
+  expect(hashed).toHaveBeenCalledTimes(1_001);
+});
+
+test("a cancelled login releases its bytes, and is hashed only if another login shares the hash", async () => {
+  const bcrypt = passwords(4);
+  const hash = await bcrypt.hash("p");
+  const hashed = vi.spyOn(Worker.prototype, "postMessage");
+  const cancels: (() => void)[] = [];
+  const caller = { requestBytes: 4 << 20, call: { onCancel: (cancel: () => void) => void cancels.push(cancel) } };
+  const login = (password: string): Promise<boolean | string> =>
+    bcrypt.matches(password, hash, "u", caller).catch(String);
+  const logins = ["running", "queued", "p", "p", "excess"].map(login);
+  for (const cancel of cancels.slice(0, 3)) cancel();
+  const cancelled: unknown = expect.stringContaining("cancel");
+  expect(await Promise.all([...logins, login("later")])).toEqual([
+    cancelled,
+    cancelled,
+    cancelled,
+    true,
+    expect.stringContaining("too many requests"),
+    false,
+  ]);
+  expect(hashed.mock.calls).toMatchObject(["running", "p", "later"].map((password) => [{ password }]));
+});
+
+test("a stored hash that bcrypt rejects fails no other login", async () => {
+  const bcrypt = passwords(4);
+  const hash = await bcrypt.hash("p");
+  const invalid = bcrypt.matches("p", hash.replace("$04$", "$99$"), "u").catch(() => false);
+  expect(await Promise.all([invalid, bcrypt.matches("p", hash, "u")])).toEqual([false, true]);
 });
 
 test("pending hashes fail with `server stopped` at shutdown", async () => {

@@ -5,14 +5,18 @@
  *
  * Concurrent logins with the same name and password share one hash. Simple tokens do not outlive a member, so after a
  * restart all instances of a service log in at once; hashed one by one, they would time out and retry indefinitely.
+ * The thread receives one password at a time, so a cancelled call leaves the queue without being hashed.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { createRequire } from "node:module";
 import { Worker } from "node:worker_threads";
 import { encodeBase64, hashSync } from "bcryptjs";
+import { assert } from "../../base/assert.ts";
+import { asError } from "../../base/errors.ts";
 import type { Logger } from "../../platform/logger.ts";
 import type { Random } from "../../platform/random.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import type { PasswordCaller } from "../contract/member.ts";
 
 const costMin = 4;
 const costMax = 31;
@@ -20,8 +24,8 @@ const costDefault = 10;
 const saltBytes = 16;
 /** bcrypt's input limit; Go's implementation rejects longer passwords. */
 const passwordBytesMax = 72;
-/** Maximum number of queued passwords. The thread hashes about twenty per second. */
-const pendingMax = 1_000;
+/** Bounds the waiting requests, which anyone may send. Logins of ordinary size reach the limit on open streams first. */
+const waitingBytesMax = 16 << 20;
 
 /** `$2a$`, cost, salt of 22 and hash of 31 characters. */
 const hashForm = /^\$2[aby]?\$\d\d\$[./0-9A-Za-z]{53}$/;
@@ -33,7 +37,7 @@ const text = workerData.text ?? require("node:fs").readFileSync(workerData.path,
 const library = { exports: {} };
 new Function("module", "exports", "require", text)(library, library.exports, require);
 const { hashSync } = library.exports;
-parentPort.on("message", ({ password, salt }) => parentPort.postMessage({ id: salt + password, hash: hashSync(password, salt) }));
+parentPort.on("message", ({ password, salt }) => parentPort.postMessage(hashSync(password, salt)));
 `;
 
 /** The source of bcryptjs as a CommonJS module, injected by the bundler. */
@@ -45,20 +49,29 @@ function bcryptSource(): { text: string } | { path: string } {
   return { path: createRequire(import.meta.url).resolve("bcryptjs") };
 }
 
-interface PendingHash {
-  readonly hash: Promise<string>;
+interface Waiter {
+  readonly bytes: number;
   readonly resolve: (hash: string) => void;
   readonly reject: (error: Error) => void;
+}
+
+interface PendingHash {
+  /** The salt and the password. Salts have a fixed length, so the concatenation is unambiguous. */
+  readonly id: string;
+  readonly input: { readonly password: string; readonly salt: string };
+  readonly waiters: Set<Waiter>;
 }
 
 export class Passwords {
   readonly #random: Random;
   readonly #cost: number;
-  /** Keyed by salt and password. */
+  /** By ID, oldest first. Includes the running hash. */
   readonly #pending = new Map<string, PendingHash>();
   /** Derives a salt for each name without a hash. That salt is stable, like the salt of a stored hash. */
   readonly #secret: Uint8Array;
   #worker: Worker | undefined;
+  #running: PendingHash | undefined;
+  #waitingBytes = 0;
 
   /** @param cost - `--bcrypt-cost`. A value outside 4 to 31 is replaced by the default, with a warning. */
   constructor(cost: number, random: Random, log: Logger) {
@@ -75,10 +88,10 @@ export class Passwords {
     });
   }
 
-  /** @throws {EtcdError} `passwordTooLong`, `tooManyRequests`, `stopped`. */
-  async hash(password: string): Promise<string> {
+  /** @throws {EtcdError} `passwordTooLong`, `tooManyRequests`, `contextCanceled`, `stopped`. */
+  async hash(password: string, caller?: PasswordCaller): Promise<string> {
     if (Buffer.byteLength(password) > passwordBytesMax) throw new EtcdError("passwordTooLong");
-    return this.#run(password, this.#salt());
+    return this.#run(password, this.#salt(), caller);
   }
 
   /** Hashes on the calling thread. Only for entries from before etcd 3.5, which contain the plaintext password. */
@@ -91,18 +104,18 @@ export class Passwords {
    *   users exist.
    * @param name - the user name, so that logins of different nonexistent users do not share a hash either.
    */
-  async matches(password: string, hash: string | undefined, name: string): Promise<boolean> {
+  async matches(password: string, hash: string | undefined, name: string, caller?: PasswordCaller): Promise<boolean> {
     const isHash = hash !== undefined && hashForm.test(hash);
     const salt = isHash
       ? hash.slice(0, saltLength)
       : this.#salt(createHmac("sha256", this.#secret).update(name).digest());
-    const actual = await this.#run(password, salt);
+    const actual = await this.#run(password, salt, caller);
     // The version letter is part of the salt, so both hashes have the same version.
     return isHash && hash.length === actual.length && timingSafeEqual(Buffer.from(hash), Buffer.from(actual));
   }
 
   async close(): Promise<void> {
-    this.#failAll(new EtcdError("stopped"));
+    for (const pending of this.#pending.values()) this.#settle(pending, new EtcdError("stopped"));
     await this.#worker?.terminate();
   }
 
@@ -111,38 +124,68 @@ export class Passwords {
     return `$2a$${cost}$${encodeBase64([...bytes], saltBytes)}`;
   }
 
-  #run(password: string, salt: string): Promise<string> {
-    // Salts have a fixed length, so the concatenation is unambiguous.
+  #run(password: string, salt: string, caller: PasswordCaller | undefined): Promise<string> {
+    const bytes = caller?.requestBytes ?? password.length;
+    if (this.#waitingBytes + bytes > waitingBytesMax) return Promise.reject(new EtcdError("tooManyRequests"));
     const id = salt + password;
-    const inFlight = this.#pending.get(id);
-    if (inFlight !== undefined) return inFlight.hash;
-    if (this.#pending.size >= pendingMax) return Promise.reject(new EtcdError("tooManyRequests"));
-    let resolve!: PendingHash["resolve"];
-    let reject!: PendingHash["reject"];
-    const hash = new Promise<string>((...settle) => ([resolve, reject] = settle));
-    this.#pending.set(id, { hash, resolve, reject });
-    this.#worker ??= this.#start();
-    this.#worker.postMessage({ password, salt });
-    return hash;
+    const pending = this.#pending.get(id) ?? { id, input: { password, salt }, waiters: new Set() };
+    this.#pending.set(id, pending);
+    return new Promise((resolve, reject) => {
+      const waiter = { bytes, resolve, reject };
+      pending.waiters.add(waiter);
+      this.#waitingBytes += bytes;
+      caller?.call.onCancel(() => this.#cancel(pending, waiter));
+      this.#runNext();
+    });
+  }
+
+  #cancel(pending: PendingHash, waiter: Waiter): void {
+    if (!pending.waiters.delete(waiter)) return;
+    this.#waitingBytes -= waiter.bytes;
+    if (pending.waiters.size === 0 && pending !== this.#running) this.#pending.delete(pending.id);
+    waiter.reject(new EtcdError("contextCanceled"));
+  }
+
+  #runNext(): void {
+    if (this.#running !== undefined) return;
+    for (const next of this.#pending.values()) {
+      try {
+        (this.#worker ??= this.#start()).postMessage(next.input);
+        this.#running = next;
+        return;
+      } catch (error) {
+        // The process may have reached its thread limit.
+        this.#settle(next, asError(error));
+      }
+    }
+    assert(this.#waitingBytes === 0, "passwords: an empty queue must hold no bytes");
   }
 
   #start(): Worker {
     const worker = new Worker(program, { eval: true, workerData: bcryptSource() });
-    worker.on("message", ({ id, hash }: { id: string; hash: string }) => {
-      this.#pending.get(id)?.resolve(hash);
-      this.#pending.delete(id);
-    });
+    worker.on("message", (hash: string) => this.#finishRunning(hash));
     worker.on("error", (error) => {
       this.#worker = undefined;
-      this.#failAll(error);
+      this.#finishRunning(error);
     });
     // Last, because a message listener references the thread again.
     worker.unref();
     return worker;
   }
 
-  #failAll(error: Error): void {
-    for (const { reject } of this.#pending.values()) reject(error);
-    this.#pending.clear();
+  #finishRunning(result: string | Error): void {
+    if (this.#running !== undefined) this.#settle(this.#running, result);
+    this.#running = undefined;
+    this.#runNext();
+  }
+
+  #settle(pending: PendingHash, result: string | Error): void {
+    if (this.#pending.get(pending.id) === pending) this.#pending.delete(pending.id);
+    for (const { bytes, resolve, reject } of pending.waiters) {
+      this.#waitingBytes -= bytes;
+      if (typeof result === "string") resolve(result);
+      else reject(result);
+    }
+    pending.waiters.clear();
   }
 }

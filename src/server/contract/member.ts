@@ -118,12 +118,18 @@ export type RenewCallback = (error: EtcdError | undefined, ttlSeconds: number) =
 
 /** Password hashing, which is deliberately slow and runs off the event loop. */
 export interface PasswordHasher {
-  /** @throws {EtcdError} `passwordTooLong`, `tooManyRequests`, `stopped`. */
-  hash(password: string): Promise<string>;
+  /** @throws {EtcdError} `passwordTooLong`, `tooManyRequests`, `contextCanceled`, `stopped`. */
+  hash(password: string, caller?: PasswordCaller): Promise<string>;
   /** @param hash - as stored; undefined takes the same time and never matches. @param name - the user name. */
-  matches(password: string, hash: string | undefined, name: string): Promise<boolean>;
+  matches(password: string, hash: string | undefined, name: string, caller?: PasswordCaller): Promise<boolean>;
   /** Stops the hashing thread and fails all pending calls. */
   close(): Promise<void>;
+}
+
+/** The call that waits for a password hash. */
+export interface PasswordCaller {
+  readonly call: { onCancel(callback: () => void): void };
+  readonly requestBytes: number;
 }
 
 /** The backend quota. */

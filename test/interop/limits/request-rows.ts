@@ -130,7 +130,6 @@ export const requestRows: readonly Row[] = [
   {
     name: "Passwords waiting to be hashed",
     limit: 1000,
-    ownError: "too many requests",
     upstreamError: overloaded,
     async run(target, count) {
       const client = target.client();
