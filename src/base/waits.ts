@@ -11,6 +11,8 @@ export abstract class Wait {
   /** Whether the read has completed or failed. */
   abstract readonly isDone: boolean;
   abstract readonly error: Error | undefined;
+  /** Also waits for the read-ahead, and ignores its errors. For a reader that needs all of it, and would otherwise read it again. */
+  awaitsAll = false;
   /**
    * Calls `resume` when the read completes, but never before this returns or after {@link release}. Replaces an earlier
    * `resume`.

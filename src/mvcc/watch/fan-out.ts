@@ -117,6 +117,8 @@ export class FanOut {
         }
         const { encodedBytes } = batch;
         const readAhead = (wait: Wait): void => {
+          // With several watchers, a slow read for one of them would evict another.
+          wait.awaitsAll ||= this.index.size === 1 && this.#options.isInLockstep !== true;
           for (const later of changes.slice(at)) {
             if (this.index.match(later.key).some(needsPrevious) && !history.readPreviousAhead(wait, later)) return;
           }

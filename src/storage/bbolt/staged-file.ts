@@ -282,8 +282,6 @@ export class ReadWait extends Wait {
   /** Pairs of block numbers, `[from, to)`: the needed range, then the ranges to read ahead. */
   readonly ranges: number[];
   readonly extents: Extent[] = [];
-  /** Also waits for the read-ahead, and ignores its errors. For a scan, which would otherwise read those blocks again. */
-  awaitsAll = false;
   /** Awaited extents in flight. */
   pending = 0;
   #aheadBlocks = 0;
