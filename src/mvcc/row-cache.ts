@@ -8,6 +8,7 @@
  *
  * The row of a revision never changes, and a lookup compares the revision in the cell. A stale address is therefore only a miss.
  */
+import { assert, isVerified } from "../base/assert.ts";
 import { poison } from "../base/buffer-pool.ts";
 import { PagedNumbers } from "../base/paged-numbers.ts";
 
@@ -56,6 +57,14 @@ class Segment {
     if (cell < 0) cell = this.initialized++;
     else this.firstFree = this.fields.getInt32(cell * this.cellBytes + Field.link, true);
     return (this.number << cellBits) | cell;
+  }
+
+  verifyFreeCells(): void {
+    const field = (cell: number, offset: number): number => this.fields.getInt32(cell * this.cellBytes + offset, true);
+    let unlisted = 0;
+    for (let cell = 0; cell < this.initialized; cell++) if (field(cell, Field.slot) < 0) unlisted++;
+    for (let cell = this.firstFree; cell >= 0 && unlisted >= 0; cell = field(cell, Field.link)) unlisted--;
+    assert(unlisted === 0, "row cache: the free list must hold each free cell once");
   }
 
   freeCell(address: number): void {
@@ -214,6 +223,13 @@ export class RowCache {
 
   #empty(segment: Segment): void {
     const open = this.#openSegments(segment.cellBytes);
+    if (isVerified("assert")) {
+      assert(
+        open.includes(segment) !== segment.isFull,
+        "row cache: a segment must be open exactly if it has a free cell",
+      );
+      segment.verifyFreeCells();
+    }
     if (!segment.isFull) open.splice(open.indexOf(segment), 1);
     poison(segment.bytes);
     segment.initialized = 0;

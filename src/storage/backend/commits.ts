@@ -5,7 +5,7 @@
  * During a defragmentation, writes stay buffered for the new file. They are committed to the old file only if the buffer
  * is half full, and the copy then has to catch up. A leader slows writes to half the rate of the copy, so that it does.
  */
-import { assert } from "../../base/assert.ts";
+import { assert, isVerified } from "../../base/assert.ts";
 import { asError } from "../../base/errors.ts";
 import { failpointsOff } from "../../base/failpoints.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
@@ -306,6 +306,9 @@ export class Commits {
       for (const { bytes } of buffers) this.#aheadOfCopyBytes += bytes;
     }
     this.#parts.buffers.merged(tree);
+    if (isVerified("assert") && !this.#hasWork && this.missedByCopy === undefined) {
+      assert(this.bufferCapacity === this.#bufferBytesMax, "backend: empty write buffers must hold no bytes");
+    }
     for (const { resolve } of waiters) resolve();
     this.end("commit");
   }

@@ -7,6 +7,7 @@
  * A write discards the blocks that it covers, even if in flight, so staged bytes always equal the file's. A reader therefore
  * needs no transaction while it waits, and a hung read keeps no page from being reused.
  */
+import { assert, isVerified } from "../../base/assert.ts";
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { asError } from "../../base/errors.ts";
 import { mustNotBlock, suspend, Wait } from "../../base/waits.ts";
@@ -46,6 +47,7 @@ export class StagedFile {
   /** Memory of all extents, and of the idle extents. */
   #bytes = 0;
   #idleBytes = 0;
+  #extentCount = 0;
   #neededReads = 0;
   #isClosed = false;
 
@@ -106,6 +108,7 @@ export class StagedFile {
   /** Makes later reads go to the file again. */
   discardIdle(): void {
     for (const extent of this.#idle) this.#recycle(extent);
+    if (isVerified("assert")) this.#verifyAccounts();
   }
 
   /** Pending waits end without an error: their readers continue in the file that has replaced this one. */
@@ -128,6 +131,14 @@ export class StagedFile {
       if (--extent.holders === 0 && extent.waiting === undefined) this.#becomeIdle(extent);
     }
     this.#trim(0);
+    if (isVerified("assert")) this.#verifyAccounts();
+  }
+
+  #verifyAccounts(): void {
+    assert(this.#idle.size > 0 || this.#idleBytes === 0, "staged file: idle bytes without an idle extent");
+    if (this.#extentCount > this.#idle.size) return;
+    assert(this.busyBytes === 0 && this.#neededReads === 0, "staged file: busy bytes or reads without a busy extent");
+    assert(this.#extentCount > 0 || this.#blocks.size === 0, "staged file: blocks without an extent");
   }
 
   #isStaged(block: number): boolean {
@@ -246,6 +257,7 @@ export class StagedFile {
     this.#trim(count * blockBytes);
     const bytes = bufferPool.take(count * blockBytes);
     this.#bytes += bytes.length;
+    this.#extentCount++;
     return bytes;
   }
 
@@ -264,6 +276,7 @@ export class StagedFile {
     this.#idle.delete(extent);
     this.#idleBytes -= bytes.length;
     this.#bytes -= bytes.length;
+    this.#extentCount--;
     bufferPool.release(bytes);
   }
 

@@ -2,6 +2,7 @@
  * Decides whether a write fits in its prefix quotas, before it is proposed. An admitted write holds a reservation until its
  * proposal settles, so that concurrent writes on this member cannot each take the same remaining quota.
  */
+import { assert, isVerified } from "../../../base/assert.ts";
 import { hashKey } from "../../../base/key-hash.ts";
 import type { Steps, WorkMeter } from "../../../base/steps.ts";
 import type { Store } from "../../../mvcc/store.ts";
@@ -119,6 +120,12 @@ export class PrefixAdmission {
     pending.liveBytes += sign * charge.liveBytes;
     pending.historyBytes += sign * charge.historyBytes;
     pending.writes += sign;
+    if (isVerified("assert") && pending.writes <= 0) {
+      assert(
+        Object.values(pending).every((count) => count === 0),
+        "prefix quota: a reservation without a pending write",
+      );
+    }
     if (pending.writes === 0) this.#pending.delete(charge.prefix);
     else this.#pending.set(charge.prefix, pending);
   }
