@@ -30,9 +30,9 @@ test("a compaction runs only a few batches ahead of a slow backend commit", asyn
   await served.run(compact(false));
   disk.times.syncMs = 1_000;
   await served.scheduler.runFor(900);
-  // Each deleted row shares its leaf with a kept row, so 6 MiB of leaves hold about 150.
-  expect(store.counters.compactedRows).toBeGreaterThan(100);
-  expect(store.counters.compactedRows).toBeLessThan(225);
+  // Each deleted row shares a large leaf with a kept row, and 6 MiB hold about 260 kept rows.
+  expect(store.counters.compactedRows).toBeGreaterThan(200);
+  expect(store.counters.compactedRows).toBeLessThan(350);
   await served.scheduler.runUntil(() => store.pendingCompactions === 0);
   expect(store.counters.compactedRows).toBe(600);
 });

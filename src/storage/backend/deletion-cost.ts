@@ -1,12 +1,13 @@
 /**
- * Estimates how many bytes of leaves a commit holds in memory to delete rows. It reads a partly deleted leaf whole, deleted
- * values included, and may merge the rest with the preceding leaf. See bbolt/sweep.ts and bbolt/rebalance.ts.
+ * Estimates how many bytes of leaves a commit holds in memory to delete rows. It reads a partly deleted leaf whole, or from a large
+ * leaf the remaining rows, and may merge them with the preceding leaf. See bbolt/sweep.ts and bbolt/rebalance.ts.
  */
+import { defaultPageSize } from "../bbolt/format.ts";
 import { largeRowBytes } from "../bbolt/node.ts";
 import type { RowLeaf } from "./bucket.ts";
 
-/** A leaf that loses all its rows is read only if it is the last child of its branch. Few branches have fewer children. */
-const leavesPerBranch = 32;
+/** Covers the free list's entries, and the last child of a branch, which is read although it loses all its rows. */
+const freedBytesPerByte = 32;
 
 export class DeletionCost {
   #leafId = 0;
@@ -14,6 +15,8 @@ export class DeletionCost {
   #hasDeleted = false;
   /** Size of the current leaf. */
   #leafBytes = 0;
+  /** What rewriting the current leaf would hold, less what is already counted. */
+  #uncountedBytes = 0;
   /** Size of the preceding leaf that remains; 0 if it is already counted or too large to merge. */
   #siblingBytes = 0;
 
@@ -22,17 +25,21 @@ export class DeletionCost {
     // An uncommitted row will share a leaf unless it is large.
     if (leaf === undefined) return valueBytes < largeRowBytes ? valueBytes : 0;
     if (leaf.id !== this.#leafId) this.#enter(leaf);
-    if (isKept ? this.#hasKept : this.#hasDeleted) return 0;
     if (isKept) this.#hasKept = true;
     else this.#hasDeleted = true;
-    if (this.#hasKept && this.#hasDeleted) return this.#leafBytes + this.#siblingBytes;
-    return isKept ? 0 : Math.ceil(this.#leafBytes / leavesPerBranch);
+    if (isKept && this.#leafBytes >= largeRowBytes) this.#uncountedBytes += valueBytes;
+    const freeingBytes = isKept ? 0 : Math.ceil(valueBytes / freedBytesPerByte);
+    if (!this.#hasKept || !this.#hasDeleted) return freeingBytes;
+    const bytes = this.#uncountedBytes;
+    this.#uncountedBytes = 0;
+    return bytes + freeingBytes;
   }
 
   #enter(leaf: RowLeaf): void {
     if (this.#hasKept) this.#siblingBytes = this.#hasDeleted || this.#leafBytes >= largeRowBytes ? 0 : this.#leafBytes;
     this.#leafId = leaf.id;
     this.#leafBytes = leaf.bytes.length;
+    this.#uncountedBytes = this.#siblingBytes + (this.#leafBytes < largeRowBytes ? this.#leafBytes : defaultPageSize);
     this.#hasKept = false;
     this.#hasDeleted = false;
   }

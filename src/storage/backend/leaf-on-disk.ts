@@ -7,6 +7,7 @@
  * the data written between two puts of a key, caching their leaves would evict pages that are still needed. The same goes
  * for leaves that a full cache does not admit.
  */
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { copyShortLived } from "../../base/bytes.ts";
 import { bucketElement, elementSize, PageFlag, pageHeaderSize } from "../bbolt/format.ts";
 import type { Tx } from "../bbolt/tx.ts";
@@ -25,7 +26,7 @@ export class LeafOnDisk {
   /** The leaf whose first page is in `#firstPage`. */
   #firstPageId = 0;
   readonly #key = new Uint8Array(tombstoneKeySize);
-  #value = new Uint8Array(0);
+  #value: Uint8Array | undefined;
   /** Offset, within the run, of the value of the element found last. */
   #valueAt = 0;
   #valueSize = 0;
@@ -34,6 +35,17 @@ export class LeafOnDisk {
     this.#tx = tx;
     this.#firstPage = new Uint8Array(tx.pageSize);
     this.#words = new Uint32Array(this.#firstPage.buffer);
+  }
+
+  /** Releases the memory of the last transient row. */
+  close(): void {
+    if (this.#value !== undefined) bufferPool.release(this.#value);
+    this.#value = undefined;
+  }
+
+  isUncachedLeaf(id: number): boolean {
+    const isInFile = id * this.#tx.pageSize < this.#tx.size;
+    return isInFile && this.readFirstPage(id) !== undefined && (this.#words[2] & 0xffff) === PageFlag.leaf;
   }
 
   /**
@@ -65,6 +77,7 @@ export class LeafOnDisk {
       return use === "kept"
         ? copyShortLived(this.#firstPage.subarray(this.#valueAt, end))
         : this.#firstPage.subarray(this.#valueAt, end);
+    if (this.#valueSize > copiedBytesMax) this.#tx.requirePart(id, this.#valueAt, this.#valueSize);
     const isReused = use !== "kept" || this.#valueSize <= copiedBytesMax;
     const value = isReused ? this.#memory(this.#valueSize) : new Uint8Array(this.#valueSize);
     if (!this.#tx.readPart(id, this.#valueAt, value)) return undefined;
@@ -72,7 +85,8 @@ export class LeafOnDisk {
   }
 
   #memory(size: number): Uint8Array {
-    if (this.#value.length < size) this.#value = new Uint8Array(size);
+    if (this.#value !== undefined && this.#value.length < size) this.close();
+    this.#value ??= bufferPool.take(size);
     return this.#value.subarray(0, size);
   }
 

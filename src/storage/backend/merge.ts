@@ -1,6 +1,7 @@
 /** Merges a sealed write buffer into the tree, in slices. */
 import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
+import type { LeafAppender } from "../bbolt/append.ts";
 import type { Bucket as TreeBucket } from "../bbolt/bucket.ts";
 import { LeafSweeper } from "../bbolt/sweep.ts";
 import type { Tx } from "../bbolt/tx.ts";
@@ -21,8 +22,12 @@ export function* mergeBuffer(tx: Tx, buffer: WriteBuffer): Steps<void> {
   if (buffer.puts.length > 0) {
     tree.fillPercent = sequentialFill;
     const first = encodeRowKey(buffer.puts.main(0), buffer.puts.sub(0), buffer.puts.isTombstone(0));
-    if (yield* reading(() => tree.canAppend(first))) yield* appendRows(tree, buffer.puts);
-    else yield* putRows(tree, buffer.puts);
+    const hasLargeTail = yield* reading(() => tree.borrowLargeTail());
+    if (yield* reading(() => tree.canAppend(first))) {
+      const appender = tree.appender(buffer.puts);
+      if (hasLargeTail) appender.skipLargeTail(first);
+      yield* appendRows(appender, buffer.puts);
+    } else yield* putRows(tree, buffer.puts);
   }
   for (const bucket of allBuckets) {
     const pairs = buffer.pairs(bucket);
@@ -52,8 +57,7 @@ function* deleteRows(tx: Tx, tree: TreeBucket, rows: BufferedRows): Steps<void> 
   }
 }
 
-function* appendRows(tree: TreeBucket, rows: BufferedRows): Steps<void> {
-  const appender = tree.appender(rows);
+function* appendRows(appender: LeafAppender, rows: BufferedRows): Steps<void> {
   for (let from = 0; from < rows.length;) {
     let to = from;
     for (let bytes = 0; to < rows.length && to < from + rowsPerStep && bytes < bytesPerStep; to++)

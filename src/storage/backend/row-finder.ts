@@ -62,6 +62,7 @@ export class RowFinder {
   /** Releases its memory. The finder must not be used afterward. */
   close(): void {
     this.#scan?.close();
+    this.#onDisk.close();
   }
 
   /** A view of the value of a non-tombstone row; undefined if the fast path does not find it. */
@@ -108,6 +109,7 @@ export class RowFinder {
       first = mains[index];
       if (index + 1 < mains.length) next = mains[index + 1];
       const child = page.childAt(index);
+      if (this.#leafDepth < 0 && this.#onDisk.isUncachedLeaf(child)) this.#leafDepth = depth + 1;
       if (depth + 1 !== this.#leafDepth) {
         page = this.#tx.page(child);
         continue;

@@ -39,7 +39,7 @@ export class LeafAppender {
 
   /**
    * Starts a new leaf for `key`, the next row's, if the rightmost leaf is large. Rewriting that leaf would free a run of pages that
-   * later rows may not fit into. The transaction must not have changed the bucket's rows.
+   * later rows may not fit into. The transaction must not have changed that leaf.
    */
   skipLargeTail(key: Uint8Array): void {
     const tail = this.#bucket.tailNode();
@@ -176,6 +176,7 @@ export class LeafAppender {
     for (let at = from; at < to; at++) {
       const keySize = this.#source.keySize(at);
       const value = this.#source.value(at);
+      words[word] = 0;
       words[word + 1] = data - word * 4;
       words[word + 2] = keySize;
       words[word + 3] = value.length;

@@ -14,7 +14,7 @@ import { BucketError } from "./bucket-error.ts";
 import { decodeBucketHeader, encodeBucketHeader, encodeInlineBucket, isInlineable, nameOf } from "./bucket-header.ts";
 import { Cursor, type CursorSource, type PageSource } from "./cursor.ts";
 import { bucketElement, keySizeMax, treeDepthMax, valueSizeMax } from "./format.ts";
-import { Node } from "./node.ts";
+import { largeRowBytes, Node } from "./node.ts";
 import { childIndexFor, compareKeys, type Elements, Page } from "./page.ts";
 import { Rebalancer } from "./rebalance.ts";
 import type { Tx } from "./tx.ts";
@@ -189,6 +189,17 @@ export class Bucket implements CursorSource {
     return node;
   }
 
+  /** Reads the rightmost leaf past the page cache if it is large and unchanged. @returns whether it is both. */
+  borrowLargeTail(): boolean {
+    for (let node = this.#materializedRoot(); !node.isLeaf; node = this.#childNode(node, node.count - 1)) {
+      const id = node.pages[node.count - 1];
+      if (this.#nodes.has(id) || this.#tx.countPages(id) * this.#tx.pageSize < largeRowBytes) continue;
+      this.#tx.borrow(id);
+      return this.#tx.page(id).isLeaf;
+    }
+    return false;
+  }
+
   /** True when a row of this key and greater ones may be fed to an {@link appender}. */
   canAppend(key: Uint8Array): boolean {
     const tail = this.tailNode();
@@ -266,6 +277,11 @@ export class Bucket implements CursorSource {
     parent.delete(parent.keys[index]);
   }
 
+  /** Like {@link touch}, for a leaf that is not materialized and whose remaining rows the caller has read into `node`. */
+  replaceLeaf(path: readonly number[], node: Node): void {
+    this.#attach(node, this.touch(path.slice(0, -1)), path[path.length - 1]);
+  }
+
   // --- commit ---
 
   /** Merges nodes that lost elements. Yields between nodes. */
@@ -310,7 +326,7 @@ export class Bucket implements CursorSource {
     node.children = [];
     const tx = this.#tx;
     const ends = node.splitPoints(tx.pageSize, this.splitThreshold);
-    const isCold = tx.isBorrowed(node.page);
+    const isCold = tx.isBorrowed(node.page) || node.runBytes >= largeRowBytes;
     this.#release(node);
     if (ends.length > 1 && node.parent === undefined) node.parent = new Node(false, 0, undefined);
     let from = 0;
@@ -391,10 +407,15 @@ export class Bucket implements CursorSource {
     }
     const node = Node.of(this.#tx.page(id), parent);
     if (node.count === 0) this.corrupt(parent, `page ${id} below a branch is empty`);
+    this.#attach(node, parent, index);
+    return node;
+  }
+
+  #attach(node: Node, parent: Node, index: number): void {
+    node.parent = parent;
     node.key = parent.keys[index];
     parent.children.push(node);
-    this.#nodes.set(id, node);
-    return node;
+    this.#nodes.set(node.page, node);
   }
 
   #freeAll(): void {

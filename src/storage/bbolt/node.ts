@@ -191,6 +191,10 @@ export class Node implements Elements {
       points.push(at);
       from = at;
     }
+    // bbolt would leave the last few rows together, whatever their size.
+    for (let at = from + 1; this.isLeaf && rest >= largeRowBytes && at < this.count; at++) {
+      if (needSeparateLeaves(this.elementSize(at - 1), this.elementSize(at))) points.push(at);
+    }
     points.push(this.count);
     return points;
   }
@@ -210,7 +214,7 @@ export class Node implements Elements {
     return index;
   }
 
-  /** Writes the elements `[from, to)` as the page run `id` into `bytes` (zeroed; 4-byte aligned) at `start`. */
+  /** Writes the elements `[from, to)` as the page run `id` into `bytes` (4-byte aligned) at `start`. */
   write(bytes: Uint8Array, start: number, id: number, overflow: number, from = 0, to: number = this.count): void {
     const count = to - from;
     assert(count <= elementCountMax, "node: too many elements for one page");

@@ -6,12 +6,12 @@
  * no garbage. Branch pages, which a cursor retains while it visits their leaves, never come from that memory.
  */
 import { bufferPool } from "../../base/buffer-pool.ts";
-import { mustNotBlock } from "../../base/waits.ts";
+import { attempt, mustNotBlock } from "../../base/waits.ts";
 import type { ScanSource } from "./cursor.ts";
-import { PageFlag } from "./format.ts";
+import { elementSize, PageFlag, pageHeaderSize } from "./format.ts";
 import { Page, findPageCorruption } from "./page.ts";
-import type { RunLengths } from "./run-lengths.ts";
-import type { StagedFile } from "./staged-file.ts";
+import { type RunLengths, shortRunPages } from "./run-lengths.ts";
+import type { ReadWait, StagedFile } from "./staged-file.ts";
 
 const chunkBytesMin = 16 << 10;
 const chunkBytesMax = 1 << 20;
@@ -152,4 +152,27 @@ export class ReadAhead implements ScanSource {
     if (findPageCorruption(chunk.bytes, chunk.words, start, size) !== undefined) return undefined;
     return new Page(id, chunk.bytes.subarray(start, start + size));
   }
+}
+
+/** A long leaf rarely has more rows. */
+const keysAheadMax = 15;
+const tableBytes = new Uint8Array(pageHeaderSize + keysAheadMax * elementSize);
+const tableWords = new Uint32Array(tableBytes.buffer);
+
+/**
+ * Prefetches the keys and small values of the run at `position`, if it is a long leaf whose first page is staged.
+ *
+ * @returns whether `wait` accepts more reads.
+ */
+export function readKeysAhead(wait: ReadWait, position: number, pageSize: number): boolean {
+  const { file } = wait;
+  if (!file.has(position) || attempt(() => file.readSync(tableBytes, position)) !== tableBytes.length) return true;
+  if (tableWords[3] < shortRunPages || (tableWords[2] & 0xffff) !== PageFlag.leaf) return true;
+  for (let index = 0; index < Math.min(tableWords[2] >>> 16, keysAheadMax); index++) {
+    const element = pageHeaderSize + index * elementSize;
+    const word = element >>> 2;
+    const length = Math.min(tableWords[word + 2] + tableWords[word + 3], pageSize);
+    if (!wait.readAhead(position + element + tableWords[word + 1], length)) return false;
+  }
+  return true;
 }

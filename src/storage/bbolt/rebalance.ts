@@ -74,8 +74,8 @@ export class Rebalancer {
     if (parent.count < 2) return undefined;
     const index = childIndexFor(parent, node.key ?? node.keys[0]);
     const sibling = siblingOf(parent, index);
-    // Do not move an adjacent large row.
-    if (node.isLeaf && needSeparateLeaves(0, this.#sizeOfLeaf(sibling))) return undefined;
+    // Do not move a large row.
+    if (node.isLeaf && needSeparateLeaves(node.sizeOf(), this.#sizeOfLeaf(sibling))) return undefined;
     if (node.isLeaf && !this.#tree.nodes.has(sibling)) this.#tx.borrow(sibling);
     const left = index === 0 ? node : this.#tree.childNode(parent, index - 1);
     const right = index === 0 ? this.#tree.childNode(parent, 1) : node;

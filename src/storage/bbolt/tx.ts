@@ -18,6 +18,7 @@ import { Bucket } from "./bucket.ts";
 import type { Cursor, PageSource, ScanSource } from "./cursor.ts";
 import { elementCountMax, encodeMetaPage, type Meta, PageFlag, pageHeaderSize, writePageHeader } from "./format.ts";
 import { Page } from "./page.ts";
+import { readKeysAhead } from "./read-ahead.ts";
 import { ReadWait } from "./staged-file.ts";
 import type { TxHost } from "./tx-host.ts";
 
@@ -36,7 +37,7 @@ const headerWords = new Uint32Array(headerBytes.buffer);
 
 /**
  * A `lookup` continues as soon as its own page has arrived, while the others wait for the read-ahead too. A `deletion` reads only
- * the first page of a long run.
+ * the first page of a long run, and once that has arrived, its keys.
  */
 export type ReadAheadPurpose = "lookup" | "scan" | "deletion";
 
@@ -200,6 +201,11 @@ export class Tx {
     if (page.isLeaf) this.#borrowed.set(id, page);
   }
 
+  /** Memory with arbitrary contents that is valid until the commit. */
+  scratch(size: number): Uint8Array {
+    return this.#arena.allocate(Math.ceil(size / 4) * 4).subarray(0, size);
+  }
+
   isBorrowed(id: number): boolean {
     return this.#borrowed.has(id);
   }
@@ -225,6 +231,11 @@ export class Tx {
     return reads.readSync(target, position + offset) === target.length;
   }
 
+  /** Waits as {@link readPart} would. Call it before allocating a large target, which a repeated attempt would waste. */
+  requirePart(id: number, offset: number, length: number): void {
+    this.#host.reads.readable(id * this.pageSize + offset, length, length);
+  }
+
   /** Length of the run that begins at `id`, according to its header. */
   countPages(id: number): number {
     const page = this.#dirty.get(id) ?? this.cached(id);
@@ -245,7 +256,9 @@ export class Tx {
     const isInFile = id >= 2 && id < this.#meta.highWater && !this.#dirty.has(id);
     if (!isInFile || (this.#host.page !== uncached.page && this.cached(id) !== undefined)) return true;
     if (runs.get(id) === 1 && reads.has(position)) runs.set(id, this.#stagedHeader(id)[3] + 1);
-    return wait.readAhead(position, (purpose === "deletion" ? runs.firstRead(id) : runs.get(id)) * this.pageSize);
+    if (purpose !== "deletion") return wait.readAhead(position, runs.get(id) * this.pageSize);
+    const acceptsMore = wait.readAhead(position, runs.firstRead(id) * this.pageSize);
+    return acceptsMore && readKeysAhead(wait, position, this.pageSize);
   }
 
   /** The page, if it is a branch and needs no read. */
@@ -308,10 +321,10 @@ export class Tx {
     return this.#host.corrupt(what, page);
   }
 
-  /** Allocates a run for `size` bytes, has `fill` write it (zeroed memory) and returns its id. */
+  /** Allocates a run for `size` bytes, has `fill` write every one of them, and returns its id. */
   writeRun(size: number, fill: (bytes: Uint8Array, id: number, overflow: number) => void): number {
     const count = Math.ceil(size / this.pageSize);
-    const bytes = this.#arena.allocate(count * this.pageSize).fill(0);
+    const bytes = this.#arena.allocate(count * this.pageSize).fill(0, size);
     const id = this.#allocate(count);
     fill(bytes, id, count - 1);
     this.#dirty.set(id, new Page(id, bytes));
