@@ -25,7 +25,7 @@ test("the usage report has the growing prefix, its growth rate and the time unti
   const summary = member.spaceUsage.summary();
   expect(summary?.bytesPerMinute).toBeCloseTo(600_000, -4);
   expect(describeUsage(summary!)).toMatch(
-    /^100 % is \/registry\/minions\/, growing 60\d kB a minute, full in 1[01]\d minutes$/,
+    /^100 % is \/registry\/minions\/, growing 60\d kB a minute, full in 2 hours$/,
   );
   const { total, prefixes, largestKeys, bytesPerMinute } = await running.run(call(client, usage, { limit: 3 }));
   expect(total?.keys).toBe(12n);
