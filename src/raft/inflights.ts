@@ -38,7 +38,11 @@ export class Inflights {
 
   /** True when nothing more may be sent for now. */
   get full(): boolean {
-    return this.#count === this.countMax || this.#bytes >= this.bytesMax;
+    return this.#count === this.countMax || this.isFullByBytes;
+  }
+
+  get isFullByBytes(): boolean {
+    return this.#bytes >= this.bytesMax;
   }
 
   /** Records a message that ends at `index`. Indexes come in ascending order; the window must not be full. */

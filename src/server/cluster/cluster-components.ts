@@ -76,7 +76,16 @@ export class ClusterComponents {
       isIsolated,
       isolate: (id, difference) => this.history.isolate(id, difference),
     });
-    this.snapshots = new SnapshotSource({ backend, node, clock, log, memberId, quotaBytes: state.quota.limitBytes });
+    this.snapshots = new SnapshotSource({
+      backend,
+      node,
+      storage: bootstrapped.storage,
+      laggingBytesMax: 2 * config.memory.raftLogBytes,
+      clock,
+      log,
+      memberId,
+      quotaBytes: state.quota.limitBytes,
+    });
     this.history = new HistoryCheck({
       ...parts,
       client,

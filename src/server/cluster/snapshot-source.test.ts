@@ -14,7 +14,7 @@ const receiverId = 2n;
 /** A leader that appends one entry per millisecond, and has just sent a snapshot of `size` bytes. */
 async function sendSnapshot(size: number) {
   const clock = new ManualClock();
-  const receiver = { match: 0, isUp: true };
+  const receiver = { match: 0, isUp: true, inflights: { isFullByBytes: false } };
   const counters = { receivedBytes: 0 };
   clock.setTicker(() => void (receiver.isUp && counters.receivedBytes++), 100);
   const progress = new Map([[receiverId, receiver]]);

@@ -16,6 +16,7 @@ import { databaseScanMs } from "../../peer/limits.ts";
 import type { PeerTransport } from "../../peer/transport.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
+import type { MemoryStorage } from "../../raft/memory-storage.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Backend, SnapshotImage } from "../../storage/backend/backend.ts";
 import { readConsistentIndex, readTerm } from "../../storage/backend/schema.ts";
@@ -36,6 +37,9 @@ const HARMLESS_BYTES_MAX = 1 << 20;
 export interface SnapshotSourceParts {
   readonly backend: Backend;
   readonly node: Pick<RawNode, "status">;
+  readonly storage: Pick<MemoryStorage, "firstWithin">;
+  /** The size to which the in-memory log may grow for a connected follower that lags. */
+  readonly laggingBytesMax: number;
   readonly clock: Clock;
   readonly log: Logger;
   readonly memberId: bigint;
@@ -62,7 +66,19 @@ export class SnapshotSource {
 
   /** The in-memory log must not be compacted beyond this index. Infinity if no receiver needs it. */
   get heldIndex(): number {
-    return Math.min(...[...this.#holds].map(({ index }) => index));
+    return Math.min(this.#laggingIndex(), ...[...this.#holds].map(({ index }) => index));
+  }
+
+  /** A follower that waits only for its in-flight appends gets a longer log, because a snapshot fails its clients' pending writes. */
+  #laggingIndex(): number {
+    const { node, storage, laggingBytesMax } = this.#parts;
+    let index = Infinity;
+    for (const { inflights, match, next } of node.status().progress.values()) {
+      if (!inflights.isFullByBytes) continue;
+      const first = storage.firstWithin(laggingBytesMax);
+      if (next >= first) index = Math.min(index, Math.max(match, first - 1));
+    }
+    return index;
   }
 
   /** @returns false if too many transfers are in flight. Otherwise the transport reports the result. */

@@ -81,7 +81,7 @@ test.each(everyNth(2, ["follower", "leader"] as const))(
   },
 );
 
-test("the leader limits the bytes in flight to a follower that acknowledges nothing", async () => {
+test("the leader limits the bytes in flight to a follower that acknowledges nothing, and retains its entries", async () => {
   const { cluster, leader, follower } = await startServedCluster({ memory: { ...memory, raftLogBytes: 4 << 20 } });
   const resume = follower.pauseAt("walBeforeSync");
   let receivedBytes = 0;
@@ -91,9 +91,10 @@ test("the leader limits the bytes in flight to a follower that acknowledges noth
     return receive.call(this, message);
   });
   onTestFinished(undo);
-  for (let count = 0; count < 7; count++)
+  for (let count = 0; count < 16; count++)
     await leader.call(methods.put, { key: Buffer.from(`k${count}`), value: Buffer.alloc(512 << 10) });
   expect(receivedBytes >> 19).toBe(4);
   resume();
-  await cluster.scheduler.runUntil(() => follower.member.store.keyCount === 7);
+  await cluster.scheduler.runUntil(() => follower.member.store.keyCount === 16);
+  expect(follower.virtual.hasLogged('"applying snapshot"')).toBe(false);
 });
