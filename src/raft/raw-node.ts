@@ -105,6 +105,12 @@ export class RawNode {
     return entries;
   }
 
+  /** The follower's match index if this node is the leader and the follower's in-flight bytes are at their limit. */
+  laggingMatch(id: bigint): number | undefined {
+    const member = this.isLeader ? this.#raft.tracker.get(id) : undefined;
+    return member?.inflights.isFullByBytes === true ? member.match : undefined;
+  }
+
   /** A copy of the node's status. It allocates, so use the getters above on the hot path. */
   status(): RaftStatus {
     return createStatus(this.#raft);

@@ -136,6 +136,7 @@ export class EtcdMember implements Member {
       platform,
       log,
       memberId,
+      snapDir: bootstrapped.dirs.snapDir,
       storage,
       backend,
       applied,

@@ -51,6 +51,8 @@ export interface ConsensusParts {
   readonly platform: Platform;
   readonly log: Logger;
   readonly memberId: bigint;
+  /** The directory for temporary files. */
+  readonly snapDir: string;
   readonly storage: MemoryStorage;
   readonly backend: Pick<Backend, "bufferCapacity" | "drained">;
   readonly applied: Applied;
@@ -88,7 +90,14 @@ export class Consensus {
       bytesMax: config.memory.raftLogBytes,
       isApplying: () => !this.isCaughtUp,
     });
-    this.#heldProposals = new HeldProposals(config.memory.proposalBytes);
+    this.#heldProposals = new HeldProposals({
+      memoryBytesMax: config.memory.proposalBytes,
+      laggingMatch: (id) => this.node.laggingMatch(id),
+      platform,
+      directory: parts.snapDir,
+      onLoaded: () => this.#scheduler.schedule(),
+      onError: (error) => log.warn("failed to buffer forwarded proposals on disk", { error: asError(error) }),
+    });
     this.ids = RequestIds.fromRandom(memberId, random);
     this.proposals = new Proposals({
       ids: this.ids,
@@ -228,7 +237,8 @@ export class Consensus {
   receive(message: Message): boolean {
     const { lifecycle } = this.#parts;
     if (this.#scheduler.isStopped) return false;
-    const mustWait = message.type === MessageType.Prop && (!this.#acceptsProposals || this.#heldProposals.count > 0);
+    const mustWait =
+      message.type === MessageType.Prop && (!this.#acceptsProposals || this.#heldProposals.mustHold(message.from));
     if (mustWait) return this.#heldProposals.hold(message);
     if (message.type === MessageType.App && message.term === this.node.term && this.backlog.rejectsAppends) {
       this.#heldAppend = message;
@@ -257,7 +267,7 @@ export class Consensus {
   /** Passes queued proposals and reads to the Raft core. */
   beginCycle(nowMs: number): void {
     this.proposals.timeline.nowMs = nowMs;
-    if (this.#heldProposals.count > 0 && this.#acceptsProposals) this.#releaseHeldProposals();
+    if (this.#heldProposals.isReady && this.#acceptsProposals) this.#releaseHeldProposals();
     if (this.#heldAppend !== undefined && !this.backlog.rejectsAppends) {
       const append = this.#heldAppend;
       this.#heldAppend = undefined;
@@ -274,7 +284,7 @@ export class Consensus {
     this.campaignIfAlone();
     this.proposals.releaseEarlierTerms(this.#parts.applied.term);
     const waitsForCapacity =
-      this.proposals.queuedBytes > 0 || this.#heldProposals.count > 0 || this.#heldAppend !== undefined;
+      this.proposals.queuedBytes > 0 || this.#heldProposals.isReady || this.#heldAppend !== undefined;
     if (waitsForCapacity) this.#scheduler.schedule();
   }
 
@@ -321,6 +331,7 @@ export class Consensus {
 
   failAll(reason: ReasonName): void {
     this.proposals.failAll(reason);
+    this.#heldProposals.clear();
     this.reads.failAll(reason);
   }
 
@@ -332,8 +343,8 @@ export class Consensus {
 
   #releaseHeldProposals(): void {
     const messages = this.#heldProposals.take(this.node.isLeader ? this.backlog.freeBytes : Infinity);
-    // If Raft drops these proposals, no apply follows that would release the rest.
-    if (this.#heldProposals.count > 0) this.#scheduler.schedule();
+    // The next cycle sees their effect on the backlog and on the in-flight appends.
+    if (this.#heldProposals.isReady) this.#scheduler.schedule();
     for (const message of messages) {
       try {
         this.node.step(message);
