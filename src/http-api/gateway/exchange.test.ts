@@ -203,3 +203,26 @@ test.each(["resumes", "stalls"])("a chunked response is not produced ahead of a 
   expect([released, output.isClosed, output.isAborted]).toEqual([1, client === "resumes", client === "stalls"]);
   if (client === "resumes") expect(JSON.parse(output.text)).toHaveProperty("kvs.length", 500);
 });
+
+test("a large body is not read until it has memory, and its wait is not a stall", async () => {
+  const { clock, grpc, seen } = start("/v3/kv/put", {}, 4_000_000);
+  const text = `{"key":"${"A".repeat(200_000)}"}`;
+  const open = () => {
+    const body = { isPaused: false, pause: () => (body.isPaused = true), resume: () => (body.isPaused = false) };
+    const origin = { protocol: "http", tls: undefined, userAgent: undefined } as const;
+    const request = { method: "POST", path: "/v3/kv/range", headers: { "content-length": `${text.length}` } };
+    const remote = { host: "::1", port: 1 };
+    const exchange = new GatewayExchange({ grpc, clock }, { ...request, remote, origin, body }, new RecordingOutput());
+    exchange.push(Buffer.from(text));
+    return { body, exchange };
+  };
+  const first = open();
+  await clock.advanceAsync(100);
+  seen.unary?.hold(grpc.budget.limitBytes);
+  const second = open();
+  await clock.advanceAsync(5000);
+  expect([seen.requests.length, second.body.isPaused, grpc.budget.evictions.memory]).toEqual([1, true, 0]);
+  first.exchange.onDisconnect();
+  await clock.advanceAsync(100);
+  expect([seen.requests.length, second.body.isPaused]).toEqual([2, false]);
+});

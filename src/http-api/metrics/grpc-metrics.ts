@@ -10,7 +10,7 @@ export interface GrpcCounters {
   readonly methods: readonly MethodStats[];
   readonly receivedBytes: number;
   readonly sentBytes: number;
-  readonly budget: Pick<ClientBudget, "bytes" | "evictions">;
+  readonly budget: Pick<ClientBudget, "bytes" | "evictions" | "waitingCount">;
 }
 
 /**
@@ -85,6 +85,11 @@ export function registerGrpcMetrics(
     "quorate_client_held_bytes",
     "Memory held for incomplete requests and unread responses.",
     () => server.budget.bytes,
+  );
+  registry.gauge(
+    "quorate_client_memory_waiters",
+    "Requests and responses that wait for memory in the client budget.",
+    () => server.budget.waitingCount,
   );
   registry.counter(
     "quorate_client_evictions_total",

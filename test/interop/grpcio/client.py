@@ -1,4 +1,4 @@
-"""client.py SCENARIO ADDRESS CA CERT KEY: prints what a grpcio client observes, as JSON. PYTHONPATH holds the .proto files."""
+"""client.py SCENARIO[,NUMBER...] ADDRESS CA CERT KEY: prints what a grpcio client observes, as JSON. PYTHONPATH holds the .proto files."""
 
 import json
 import queue
@@ -113,4 +113,15 @@ def keepalives():
     }
 
 
-print(json.dumps({"unary": unary, "watches": watches, "keepalives": keepalives}[scenario]()))
+def burst(count, size):
+    kv = services.KVStub(connect())
+    values = {b"b/%d" % index: index.to_bytes(4, "big") * (size // 4) for index in range(count)}
+    for call in [kv.Put.future(pb.PutRequest(key=name, value=value)) for name, value in values.items()]:
+        call.result()
+    reads = {name: kv.Range.future(pb.RangeRequest(key=name)) for name in values}
+    return {"equalValues": sum(call.result().kvs[0].value == values[name] for name, call in reads.items())}
+
+
+scenario, *numbers = scenario.split(",")
+scenarios = {"unary": unary, "watches": watches, "keepalives": keepalives, "burst": burst}
+print(json.dumps(scenarios[scenario](*map(int, numbers))))

@@ -1,0 +1,109 @@
+/** Bursts of several times the client budget wait for memory, and small calls overtake them. */
+import { expect, test } from "vitest";
+import { call, put, ServiceMember, TypedStream } from "../../../test/support/service-member.ts";
+import { StalledClient } from "../../../test/support/stalled-client.ts";
+import { methods } from "../../client/methods.ts";
+import type { GrpcClient } from "../../grpc/client.ts";
+import { Code } from "../../wire/errors.ts";
+import { memoryBudget } from "../contract/memory-budget.ts";
+
+const MiB = 1 << 20;
+const clientBytes = 8 * MiB;
+const count = 100;
+const value = Buffer.alloc(250_000, 7);
+const key = Buffer.from("k");
+const list = { key: Buffer.from("l/"), rangeEnd: Buffer.from("l0") };
+
+const sleep = (running: ServiceMember, ms: number): Promise<void> =>
+  running.run(new Promise((resolve) => running.platform.clock.setTimer(resolve, ms)));
+
+async function start(): Promise<ServiceMember> {
+  const running = await ServiceMember.start({ memory: { ...memoryBudget(undefined), clientBytes } });
+  const { client } = running.connect();
+  const small = Array.from({ length: 300 }, (_, n) => put(client, `l/${n}`, Buffer.alloc(1000)));
+  await running.run(Promise.all([put(client, "k", value), ...small]));
+  return running;
+}
+
+const isValue = (pair: { value: Uint8Array } | undefined): boolean => pair !== undefined && value.equals(pair.value);
+
+/** Each resolves to whether its response is right. */
+const bursts: Record<string, (client: GrpcClient) => Promise<boolean>> = {
+  puts: async (client) => isValue((await call(client, methods.put, { key, value, prevKv: true })).prevKv),
+  gets: async (client) => isValue((await call(client, methods.range, { key })).kvs[0]),
+  lists: async (client) => (await call(client, methods.range, list)).kvs.length === 300,
+  "read-only transactions": async (client) => {
+    const { responses } = await call(client, methods.txn, {
+      success: [{ requestRange: { key } }, { requestRange: list }],
+    });
+    return isValue(responses[0].responseRange?.kvs[0]) && responses[1].responseRange?.kvs.length === 300;
+  },
+  "small writes with large responses": async (client) => {
+    const success = [{ requestRange: { key } }, { requestPut: { key: Buffer.from("other") } }];
+    return isValue((await call(client, methods.txn, { success })).responses[0].responseRange?.kvs[0]);
+  },
+};
+
+test.each(Object.keys(bursts).flatMap((kind) => [1, count].map((connections) => ({ kind, connections }))))(
+  "$kind on $connections connections wait for memory, and small calls on those connections do not",
+  async ({ kind, connections }) => {
+    const running = await start();
+    const { budget } = running.server;
+    const clients = Array.from({ length: connections }, () => running.connect().client);
+    const last = clients[connections - 1];
+    const { ID } = await running.run(call(last, methods.leaseGrant, { TTL: 60n }));
+    const renewals = new TypedStream(last, methods.leaseKeepAlive);
+    const calls = Array.from({ length: count }, (_, n) => bursts[kind](clients[n % connections]));
+    await running.run(Promise.race(calls));
+    // More than the window that streams have while requests wait.
+    for (let n = 0; n < 100; n++) renewals.send({ ID });
+    for (let n = 0; n < 100; n++) await running.run(renewals.next());
+    await running.run(call(last, methods.range, { key: Buffer.alloc(5000), serializable: true }));
+    expect(budget.waitingCount).toBeGreaterThan(0);
+    expect(new Set(await running.run(Promise.all(calls)))).toEqual(new Set([true]));
+    await sleep(running, 300);
+    expect([budget.evictions.memory, budget.bytes, running.member.backend.openReaders]).toEqual([0, 0, 0]);
+  },
+);
+
+test("clients that read slowly are not evicted, however long they fill the budget", async () => {
+  const running = await start();
+  const clients = Array.from({ length: 60 }, () => new StalledClient(running, 100));
+  for (const client of clients) client.open(methods.range, { key });
+  running.platform.clock.setTicker(() => clients.forEach((client) => client.grant(1, 10_000)), 250);
+  await sleep(running, 4000);
+  expect(running.server.budget.waitingCount).toBeGreaterThan(0);
+  expect(running.server.budget.bytes).toBeLessThan(clientBytes);
+  await sleep(running, 20_000);
+  expect(new Set(clients.map((client) => client.status(1)))).toEqual(new Set([Code.OK]));
+});
+
+test.each<[string, (client: StalledClient) => void]>([
+  ["never read their responses", (client) => client.open(methods.range, { key })],
+  ["send part of a request", (client) => client.open(methods.put, { key, value }, 0.5)],
+])("clients that %s are evicted for those that wait behind them", async (_name, stall) => {
+  const running = await start();
+  for (let n = 0; n < 60; n++) stall(new StalledClient(running, 100));
+  await sleep(running, 10);
+  const { clock } = running.platform;
+  const startedMs = clock.monotonic();
+  const { client } = running.connect();
+  expect(await running.run(Promise.all([bursts["gets"](client), bursts["puts"](client)]))).toEqual([true, true]);
+  expect(clock.monotonic() - startedMs).toBeLessThan(6000);
+  expect(running.server.budget.evictions.memory).toBeGreaterThan(0);
+});
+
+test("a cancelled call releases its place in the queue and the view of its response", async () => {
+  const running = await start();
+  const client = new StalledClient(running, 100);
+  const success = [{ requestRange: { key } }, { requestPut: { key: Buffer.from("other") } }];
+  for (let n = 0; n < 30; n++) client.open(methods.txn, { success });
+  for (let n = 0; n < 30; n++) client.open(methods.rangeStream, list);
+  for (let n = 0; n < 30; n++) client.open(methods.put, { key, value }, 0.01);
+  await sleep(running, 200);
+  const { budget } = running.server;
+  expect(budget.waitingCount).toBeGreaterThan(60);
+  client.far.destroy();
+  await sleep(running, 300);
+  expect([budget.waitingCount, budget.bytes, running.member.backend.openReaders]).toEqual([0, 0, 0]);
+});
