@@ -148,7 +148,7 @@ export class SnapshotFile {
 }
 
 /** The name is `tmp` plus digits, a pattern that etcd removes at startup. */
-export async function createTemporary({ disk, random }: Platform, directory: string): Promise<DiskFile> {
+async function createTemporary({ disk, random }: Platform, directory: string): Promise<DiskFile> {
   for (let attempt = 1; ; attempt++) {
     const path = join(directory, `tmp${random.uint32()}`);
     try {

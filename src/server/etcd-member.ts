@@ -136,7 +136,6 @@ export class EtcdMember implements Member {
       platform,
       log,
       memberId,
-      snapDir: bootstrapped.dirs.snapDir,
       storage,
       backend,
       applied,

@@ -41,8 +41,8 @@ import { createRaftNode } from "./raft-node.ts";
 import { ReadIndex } from "./read-index.ts";
 import { SoleVoter } from "./sole-voter.ts";
 
-/** Backpressure is applied to clients once this many bytes of proposals are queued. */
-const CONGESTED_BYTES = 8 << 20;
+/** Backpressure is applied to clients once this many bytes of small proposals are queued, or a quarter of their budget. */
+const CONGESTED_BYTES = 24 << 20;
 /** Maximum time that shutdown waits for pending proposals. */
 const DRAIN_MS_MAX = 5_000;
 
@@ -51,8 +51,6 @@ export interface ConsensusParts {
   readonly platform: Platform;
   readonly log: Logger;
   readonly memberId: bigint;
-  /** The directory for temporary files. */
-  readonly snapDir: string;
   readonly storage: MemoryStorage;
   readonly backend: Pick<Backend, "bufferCapacity" | "drained">;
   readonly applied: Applied;
@@ -93,10 +91,6 @@ export class Consensus {
     this.#heldProposals = new HeldProposals({
       memoryBytesMax: config.memory.proposalBytes,
       laggingMatch: (id) => this.node.laggingMatch(id),
-      platform,
-      directory: parts.snapDir,
-      onLoaded: () => this.#scheduler.schedule(),
-      onError: (error) => log.warn("failed to buffer forwarded proposals on disk", { error: asError(error) }),
     });
     this.ids = RequestIds.fromRandom(memberId, random);
     this.proposals = new Proposals({
@@ -331,7 +325,6 @@ export class Consensus {
 
   failAll(reason: ReasonName): void {
     this.proposals.failAll(reason);
-    this.#heldProposals.clear();
     this.reads.failAll(reason);
   }
 
@@ -356,7 +349,9 @@ export class Consensus {
   }
 
   #reportCongestion(): void {
-    const isCongested = this.proposals.queuedBytes > (this.#isCongested ? 0 : CONGESTED_BYTES);
+    const isCongested =
+      this.proposals.queuedSmallBytes >
+      (this.#isCongested ? 0 : Math.min(CONGESTED_BYTES, this.#parts.config.memory.proposalBytes / 4));
     if (isCongested === this.#isCongested) return;
     this.#isCongested = isCongested;
     this.#parts.lifecycle.onCongested?.(isCongested);

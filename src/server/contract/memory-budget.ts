@@ -21,8 +21,8 @@ const shares = {
   writeBufferBytes: { divisor: 16, min: 4, max: 64, unlimited: 64 },
   /** Requests that wait before they are served or proposed. */
   waitingBytes: { divisor: 4, min: 32, max: 256, unlimited: 256 },
-  /** Proposals that wait for a leader or for the write buffer. */
-  proposalBytes: { divisor: 4, min: 32, max: 256, unlimited: 256 },
+  /** Proposals that wait for a leader or for the write buffer. Large ones are part of `clientBytes`, and must all fit. */
+  proposalBytes: { divisor: 2, min: 32, max: 512, unlimited: 512 },
   /** Incomplete requests and unread responses of all clients. */
   clientBytes: { divisor: 2, min: 32, max: 512, unlimited: 512 },
   /** One half of V8's young generation. */
