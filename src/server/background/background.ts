@@ -19,7 +19,7 @@ export interface BackgroundParts {
   readonly base: MemberContext;
   readonly state: MemberState;
   /** Outgoing snapshots, whose receivers need the Raft log after them. */
-  readonly snapshotSource: { readonly heldIndex: number };
+  readonly snapshotSource: { readonly heldIndex: number; readonly hasReceiver: boolean };
   /** Forwards lease renewals to the leader. */
   readonly leaseRequests: { renew(id: bigint, renewLocally: () => Promise<number>, stream?: object): Promise<number> };
 }
@@ -53,6 +53,7 @@ export class Background {
       applied,
       failpoints,
       heldIndex: () => snapshotSource.heldIndex,
+      hasSnapshotReceiver: () => snapshotSource.hasReceiver,
       fatal: (error) => lifecycle.fail(error),
     });
     const root = (): Caller => ({ username: rootUser, revision: auth.revision });

@@ -55,6 +55,7 @@ function createSnapshotter(dataBytes: number, { heldIndex = Infinity, memory = m
     membership: { toV2Store: () => emptyBytes },
     consistentIndex: { index: 0 },
     heldIndex: () => heldIndex,
+    hasSnapshotReceiver: () => heldIndex !== Infinity,
     failpoints: {},
     fatal: (error: Error) => {
       throw error;

@@ -62,6 +62,7 @@ export interface SnapshotterParts {
   readonly applied: Applied;
   /** Followers that receive a snapshot need the in-memory log after this index. Infinity if there are none. */
   readonly heldIndex: () => number;
+  readonly hasSnapshotReceiver: () => boolean;
   readonly failpoints: FailpointSlots;
   /** Called if a snapshot cannot be saved, which is fatal. */
   readonly fatal: (error: Error) => void;
@@ -175,7 +176,8 @@ export class Snapshotter {
     let index = Math.max(appliedIndex - Math.max(1, config.snapshotCatchUpEntries), byBytes(retainedBytes));
     if (heldIndex !== Infinity) {
       index = Math.max(Math.min(index, heldIndex), byBytes(Math.max(retainedBytes, config.memory.heldRaftLogBytes)));
-      if (index <= heldIndex) log.info("skip compaction since there is an inflight snapshot");
+      if (index <= heldIndex && this.#parts.hasSnapshotReceiver())
+        log.info("skip compaction since there is an inflight snapshot");
     }
     if (index >= storage.firstIndex()) storage.compact(index);
   }

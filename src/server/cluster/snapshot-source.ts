@@ -69,6 +69,11 @@ export class SnapshotSource {
     return Math.min(this.#laggingIndex(), ...[...this.#holds].map(({ index }) => index));
   }
 
+  /** Whether the receiver of a snapshot holds the log. */
+  get hasReceiver(): boolean {
+    return this.#holds.size > 0;
+  }
+
   /** A follower that waits only for its in-flight appends gets a longer log, because a snapshot fails its clients' pending writes. */
   #laggingIndex(): number {
     const { node, storage, laggingBytesMax } = this.#parts;
