@@ -61,7 +61,11 @@ export function planOf(seed: number): Plan {
   const dice = new Dice(seed);
   const limitMiB = dice.pick([256, 256, 256, 512, 1024, 1024, undefined]);
   const members = dice.pick([1, 1, 3]);
-  const background = dice.pick([...backgrounds, "compaction", ...(members > 1 ? [...catchUps, ...catchUps] : [])]);
+  const background = dice.pick<Plan["background"]>([
+    ...backgrounds,
+    "compaction",
+    ...(members > 1 ? [...catchUps, ...catchUps] : []),
+  ]);
   // 1 at 256 MiB, and 2.8 at 1 GiB.
   const scale = ((limitMiB ?? 512) / 256) ** 0.75;
   const deadBytes = dice.pick(background === "compaction" ? [100, 300, 450] : [0, 20, 100]) * MB;
@@ -94,7 +98,7 @@ function drawSeries(dice: Dice, bytes: number, countMax: number, mixes = sizeMix
 }
 
 function drawBurst(dice: Dice, scale: number, members: number): Burst {
-  const kind = dice.pick([...burstKinds, "puts", "gets", "lists", "watches"]);
+  const kind = dice.pick<Burst["kind"]>([...burstKinds, "puts", "gets", "lists", "watches"]);
   const intensity = scale * (0.35 + 0.65 * dice.float());
   const defaults = { rounds: 1, keys: 16, putsPerTxn: 1, watchers: 0, hasPrevKv: dice.chance(0.7), isReplay: false };
   const perConnection = dice.pick([1, 1, 10, Infinity]);

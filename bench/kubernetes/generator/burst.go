@@ -125,7 +125,7 @@ func (r *burstRun) call(ctx context.Context, client *clientv3.Client, number int
 	case "leases":
 		return r.useLease(ctx, client, number)
 	case "logins":
-		response, err := client.Authenticate(ctx, rootUser, rootPassword)
+		response, err := client.Authenticate(ctx, keyOf("user", number%b.Callers), userPassword)
 		if err != nil {
 			return err
 		}

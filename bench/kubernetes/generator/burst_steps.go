@@ -16,7 +16,7 @@ const (
 	burstPrefix             = "/burst/"
 	valueBytesMax           = 1_000_000
 	txnOpsMax               = 128
-	rootUser, rootPassword  = "root", "password"
+	rootUser, userPassword  = "root", "password"
 	stepTimeout             = 90 * time.Second
 	fillers, dialers        = 4, 16
 	distinctValues, hotKeys = 4096, txnOpsMax
@@ -148,10 +148,15 @@ func (r *burstRun) connect(ctx context.Context) {
 	last := len(r.settings.Endpoints) - 1
 	r.bystander = dial(last, "", "")
 	if r.Burst.Kind == "logins" {
-		must(r.bystander.UserAdd(ctx, rootUser, rootPassword))
-		must(r.bystander.UserGrantRole(ctx, rootUser, "root"))
+		addUser := func(name string) {
+			must(r.bystander.UserAdd(ctx, name, userPassword))
+			must(r.bystander.UserGrantRole(ctx, name, "root"))
+		}
+		addUser(rootUser)
+		// Each caller has its own user, so that a server cannot reuse a password check.
+		closedLoop(load{Total: r.Burst.Callers, Clients: fillers}, func(id int) { addUser(keyOf("user", id)) })
 		must(r.bystander.AuthEnable(ctx))
-		r.operator, r.bystander = dial(0, rootUser, rootPassword), dial(last, rootUser, rootPassword)
+		r.operator, r.bystander = dial(0, rootUser, userPassword), dial(last, rootUser, userPassword)
 	}
 	r.revision = must(r.operator.Get(ctx, "/")).Header.Revision
 }
