@@ -19,6 +19,7 @@ test.each([
   ["--members 1 --nodes 50 --beside 0,2", "nodes", { nodes: 50, members: 1, beside: [0, 2], seconds: 30 }],
   ["--growth --key-counts= --tls", "growth", { "key-counts": [], "member-counts": [1, 3, 5] }],
   ["--capacity 1e6 --quick", "capacity", { capacity: 1_000_000 }],
+  ["bursts --seeds 7,2-4", "bursts", { seeds: [[7], [2, 3, 4]] }],
   ["start --bin a --bin b", "start", { bin: ["a", "b"], rounds: 20 }],
   ["tenants a --members 5 b", "tenants", { etcd: ["a", "b"], members: 5 }],
 ])("%j selects %s", (line, name, options) => {
@@ -32,6 +33,7 @@ test.each([
   ["--contender both", "--contender must be quorate or etcd"],
   ["soak --heap-limit=", "--heap-limit must be a number"],
   ["limits --rounds 1", "Unknown option '--rounds'"],
+  ["bursts --seeds 4-2", "--seeds must be"],
   ["limits 3", "Unexpected argument '3'"],
   ["lease", 'unknown scenario "lease"'],
 ])("%j is rejected", (line, message) => {

@@ -22,6 +22,7 @@ jobs:
       matrix:
         steps:
           - differential-full
+          - bursts-full
           - upstream-full
           - simulator-full mutations-full
           - interop-full upgrade-full upgrade-earlier upgrade-oldest
@@ -46,7 +47,7 @@ jobs:
           # The oldest supported version. Most steps install Node.js 26 themselves.
           node-version: "20"
           steps: ${{ matrix.steps }}
-      - name: Keep the simulator's failing plans and the upstream suites' logs
+      - name: Keep the simulator's failing plans and the suites' logs
         if: failure()
         uses: actions/upload-artifact@v4
         with:
@@ -55,5 +56,6 @@ jobs:
           if-no-files-found: ignore
           path: |
             sim-failure-*.json
+            .cache/bursts
             .cache/upstream
             .cache/kubernetes

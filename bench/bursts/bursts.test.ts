@@ -1,0 +1,67 @@
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { burstKinds, describePlan, type Plan, planOf } from "./plan.ts";
+import { isSuccess, type Outcome, type SeedResult, summarize, verdictOf } from "./verdict.ts";
+
+const plans = Array.from({ length: 2_000 }, (_, seed) => planOf(seed));
+const distinct = (of: (each: Plan) => unknown[]): number => new Set(plans.map((each) => of(each).join())).size;
+
+test("the seeds combine the dimensions", () => {
+  expect(distinct(({ burst, background }) => [burst.kind, background])).toBe(burstKinds.length * 7);
+  expect(distinct(({ limitMiB, members, hasTls, writer }) => [limitMiB, members, hasTls, writer])).toBe(4 * 2 * 2 * 2);
+});
+
+test("every plan can run", () => {
+  for (const { burst, members, background } of plans) {
+    expect(Object.values(burst).filter((value) => typeof value === "number" && !Number.isInteger(value))).toEqual([]);
+    expect(burst.valueBytes * burst.putsPerTxn).toBeLessThanOrEqual(1_000_000);
+    expect(members === 1 && background.endsWith("catch-up")).toBe(false);
+  }
+});
+
+test("the fixed seeds of CI keep the shapes that they were chosen for", () => {
+  const steps = readFileSync(new URL("../../.ci/steps", import.meta.url), "utf8");
+  const seeds = /bench bursts .*--seeds ([\d,]+)/.exec(steps)?.[1].split(",") ?? [];
+  expect(seeds.map((seed) => describePlan(planOf(Number(seed))))).toEqual([
+    expect.stringMatching(/256 MiB.*compaction; etcd wrote live 1 MB \(100 B\), dead 450 MB/),
+    expect.stringMatching(/256 MiB.*lists of 500 x 1 kB .* connections=786/),
+    expect.stringMatching(/256 MiB.*puts of 1 MB callers=79/),
+    expect.stringMatching(/256 MiB.*TLS.*gets of 1 MB .* connections=228/),
+  ]);
+});
+
+const plan = { ...planOf(1), limitMiB: 256 };
+const served: Outcome = { failures: {}, peakMiB: 256, cpuSeconds: 1, seconds: 1, bystanderSeconds: 0 };
+const over = { ...served, peakMiB: 257 };
+const failed = { ...served, failures: { "bystander's put: too many requests": 1 } };
+const wrong = { ...served, failures: { "watcher: wrong response: event": 1 } };
+
+test.each<[string, string, Partial<SeedResult>]>([
+  ["both serve it", "PASS", { quorate: served, etcd: served }],
+  ["there is no limit", "PASS", { quorate: over, etcd: over, plan: { ...plan, limitMiB: undefined } }],
+  ["quorate alone serves it", "PASS", { quorate: served }],
+  ["quorate alone fails a call", "FAIL", { quorate: failed }],
+  ["quorate exceeds the limit", "FAIL", { quorate: over, etcd: served }],
+  ["quorate fails a call", "FAIL", { quorate: failed, etcd: served }],
+  ["quorate's response is wrong", "FAIL", { quorate: wrong, etcd: over }],
+  ["upstream exceeds the limit", "UNSERVED", { quorate: failed, etcd: over }],
+  ["upstream fails a call", "UNSERVED", { quorate: served, etcd: failed }],
+  ["upstream's response seems wrong", "ERROR", { quorate: wrong, etcd: wrong }],
+  ["upstream does not start", "ERROR", { quorate: served, error: "etcd: the server exited" }],
+])("if %s, the verdict is %s", (_, verdict, outcomes) => {
+  const result = { plan, ...outcomes };
+  expect(verdictOf(result)).toBe(verdict);
+  expect(isSuccess([result])).toBe(verdict === "PASS");
+  expect(isSuccess([result, { plan, quorate: served }])).toBe(verdict === "PASS" || verdict === "UNSERVED");
+});
+
+test("the ratios omit seeds with failed calls", () => {
+  const results = [1, 4, 2].map((seed) => ({
+    plan: { ...plan, seed },
+    quorate: { ...served, cpuSeconds: seed },
+    etcd: served,
+  }));
+  expect(summarize([...results, { plan, quorate: failed, etcd: served }])).toContain(
+    "CPU, quorate / etcd: median 2.00, worst 4.00 (seed 4) of 3",
+  );
+});
