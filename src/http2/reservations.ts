@@ -18,7 +18,7 @@ export type Direction = "request" | "response";
 const smallBytesMax = 128 * 1024;
 /** Bounds the large writes that a small one finds ahead of it in the WAL. */
 const windowBytesMax = 16 * 1024 * 1024;
-const windowShare = 1 / 8;
+const windowShare = 1 / 16;
 const connectionFactor = 4;
 /** Of responses that are within a stream's reserve, every connection may hold this much at any level. */
 const connectionReserveBytes = 64 * 1024;

@@ -6,6 +6,7 @@
  * where it belongs after a five-byte checksum; in one of sixteen cases the checksum is shorter and the data moves up.
  */
 import { assert } from "../../base/assert.ts";
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { updateCrc32c } from "../../base/crc32c.ts";
 import { sizeOfEntry, sizeOfHardState, writeEntry, writeHardState } from "../../wire/raft/entry-codec.ts";
 import { sizeOfVarint, writeVarint } from "../../wire/hot/wire-writer.ts";
@@ -13,6 +14,7 @@ import type { Entry, HardState } from "../../wire/raft/types.ts";
 import { FRAME_SIZE, RECORD_DATA_SIZE_MAX, RECORD_HEAD_SIZE_MAX, RecordType, writeFrame } from "./record.ts";
 
 const CRC_SIZE_MAX = 5;
+const RECORD_OVERHEAD_MAX = FRAME_SIZE + RECORD_HEAD_SIZE_MAX + 7;
 
 export class RecordEncoder {
   /** The buffer being filled; `[0, length)` holds whole records. Replaced when it grows or is taken. */
@@ -20,8 +22,11 @@ export class RecordEncoder {
   length = 0;
   /** Running checksum over the data of all records so far. */
   crc: number;
+  readonly #release: ((buffer: Uint8Array) => void) | undefined;
 
-  constructor(buffer: Uint8Array, crc: number) {
+  /** @param release - receives a buffer that a larger one from the pool has replaced. */
+  constructor(buffer: Uint8Array, crc: number, release?: (buffer: Uint8Array) => void) {
+    this.#release = release;
     this.buffer = buffer;
     this.crc = crc;
   }
@@ -63,13 +68,17 @@ export class RecordEncoder {
   /** Reserves space for a record with `size` bytes of data. Returns the data's offset, assuming a five-byte checksum. */
   #reserve(size: number): number {
     assert(size <= RECORD_DATA_SIZE_MAX, "a record is smaller than 1 GiB");
-    const needed = this.length + FRAME_SIZE + RECORD_HEAD_SIZE_MAX + size + 7;
-    if (needed > this.buffer.length) {
-      const grown = new Uint8Array(Math.max(needed, this.buffer.length * 2));
-      grown.set(this.buffer.subarray(0, this.length));
-      this.buffer = grown;
-    }
+    this.#grow(size + RECORD_OVERHEAD_MAX);
     return this.length + FRAME_SIZE + 3 + CRC_SIZE_MAX + 1 + sizeOfVarint(size);
+  }
+
+  #grow(extraSize: number): void {
+    const needed = this.length + extraSize;
+    if (needed <= this.buffer.length) return;
+    const grown = bufferPool.take(2 ** Math.ceil(Math.log2(needed)));
+    grown.set(this.buffer.subarray(0, this.length));
+    this.#release?.(this.buffer);
+    this.buffer = grown;
   }
 
   #finish(type: RecordType, dataOffset: number, size: number): void {

@@ -22,6 +22,7 @@
  */
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import { type DirectoryLock, type Disk, DiskError, type DiskFile } from "../../platform/disk.ts";
 import { type Entry, type HardState, NONE } from "../../wire/raft/types.ts";
@@ -95,7 +96,7 @@ export class Wal {
     this.#metadata = metadata;
     this.#options = options;
     this.#segmentSize = options.segmentSize ?? SEGMENT_SIZE;
-    this.#encoder = new RecordEncoder(new Uint8Array(BUFFER_SIZE), tail.crc);
+    this.#encoder = new RecordEncoder(bufferPool.take(BUFFER_SIZE), tail.crc, (buffer) => bufferPool.release(buffer));
     this.#filling = emptyBatch();
     this.#lock = tail.lock;
     const { file, offset } = tail;
@@ -311,7 +312,7 @@ export class Wal {
     this.#encodedOffset += batch.length;
     this.#sealed.push(batch);
     this.#filling = emptyBatch();
-    this.#encoder.useBuffer(this.#spareBuffer ?? new Uint8Array(BUFFER_SIZE));
+    this.#encoder.useBuffer(this.#spareBuffer ?? bufferPool.take(BUFFER_SIZE));
     this.#spareBuffer = undefined;
     return batch;
   }
@@ -363,7 +364,8 @@ export class Wal {
   }
 
   #reuse(buffer: Uint8Array): void {
-    if (buffer.length <= BUFFER_KEPT_SIZE) this.#spareBuffer ??= buffer;
+    if (buffer.length <= BUFFER_KEPT_SIZE && this.#spareBuffer === undefined) this.#spareBuffer = buffer;
+    else bufferPool.release(buffer);
   }
 
   #fail(error: Error): void {
