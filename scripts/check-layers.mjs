@@ -61,6 +61,8 @@ const host = [
   "platform/virtual/scheduler.ts",
   // Finds WebAssembly on globalThis.
   "base/crc32c-kernel.ts",
+  // Holds released buffers weakly; their contents are arbitrary, so no result depends on a collection.
+  "base/buffer-pool.ts",
 ];
 
 /** Layers that are also synchronous: no `async`, `await`, promises or microtasks. */
