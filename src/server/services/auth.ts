@@ -24,7 +24,7 @@ import { encodeWithList } from "../../wire/long-list.ts";
 import { encodeUserAdd, unknownOptionsOf } from "../../wire/user-add.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
 import type { ApplyResult, AuthOutcome, AuthResult } from "../contract/apply-result.ts";
-import type { ProposalCallback } from "../contract/member.ts";
+import type { PasswordCaller, ProposalCallback } from "../contract/member.ts";
 import type { MessageCodec, ServiceContext } from "./service-context.ts";
 import type { UnmeteredKind } from "./proposer.ts";
 import type { MethodRegistry } from "./token-gate.ts";
@@ -60,18 +60,22 @@ export class AuthService {
       unary(rpc.AuthUserAddRequest, rpc.AuthUserAddResponse, async (request, reply, call, received) => {
         const unknownOptions = decodeRequest(unknownOptionsOf, received);
         checkNameLength(request.name);
-        if (request.options?.noPassword !== true) await this.#hash(request);
+        if (request.options?.noPassword !== true) await this.#hash(request, { call, requestBytes: received.length });
         const bytes = encodeUserAdd(request, unknownOptions);
         reply({ header: await this.#change("authUserAdd", bytes, call) });
       }),
     );
     server.unary(
       path("UserChangePassword"),
-      unary(rpc.AuthUserChangePasswordRequest, rpc.AuthUserChangePasswordResponse, async (request, reply, call) => {
-        if (request.password !== "") await this.#hash(request);
-        const bytes = encodeWithNames(rpc.AuthUserChangePasswordRequest, request);
-        reply({ header: await this.#change("authUserChangePassword", bytes, call) });
-      }),
+      unary(
+        rpc.AuthUserChangePasswordRequest,
+        rpc.AuthUserChangePasswordResponse,
+        async (request, reply, call, raw) => {
+          if (request.password !== "") await this.#hash(request, { call, requestBytes: raw.length });
+          const bytes = encodeWithNames(rpc.AuthUserChangePasswordRequest, request);
+          reply({ header: await this.#change("authUserChangePassword", bytes, call) });
+        },
+      ),
     );
   }
 
@@ -223,7 +227,7 @@ export class AuthService {
     await promised((done) => member.readIndex(done));
     for (;;) {
       const checkedRevision = member.auth.revision;
-      await this.#checkPassword(name, password);
+      await this.#checkPassword(name, password, { call, requestBytes: name.length + password.length });
       const request = { name, password: "", simpleToken: member.auth.tokens.newPrefix() };
       const bytes = encodeWithNames(InternalAuthenticateRequest, request);
       const result = await this.#propose("authenticate", bytes, call, "authenticate");
@@ -231,7 +235,7 @@ export class AuthService {
     }
   }
 
-  async #checkPassword(name: string, password: string): Promise<void> {
+  async #checkPassword(name: string, password: string, caller: PasswordCaller): Promise<void> {
     const { auth, passwords, platform } = this.#context.member;
     let stored: string | undefined;
     let rejection = new EtcdError("authFailed");
@@ -241,7 +245,7 @@ export class AuthService {
       if (!(error instanceof EtcdError) || error.reason === "authNotEnabled") throw error;
       rejection = error;
     }
-    if (await passwords.matches(passwordText(password), stored, name)) return;
+    if (await passwords.matches(passwordText(password), stored, name, caller)) return;
     const log = platform.log.withCaller("server/services/auth.ts");
     // An unknown name may be a password that was typed into the wrong field.
     const user = stored !== undefined || rejection.reason === "noPasswordUser" ? name : "<unknown user>";
@@ -250,8 +254,8 @@ export class AuthService {
     throw rejection;
   }
 
-  async #hash(request: { password: string; hashedPassword: string }): Promise<void> {
-    const hash = await this.#context.member.passwords.hash(passwordText(request.password));
+  async #hash(request: { password: string; hashedPassword: string }, caller: PasswordCaller): Promise<void> {
+    const hash = await this.#context.member.passwords.hash(passwordText(request.password), caller);
     request.hashedPassword = Buffer.from(hash).toString("base64");
     request.password = "";
   }
