@@ -119,7 +119,7 @@ export class GrpcServer {
           ? limits
           : { ...limits, maxConcurrentStreams: options.maxConcurrentStreams },
       inputBudget: new InputBudget(options.clock),
-      pool: new BufferPool(limitBytes / 16),
+      pool: new BufferPool(limitBytes / 32),
       flushQueue: new FlushQueue(),
       sending: { budget: this.budget, lastRequestMs: -Infinity },
       deadlines: new DeadlineQueue(options.clock),

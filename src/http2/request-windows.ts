@@ -13,9 +13,9 @@ import type { Http2Stream } from "./stream.ts";
 const waitingWindowBytes = 1024;
 const sharedWindowBytesMin = 16 * 1024;
 
-/** The stream window with which one request on every connection takes at most a quarter of the budget. */
+/** The stream window with which one request on every connection takes at most an eighth of the budget. */
 export function sharedStreamWindow(budgetBytes: number, connections: number): number {
-  return Math.max(2 ** Math.floor(Math.log2(budgetBytes / 4 / Math.max(connections, 1))), sharedWindowBytesMin);
+  return Math.max(2 ** Math.floor(Math.log2(budgetBytes / 8 / Math.max(connections, 1))), sharedWindowBytesMin);
 }
 
 export class RequestWindows {

@@ -26,7 +26,7 @@ export class TlsBuffers {
 
   /** Call before the handshake. Bytes that were read earlier set the size of the input buffer. */
   async prepareInput(tcpSocket: Socket, timeoutMs: number): Promise<void> {
-    if (this.#inputs < 4 * largeBuffersMax) {
+    if (this.#inputs < 2 * largeBuffersMax) {
       this.#inputs++;
       tcpSocket.once("close", () => this.#inputs--);
     } else if (tcpSocket.readableLength === 0) {

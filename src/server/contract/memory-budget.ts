@@ -10,7 +10,7 @@ const shares = {
   /** Pages being read, read ahead, or read recently. */
   stagedBytes: { divisor: 64, min: 4, max: 16, unlimited: 16 },
   /** Released buffers that are kept for reuse. */
-  pooledBytes: { divisor: 16, min: 4, max: 64, unlimited: 24 },
+  pooledBytes: { divisor: 24, min: 4, max: 64, unlimited: 24 },
   /** Applied Raft entries kept for lagging followers. */
   raftLogBytes: { divisor: 8, min: 4, max: 128, unlimited: 64 },
   /** The same while a follower receives a snapshot, after which it needs them. */
