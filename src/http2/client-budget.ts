@@ -94,7 +94,8 @@ export class ClientBudget {
       limitBytes,
       usedBytes: () => this.#countedBytes,
       charge: (holder, bytes) => {
-        this.#accountOf(holder).reservedBytes = bytes;
+        // An estimate must not get its holder evicted. What it really holds is charged in full.
+        this.#accountOf(holder).reservedBytes = Math.min(bytes, Math.floor(limitBytes * backpressureShare));
         this.update(holder);
       },
     });
