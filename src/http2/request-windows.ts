@@ -6,8 +6,20 @@
  * Data may be in flight when a window is reduced, so only the full window is enforced.
  */
 import type { ControlFrames } from "./control-frames.ts";
-import type { StreamTable } from "./stream-table.ts";
-import type { Http2Stream } from "./stream.ts";
+
+/** The receiving state of a stream; see `Http2Stream`. */
+interface ReceivingStream {
+  readonly id: number;
+  readonly closed: boolean;
+  readonly receivedEnd: boolean;
+  readonly receivedBytes: number;
+  extraWindow: number;
+  isWithheld: boolean;
+}
+
+interface OpenStreams {
+  all(): readonly ReceivingStream[];
+}
 
 /** grpcio and grpc-js start the next request when one is blocked, so thousands may each send this much. */
 const waitingWindowBytes = 1024;
@@ -22,12 +34,12 @@ export class RequestWindows {
   /** SETTINGS frames that the client has not acknowledged. */
   unacknowledged = 1;
   readonly #control: ControlFrames;
-  readonly #streams: StreamTable;
+  readonly #streams: OpenStreams;
   readonly #fullBytes: number;
   #bytes: number;
   #waitingCount = 0;
 
-  constructor(control: ControlFrames, streams: StreamTable, fullBytes: number) {
+  constructor(control: ControlFrames, streams: OpenStreams, fullBytes: number) {
     this.#control = control;
     this.#streams = streams;
     this.#fullBytes = this.#bytes = fullBytes;
@@ -39,20 +51,20 @@ export class RequestWindows {
   }
 
   /** The stream gets no window updates until {@link resume}. */
-  withhold(stream: Http2Stream): void {
+  withhold(stream: ReceivingStream): void {
     if (stream.isWithheld || stream.closed) return;
     stream.isWithheld = true;
     this.#waitingCount++;
     this.#announce(Math.min(waitingWindowBytes, this.#fullBytes));
   }
 
-  resume(stream: Http2Stream): void {
+  resume(stream: ReceivingStream): void {
     if (stream.isWithheld) this.#waitingCount--;
     stream.isWithheld = false;
   }
 
   /** Gives a stream its own window once it has used half of the reduced one. */
-  extend(stream: Http2Stream): void {
+  extend(stream: ReceivingStream): void {
     if (this.#bytes === this.#fullBytes || 2 * stream.receivedBytes < this.#bytes) return;
     if (stream.extraWindow > 0 || stream.isWithheld || stream.receivedEnd) return;
     stream.extraWindow = this.#fullBytes;

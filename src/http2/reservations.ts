@@ -23,7 +23,7 @@ const connectionFactor = 4;
 /** Of responses that are within a stream's reserve, every connection may hold this much at any level. */
 const connectionReserveBytes = 64 * 1024;
 /** A grant leaves the window after this many checks. A lost proposal or a slow client must not keep the others out. */
-const windowChecks = { waitingForClient: 3, waitingForServer: 10 };
+const windowChecks = { waitingForClient: 2, waitingForServer: 10 };
 const recentChecks = 10;
 const grantUnits = 16;
 
@@ -97,13 +97,13 @@ export class Reservations {
     return this.#queues.some((queue) => this.#hasMoved(queue));
   }
 
-  /** What connections without a grant wait for, in the queues that have not moved recently. */
+  /** What connections that accept data and have no grant wait for, in the queues that have not moved recently. */
   starvedBytes(): number {
     let bytes = 0;
     for (const queue of this.#queues.filter((each) => !this.#hasMoved(each))) {
       for (const { waiters, weight } of queue.waiting) {
         const [first] = waiters;
-        if (weight === 0) bytes += first.bytes;
+        if (weight === 0 && first.holder.waitsForConnection !== true) bytes += first.bytes;
       }
     }
     return bytes;

@@ -3,8 +3,5 @@
 /** Reserves `bytes` in total for one response. @returns false if they are not available yet. */
 export type ReserveMemory = (bytes: number) => boolean;
 
-/**
- * Thrown by a read whose reservation must wait. There is one instance, because a stack trace would cost more than the read,
- * and this one's would keep the loader's source text in memory.
- */
-export const readPostponed: Error = Object.assign(new Error("the read waits for memory"), { stack: "" });
+/** Thrown by a read whose reservation must wait. One instance, because a stack trace would cost more than the read. */
+export const readPostponed: Error = new Error("the read waits for memory");

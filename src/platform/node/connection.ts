@@ -30,8 +30,6 @@ const DETACHABLE_BYTES = 24;
 /** Captured at load time, because a test with fake timers may replace it later. */
 const nextTick = process.nextTick.bind(process);
 
-const isNode = !("bun" in process.versions || "deno" in process.versions);
-
 /** Shared by all connections. Each chunk is consumed before the next read. */
 const readBuffer = new Uint8Array(64 << 10);
 
@@ -175,6 +173,7 @@ export class NodeConnection implements Connection {
     const socket = this.#socket as net.Socket & { _handle?: StreamHandle | null };
     if (!this.#isStreamMode || this.#handlers === undefined || socket.readableLength > 0 || socket.isPaused()) return;
     this.#isStreamMode = false;
+    const isNode = !("bun" in process.versions || "deno" in process.versions);
     const [buffer, callback] = ["kBuffer", "kBufferCb"].map((name) =>
       Object.getOwnPropertySymbols(socket).find(({ description }) => description === name),
     );
