@@ -137,7 +137,8 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   mayAllocate(length: number): boolean {
-    return !this.#requested && this.#reserveRequest(length);
+    // Under a reduced window, thousands of small requests may be incomplete at once, and have no reservation.
+    return !this.#requested && !isReserved(length) && this.#reserveRequest(length);
   }
 
   #reserveRequest(length: number): boolean {

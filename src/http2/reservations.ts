@@ -32,6 +32,8 @@ interface Client {
   weight: number;
   /** The sum over its requests. */
   progressBytes: number;
+  /** It has stopped reading, and gets no grant until it accepts data again. */
+  isFrozen: boolean;
   readonly waiters: Set<Reservation>;
 }
 
@@ -41,6 +43,8 @@ class Queue {
   readonly clients = new WeakMap<object, Client>();
   grants = 0;
   windowWeight = 0;
+  /** Of the grants that slow clients have kept beyond the window, since one last ended within it. The window grows with it. */
+  slowWeight = 0;
   /** The check during which a waiter last got its grant. */
   movedAt = -Infinity;
   readonly direction: Direction;
@@ -117,9 +121,10 @@ export class Reservations {
   reserve(holder: Holder, direction: Direction, bytes: number, granted: () => void): boolean {
     const sizeClass = isReserved(bytes) ? 0 : bytes <= smallBytesMax ? 1 : 2;
     const earlier = this.#byHolder.get(holder);
-    if (earlier?.queue.direction === direction && earlier.queue.sizeClass >= sizeClass) {
+    if (earlier !== undefined && covers(earlier, direction, sizeClass, bytes)) {
+      const isResized = bytes !== earlier.bytes;
       earlier.bytes = bytes;
-      if (earlier.granted === undefined) this.#charge(earlier, earlier.windowWeight > 0);
+      if (earlier.granted === undefined && isResized) this.#charge(earlier, earlier.windowWeight > 0);
       return earlier.granted === undefined;
     }
     this.release(holder);
@@ -136,6 +141,7 @@ export class Reservations {
     client.waiters.add(reservation);
     queue.waiting.add(client);
     this.waitingCount++;
+    if (earlier !== undefined) this.#memory.charge(holder, 0);
     return false;
   }
 
@@ -144,7 +150,9 @@ export class Reservations {
     if (reservation === undefined) return;
     this.#byHolder.delete(holder);
     if (reservation.granted !== undefined) return this.#stopWaiting(reservation);
-    reservation.queue.grants--;
+    const { queue } = reservation;
+    queue.grants--;
+    if (reservation.windowWeight > 0) queue.slowWeight = 0;
     weigh(reservation, 0, 0);
     this.wake();
   }
@@ -159,6 +167,7 @@ export class Reservations {
   /** Call at each periodic check, before {@link sample}. */
   beginCheck(): void {
     this.#checks++;
+    for (const queue of this.#queues) if (queue.waiting.size === 0) queue.slowWeight = 0;
   }
 
   /**
@@ -173,8 +182,12 @@ export class Reservations {
     const waitsForServer = progressBytes === Infinity;
     const isOld = this.#checks - grantedAt >= windowChecks[waitsForServer ? "waitingForServer" : "waitingForClient"];
     const isRequest = queue.direction === "request";
-    // Neither an unread stream nor a lost proposal delays the other streams of its connection.
-    const isDetached = (isStalled && holder.waitsForConnection !== true) || (isRequest && waitsForServer && isOld);
+    // A stream that is read slowly, an abandoned request or a lost proposal does not delay the others of its connection.
+    const isLong = this.#checks - grantedAt >= recentChecks;
+    const isBlocked = holder.waitsForConnection === true;
+    const isDetached = isRequest ? isStalled || (isLong && waitsForServer) : isLong && !isBlocked && !waitsForServer;
+    if (!isRequest) client.isFrozen = isStalled && isBlocked;
+    if (isOld && !waitsForServer) queue.slowWeight += windowWeight;
     weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : clientWeight);
     if (!isRequest || waitsForServer) return progressBytes;
     reservation.progressSeen = client.progressBytes += progressBytes;
@@ -192,10 +205,11 @@ export class Reservations {
     return this.#checks - movedAt < recentChecks;
   }
 
-  #hasRoom({ grants, sizeClass, windowWeight }: Queue, clientWeight: number): boolean {
+  #hasRoom({ grants, sizeClass, windowWeight, slowWeight }: Queue, clientWeight: number): boolean {
     if (grants === 0 || (sizeClass === 0 && clientWeight < connectionReserveBytes)) return true;
     const levelBytes = this.#memory.limitBytes * (sizeClass === 2 ? largeLevel : smallLevel);
-    return windowWeight < this.#windowBytes && this.#memory.usedBytes() + connectionFactor * clientWeight < levelBytes;
+    const fitsWindow = windowWeight < this.#windowBytes + 2 * slowWeight;
+    return fitsWindow && this.#memory.usedBytes() + connectionFactor * clientWeight < levelBytes;
   }
 
   #grant(reservation: Reservation): void {
@@ -236,11 +250,13 @@ export class Reservations {
 
   #grantNext(queue: Queue): boolean {
     if (!this.#hasRoom(queue, 0)) return false;
-    // Only connections with grants are skipped, and the budget bounds their number.
+    // Only connections with grants or full sockets are skipped, and the budget bounds their number.
     for (const client of queue.waiting) {
       if (!this.#hasRoom(queue, client.weight)) continue;
       const [reservation] = client.waiters;
       const { granted, holder } = reservation;
+      client.isFrozen &&= holder.waitsForConnection === true;
+      if (client.isFrozen) continue;
       this.#stopWaiting(reservation);
       if (queue.waiting.delete(client)) queue.waiting.add(client);
       queue.movedAt = this.#checks;
@@ -252,9 +268,15 @@ export class Reservations {
   }
 }
 
+/** Whether a reservation can be resized in its queue. The response of a write takes the place of a request of similar size. */
+function covers(earlier: Reservation, direction: Direction, sizeClass: number, bytes: number): boolean {
+  return earlier.queue.direction === direction ? earlier.queue.sizeClass >= sizeClass : bytes <= 2 * earlier.bytes;
+}
+
 function clientOf({ clients }: Queue, connection: object): Client {
   let client = clients.get(connection);
-  if (client === undefined) clients.set(connection, (client = { weight: 0, progressBytes: 0, waiters: new Set() }));
+  if (client === undefined)
+    clients.set(connection, (client = { weight: 0, progressBytes: 0, isFrozen: false, waiters: new Set() }));
   return client;
 }
 

@@ -465,7 +465,9 @@ test("incomplete requests are bounded: their streams are evicted, not their conn
   const peer = new RawPeer({ maxHeldBytes: 200_000 });
   const prefix = [0, ...uint32(16_000)];
   const replies = await peer.open(
-    ...many(50, (n) => Buffer.concat([peer.headers(2 * n + 1), frame(data, 0, 2 * n + 1, [...prefix, 1, 2, 3])])),
+    ...many(50, (n) =>
+      Buffer.concat([peer.headers(2 * n + 1), frame(data, 0, 2 * n + 1, [...prefix, ...new Uint8Array(15_000)])]),
+    ),
   );
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(300_000);
   await peer.clock.advanceAsync(1100);

@@ -53,7 +53,7 @@ export function* executeRange(view: ReadView, request: RangeRequest, revision: n
   const count = yield* view.core.ranges.scan(request, revision);
   if (request.countOnly || count === 0) return { kvs: noPairs, more: false, count };
   const limit = request.limit > 0 ? Math.min(request.limit, count) : count;
-  view.beforeSelecting(needsSort(request) ? count : limit);
+  view.beforeSelecting(needsSort(request) ? count : limit, limit);
   const { pairs, more } = needsSort(request)
     ? yield* selectSorted(view, request, revision, limit, count)
     : yield* select(view, request, revision, limit);

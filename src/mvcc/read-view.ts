@@ -90,9 +90,10 @@ export class ReadView implements RowPin {
     }
   }
 
-  /** Call before selecting keys. Their size is not known yet, so it assumes the largest response that is not deferred. */
-  beforeSelecting(keys: number): void {
-    if (keys > unreservedKeysMax) this.#requireMemory(keys * deferredPairBytes + this.core.meter.bytesPerStep);
+  /** Call before selecting keys. The size of many pairs is assumed to be that of the largest response that is not deferred. */
+  beforeSelecting(keys: number, pairs: number): void {
+    if (keys <= unreservedKeysMax) return;
+    this.#requireMemory(keys * deferredPairBytes + (pairs > unreservedKeysMax ? this.core.meter.bytesPerStep : 0));
   }
 
   /**

@@ -38,6 +38,10 @@ const bursts: Record<string, (client: GrpcClient) => Promise<boolean>> = {
     });
     return isValue(responses[0].responseRange?.kvs[0]) && responses[1].responseRange?.kvs.length === 300;
   },
+  "transactions of many gets": async (client) => {
+    const success = Array.from({ length: 10 }, () => ({ requestRange: { ...list, limit: 30n } }));
+    return (await call(client, methods.txn, { success })).responses[9].responseRange?.kvs.length === 30;
+  },
   "small writes with large responses": async (client) => {
     const success = [{ requestRange: { key } }, { requestPut: { key: Buffer.from("other") } }];
     return isValue((await call(client, methods.txn, { success })).responses[0].responseRange?.kvs[0]);
@@ -60,6 +64,7 @@ test.each(Object.keys(bursts).flatMap((kind) => [1, count].map((connections) => 
     for (let n = 0; n < 100; n++) await running.run(renewals.next());
     await running.run(call(last, methods.range, { key: Buffer.alloc(5000), serializable: true }));
     expect(budget.waitingCount).toBeGreaterThan(0);
+    expect(budget.bytes).toBeLessThan(clientBytes * 0.75);
     expect(new Set(await running.run(Promise.all(calls)))).toEqual(new Set([true]));
     await sleep(running, 300);
     expect([budget.evictions.memory, budget.bytes, running.member.backend.openReaders]).toEqual([0, 0, 0]);
@@ -89,7 +94,7 @@ test.each<[string, (client: StalledClient) => void]>([
   const startedMs = clock.monotonic();
   const { client } = running.connect();
   expect(await running.run(Promise.all([bursts["gets"](client), bursts["puts"](client)]))).toEqual([true, true]);
-  expect(clock.monotonic() - startedMs).toBeLessThan(6000);
+  expect(clock.monotonic() - startedMs).toBeLessThan(4500);
   expect(running.server.budget.evictions.memory).toBeGreaterThan(0);
 });
 
@@ -106,4 +111,34 @@ test("a cancelled call releases its place in the queue and the view of its respo
   client.far.destroy();
   await sleep(running, 300);
   expect([budget.waitingCount, budget.bytes, running.member.backend.openReaders]).toEqual([0, 0, 0]);
+});
+
+test("paused readers that fit in the budget delay another client by less than a second", async () => {
+  const running = await start();
+  for (let n = 0; n < 22; n++) new StalledClient(running, 100).open(methods.range, { key });
+  const healthy = new StalledClient(running, MiB);
+  healthy.open(methods.range, { key });
+  await sleep(running, 700);
+  expect([healthy.status(1), running.server.budget.evictions.memory]).toEqual([Code.OK, 0]);
+});
+
+test("streams that their application reads slowly do not block the lists of their connection", async () => {
+  const running = await start();
+  const client = new StalledClient(running, 100);
+  const streams = Array.from({ length: 30 }, () => client.open(methods.rangeStream, list));
+  running.platform.clock.setTicker(() => streams.forEach((id) => client.grant(id, 6000)), 250);
+  await sleep(running, 3000);
+  const id = client.open(methods.range, list);
+  client.grant(id, MiB);
+  await sleep(running, 300);
+  expect([client.status(id), client.status(streams[0])]).toEqual([Code.OK, undefined]);
+});
+
+test("incomplete small requests are charged for what has arrived", async () => {
+  const running = await start();
+  const client = new StalledClient(running);
+  for (let n = 0; n < 1000; n++) client.open(methods.put, { key, value: Buffer.alloc(10_000) }, 0.1);
+  await sleep(running, 200);
+  expect(running.server.budget.evictions.memory).toBe(0);
+  expect(running.server.budget.bytes).toBeLessThan(2 * MiB);
 });
