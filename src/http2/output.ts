@@ -98,7 +98,11 @@ export class Output {
 
   /** Bytes that the kernel has not accepted yet. */
   get waitingBytes(): number {
-    return this.#fullBytes + this.position - this.#start + this.#connection.waitingBytes;
+    return this.unflushedBytes + this.#connection.waitingBytes;
+  }
+
+  get unflushedBytes(): number {
+    return this.#fullBytes + this.position - this.#start;
   }
 
   /** Reserves `size` contiguous bytes (at most {@link outputBufferSize}) at `bytes[position]` and schedules a flush. */

@@ -21,6 +21,8 @@ const iterationBytes = 128 * 1024;
 const recentRequestMs = 10;
 /** A long response is produced while it is sent, which may take more time than its bytes suggest. */
 const runMsMax = 2;
+/** Output is charged only once it is flushed, and one callback may complete many responses. */
+const unflushedBytesMax = 256 * 1024;
 /** Above this part of the client budget, responses do not wait for turns: more of them could cause evictions. */
 const waitingShareMax = 1 / 4;
 const backlogBytesMax = 16 * 1024 * 1024;
@@ -47,8 +49,8 @@ export class SendScheduler {
   #ready: Http2Stream[] = [];
   #head = 0;
   #scheduled = false;
-  /** A run has used up the time allowed in this iteration. */
-  #isOutOfTime = false;
+  /** A run has used up the time or the output allowed in this iteration. */
+  #isExhausted = false;
   #running = false;
   #isWaitingForSlice = false;
   #slice: Job | undefined;
@@ -150,7 +152,8 @@ export class SendScheduler {
         this.#ready.splice(0, this.#head);
         this.#head = 0;
       }
-      this.#isOutOfTime = this.#clock.monotonic() - startMs >= runMsMax;
+      this.#isExhausted =
+        this.#clock.monotonic() - startMs >= runMsMax || session.output.unflushedBytes > unflushedBytesMax;
     }
     if (this.#head > 0 && this.#head === this.#ready.length) {
       this.#ready.length = 0;
@@ -158,12 +161,12 @@ export class SendScheduler {
     }
     this.#sentBytes += allowance - budget;
     this.#slicer.chargeShare(this.#commonShare, (allowance - budget) / bytesMax);
-    if (this.#sentBytes > 0 || this.#isOutOfTime) this.#runNextIteration();
+    if (this.#sentBytes > 0 || this.#isExhausted) this.#runNextIteration();
     this.#running = false;
   }
 
   get #maySend(): boolean {
-    return !this.#isOutOfTime && !this.#session.output.blocked;
+    return !this.#isExhausted && !this.#session.output.blocked;
   }
 
   #runNextIteration(): void {
@@ -172,7 +175,7 @@ export class SendScheduler {
     this.#clock.nextIteration(() => {
       this.#scheduled = false;
       this.#sentBytes = 0;
-      this.#isOutOfTime = false;
+      this.#isExhausted = false;
       if (this.#ready.length > this.#head && !this.#isWaitingForSlice) this.#requestSlice();
     });
   }
