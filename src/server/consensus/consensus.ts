@@ -90,6 +90,10 @@ export class Consensus {
     });
     this.#heldProposals = new HeldProposals({
       memoryBytesMax: config.memory.proposalBytes,
+      timeoutMs,
+      now: () => clock.monotonic(),
+      onFull: (id) =>
+        log.warn("dropped forwarded proposals that exceed the memory budget", { "remote-peer-id": id.toString(16) }),
       laggingMatch: (id) => this.node.laggingMatch(id),
     });
     this.ids = RequestIds.fromRandom(memberId, random);
@@ -285,6 +289,7 @@ export class Consensus {
   /** Recovers from lost messages. No request on a healthy cluster may depend on this. */
   tick(nowMs: number): void {
     this.reads.tick(nowMs);
+    if (this.#heldProposals.isReady) this.#scheduler.schedule();
     // A broken connection loses forwarded proposals without an election.
     if (!this.node.isLeader && this.isCaughtUp)
       this.proposals.releaseIfStalled(nowMs - this.#parts.config.electionTimeoutMs);

@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { createMessage, EntryType, type Message, MessageType } from "../../wire/raft/types.ts";
 import { HeldProposals } from "./held-proposals.ts";
 
@@ -9,7 +9,10 @@ function proposal(bytes: number, from = 2n): Message {
 
 function create(memoryBytesMax: number) {
   const matches = new Map<bigint, number>();
-  return { held: new HeldProposals({ memoryBytesMax, laggingMatch: (id) => matches.get(id) }), matches };
+  const time = { nowMs: 0 };
+  const onFull = vi.fn<(id: bigint) => void>();
+  const parts = { memoryBytesMax, timeoutMs: 7000, now: () => time.nowMs, onFull };
+  return { held: new HeldProposals({ ...parts, laggingMatch: (id) => matches.get(id) }), matches, time, onFull };
 }
 
 test("peers alternate, and each keeps its order", () => {
@@ -23,10 +26,12 @@ test.each([
   [0, 8192],
   [1 << 20, 4],
 ])("proposals of %i bytes are limited by their memory", (bytes, count) => {
-  const { held } = create(4 << 20);
+  const { held, onFull } = create(4 << 20);
   let accepted = 0;
   while (held.hold(proposal(bytes))) accepted += 1;
   expect(accepted).toBe(count);
+  held.hold(proposal(bytes));
+  expect(onFull.mock.calls).toEqual([[2n]]);
   held.take(1);
   expect(held.hold(proposal(bytes))).toBe(true);
 });
@@ -40,4 +45,16 @@ test("a lagging follower's proposals follow its acknowledgements, and delay no o
   expect([held.take(Infinity).length, held.take(Infinity).length]).toEqual([1, 0]);
   matches.clear();
   expect([...held.take(Infinity), ...held.take(Infinity)].length).toBe(3);
+});
+
+test("a hung follower's proposals are released before they time out, and never afterwards", () => {
+  const { held, matches, time } = create(1 << 20);
+  matches.set(2n, 10);
+  held.hold(proposal(1));
+  time.nowMs = 3500;
+  expect(held.take(Infinity)).toEqual([proposal(1)]);
+  held.hold(proposal(2));
+  time.nowMs += 7000;
+  matches.clear();
+  expect([held.take(Infinity), held.mustHold(2n)]).toEqual([[], false]);
 });

@@ -8,7 +8,8 @@
  * the backlog follow the proposals on it. Each peer has a queue, so that its burst does not delay the others.
  *
  * The proposals of a lagging follower are released at the pace of its acknowledgements. Its clients wait for it to apply them in
- * any case, and would get no response if its own burst made it need a snapshot.
+ * any case, and would get no response if its own burst made it need a snapshot. That ends after half the request timeout, and a proposal
+ * is dropped after all of it: applied later, it could overwrite what its client has written since.
  */
 import { assert } from "../../base/assert.ts";
 import { payloadSize } from "../../raft/entries.ts";
@@ -23,13 +24,18 @@ const pacedBytes = 512 << 10;
 
 export interface HeldProposalsParts {
   readonly memoryBytesMax: number;
+  readonly timeoutMs: number;
+  /** Monotonic time. */
+  readonly now: () => number;
+  /** Called for the first proposal that does not fit, and again once the buffer has been empty. */
+  readonly onFull: (peerId: bigint) => void;
   /** @see RawNode.laggingMatch */
   readonly laggingMatch: (peerId: bigint) => number | undefined;
 }
 
 interface Queue {
   /** Never empty. */
-  readonly messages: Message[];
+  readonly messages: { readonly message: Message; readonly heldMs: number }[];
   /** The peer's `laggingMatch` at the last release, or when the queue was created. */
   match: number | undefined;
 }
@@ -39,6 +45,7 @@ export class HeldProposals {
   readonly #queues = new Map<bigint, Queue>();
   readonly #parts: HeldProposalsParts;
   #bytes = 0;
+  #hasDropped = false;
 
   constructor(parts: HeldProposalsParts) {
     this.#parts = parts;
@@ -56,11 +63,16 @@ export class HeldProposals {
 
   /** Takes ownership of the message. @returns false if the buffer is full and the proposal is dropped. */
   hold(message: Message): boolean {
-    const { memoryBytesMax, laggingMatch } = this.#parts;
-    if (this.#bytes >= memoryBytesMax) return false;
+    const { memoryBytesMax, laggingMatch, now, onFull } = this.#parts;
+    this.#hasDropped &&= this.#bytes > 0;
+    if (this.#bytes >= memoryBytesMax) {
+      if (!this.#hasDropped) onFull(message.from);
+      this.#hasDropped = true;
+      return false;
+    }
     const queue = this.#queues.get(message.from) ?? { messages: [], match: laggingMatch(message.from) };
     this.#queues.set(message.from, queue);
-    queue.messages.push(message);
+    queue.messages.push({ message, heldMs: now() });
     this.#bytes += memoryOf(message);
     return true;
   }
@@ -73,18 +85,21 @@ export class HeldProposals {
     queue.match = this.#parts.laggingMatch(peerId);
     const takenBytesMax = Math.min(bytesMax, queue.match === undefined ? turnBytes : pacedBytes);
     let [count, bytes] = [0, 0];
-    while (count < queue.messages.length && bytes < takenBytesMax) bytes += memoryOf(queue.messages[count++]);
+    while (count < queue.messages.length && bytes < takenBytesMax) bytes += memoryOf(queue.messages[count++].message);
     const messages = queue.messages.splice(0, count);
     this.#bytes -= bytes;
     this.#queues.delete(peerId);
     if (queue.messages.length > 0) this.#queues.set(peerId, queue);
     assert(this.#queues.size > 0 || this.#bytes === 0, "without held proposals, their account holds zero bytes");
-    return messages;
+    const expiredMs = this.#parts.now() - this.#parts.timeoutMs;
+    return messages.filter(({ heldMs }) => heldMs > expiredMs).map(({ message }) => message);
   }
 
   #nextReady(): [bigint, Queue] | undefined {
+    const { laggingMatch, now, timeoutMs } = this.#parts;
     return [...this.#queues].find(
-      ([peerId, { match }]) => match === undefined || match !== this.#parts.laggingMatch(peerId),
+      ([peerId, { match, messages }]) =>
+        match === undefined || match !== laggingMatch(peerId) || now() - messages[0].heldMs >= timeoutMs / 2,
     );
   }
 }
