@@ -29,6 +29,8 @@ export interface Holder {
   readonly progressDelayMs?: number;
   /** Its connection accepts no data, for any stream. */
   readonly waitsForConnection?: boolean;
+  /** The total that its connection has accepted. */
+  readonly connectionTakenBytes?: number;
   /** Releases its memory and ends with an error that clients retry. */
   terminate(): void;
 }

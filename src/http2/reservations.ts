@@ -32,8 +32,8 @@ interface Client {
   weight: number;
   /** The sum over its requests. */
   progressBytes: number;
-  /** It has stopped reading, and gets no grant until it accepts data again. */
-  isFrozen: boolean;
+  /** What it had read when it stalled, or -1. It gets no grant until it reads more. */
+  frozenAtBytes: number;
   readonly waiters: Set<Reservation>;
 }
 
@@ -61,6 +61,7 @@ interface Reservation {
   readonly holder: Holder;
   readonly queue: Queue;
   readonly client: Client;
+  readonly firstBytes: number;
   bytes: number;
   /** Undefined once it is granted. */
   granted: (() => void) | undefined;
@@ -131,7 +132,7 @@ export class Reservations {
     const queue = (direction === "request" ? this.#requests : this.#responses)[sizeClass];
     const client = clientOf(queue, holder.session ?? holder);
     const counts = { windowWeight: 0, clientWeight: 0, grantedAt: 0, progressSeen: 0 };
-    const reservation: Reservation = { holder, queue, client, bytes, granted, ...counts };
+    const reservation: Reservation = { holder, queue, client, firstBytes: bytes, bytes, granted, ...counts };
     this.#byHolder.set(holder, reservation);
     const wouldOvertake = client.waiters.size > 0 || (this.#isWaking && queue.waiting.size > 0);
     if (!wouldOvertake && this.#hasRoom(queue, client.weight)) {
@@ -182,13 +183,16 @@ export class Reservations {
     const waitsForServer = progressBytes === Infinity;
     const isOld = this.#checks - grantedAt >= windowChecks[waitsForServer ? "waitingForServer" : "waitingForClient"];
     const isRequest = queue.direction === "request";
-    // A stream that is read slowly, an abandoned request or a lost proposal does not delay the others of its connection.
-    const isLong = this.#checks - grantedAt >= recentChecks;
     const isBlocked = holder.waitsForConnection === true;
-    const isDetached = isRequest ? isStalled || (isLong && waitsForServer) : isLong && !isBlocked && !waitsForServer;
-    if (!isRequest) client.isFrozen = isStalled && isBlocked;
+    // Neither an abandoned stream nor a lost proposal delays the others of its connection. A stream that is read slowly counts less.
+    const isDetached = isRequest ? isStalled || (isOld && waitsForServer) : isStalled && !isBlocked;
+    const isSlow = !isRequest && isOld && !isBlocked && !waitsForServer;
+    const weight = isSlow
+      ? Math.ceil(this.#weightOf(holder.heldBytes + holder.queuedBytes) / connectionFactor)
+      : clientWeight;
+    if (!isRequest && isStalled && isBlocked) client.frozenAtBytes = holder.connectionTakenBytes ?? -1;
     if (isOld && !waitsForServer) queue.slowWeight += windowWeight;
-    weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : clientWeight);
+    weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : weight);
     if (!isRequest || waitsForServer) return progressBytes;
     reservation.progressSeen = client.progressBytes += progressBytes;
     return client.progressBytes - progressSeen;
@@ -221,11 +225,15 @@ export class Reservations {
   }
 
   #charge(reservation: Reservation, isInWindow: boolean): void {
-    // One very large message fills neither the window nor its connection's part.
-    const weight = Math.min(reservation.bytes, Math.ceil(this.#windowBytes / 4));
+    const weight = this.#weightOf(reservation.bytes);
     if (weight < reservation.clientWeight) this.wake();
     weigh(reservation, isInWindow ? weight : 0, weight);
     this.#memory.charge(reservation.holder, reservation.bytes);
+  }
+
+  /** One very large message fills neither the window nor its connection's part. */
+  #weightOf(bytes: number): number {
+    return Math.min(bytes, Math.ceil(this.#windowBytes / 4));
   }
 
   #stopWaiting(reservation: Reservation): void {
@@ -255,8 +263,7 @@ export class Reservations {
       if (!this.#hasRoom(queue, client.weight)) continue;
       const [reservation] = client.waiters;
       const { granted, holder } = reservation;
-      client.isFrozen &&= holder.waitsForConnection === true;
-      if (client.isFrozen) continue;
+      if (holder.waitsForConnection === true && holder.connectionTakenBytes === client.frozenAtBytes) continue;
       this.#stopWaiting(reservation);
       if (queue.waiting.delete(client)) queue.waiting.add(client);
       queue.movedAt = this.#checks;
@@ -270,13 +277,13 @@ export class Reservations {
 
 /** Whether a reservation can be resized in its queue. The response of a write takes the place of a request of similar size. */
 function covers(earlier: Reservation, direction: Direction, sizeClass: number, bytes: number): boolean {
-  return earlier.queue.direction === direction ? earlier.queue.sizeClass >= sizeClass : bytes <= 2 * earlier.bytes;
+  return earlier.queue.direction === direction ? earlier.queue.sizeClass >= sizeClass : bytes <= 2 * earlier.firstBytes;
 }
 
 function clientOf({ clients }: Queue, connection: object): Client {
   let client = clients.get(connection);
   if (client === undefined)
-    clients.set(connection, (client = { weight: 0, progressBytes: 0, isFrozen: false, waiters: new Set() }));
+    clients.set(connection, (client = { weight: 0, progressBytes: 0, frozenAtBytes: -1, waiters: new Set() }));
   return client;
 }
 

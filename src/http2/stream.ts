@@ -89,6 +89,10 @@ export abstract class Http2Stream implements Holder {
     return this.waitsForConnection ? connectionBytes : Infinity;
   }
 
+  get connectionTakenBytes(): number {
+    return this.session.output.takenBytes;
+  }
+
   get waitsForConnection(): boolean {
     return this.session.output.blocked || this.session.sendWindow < usefulWindowBytes;
   }

@@ -237,7 +237,10 @@ export class Consensus {
     if (this.#scheduler.isStopped) return false;
     const mustWait =
       message.type === MessageType.Prop && (!this.#acceptsProposals || this.#heldProposals.mustHold(message.from));
-    if (mustWait) return this.#heldProposals.hold(message);
+    if (mustWait) {
+      this.#scheduler.schedule();
+      return this.#heldProposals.hold(message);
+    }
     if (message.type === MessageType.App && message.term === this.node.term && this.backlog.rejectsAppends) {
       this.#heldAppend = message;
       return false;

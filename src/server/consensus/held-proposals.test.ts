@@ -37,11 +37,12 @@ test.each([
 });
 
 test("a lagging follower's proposals follow its acknowledgements, and delay no other peer", () => {
-  const { held, matches } = create(256 << 20);
+  const { held, matches, time } = create(256 << 20);
   matches.set(2n, 10);
   for (let count = 0; count < 4; count++) held.hold(proposal(1 << 20));
   expect([held.isReady, held.mustHold(2n), held.mustHold(3n)]).toEqual([false, true, false]);
   matches.set(2n, 11);
+  time.nowMs = 5000;
   expect([held.take(Infinity).length, held.take(Infinity).length]).toEqual([1, 0]);
   matches.clear();
   expect([...held.take(Infinity), ...held.take(Infinity)].length).toBe(3);

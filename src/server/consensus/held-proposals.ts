@@ -8,8 +8,8 @@
  * the backlog follow the proposals on it. Each peer has a queue, so that its burst does not delay the others.
  *
  * The proposals of a lagging follower are released at the pace of its acknowledgements. Its clients wait for it to apply them in
- * any case, and would get no response if its own burst made it need a snapshot. That ends after half the request timeout, and a proposal
- * is dropped after all of it: applied later, it could overwrite what its client has written since.
+ * any case, and would get no response if its own burst made it need a snapshot. That ends when it has acknowledged nothing for half the
+ * request timeout. A proposal that was held for all of it is dropped, because it could overwrite what its client has written since.
  */
 import { assert } from "../../base/assert.ts";
 import { payloadSize } from "../../raft/entries.ts";
@@ -38,6 +38,8 @@ interface Queue {
   readonly messages: { readonly message: Message; readonly heldMs: number }[];
   /** The peer's `laggingMatch` at the last release, or when the queue was created. */
   match: number | undefined;
+  /** When `match` last changed. */
+  matchMs: number;
 }
 
 export class HeldProposals {
@@ -70,7 +72,7 @@ export class HeldProposals {
       this.#hasDropped = true;
       return false;
     }
-    const queue = this.#queues.get(message.from) ?? { messages: [], match: laggingMatch(message.from) };
+    const queue = this.#queues.get(message.from) ?? { messages: [], match: laggingMatch(message.from), matchMs: now() };
     this.#queues.set(message.from, queue);
     queue.messages.push({ message, heldMs: now() });
     this.#bytes += memoryOf(message);
@@ -82,7 +84,9 @@ export class HeldProposals {
     const next = this.#nextReady();
     if (next === undefined) return [];
     const [peerId, queue] = next;
-    queue.match = this.#parts.laggingMatch(peerId);
+    const match = this.#parts.laggingMatch(peerId);
+    if (match !== queue.match) queue.matchMs = this.#parts.now();
+    queue.match = match;
     const takenBytesMax = Math.min(bytesMax, queue.match === undefined ? turnBytes : pacedBytes);
     let [count, bytes] = [0, 0];
     while (count < queue.messages.length && bytes < takenBytesMax) bytes += memoryOf(queue.messages[count++].message);
@@ -98,8 +102,8 @@ export class HeldProposals {
   #nextReady(): [bigint, Queue] | undefined {
     const { laggingMatch, now, timeoutMs } = this.#parts;
     return [...this.#queues].find(
-      ([peerId, { match, messages }]) =>
-        match === undefined || match !== laggingMatch(peerId) || now() - messages[0].heldMs >= timeoutMs / 2,
+      ([peerId, { match, matchMs }]) =>
+        match === undefined || match !== laggingMatch(peerId) || now() - matchMs >= timeoutMs / 2,
     );
   }
 }

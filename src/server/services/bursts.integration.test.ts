@@ -142,3 +142,15 @@ test("incomplete small requests are charged for what has arrived", async () => {
   expect(running.server.budget.evictions.memory).toBe(0);
   expect(running.server.budget.bytes).toBeLessThan(2 * MiB);
 });
+
+test("one connection's slow streams leave memory for other connections", async () => {
+  const running = await start();
+  const slow = new StalledClient(running, 100);
+  const ids = Array.from({ length: 60 }, () => slow.open(methods.range, { key }));
+  running.platform.clock.setTicker(() => ids.forEach((id) => slow.grant(id, 5000)), 250);
+  await sleep(running, 7000);
+  const healthy = new StalledClient(running, MiB);
+  healthy.open(methods.range, { key });
+  await sleep(running, 300);
+  expect(healthy.status(1)).toBe(Code.OK);
+});

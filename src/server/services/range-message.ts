@@ -25,10 +25,6 @@ export class RangeMessage {
     return this.#deferred !== undefined;
   }
 
-  get memoryBytes(): number {
-    return this.#bytes.length;
-  }
-
   begin(): void {
     const pair = this.#deferred;
     this.#deferred = undefined;

@@ -132,8 +132,6 @@ class Sender {
       return undefined;
     }
     this.#pairsMax *= 2;
-    // The first reservation is in the largest size class, so resizing it never waits.
-    this.#call.reserve(Math.max(this.#message.memoryBytes, messageBytes), () => undefined);
     if (range.remaining > 0 || this.#message.hasDeferred) return this.#message.finish(emptyBytes, false, 0);
     this.#isComplete = true;
     return this.#message.finish(this.#context.header(range.revision), range.isTruncated, range.count);
