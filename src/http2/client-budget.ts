@@ -4,15 +4,15 @@
  * See docs/internals/isolation.md.
  *
  *     0 ──────────────── 3/4 ──────────────────────── 7/8 ─────────────── the limit and its slack
- *                         large messages wait, and     small messages      the ceiling, for memory that
- *                         stalled holders are evicted  wait too            cannot wait
+ *                         messages wait, and stalled   watchers without    the ceiling, for memory that
+ *                         holders are evicted          a backlog wait too  cannot wait
  */
 import { assert, verify } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import { type Slicer, slicerOf } from "../platform/slicer.ts";
 import { EvictionQueue } from "./eviction-queue.ts";
-import { type Holder, isReserved, largeLevel, smallLevel } from "./holder.ts";
+import { type Holder, isReserved, pressureShare } from "./holder.ts";
 import { type Direction, Reservations } from "./reservations.ts";
 
 /** The resource that the holder withheld from other clients: memory, database pages, or a stream slot. */
@@ -39,14 +39,18 @@ const checkPeriodMs = 100;
 /** A holder is stalled after this long with less than {@link progressBytesMin}. */
 export const stallMs = 1000;
 const progressBytesMin = 16 * 1024;
-/** Applies instead while waiting messages advance: on a saturated link or machine, healthy clients pause too. */
-const burstStallMs = 10_000;
+/**
+ * An evicted watcher resumes, but a call fails, and healthy clients also pause on a saturated link or machine. Calls and
+ * connections therefore get longer, unless the budget is full.
+ */
+const callStallMs = { whileStarved: 5000, otherwise: 15_000 };
 
 // Shares of the limit.
 const ampleShare = 1 / 8;
 const backpressureShare = 1 / 2;
 const evictedToShare = 5 / 8;
-/** Evicting the last stalled holders would not help anyone. */
+const fullShare = 7 / 8;
+/** Evicting the last stalled holders would not help anyone, unless they occupy a queue of reservations. */
 const harmlessShare = 1 / 16;
 /** Lets a short burst pass a small limit. */
 const slackBytesMax = 16 * 1024 * 1024;
@@ -94,8 +98,7 @@ export class ClientBudget {
       limitBytes,
       usedBytes: () => this.#countedBytes,
       charge: (holder, bytes) => {
-        // An estimate must not get its holder evicted. What it really holds is charged in full.
-        this.#accountOf(holder).reservedBytes = Math.min(bytes, Math.floor(limitBytes * backpressureShare));
+        this.#accountOf(holder).reservedBytes = bytes;
         this.update(holder);
       },
     });
@@ -120,7 +123,9 @@ export class ClientBudget {
   reserve(holder: Holder, direction: Direction, bytes: number, granted: () => void): boolean {
     if (bytes <= unreservedBytesMax || (isReserved(bytes) && this.isAmple)) return true;
     this.#accountOf(holder);
-    return this.#reservations.reserve(holder, direction, bytes, granted);
+    // An estimate must not get its holder evicted. What it really holds is charged in full.
+    const reservedBytes = Math.min(bytes, Math.floor(this.limitBytes / 2));
+    return this.#reservations.reserve(holder, direction, reservedBytes, granted);
   }
 
   unreserve(holder: Holder): void {
@@ -140,7 +145,7 @@ export class ClientBudget {
   admits(bytes: number, backlogBytes: number, isBulk: boolean): boolean {
     if (backlogBytes > backpressureBacklogBytesMax)
       return backlogBytes < backlogBytesMax && !this.#exceeds(backpressureShare);
-    return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? largeLevel : smallLevel);
+    return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? pressureShare : fullShare);
   }
 
   /** Charges a queued chunk until {@link release}. Its holder must then be passed to {@link update}. */
@@ -281,7 +286,7 @@ export class ClientBudget {
       }
       if (this.#slicer.meter.spend(1 / 2)) yield;
     }
-    if (stalled.length > 0 && this.#countedBytes >= this.limitBytes * largeLevel) yield* this.#evictStalled(stalled);
+    if (stalled.length > 0 && this.#countedBytes >= this.limitBytes * pressureShare) yield* this.#evictStalled(stalled);
     this.#reservations.wake();
   }
 
@@ -295,18 +300,16 @@ export class ClientBudget {
     else account.progressBytes = account.idleChecks = 0;
   }
 
-  *#evictStalled(candidates: readonly Holder[]): Steps<void> {
-    const starvedBytes = this.#reservations.starvedBytes();
-    const isBurst = starvedBytes === 0 && this.#reservations.isMoving && !this.#exceeds(smallLevel);
-    const stalled = isBurst ? candidates.filter((holder) => this.#idleMs(holder) >= burstStallMs) : candidates;
-    const harmlessBytes = starvedBytes > 0 ? 0 : this.limitBytes * harmlessShare;
+  *#evictStalled(stalled: readonly Holder[]): Steps<void> {
+    const patienceMs = this.#reservations.isStarved ? callStallMs.whileStarved : callStallMs.otherwise;
     let stalledBytes = stalled.reduce((sum, holder) => sum + this.#sizeOf(holder), 0);
     const queue = this.#ranked(stalled);
-    while (stalledBytes > harmlessBytes && this.#exceeds(evictedToShare - starvedBytes / this.limitBytes)) {
-      const holder = queue.take();
-      if (holder === undefined) return;
+    for (let holder = queue.take(); holder !== undefined && this.#exceeds(evictedToShare); holder = queue.take()) {
+      const isCall = this.#reservations.has(holder);
+      const helps = isCall || stalledBytes > this.limitBytes * harmlessShare;
+      const isSpared = (isCall || holder.path === undefined) && this.#idleMs(holder) < patienceMs;
       stalledBytes -= this.#sizeOf(holder);
-      this.evict(holder, "memory");
+      if (helps && (!isSpared || this.#exceeds(fullShare))) this.evict(holder, "memory");
       if (this.#slicer.meter.spend(evictionUnits)) yield;
     }
   }

@@ -1,11 +1,10 @@
-/** What the client budget charges, and the levels up to which it admits more. */
+/** What the client budget charges, and the level up to which it admits more. */
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import type { Share } from "../platform/slicer.ts";
 
-/** Shares of the budget above which large messages wait, and small ones. */
-export const largeLevel: number = 3 / 4;
-export const smallLevel: number = 7 / 8;
+/** Above this share of the budget, messages wait and stalled holders are evicted. */
+export const pressureShare: number = 3 / 4;
 
 /** A message up to this size never waits for other connections, and a holder of no more is evicted last. */
 export const reserveBytes: number = 16 * 1024;

@@ -1,17 +1,20 @@
 /**
  * Decides when a request or response may take its memory from the client budget. Each direction and size class has its
- * own queue, which serves connections round-robin. A reservation is granted while
+ * own queue. A reservation is granted while
  *
- * - the budget is below the queue's level;
+ * - the budget has room;
  * - its connection holds less than a quarter of what is left, so that some always remains for others; and
  * - the queue's recent grants fit in its window, so that a burst uses no more memory than keeps the server busy.
  *
- * A queue without grants always makes one. Waiters hold memory too, and could otherwise wait for each other.
+ * Each queue has a small share regardless, so that it advances however much other queues or its own waiters hold.
+ *
+ * Connections are served round-robin, but every other grant goes to the one that has begun to wait last. A client that
+ * arrives behind hundreds of paused ones would otherwise wait until all of them have been evicted.
  */
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
 import type { Slicer } from "../platform/slicer.ts";
-import { type Holder, isReserved, largeLevel, smallLevel } from "./holder.ts";
+import { type Holder, isReserved, pressureShare } from "./holder.ts";
 
 export type Direction = "request" | "response";
 
@@ -22,9 +25,16 @@ const windowShare = 1 / 16;
 const connectionFactor = 4;
 /** Of responses that are within a stream's reserve, every connection may hold this much at any level. */
 const connectionReserveBytes = 64 * 1024;
-/** A grant leaves the window after this many checks. A lost proposal or a slow client must not keep the others out. */
-const windowChecks = { waitingForClient: 2, waitingForServer: 10 };
-const recentChecks = 10;
+/**
+ * A grant leaves the window after this many checks, so that a slow client or a lost proposal does not keep the others out.
+ * Without progress it stays longer: clients that are short of CPU time gain nothing from more responses.
+ */
+const windowChecks = { withProgress: 2, otherwise: 10 };
+/** A waiter that has arrived within this many checks shows that its client is running, and may exceed the window. */
+const arrivalChecks = 2;
+const guaranteedShare = 1 / 32;
+const starvedChecks = 40;
+const newcomersMax = 1024;
 const grantUnits = 16;
 
 /** One connection's part of a queue. */
@@ -41,12 +51,15 @@ class Queue {
   /** Those with waiters, in the order of service. */
   readonly waiting = new Set<Client>();
   readonly clients = new WeakMap<object, Client>();
-  grants = 0;
+  /** Clients in the order in which they began to wait. Some no longer do. */
+  newcomers: Client[] = [];
+  isNewcomersTurn = false;
+  /** Granted beyond the window since the last check. */
+  extraWeight = 0;
+  grantedBytes = 0;
   windowWeight = 0;
-  /** Of the grants that slow clients have kept beyond the window, since one last ended within it. The window grows with it. */
-  slowWeight = 0;
-  /** The check during which a waiter last got its grant. */
-  movedAt = -Infinity;
+  /** The check during which a grant last ended without having stalled. */
+  completedAt = -Infinity;
   readonly direction: Direction;
   /** 0 within a stream's reserve, 1 for small and 2 for large messages. */
   readonly sizeClass: number;
@@ -68,7 +81,9 @@ interface Reservation {
   /** What it adds to the queue's window and to its connection. */
   windowWeight: number;
   clientWeight: number;
+  readonly arrivedAt: number;
   grantedAt: number;
+  isStalled: boolean;
   progressSeen: number;
 }
 
@@ -97,21 +112,12 @@ export class Reservations {
     this.#windowBytes = Math.min(memory.limitBytes * windowShare, windowBytesMax);
   }
 
-  /** Whether a waiter has recently got its grant. */
-  get isMoving(): boolean {
-    return this.#queues.some((queue) => this.#hasMoved(queue));
-  }
-
-  /** What connections that accept data and have no grant wait for, in the queues that have not moved recently. */
-  starvedBytes(): number {
-    let bytes = 0;
-    for (const queue of this.#queues.filter((each) => !this.#hasMoved(each))) {
-      for (const { waiters, weight } of queue.waiting) {
-        const [first] = waiters;
-        if (weight === 0 && first.holder.waitsForConnection !== true) bytes += first.bytes;
-      }
-    }
-    return bytes;
+  /** Whether a client that has recently arrived waits in a queue whose grants no longer complete. */
+  get isStarved(): boolean {
+    return this.#queues.some(
+      (queue) =>
+        this.#checks - queue.completedAt >= starvedChecks && this.#newestWithin(queue, starvedChecks) !== undefined,
+    );
   }
 
   has(holder: Holder): boolean {
@@ -123,15 +129,22 @@ export class Reservations {
     const sizeClass = isReserved(bytes) ? 0 : bytes <= smallBytesMax ? 1 : 2;
     const earlier = this.#byHolder.get(holder);
     if (earlier !== undefined && covers(earlier, direction, sizeClass, bytes)) {
-      const isResized = bytes !== earlier.bytes;
+      const change = bytes - earlier.bytes;
       earlier.bytes = bytes;
-      if (earlier.granted === undefined && isResized) this.#charge(earlier, earlier.windowWeight > 0);
+      if (earlier.granted === undefined && change !== 0) this.#charge(earlier, change, earlier.windowWeight > 0);
       return earlier.granted === undefined;
     }
     this.release(holder);
     const queue = (direction === "request" ? this.#requests : this.#responses)[sizeClass];
     const client = clientOf(queue, holder.session ?? holder);
-    const counts = { windowWeight: 0, clientWeight: 0, grantedAt: 0, progressSeen: 0 };
+    const counts = {
+      windowWeight: 0,
+      clientWeight: 0,
+      arrivedAt: this.#checks,
+      grantedAt: 0,
+      isStalled: false,
+      progressSeen: 0,
+    };
     const reservation: Reservation = { holder, queue, client, firstBytes: bytes, bytes, granted, ...counts };
     this.#byHolder.set(holder, reservation);
     const wouldOvertake = client.waiters.size > 0 || (this.#isWaking && queue.waiting.size > 0);
@@ -139,6 +152,8 @@ export class Reservations {
       this.#grant(reservation);
       return true;
     }
+    if (client.waiters.size === 0 && queue.newcomers.push(client) > 2 * newcomersMax)
+      queue.newcomers.splice(0, newcomersMax);
     client.waiters.add(reservation);
     queue.waiting.add(client);
     this.waitingCount++;
@@ -152,8 +167,8 @@ export class Reservations {
     this.#byHolder.delete(holder);
     if (reservation.granted !== undefined) return this.#stopWaiting(reservation);
     const { queue } = reservation;
-    queue.grants--;
-    if (reservation.windowWeight > 0) queue.slowWeight = 0;
+    queue.grantedBytes -= reservation.bytes;
+    if (!reservation.isStalled) queue.completedAt = this.#checks;
     weigh(reservation, 0, 0);
     this.wake();
   }
@@ -168,7 +183,7 @@ export class Reservations {
   /** Call at each periodic check, before {@link sample}. */
   beginCheck(): void {
     this.#checks++;
-    for (const queue of this.#queues) if (queue.waiting.size === 0) queue.slowWeight = 0;
+    for (const queue of this.#queues) queue.extraWeight = 0;
   }
 
   /**
@@ -181,7 +196,8 @@ export class Reservations {
     if (reservation === undefined || reservation.granted !== undefined) return progressBytes;
     const { client, queue, windowWeight, clientWeight, grantedAt, progressSeen } = reservation;
     const waitsForServer = progressBytes === Infinity;
-    const isOld = this.#checks - grantedAt >= windowChecks[waitsForServer ? "waitingForServer" : "waitingForClient"];
+    const isOld =
+      this.#checks - grantedAt >= windowChecks[progressBytes > 0 && !waitsForServer ? "withProgress" : "otherwise"];
     const isRequest = queue.direction === "request";
     const isBlocked = holder.waitsForConnection === true;
     // Neither an abandoned stream nor a lost proposal delays the others of its connection. A stream that is read slowly counts less.
@@ -191,7 +207,7 @@ export class Reservations {
       ? Math.ceil(this.#weightOf(holder.heldBytes + holder.queuedBytes) / connectionFactor)
       : clientWeight;
     if (!isRequest && isStalled && isBlocked) client.frozenAtBytes = holder.connectionTakenBytes ?? -1;
-    if (isOld && !waitsForServer) queue.slowWeight += windowWeight;
+    reservation.isStalled = isStalled;
     weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : weight);
     if (!isRequest || waitsForServer) return progressBytes;
     reservation.progressSeen = client.progressBytes += progressBytes;
@@ -200,31 +216,31 @@ export class Reservations {
 
   assertIdle(): void {
     assert(this.#byHolder.size === 0 && this.waitingCount === 0, "an idle client budget has no reservations");
-    for (const { grants, windowWeight, waiting } of this.#queues) {
-      assert(grants === 0 && windowWeight === 0 && waiting.size === 0, "an idle reservation queue holds zero bytes");
+    for (const { grantedBytes, windowWeight, waiting } of this.#queues) {
+      assert(
+        grantedBytes === 0 && windowWeight === 0 && waiting.size === 0,
+        "an idle reservation queue holds zero bytes",
+      );
     }
   }
 
-  #hasMoved({ movedAt }: Queue): boolean {
-    return this.#checks - movedAt < recentChecks;
-  }
-
-  #hasRoom({ grants, sizeClass, windowWeight, slowWeight }: Queue, clientWeight: number): boolean {
-    if (grants === 0 || (sizeClass === 0 && clientWeight < connectionReserveBytes)) return true;
-    const levelBytes = this.#memory.limitBytes * (sizeClass === 2 ? largeLevel : smallLevel);
-    const fitsWindow = windowWeight < this.#windowBytes + 2 * slowWeight;
-    return fitsWindow && this.#memory.usedBytes() + connectionFactor * clientWeight < levelBytes;
+  #hasRoom({ grantedBytes, sizeClass, windowWeight }: Queue, clientWeight: number): boolean {
+    const { limitBytes } = this.#memory;
+    if (sizeClass === 0 && clientWeight < connectionReserveBytes) return true;
+    if (grantedBytes + clientWeight < limitBytes * guaranteedShare) return true;
+    const usedBytes = this.#memory.usedBytes() + connectionFactor * clientWeight;
+    return windowWeight < this.#windowBytes && usedBytes < limitBytes * pressureShare;
   }
 
   #grant(reservation: Reservation): void {
     reservation.granted = undefined;
     reservation.grantedAt = this.#checks;
     reservation.progressSeen = reservation.client.progressBytes;
-    reservation.queue.grants++;
-    this.#charge(reservation, true);
+    this.#charge(reservation, reservation.bytes, true);
   }
 
-  #charge(reservation: Reservation, isInWindow: boolean): void {
+  #charge(reservation: Reservation, change: number, isInWindow: boolean): void {
+    reservation.queue.grantedBytes += change;
     const weight = this.#weightOf(reservation.bytes);
     if (weight < reservation.clientWeight) this.wake();
     weigh(reservation, isInWindow ? weight : 0, weight);
@@ -240,6 +256,7 @@ export class Reservations {
     const { client, queue } = reservation;
     client.waiters.delete(reservation);
     if (client.waiters.size === 0) queue.waiting.delete(client);
+    if (queue.waiting.size === 0) queue.newcomers = [];
     this.waitingCount--;
   }
 
@@ -257,21 +274,51 @@ export class Reservations {
   }
 
   #grantNext(queue: Queue): boolean {
-    if (!this.#hasRoom(queue, 0)) return false;
-    // Only connections with grants or full sockets are skipped, and the budget bounds their number.
-    for (const client of queue.waiting) {
-      if (!this.#hasRoom(queue, client.weight)) continue;
-      const [reservation] = client.waiters;
-      const { granted, holder } = reservation;
-      if (holder.waitsForConnection === true && holder.connectionTakenBytes === client.frozenAtBytes) continue;
-      this.#stopWaiting(reservation);
-      if (queue.waiting.delete(client)) queue.waiting.add(client);
-      queue.movedAt = this.#checks;
-      this.#grant(reservation);
-      if (this.has(holder)) granted?.();
-      return true;
+    const client = this.#hasRoom(queue, 0) ? this.#nextClient(queue) : this.#beyondWindow(queue);
+    if (client === undefined) return false;
+    const [reservation] = client.waiters;
+    const { granted, holder } = reservation;
+    this.#stopWaiting(reservation);
+    if (queue.waiting.delete(client)) queue.waiting.add(client);
+    queue.isNewcomersTurn = !queue.isNewcomersTurn;
+    this.#grant(reservation);
+    if (this.has(holder)) granted?.();
+    return true;
+  }
+
+  #nextClient(queue: Queue): Client | undefined {
+    while (queue.isNewcomersTurn && queue.newcomers.length > 0) {
+      const client = queue.newcomers.pop()!;
+      if (client.waiters.size > 0 && this.#isEligible(queue, client)) return client;
     }
-    return false;
+    // Only connections with grants or full sockets are skipped, and the budget bounds their number.
+    for (const client of queue.waiting) if (this.#isEligible(queue, client)) return client;
+    return undefined;
+  }
+
+  #beyondWindow(queue: Queue): Client | undefined {
+    const newest = this.#newestWithin(queue, arrivalChecks);
+    const isFull = this.#memory.usedBytes() >= this.#memory.limitBytes * pressureShare;
+    if (newest === undefined || isFull || queue.extraWeight >= this.#windowBytes / 4) return undefined;
+    queue.extraWeight += this.#weightOf(newest.bytes);
+    return newest.client;
+  }
+
+  /** The first waiter of the newest connection that has no grant, if it arrived within this many checks. */
+  #newestWithin({ newcomers }: Queue, checks: number): Reservation | undefined {
+    for (let client = newcomers.at(-1); client !== undefined; client = newcomers.at(-1)) {
+      const [first] = client.waiters;
+      if (first !== undefined && client.weight === 0)
+        return this.#checks - first.arrivedAt <= checks ? first : undefined;
+      newcomers.pop();
+    }
+    return undefined;
+  }
+
+  #isEligible(queue: Queue, { waiters, weight, frozenAtBytes }: Client): boolean {
+    const [{ holder }] = waiters;
+    const isFrozen = holder.waitsForConnection === true && holder.connectionTakenBytes === frozenAtBytes;
+    return !isFrozen && this.#hasRoom(queue, weight);
   }
 }
 

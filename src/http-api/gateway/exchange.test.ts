@@ -219,6 +219,7 @@ test("a large body is not read until it has memory, and its wait is not a stall"
   const first = open();
   await clock.advanceAsync(100);
   seen.unary?.hold(grpc.budget.limitBytes);
+  grpc.budget.reserve(seen.unary!.holder, "request", grpc.budget.limitBytes, () => undefined);
   const second = open();
   await clock.advanceAsync(5000);
   expect([seen.requests.length, second.body.isPaused, grpc.budget.evictions.memory]).toEqual([1, true, 0]);

@@ -94,8 +94,10 @@ test.each<[string, (client: StalledClient) => void]>([
   const startedMs = clock.monotonic();
   const { client } = running.connect();
   expect(await running.run(Promise.all([bursts["gets"](client), bursts["puts"](client)]))).toEqual([true, true]);
-  expect(clock.monotonic() - startedMs).toBeLessThan(4500);
+  expect(clock.monotonic() - startedMs).toBeLessThan(2000);
+  await sleep(running, 90_000);
   expect(running.server.budget.evictions.memory).toBeGreaterThan(0);
+  expect(running.server.budget.waitingCount).toBe(0);
 });
 
 test("a cancelled call releases its place in the queue and the view of its response", async () => {
@@ -154,3 +156,26 @@ test("one connection's slow streams leave memory for other connections", async (
   await sleep(running, 300);
   expect(healthy.status(1)).toBe(Code.OK);
 });
+
+test("a burst survives a pause of all its clients", async () => {
+  const running = await start();
+  const clients = Array.from({ length: count }, () => new StalledClient(running, 100));
+  for (const client of clients) client.open(methods.range, { key });
+  await sleep(running, 14_000);
+  for (const client of clients) client.grant(1, MiB);
+  await sleep(running, 500);
+  expect(new Set(clients.map((client) => client.status(1)))).toEqual(new Set([Code.OK]));
+});
+
+test.each([0, 3000, 12_000, 20_000])(
+  "a client that arrives %i ms after hundreds of paused ones waits less than a second",
+  async (ms) => {
+    const running = await start();
+    for (let n = 0; n < 300; n++) new StalledClient(running, 100).open(methods.range, { key });
+    await sleep(running, ms);
+    const healthy = new StalledClient(running, MiB);
+    healthy.open(methods.range, { key });
+    await sleep(running, 1000);
+    expect(healthy.status(1)).toBe(Code.OK);
+  },
+);

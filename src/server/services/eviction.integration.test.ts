@@ -96,6 +96,8 @@ test("a connection that reads nothing is closed, after its streams, when its soc
   expect(evicted[0]).toBe(methods.watch.path);
   expect(evicted.at(-1)).toBeUndefined();
   expect(new Set(clients.map(({ far }) => far.destroyed))).toEqual(new Set([true, false]));
+  expect(running.server.budget.bytes).toBeLessThan(1.75 * MiB);
+  await sleep(running, 15_000);
   expect(running.server.budget.bytes).toBeLessThan(1.5 * MiB);
 });
 
