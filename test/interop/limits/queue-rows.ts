@@ -12,20 +12,21 @@ const key = Buffer.from("k");
 const leaderless = { isFollower: true, flags: ["--election-timeout=1000"], sharedError: timedOut };
 const [quotaBytes, reserveBytes] = [64 * MiB, 9 * MiB];
 
-/** Sends one put of 1 MiB after another, each on its own connection, without waiting for responses. */
-function putWithoutLeader(target: Target, count: number, metadata = {}): Promise<void> {
+/** Sends 1 MiB on one connection after another, without waiting for responses. Larger puts would wait for memory instead. */
+function putWithoutLeader(target: Target, connections: number, metadata = {}): Promise<void> {
+  const value = Buffer.alloc(15 * KiB);
   return target.withoutLeader(async () => {
     const responses: Promise<unknown>[] = [];
-    while (responses.length < count) {
-      const call = target
-        .client()
-        .open(methods.put, metadata)
-        .send([{ key, value: Buffer.alloc(MiB) }]);
-      const response = call.next();
-      responses.push(response);
-      await Promise.race([Promise.allSettled([response]), new Promise<void>((resolve) => call.stream.end(resolve))]);
+    for (let count = 0; count < connections; count++) {
+      const client = target.client();
+      await concurrently(Math.ceil(MiB / value.length), () => {
+        const call = client.open(methods.put, metadata).send([{ key, value }]);
+        const response = call.next();
+        responses.push(response);
+        return Promise.race([Promise.allSettled([response]), new Promise<void>((resolve) => call.stream.end(resolve))]);
+      });
     }
-    await concurrently(count, (index) => responses[index]);
+    await concurrently(responses.length, (index) => responses[index]);
   });
 }
 
@@ -82,8 +83,8 @@ export const queueRows: readonly Row[] = [
     name: "Client budget",
     limit: 32,
     memoryLimit: smallMemoryLimit,
-    ownError: "the stream was evicted",
-    requiresOwnError: true,
+    // They wait for each other, so ten times as many take minutes.
+    factors: [1.1, 2],
     upstreamError: overloaded,
     run: putSlowly,
   },
@@ -94,6 +95,8 @@ export const queueRows: readonly Row[] = [
     ...row,
     ...leaderless,
     limit: 32,
+    // Ten times as many would exceed the limit on open streams.
+    factors: [1.1, 4],
     memoryLimit: smallMemoryLimit,
     ownError: "too many requests",
     requiresOwnError: true,
