@@ -32,6 +32,10 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     this.#handler = handler;
   }
 
+  get isUnary(): boolean {
+    return true;
+  }
+
   onCancel(callback: () => void): void {
     if (this.cancelled) {
       callback();

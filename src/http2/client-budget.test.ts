@@ -77,3 +77,11 @@ test("a connection's burst of small requests evicts no larger stream of another 
   hold("put", MiB, Infinity, {});
   expect([...evicted]).toEqual(["burst"]);
 });
+
+test("a paused call is not evicted from a budget that others fill, if nobody waits for it", async () => {
+  const { clock, budget, evicted, hold } = createBudget();
+  budget.reserve(hold("backup", MiB, 0), "response", MiB, () => undefined);
+  hold("watchers", 30 * MiB);
+  await clock.advanceAsync(20_000);
+  expect([...evicted]).toEqual([]);
+});

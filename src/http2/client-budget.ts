@@ -303,14 +303,23 @@ export class ClientBudget {
   *#evictStalled(stalled: readonly Holder[]): Steps<void> {
     const patienceMs = this.#reservations.isStarved ? callStallMs.whileStarved : callStallMs.otherwise;
     let stalledBytes = stalled.reduce((sum, holder) => sum + this.#sizeOf(holder), 0);
-    const queue = this.#ranked(stalled);
-    for (let holder = queue.take(); holder !== undefined && this.#exceeds(evictedToShare); holder = queue.take()) {
-      const isCall = this.#reservations.has(holder);
-      const helps = isCall || stalledBytes > this.limitBytes * harmlessShare;
-      const isSpared = (isCall || holder.path === undefined) && this.#idleMs(holder) < patienceMs;
-      stalledBytes -= this.#sizeOf(holder);
-      if (helps && (!isSpared || this.#exceeds(fullShare))) this.evict(holder, "memory");
-      if (this.#slicer.meter.spend(evictionUnits)) yield;
+    const isSpared = (holder: Holder): boolean =>
+      (holder.isUnary === true || holder.path === undefined || this.#reservations.has(holder)) &&
+      this.#idleMs(holder) < patienceMs;
+    const rounds = [
+      { holders: stalled.filter((holder) => !isSpared(holder)), share: evictedToShare },
+      { holders: stalled.filter(isSpared), share: fullShare },
+    ];
+    for (const { holders, share } of rounds) {
+      const queue = this.#ranked(holders);
+      for (let holder = queue.take(); holder !== undefined && this.#exceeds(share); holder = queue.take()) {
+        const helps =
+          stalledBytes > this.limitBytes * harmlessShare ||
+          (!isSpared(holder) && this.#reservations.isContended(holder));
+        stalledBytes -= this.#sizeOf(holder);
+        if (helps) this.evict(holder, "memory");
+        if (this.#slicer.meter.spend(evictionUnits)) yield;
+      }
     }
   }
 

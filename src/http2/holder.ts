@@ -14,6 +14,8 @@ export interface Holder {
   readonly tls: TlsIdentity | undefined;
   /** The method or URL path. Undefined for a connection, which is evicted only after streams. */
   readonly path: string | undefined;
+  /** Unlike a watch, it cannot resume after an eviction. */
+  readonly isUnary?: boolean;
   /** Identifies the HTTP/2 connection of a stream. */
   readonly session?: object | undefined;
   /** The identity that is charged for producing and sending its response. Without one, that work never waits for a turn. */

@@ -33,7 +33,7 @@ const windowChecks = { withProgress: 2, otherwise: 10 };
 /** A waiter that has arrived within this many checks shows that its client is running, and may exceed the window. */
 const arrivalChecks = 2;
 const guaranteedShare = 1 / 32;
-const starvedChecks = 40;
+const starvedChecks = 50;
 const newcomersMax = 1024;
 const grantUnits = 16;
 
@@ -44,6 +44,8 @@ interface Client {
   progressBytes: number;
   /** What it had read when it stalled, or -1. It gets no grant until it reads more. */
   frozenAtBytes: number;
+  /** When it last began to wait or completed a message. */
+  activeAt: number;
   readonly waiters: Set<Reservation>;
 }
 
@@ -51,7 +53,7 @@ class Queue {
   /** Those with waiters, in the order of service. */
   readonly waiting = new Set<Client>();
   readonly clients = new WeakMap<object, Client>();
-  /** Clients in the order in which they began to wait. Some no longer do. */
+  /** Clients in the order of their `activeAt`. Some no longer wait. */
   newcomers: Client[] = [];
   isNewcomersTurn = false;
   /** Granted beyond the window since the last check. */
@@ -81,7 +83,8 @@ interface Reservation {
   /** What it adds to the queue's window and to its connection. */
   windowWeight: number;
   clientWeight: number;
-  readonly arrivedAt: number;
+  /** The request that stays in memory, and in its queue, while this response waits. */
+  request: Reservation | undefined;
   grantedAt: number;
   isStalled: boolean;
   progressSeen: number;
@@ -120,6 +123,11 @@ export class Reservations {
     );
   }
 
+  /** Whether others wait in the holder's queue. */
+  isContended(holder: Holder): boolean {
+    return (this.#byHolder.get(holder)?.queue.waiting.size ?? 0) > 0;
+  }
+
   has(holder: Holder): boolean {
     return this.#byHolder.has(holder);
   }
@@ -140,7 +148,7 @@ export class Reservations {
     const counts = {
       windowWeight: 0,
       clientWeight: 0,
-      arrivedAt: this.#checks,
+      request: undefined,
       grantedAt: 0,
       isStalled: false,
       progressSeen: 0,
@@ -152,12 +160,15 @@ export class Reservations {
       this.#grant(reservation);
       return true;
     }
-    if (client.waiters.size === 0 && queue.newcomers.push(client) > 2 * newcomersMax)
-      queue.newcomers.splice(0, newcomersMax);
+    if (client.waiters.size === 0) this.#addNewcomer(reservation);
     client.waiters.add(reservation);
     queue.waiting.add(client);
     this.waitingCount++;
-    if (earlier !== undefined) this.#memory.charge(holder, 0);
+    if (earlier?.queue.direction === "request") {
+      reservation.request = earlier;
+      earlier.queue.grantedBytes += earlier.firstBytes;
+    }
+    if (earlier !== undefined) this.#memory.charge(holder, reservation.request?.firstBytes ?? 0);
     return false;
   }
 
@@ -169,6 +180,7 @@ export class Reservations {
     const { queue } = reservation;
     queue.grantedBytes -= reservation.bytes;
     if (!reservation.isStalled) queue.completedAt = this.#checks;
+    if (!reservation.isStalled && reservation.client.waiters.size > 0) this.#addNewcomer(reservation);
     weigh(reservation, 0, 0);
     this.wake();
   }
@@ -228,7 +240,7 @@ export class Reservations {
     const { limitBytes } = this.#memory;
     if (sizeClass === 0 && clientWeight < connectionReserveBytes) return true;
     if (grantedBytes + clientWeight < limitBytes * guaranteedShare) return true;
-    const usedBytes = this.#memory.usedBytes() + connectionFactor * clientWeight;
+    const usedBytes = this.#memory.usedBytes() + connectionFactor * Math.max(0, clientWeight - this.#windowBytes / 2);
     return windowWeight < this.#windowBytes && usedBytes < limitBytes * pressureShare;
   }
 
@@ -252,8 +264,14 @@ export class Reservations {
     return Math.min(bytes, Math.ceil(this.#windowBytes / 4));
   }
 
+  #addNewcomer({ client, queue }: Reservation): void {
+    client.activeAt = this.#checks;
+    if (queue.newcomers.push(client) > 2 * newcomersMax) queue.newcomers.splice(0, newcomersMax);
+  }
+
   #stopWaiting(reservation: Reservation): void {
-    const { client, queue } = reservation;
+    const { client, queue, request } = reservation;
+    if (request !== undefined) request.queue.grantedBytes -= request.firstBytes;
     client.waiters.delete(reservation);
     if (client.waiters.size === 0) queue.waiting.delete(client);
     if (queue.waiting.size === 0) queue.newcomers = [];
@@ -304,12 +322,12 @@ export class Reservations {
     return newest.client;
   }
 
-  /** The first waiter of the newest connection that has no grant, if it arrived within this many checks. */
+  /** The first waiter of the newest connection that has no grant, if it was active within this many checks. */
   #newestWithin({ newcomers }: Queue, checks: number): Reservation | undefined {
     for (let client = newcomers.at(-1); client !== undefined; client = newcomers.at(-1)) {
       const [first] = client.waiters;
       if (first !== undefined && client.weight === 0)
-        return this.#checks - first.arrivedAt <= checks ? first : undefined;
+        return this.#checks - client.activeAt <= checks ? first : undefined;
       newcomers.pop();
     }
     return undefined;
@@ -330,7 +348,10 @@ function covers(earlier: Reservation, direction: Direction, sizeClass: number, b
 function clientOf({ clients }: Queue, connection: object): Client {
   let client = clients.get(connection);
   if (client === undefined)
-    clients.set(connection, (client = { weight: 0, progressBytes: 0, frozenAtBytes: -1, waiters: new Set() }));
+    clients.set(
+      connection,
+      (client = { weight: 0, progressBytes: 0, frozenAtBytes: -1, activeAt: 0, waiters: new Set() }),
+    );
   return client;
 }
 

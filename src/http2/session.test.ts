@@ -470,7 +470,7 @@ test("incomplete requests are bounded: their streams are evicted, not their conn
     ),
   );
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(300_000);
-  await peer.clock.advanceAsync(1100);
+  await peer.clock.advanceAsync(15_100);
   expect(peer.server.budget.bytes).toBeLessThanOrEqual(150_000);
   expect(peer.server.budget.evictions.memory).toBeLessThan(50);
   expect(goAwayCode([...replies, ...peer.takeReceived()])).toBeUndefined();

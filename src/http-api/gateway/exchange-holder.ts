@@ -37,6 +37,8 @@ export class ExchangeHolder implements Holder {
   /** Received from the client and written to the output. */
   #transferredBytes = 0;
   #progressSeen = 0;
+  /** The server is producing a response, or waits for its memory. */
+  #isResponding = false;
   #isClosed = false;
 
   constructor(budget: ClientBudget, exchange: HeldExchange) {
@@ -69,10 +71,12 @@ export class ExchangeHolder implements Holder {
 
   /** @see ClientBudget.reserve */
   reserve(direction: Direction, bytes: number, granted: () => void): boolean {
+    this.#isResponding = direction === "response";
     return !this.#isClosed && this.#budget.reserve(this, direction, bytes, granted);
   }
 
   unreserve(): void {
+    this.#isResponding = false;
     this.#budget.unreserve(this);
   }
 
@@ -85,7 +89,8 @@ export class ExchangeHolder implements Holder {
     const unsentBytes = this.#exchange.unsentBytes();
     const bytes = this.#transferredBytes - unsentBytes - this.#progressSeen;
     this.#progressSeen += bytes;
-    return unsentBytes === 0 && (this.#exchange.unencodedBytes() > 0 || this.#exchange.waitsForServer())
+    return unsentBytes === 0 &&
+      (this.#isResponding || this.#exchange.unencodedBytes() > 0 || this.#exchange.waitsForServer())
       ? Infinity
       : bytes;
   }

@@ -227,3 +227,10 @@ test("a large body is not read until it has memory, and its wait is not a stall"
   await clock.advanceAsync(100);
   expect([seen.requests.length, second.body.isPaused]).toEqual([2, false]);
 });
+
+test("a watch whose response is being produced does not count as stalled", async () => {
+  const { clock, grpc, seen } = start("/v3/watch");
+  seen.stream!.reserve(1 << 20, () => undefined);
+  await clock.advanceAsync(2000);
+  expect(grpc.budget.stalledMs(seen.stream!.holder)).toBe(0);
+});

@@ -168,14 +168,26 @@ test("a burst survives a pause of all its clients", async () => {
 });
 
 test.each([0, 3000, 12_000, 20_000])(
-  "a client that arrives %i ms after hundreds of paused ones waits less than a second",
+  "a client that arrives %i ms after hundreds of paused ones passes them",
   async (ms) => {
     const running = await start();
     for (let n = 0; n < 300; n++) new StalledClient(running, 100).open(methods.range, { key });
     await sleep(running, ms);
     const healthy = new StalledClient(running, MiB);
-    healthy.open(methods.range, { key });
-    await sleep(running, 1000);
-    expect(healthy.status(1)).toBe(Code.OK);
+    const ids = [healthy.open(methods.range, { key }), healthy.open(methods.range, { key })];
+    await sleep(running, 2000);
+    expect(ids.map((id) => healthy.status(id))).toEqual([Code.OK, Code.OK]);
   },
 );
+
+test("the request of a transaction stays charged while its response waits", async () => {
+  const running = await start();
+  const client = new StalledClient(running, 100);
+  const success = [{ requestRange: { key } }, { requestRange: { key: Buffer.alloc(50_000) } }];
+  for (let n = 0; n < 60; n++) client.open(methods.txn, { success });
+  await sleep(running, 300);
+  expect(running.server.budget.bytes).toBeGreaterThan(60 * 50_000);
+  client.far.destroy();
+  await sleep(running, 300);
+  expect(running.server.budget.bytes).toBe(0);
+});

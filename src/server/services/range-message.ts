@@ -28,6 +28,8 @@ export class RangeMessage {
   begin(): void {
     const pair = this.#deferred;
     this.#deferred = undefined;
+    // Only the message is charged to the client, not the space that an earlier one needed.
+    if (this.#bytes.length > 4 * Math.max(this.#end, 8 * initialBytes)) this.#bytes = new Uint8Array(initialBytes);
     this.#end = frontBytes;
     if (pair !== undefined) this.add(pair);
   }
