@@ -6,11 +6,12 @@
  *   log matching          entries with the same index and term are equal, and so are the entries before them
  *   leader completeness   a leader has every entry that was committed before its term
  *   state machine safety  all nodes apply the same entry at an index; no index is skipped or applied twice
+ *   applied once          no request is committed at two indexes
  *   commit rule           a leader commits only entries of its own term that a quorum of the voters has
  *   one configuration     all nodes have the same voters and learners after the same entry
  * ```
  *
- * Only the newest `retainedIndexes` indexes are kept.
+ * Only the newest `retainedIndexes` indexes are kept, but all requests.
  */
 import type { Violation } from "../history/history.ts";
 
@@ -21,6 +22,8 @@ export interface ObservedEntry {
   readonly term: number;
   /** Checksum of the type and data. */
   readonly digest: number;
+  /** Identifies the request of a committed entry by its ID and content. */
+  readonly request?: string | undefined;
 }
 
 /** The part of a node's log that has not been compacted. */
@@ -45,6 +48,7 @@ export class RaftInvariants {
   readonly #entries = new Map<number, Map<number, { digest: number; previousTerm: number | undefined }>>();
   readonly #committed = new Map<number, { term: number; digest: number; by: bigint }>();
   readonly #configurations = new Map<number, { readonly text: string; readonly by: bigint }>();
+  readonly #requestIndexes = new Map<string, number>();
   #newestCommitted = 0;
 
   elected(id: bigint, term: number, log: ObservedLog): void {
@@ -109,7 +113,7 @@ export class RaftInvariants {
    */
   committed(id: bigint, entries: readonly ObservedEntry[], after: number | undefined): void {
     let expected = after === undefined ? entries[0]?.index : after + 1;
-    for (const { index, term, digest } of entries) {
+    for (const { index, term, digest, request } of entries) {
       if (index !== expected) {
         this.#report("state machine safety", `${hex(id)} applies entry ${index}, but entry ${expected} is next`);
       }
@@ -117,6 +121,7 @@ export class RaftInvariants {
       const known = this.#committed.get(index);
       if (known === undefined) {
         this.#committed.set(index, { term, digest, by: id });
+        if (request !== undefined) this.#checkAppliedOnce(request, index);
         this.#committed.delete(index - retainedIndexes);
         this.#newestCommitted = Math.max(this.#newestCommitted, index);
       } else if (known.term !== term || known.digest !== digest) {
@@ -151,6 +156,12 @@ export class RaftInvariants {
       const both = `${hex(known.by)} has ${known.text}, ${hex(id)} has ${text}`;
       this.#report("one configuration", `after entry ${index} ${both}`);
     }
+  }
+
+  #checkAppliedOnce(request: string, index: number): void {
+    const first = this.#requestIndexes.get(request) ?? index;
+    if (first !== index) this.#report("applied once", `entries ${first} and ${index} hold the same request`);
+    this.#requestIndexes.set(request, first);
   }
 
   #report(invariant: string, message: string): void {

@@ -2,6 +2,7 @@
  * Observes every Raft node in the process by wrapping methods of the production classes, and reports to
  * {@link RaftInvariants}. The product has no hooks for this.
  */
+import { hash } from "node:crypto";
 import { updateCrc32c } from "../../src/base/crc32c.ts";
 import { PeerTransport } from "../../src/peer/transport.ts";
 import { RaftLog } from "../../src/raft/log.ts";
@@ -26,7 +27,7 @@ export function observeRaft(invariants: RaftInvariants): Undo {
       const { committedEntries, snapshot } = result;
       if (snapshot !== undefined) appliedBy.set(this, snapshot.metadata.index);
       if (committedEntries.length > 0) {
-        invariants.committed(this.id, committedEntries.map(toSeenEntry), appliedBy.get(this));
+        invariants.committed(this.id, committedEntries.map(toCommittedEntry), appliedBy.get(this));
         appliedBy.set(this, committedEntries[committedEntries.length - 1].index);
       }
       return result;
@@ -81,4 +82,8 @@ export function observeRaft(invariants: RaftInvariants): Undo {
 
 function toSeenEntry({ index, term, type, data }: Entry): ObservedEntry {
   return { index, term, digest: updateCrc32c(type, data) };
+}
+
+function toCommittedEntry(entry: Entry): ObservedEntry {
+  return { ...toSeenEntry(entry), request: entry.data.length === 0 ? undefined : hash("sha256", entry.data, "base64") };
 }
