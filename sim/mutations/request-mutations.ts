@@ -79,9 +79,9 @@ export const requestMutations = {
 function matchByIdAlone(onMismatch: (entry: Uint8Array) => void): Undo {
   let recent: Uint8Array[] = [];
   const undos = [
-    wrap(RawNode.prototype, "proposeBatch", function (this: RawNode, proposeBatch, entries) {
+    wrap(RawNode.prototype, "proposeBatch", function (this: RawNode, proposeBatch, entries, isBound) {
       recent = [...recent, ...entries].slice(-recentEntriesMax);
-      proposeBatch.call(this, entries);
+      proposeBatch.call(this, entries, isBound);
     }),
     wrap(Proposals.prototype, "waiterOf", function (this: Proposals, waiterOf, id, data) {
       const own = recent.find((entry) => entry !== data && waiterOf.call(this, id, entry) >= 0);

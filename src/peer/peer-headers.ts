@@ -8,6 +8,7 @@ import { compareVersions, isOlderMinor, parseVersion, type Version } from "../me
 import type { Logger } from "../platform/logger.ts";
 import type { RateLimitedLogger } from "./rate-limited-logger.ts";
 import { userAgent } from "../http1/client.ts";
+import type { ResponseHead } from "../http1/head.ts";
 import type { Exchange } from "../http1/server-connection.ts";
 import type { LocalMember } from "./types.ts";
 
@@ -19,6 +20,21 @@ export const clusterIdMismatchText = "cluster ID mismatch";
 
 /** A quorate extension of `POST /raft`: the sender knows no publication of the recipient. */
 export const unstartedField = "X-Quorate-Unstarted";
+
+/**
+ * A quorate extension of a stream's response: the duration of the sender's leader lease, in milliseconds. It also states that
+ * the sender accepts proposals that are bound to a term.
+ */
+const leaderLeaseField = "X-Quorate-Leader-Lease";
+
+export function leaderLeaseFields({ leaderLeaseMs }: LocalMember): Field[] {
+  return leaderLeaseMs === undefined ? [] : [[leaderLeaseField, String(Math.ceil(leaderLeaseMs))]];
+}
+
+export function announcedLeaderLeaseMs({ fields }: ResponseHead): number | undefined {
+  const text = fields.get(leaderLeaseField.toLowerCase()) ?? "";
+  return /^[1-9]\d{0,8}$/.test(text) ? Number(text) : undefined;
+}
 
 /** The header fields of every request to `/raft...`. */
 export function peerHeaders(local: LocalMember): Field[] {

@@ -212,7 +212,7 @@ export class Peer {
       status: this.status,
       counters,
       receive: this.#parts.receive,
-      removedFromCluster: () => handlers.removedFromCluster(peerId),
+      handlers,
     });
   }
 

@@ -17,6 +17,7 @@ import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { HttpDialer, HttpExchange } from "../http1/client.ts";
 import type { ResponseHead } from "../http1/head.ts";
 import {
+  announcedLeaderLeaseMs,
   announcedVersion,
   clusterIdMismatchText,
   hasStreams,
@@ -30,7 +31,7 @@ import type { PeerCounters } from "./metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { removedError } from "./post.ts";
 import { isLinkHeartbeat, SizeLimitError, type StreamDecoder } from "./stream-codec.ts";
-import type { LocalMember } from "./types.ts";
+import type { LocalMember, PeerHandlers } from "./types.ts";
 import type { UrlPicker } from "./url-picker.ts";
 
 /** Maximum bytes read from an error response. */
@@ -50,7 +51,7 @@ export interface StreamReaderParts {
   readonly status: PeerStatus;
   readonly counters: PeerCounters;
   readonly receive: (message: Message) => void;
-  readonly removedFromCluster: () => void;
+  readonly handlers: Pick<PeerHandlers, "removedFromCluster" | "streamOpened" | "streamEnded">;
 }
 
 export class StreamReader {
@@ -106,7 +107,7 @@ export class StreamReader {
       },
       {
         head: (head) => {
-          if (head.status === 200 && this.#supportsStreams(head)) this.#establish();
+          if (head.status === 200 && this.#supportsStreams(head)) this.#establish(head);
           else errorHead = head;
         },
         data: (view) => {
@@ -133,10 +134,11 @@ export class StreamReader {
     return version !== undefined && hasStreams(version, this.#parts.local);
   }
 
-  #establish(): void {
+  #establish(head: ResponseHead): void {
     this.#decoder = this.#parts.makeDecoder();
     this.dialError = undefined;
     this.#logLimiter.clear();
+    this.#parts.handlers.streamOpened?.(this.#parts.peerId, announcedLeaderLeaseMs(head));
     this.#parts.status.activate();
     this.#parts.log.info("established TCP streaming connection with remote peer", this.#fields());
   }
@@ -170,6 +172,7 @@ export class StreamReader {
     this.#parts.log.warn("lost TCP streaming connection with remote peer", { ...this.#fields(), error: reason });
     const isClosed = error === undefined || (error instanceof NetworkError && error.code === "ECONNRESET");
     if (!isClosed) this.#parts.status.deactivate("read", this.#parts.name, reason);
+    this.#parts.handlers.streamEnded?.(this.#parts.peerId);
     this.#dialAgain();
   }
 
@@ -177,7 +180,7 @@ export class StreamReader {
     const { local, peerId, picker } = this.#parts;
     picker.unreachable(url);
     if (head.status === 410) {
-      this.#parts.removedFromCluster();
+      this.#parts.handlers.removedFromCluster(peerId);
       return this.#dialFailed(removedError().message);
     }
     if (head.status === 404) {

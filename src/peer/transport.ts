@@ -20,7 +20,14 @@ import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import { DialPacer } from "./dial-pacer.ts";
 import { HttpDialer } from "../http1/client.ts";
 import type { Exchange, HeaderFields } from "../http1/server-connection.ts";
-import { upstreamVersion, incompatibility, peerIdentityOf, tryParseId, unstartedField } from "./peer-headers.ts";
+import {
+  upstreamVersion,
+  incompatibility,
+  leaderLeaseFields,
+  peerIdentityOf,
+  tryParseId,
+  unstartedField,
+} from "./peer-headers.ts";
 import { messageBytesMax } from "./limits.ts";
 import { PeerMetrics } from "./metrics.ts";
 import { Peer, typeName, type PeerLink, type StreamKind } from "./peer.ts";
@@ -428,7 +435,7 @@ export class PeerTransport {
       return respondError(exchange, 412, "to field mismatch", fields);
     }
     peer.upstreamVersion = upstreamVersion(exchange);
-    peer.writer(kind).attach(exchange.stream(fields));
+    peer.writer(kind).attach(exchange.stream([...fields, ...leaderLeaseFields(this.#local)]));
     peer.advertisedUrls = peerIdentityOf(exchange).peerUrls;
     for (const url of peer.advertisedUrls) this.#pacer.release(peerUrlOf(url));
     this.#handlers.connectionChanged?.(from, true);

@@ -13,6 +13,8 @@ export interface LocalMember {
   readonly minClusterVersion: string;
   /** This member's advertised peer URLs, so that a peer that does not know it yet can respond. */
   readonly peerUrls: readonly string[];
+  /** Announced with each stream; see `leaderLeaseField`. */
+  readonly leaderLeaseMs?: number;
 }
 
 /** The transport's callbacks into the member. They are called synchronously and must not throw. */
@@ -26,6 +28,10 @@ export interface PeerHandlers {
   receive(message: Message): boolean;
   /** A peer has dialed a stream, or has become unreachable. It may have restarted. */
   connectionChanged?(memberId: bigint, isConnected: boolean): void;
+  /** A stream of the peer's messages is established. @param leaderLeaseMs - what the peer announced, if anything. */
+  streamOpened?(memberId: bigint, leaderLeaseMs: number | undefined): void;
+  /** Such a stream was closed by the peer, or has failed. */
+  streamEnded?(memberId: bigint): void;
   /** A stream or request in either direction has succeeded after a failure, or for the first time. */
   becameReachable?(memberId: bigint): void;
   /** A peer that is not in the membership has requested a stream. It repeats the request until it is accepted. */

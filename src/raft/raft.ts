@@ -185,12 +185,12 @@ export class Raft {
       // Vote messages carry the campaign's term, which for pre-votes differs from the local term.
       if (message.term === 0) throw new InvariantError(`term should be set when sending ${describeMessageType(type)}`);
     } else {
-      if (message.term !== 0) {
+      if (message.term !== 0 && type !== MessageType.Prop) {
         throw new InvariantError(
           `term should not be set when sending ${describeMessageType(type)} (was ${message.term})`,
         );
       }
-      // Messages forwarded to the leader carry no term, like local inputs.
+      // Messages forwarded to the leader carry no term, like local inputs, unless a proposal is bound to one.
       if (type !== MessageType.Prop && type !== MessageType.ReadIndex) message.term = this.term;
     }
     if (type === MessageType.AppResp || type === MessageType.VoteResp || type === MessageType.PreVoteResp) {

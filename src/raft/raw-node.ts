@@ -85,6 +85,10 @@ export class RawNode {
     return this.#raft.log.lastIndex();
   }
 
+  get lastTerm(): number {
+    return this.#raft.log.lastEntryId().term;
+  }
+
   get isLeader(): boolean {
     return this.#raft.role === "leader";
   }
@@ -133,7 +137,13 @@ export class RawNode {
       if (isLocalMessage(type)) throw new RaftError("stepLocalMessage");
       if (isResponse(type) && this.#raft.tracker.get(from) === undefined) throw new RaftError("stepPeerNotFound");
     }
-    if (!step(this.#raft, message)) throw new RaftError("proposalDropped");
+    const isDropped = (type === MessageType.Prop && this.isBoundElsewhere(message)) || !step(this.#raft, message);
+    if (isDropped) throw new RaftError("proposalDropped");
+  }
+
+  /** Whether a peer's proposal is bound to a term that this node does not lead. It is neither appended nor forwarded. */
+  isBoundElsewhere({ term }: Message): boolean {
+    return term !== 0 && !(this.isLeader && term === this.term);
   }
 
   /** Campaigns now, if that is possible. */
@@ -152,12 +162,14 @@ export class RawNode {
   /**
    * Proposes one or more entries atomically. Much cheaper than one by one, as they share one acknowledgement and one
    * round of appends.
+   * @param isBound - the entries are appended in the current term or never. Not in etcd-io/raft, which panics if it must
+   * forward such a proposal.
    * @throws {RaftError} `proposalDropped`
    */
-  proposeBatch(batch: readonly Uint8Array[]): void {
+  proposeBatch(batch: readonly Uint8Array[], isBound = false): void {
     const entries: Entry[] = [];
     for (const data of batch) entries.push({ type: EntryType.Normal, term: 0, index: 0, data });
-    this.#propose(entries);
+    this.#propose(entries, isBound ? this.term : 0);
   }
 
   /**
@@ -198,6 +210,11 @@ export class RawNode {
    */
   forgetLeader(): void {
     this.#stepLocal(createMessage(MessageType.ForgetLeader, NONE));
+  }
+
+  /** Makes a pre-candidate a follower again, without restarting its election timeout. Not in etcd-io/raft. */
+  abandonPreVote(): void {
+    if (this.#raft.role === "preCandidate") this.#raft.role = "follower";
   }
 
   /**
@@ -362,9 +379,10 @@ export class RawNode {
     return term !== last.term || vote !== last.vote || log.committed !== last.commit;
   }
 
-  #propose(entries: readonly Entry[]): void {
+  #propose(entries: readonly Entry[], term = 0): void {
     const message = createMessage(MessageType.Prop, NONE);
     message.from = this.#raft.id;
+    message.term = term;
     message.entries = entries;
     if (!step(this.#raft, message)) throw new RaftError("proposalDropped");
   }

@@ -20,6 +20,7 @@ import { LeaderRequests } from "./leader-requests.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
 import { LeaseRequests } from "./lease-requests.ts";
 import { createPeerClient } from "./peer-client.ts";
+import { refusesConnections } from "./peer-dial.ts";
 import { Reconfiguration } from "./reconfiguration.ts";
 import { peerServices } from "./peer-services.ts";
 import { OwnVersion } from "./own-version.ts";
@@ -110,6 +111,9 @@ export class ClusterComponents {
       snapshots: this.snapshots,
       handlers: {
         receive: (message) => consensus.receive(message),
+        streamOpened: (id, leaderLeaseMs) => consensus.leaderLoss.streamOpened(id, leaderLeaseMs),
+        streamEnded: (id) =>
+          consensus.leaderLoss.streamEnded(id, () => refusesConnections(config, platform, this.peers.urlsOf(id))),
         isRemoved: (id) => membership.isRemoved(id),
         reportUnreachable: (id) => consensus.report(() => node.reportUnreachable(id)),
         reportSnapshot: (id, ok) => consensus.report(() => node.reportSnapshot(id, ok)),

@@ -1,5 +1,8 @@
 /** Dials peers: in plaintext for http URLs, with TLS for https URLs. */
+import { addressOf } from "../../http1/client.ts";
 import type { Dial } from "../../http1/client.ts";
+import { peerUrlOf } from "../../peer/url-picker.ts";
+import { NetworkError } from "../../platform/network.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { MemberConfig } from "../contract/config.ts";
 
@@ -24,4 +27,23 @@ export function peerDial(
     const tls = { ...peerTls, alpn: alpn ?? peerTls.alpn, serverName: peerServerName ?? url.hostname };
     return network.connect(address, { timeoutMs, handshakeTimeoutMs, tls, localAddress, ip, proxy: "http" });
   };
+}
+
+/** Whether no process listens at any of the URLs. A timeout, a reset or a failed handshake does not show that. */
+export async function refusesConnections(
+  config: MemberConfig,
+  platform: Platform,
+  urls: readonly string[],
+): Promise<boolean> {
+  const dial = peerDial(config, platform);
+  const refuses = async (text: string): Promise<boolean> => {
+    try {
+      const url = peerUrlOf(text);
+      (await dial(url, addressOf(url), config.electionTimeoutMs)).destroy();
+      return false;
+    } catch (error) {
+      return error instanceof NetworkError && error.code === "ECONNREFUSED";
+    }
+  };
+  return urls.length > 0 && (await Promise.all(urls.map(refuses))).every(Boolean);
 }

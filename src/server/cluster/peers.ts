@@ -14,6 +14,7 @@ import { PeerTransport } from "../../peer/transport.ts";
 import type { PeerHandlers } from "../../peer/types.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { type ConfChange, ConfChangeType, type Message, MessageType } from "../../wire/raft/types.ts";
+import { leaderLeaseMs } from "../consensus/leader-lease.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { PeerGate } from "./peer-gate.ts";
 import { peerDial } from "./peer-dial.ts";
@@ -65,6 +66,7 @@ export class Peers {
         },
         minClusterVersion: formatVersion(minClusterVersion),
         peerUrls: config.initialAdvertisePeerUrls,
+        leaderLeaseMs: leaderLeaseMs(config),
       },
       handlers: {
         ...handlers,

@@ -32,6 +32,7 @@ import type { Applied } from "./applied.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import { RequestIds } from "./ids.ts";
 import { LeaderLease } from "./leader-lease.ts";
+import { LeaderLoss } from "./leader-loss.ts";
 import { inCurrentTerm } from "./late-snapshot.ts";
 import { LogBacklog } from "./log-backlog.ts";
 import { isTooFarBehind } from "./apply-gap.ts";
@@ -64,6 +65,7 @@ export class Consensus {
   readonly proposals: Proposals;
   readonly reads: ReadIndex;
   readonly backlog: LogBacklog;
+  readonly leaderLoss: LeaderLoss;
   /** Limits the bytes of proposals in flight. Its owner schedules a cycle when the limit rises. */
   admitProposals: (queuedMs: number) => number = () => Infinity;
   readonly #parts: ConsensusParts;
@@ -96,6 +98,14 @@ export class Consensus {
         log.warn("dropped forwarded proposals that exceed the memory budget", { "remote-peer-id": id.toString(16) }),
       laggingMatch: (id) => this.node.laggingMatch(id),
     });
+    this.leaderLoss = new LeaderLoss({
+      config,
+      clock,
+      log,
+      node: this.node,
+      voters: () => parts.applied.confState.voters,
+      report: (action) => this.report(action),
+    });
     this.ids = RequestIds.fromRandom(memberId, random);
     this.proposals = new Proposals({
       ids: this.ids,
@@ -105,8 +115,11 @@ export class Consensus {
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
       capacity: (queuedMs) =>
-        this.backlog.isFull ? 0 : Math.min(backend.bufferCapacity, this.admitProposals(queuedMs)),
+        this.backlog.isFull || this.leaderLoss.isLeaderSilent
+          ? 0
+          : Math.min(backend.bufferCapacity, this.admitProposals(queuedMs)),
       waitForCapacity: () => this.#scheduleFlushRetry(),
+      canBind: () => this.node.isLeader || this.leaderLoss.acceptsBoundProposals(this.node.lead),
     });
     const { node } = this;
     const { heartbeatIntervalMs, electionTimeoutMs } = config;
@@ -235,6 +248,8 @@ export class Consensus {
   receive(message: Message): boolean {
     const { lifecycle } = this.#parts;
     if (this.#scheduler.isStopped) return false;
+    // Not a failure: its proposer submits it again.
+    if (message.type === MessageType.Prop && this.node.isBoundElsewhere(message)) return true;
     const mustWait =
       message.type === MessageType.Prop && (!this.#acceptsProposals || this.#heldProposals.mustHold(message.from));
     if (mustWait) {
@@ -254,6 +269,7 @@ export class Consensus {
       lifecycle.fail(asError(error));
       return false;
     }
+    this.leaderLoss.stepped(message);
     this.#scheduler.schedule();
     return true;
   }
@@ -283,7 +299,7 @@ export class Consensus {
   /** Call when entries have been applied. */
   afterApply(): void {
     this.campaignIfAlone();
-    this.proposals.releaseEarlierTerms(this.#parts.applied.term);
+    this.proposals.termApplied(this.#parts.applied.term);
     const waitsForCapacity =
       this.proposals.queuedBytes > 0 || this.#heldProposals.isReady || this.#heldAppend !== undefined;
     if (waitsForCapacity) this.#scheduler.schedule();
@@ -332,6 +348,7 @@ export class Consensus {
   }
 
   failAll(reason: ReasonName): void {
+    this.leaderLoss.cancel();
     this.proposals.failAll(reason);
     this.reads.failAll(reason);
   }
@@ -350,7 +367,7 @@ export class Consensus {
       try {
         this.node.step(message);
       } catch (error) {
-        // Raft dropped the proposal, so the request times out on the member that forwarded it.
+        // Raft dropped the proposal, so the member that forwarded it submits it again or lets it time out.
         if (!(error instanceof RaftError)) throw error;
       }
     }

@@ -3,7 +3,8 @@
  * is used only for lease renewals, which need no other round trip.
  *
  * A confirmed ReadIndex round proves that a quorum of voters accepted this member as the leader of its term after the
- * round began. None of them votes for another candidate until an election timeout after that start. Any later leader
+ * round began. None of them votes for another candidate until an election timeout after that start or, if this
+ * member refuses connections, until the leader lease has ended (leader-loss.ts). Any later leader
  * also resets every lease to its full TTL plus an election timeout, so a lease renewed in this period cannot expire
  * early, however the next leader is elected. Only part of the period is used:
  *
@@ -51,6 +52,10 @@ export interface LeaderLeaseParts {
 
 const noRound: LeadershipRound = { term: 0, monotonicMs: -Infinity, wallMs: -Infinity };
 
+export function leaderLeaseMs(timing: Pick<LeaderLeaseParts, "heartbeatIntervalMs" | "electionTimeoutMs">): number {
+  return Math.min(HEARTBEATS * timing.heartbeatIntervalMs, ELECTION_TIMEOUT_SHARE * timing.electionTimeoutMs);
+}
+
 export class LeaderLease {
   readonly #parts: LeaderLeaseParts;
   readonly #durationMs: number;
@@ -63,8 +68,7 @@ export class LeaderLease {
 
   constructor(parts: LeaderLeaseParts) {
     this.#parts = parts;
-    const { heartbeatIntervalMs, electionTimeoutMs } = parts;
-    this.#durationMs = Math.min(HEARTBEATS * heartbeatIntervalMs, ELECTION_TIMEOUT_SHARE * electionTimeoutMs);
+    this.#durationMs = leaderLeaseMs(parts);
   }
 
   /** Call before sending MsgReadIndex. */

@@ -46,9 +46,9 @@ test.each([
   if (next !== undefined) void served.leader.member.moveLeader(served[next].member.memberId);
   await served.follower.call(methods.put, { key });
   expect(scheduler.nowMs - startedMs).toBeLessThan(withinMs);
-  expect(lost).toEqual({ windowBytes: 0 });
+  expect(lost.windowBytes).toBe(0);
   await scheduler.runFor(8000);
-  expect(lost).toEqual({ windowBytes: 0, outcome: expect.stringMatching(/^timeout/) as string });
+  expect(lost).toEqual({ windowBytes: 0, outcome: next === undefined ? "timeout" : "ok" });
 });
 
 test("6,000 writes wait for an election and succeed", async () => {

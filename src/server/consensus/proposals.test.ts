@@ -24,6 +24,7 @@ function fixture(capacity: number) {
   const state = { capacity, waits: 0, nowMs: 0 };
   const ids = new RequestIds(1n, 0);
   const proposals = new Proposals({
+    canBind: () => true,
     ids,
     node: node as unknown as RawNode,
     now: () => state.nowMs,

@@ -13,7 +13,9 @@
  * still queued is removed and certain to have no effect. All proposals have the same timeout, so the oldest expires
  * first.
  *
- * A proposal that was probably lost on its way to the log keeps waiting for its timeout, but no longer takes capacity.
+ * A proposal that is bound to a term is appended in that term or never. Terms do not decrease along the log, so it is dead once
+ * an entry of a later term has been applied before it. Only then is it queued again; see docs/decisions/0018-failover.md. One
+ * that was only probably lost keeps waiting, but takes no capacity.
  *
  * A follower forwards proposals to the leader. The exception is a proposal that only the leader may decide, such as the
  * revocation of an expired lease: it is appended to this member's log in the term of the decision, or it fails.
@@ -32,16 +34,14 @@ import type { RequestIds } from "./ids.ts";
 import type { ProposalCallback, RequestOwner } from "../contract/member.ts";
 import { RequestDurations } from "../contract/request-durations.ts";
 import { WriteTimeline } from "../contract/write-timeline.ts";
+import { ProposalQueue } from "./proposal-queue.ts";
 import { SequenceTable } from "./sequence-table.ts";
 
-/** The memory of a queued proposal and its call, besides the entry. */
-const QUEUED_OVERHEAD_BYTES = 1024;
-/** The request of a larger entry has reserved its memory in the client budget. The rest is for the header. */
-const SMALL_ENTRY_BYTES_MAX = 17 * 1024;
 /** Maximum number of configuration changes queued while there is no leader. */
 const QUEUED_CHANGES_MAX = 100;
 
 interface Pending {
+  readonly sequence: number;
   /** Undefined for a configuration change. */
   readonly kind: RequestKind | undefined;
   readonly callback: ProposalCallback;
@@ -49,7 +49,12 @@ interface Pending {
   readonly startedMs: number;
   /** The data of its entry. */
   readonly entry: Uint8Array;
-  readonly owner?: RequestOwner | undefined;
+  readonly owner: RequestOwner | undefined;
+  /** The term in which it was passed to Raft; 0 while it is queued. */
+  term: number;
+  /** Its entry can only have that term, and this member has neither applied nor skipped it. */
+  isRepeatable: boolean;
+  takesCapacity: boolean;
 }
 
 /** Called immediately before a decision is appended. @returns the error if the decision no longer holds. */
@@ -57,7 +62,7 @@ export type Veto = () => ReasonName | undefined;
 
 /** A proposal that does not wait for the write buffer: a configuration change, or a decision of the leader. */
 interface Urgent {
-  readonly sequence: number;
+  readonly pending: Pending;
   /** Set for a decision of the leader. */
   readonly veto: Veto | undefined;
   readonly content: Uint8Array | ConfChange;
@@ -77,28 +82,19 @@ export interface ProposalsOptions {
   readonly capacity: (oldestQueuedMs: number) => number;
   /** Schedules a {@link Proposals.flush} for when capacity may be available. Not called again until then. */
   readonly waitForCapacity: () => void;
+  /** Whether the current leader accepts proposals that are bound to a term. */
+  readonly canBind: () => boolean;
 }
 
 export class Proposals {
   readonly #options: ProposalsOptions;
   /** Keyed by sequence (see RequestIds), which increases with time. */
   readonly #pending = new SequenceTable<Pending>();
-  #queued: Uint8Array[] = [];
-  /** Sequences of the entries in `#queued`, in the same order. */
-  #queuedSequences: number[] = [];
+  readonly #queue = new ProposalQueue<Pending>();
   #urgent: Urgent[] = [];
-  /** Total size of `#queued`. */
-  #queuedBytes = 0;
-  #queuedSmallBytes = 0;
-  /** Total size of the unsettled proposals after `#lostThrough`. */
+  /** Total size of the proposals that take capacity. */
   #pendingBytes = 0;
-  /** Sequence of the last proposal that left `#queued` for Raft. */
-  #submittedThrough = -1;
-  /** The term of the last flush, and `#submittedThrough` when that term began. */
-  #term = 0;
-  #earlierTermsThrough = -1;
-  /** Unsettled proposals up to this sequence are presumed lost. */
-  #lostThrough = -1;
+  #appliedTerm = 0;
   /** When a proposal was last submitted or applied. */
   #progressMs = 0;
   /** Queued proposals are waiting for capacity. */
@@ -128,12 +124,12 @@ export class Proposals {
 
   /** Bytes of entries not yet passed to Raft. */
   get queuedBytes(): number {
-    return this.#queuedBytes;
+    return this.#queue.bytes;
   }
 
   /** The part of {@link queuedBytes} that only flow control can limit. */
   get queuedSmallBytes(): number {
-    return this.#queuedSmallBytes;
+    return this.#queue.smallBytes;
   }
 
   /**
@@ -152,13 +148,8 @@ export class Proposals {
   ): void {
     const sequence = this.#options.ids.next();
     const entry = this.#encode(sequence, kind, request, caller);
-    const memoryBytes = this.#queuedBytes + this.#queued.length * QUEUED_OVERHEAD_BYTES;
-    if (memoryBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
-    this.#add(sequence, { kind, callback, startedMs: nowMs, entry, owner });
-    this.#queued.push(entry);
-    this.#queuedSequences.push(sequence);
-    this.#queuedBytes += entry.length;
-    this.#queuedSmallBytes += smallBytesOf(entry);
+    if (this.#queue.memoryBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
+    this.#queue.push(this.#add(sequence, kind, entry, callback, nowMs, owner));
   }
 
   /**
@@ -175,8 +166,8 @@ export class Proposals {
   ): void {
     const sequence = this.#options.ids.next();
     const entry = this.#encode(sequence, kind, request, caller);
-    this.#add(sequence, { kind, callback, startedMs: nowMs, entry });
-    this.#urgent.push({ sequence, veto: this.#untilDeposed(veto), content: entry });
+    const pending = this.#add(sequence, kind, entry, callback, nowMs);
+    this.#urgent.push({ pending, veto: this.#untilDeposed(veto), content: entry });
   }
 
   /**
@@ -195,8 +186,8 @@ export class Proposals {
     if (node.lead === NONE && this.#urgent.length >= QUEUED_CHANGES_MAX) throw new EtcdError("noLeader");
     const sequence = ids.next();
     const change = { ...fields, id: ids.toBigInt(sequence) };
-    this.#add(sequence, { kind: undefined, callback, startedMs: nowMs, entry: encodeConfChange(change) });
-    this.#urgent.push({ sequence, veto: asLeader ? this.#untilDeposed() : undefined, content: change });
+    const pending = this.#add(sequence, undefined, encodeConfChange(change), callback, nowMs);
+    this.#urgent.push({ pending, veto: asLeader ? this.#untilDeposed() : undefined, content: change });
   }
 
   #untilDeposed(veto?: Veto): Veto {
@@ -215,88 +206,110 @@ export class Proposals {
     return entry;
   }
 
-  #add(sequence: number, pending: Pending): void {
+  #add(
+    sequence: number,
+    kind: RequestKind | undefined,
+    entry: Uint8Array,
+    callback: ProposalCallback,
+    startedMs: number,
+    owner?: RequestOwner,
+  ): Pending {
+    const pending = {
+      sequence,
+      kind,
+      callback,
+      startedMs,
+      entry,
+      owner,
+      term: 0,
+      isRepeatable: false,
+      takesCapacity: false,
+    };
     this.#pending.add(sequence, pending);
+    this.#takeCapacity(pending);
+    return pending;
+  }
+
+  #takeCapacity(pending: Pending): void {
+    if (pending.takesCapacity) return;
+    pending.takesCapacity = true;
     this.#pendingBytes += pending.entry.length;
     pending.owner?.window?.proposed(pending.entry.length);
   }
 
-  #releaseCapacity({ entry, owner }: Pending): void {
-    this.#pendingBytes -= entry.length;
-    owner?.window?.settled(entry.length);
+  /** The owner's window may propose again before this returns. */
+  #releaseCapacity(pending: Pending): void {
+    if (!pending.takesCapacity) return;
+    pending.takesCapacity = false;
+    this.#pendingBytes -= pending.entry.length;
+    pending.owner?.window?.settled(pending.entry.length);
   }
 
-  /** Once an entry of the current term is applied, so are all entries of earlier terms that survived the election. */
-  releaseEarlierTerms(appliedTerm: number): void {
-    if (appliedTerm === this.#term) this.#presumeLost(this.#earlierTermsThrough);
+  /** Call when an entry of `term` is applied, and therefore all entries of earlier terms that survived the election. */
+  termApplied(term: number): void {
+    if (term <= this.#appliedTerm) return;
+    this.#appliedTerm = term;
+    const expiredMs = this.#options.now() - this.#options.timeoutMs;
+    const lost = this.#pending.values().filter((pending) => pending.term !== 0 && pending.term < term);
+    const repeated = lost.filter(
+      ({ isRepeatable, owner, startedMs }) => isRepeatable && owner?.cancelled !== true && startedMs > expiredMs,
+    );
+    for (const pending of repeated) {
+      pending.term = 0;
+      this.#takeCapacity(pending);
+    }
+    this.#queue.prepend(repeated);
+    for (const pending of lost) if (pending.term !== 0) this.#releaseCapacity(pending);
+  }
+
+  /** Call before a snapshot is installed. It may contain any proposal that Raft has received. */
+  entriesSkipped(): void {
+    for (const pending of this.#pending.values()) pending.isRepeatable = false;
   }
 
   /** Presumes all submitted proposals lost if none was submitted or applied after `sinceMs`. */
   releaseIfStalled(sinceMs: number): void {
-    if (this.#progressMs <= sinceMs) this.#presumeLost(this.#submittedThrough);
-  }
-
-  #presumeLost(through: number): void {
-    if (through <= this.#lostThrough) return;
-    const first = this.#pending.size === 0 ? Infinity : Math.max(this.#lostThrough + 1, this.#pending.oldest());
-    this.#lostThrough = through;
-    for (let sequence = first; sequence <= through; sequence++) {
-      const pending = this.#pending.get(sequence);
-      if (pending !== undefined) this.#releaseCapacity(pending);
-    }
+    if (this.#progressMs > sinceMs || this.#pendingBytes === this.#queue.bytes) return;
+    for (const pending of this.#pending.values()) if (pending.term !== 0) this.#releaseCapacity(pending);
   }
 
   /** Passes queued proposals to Raft if there is a leader. Call at the start of a cycle. */
   flush(): void {
-    const { node } = this.#options;
     this.#respondedMs = undefined;
-    if (node.term !== this.#term) {
-      this.#term = node.term;
-      this.#earlierTermsThrough = this.#submittedThrough;
-    }
     if (this.#urgent.length > 0) this.#failVetoed();
-    if (node.lead === NONE) return;
+    if (this.#options.node.lead === NONE) return;
     try {
       while (this.#urgent.length > 0) this.#flushUrgent();
-      if (this.#queued.length === 0) return;
-      const queuedMs = this.#pending.get(this.#queuedSequences[0])?.startedMs ?? -Infinity;
-      const capacity = this.#options.capacity(queuedMs) - (this.#pendingBytes - this.#queuedBytes);
-      if (this.#queuedBytes <= capacity) this.#flushAll();
-      else this.#flushSome(capacity);
+      this.#flushQueue();
     } catch (error) {
       // The proposals stay queued until leadership is stable or they time out.
       if (!(error instanceof RaftError)) throw error;
     }
   }
 
-  #flushAll(): void {
-    this.#options.node.proposeBatch(this.#queued);
-    this.#markSubmitted(this.#queued.length);
-    this.#queued = [];
-    this.#queuedSequences = [];
-    this.#queuedBytes = this.#queuedSmallBytes = 0;
-  }
-
-  /** Flushes proposals until the capacity is used up. The last one may exceed it. */
-  #flushSome(capacity: number): void {
-    let [count, bytes] = [0, 0];
-    while (bytes < capacity) bytes += this.#queued[count++].length;
-    if (count > 0) {
-      this.#options.node.proposeBatch(this.#queued.slice(0, count));
-      this.#markSubmitted(count);
-      for (const entry of this.#queued.splice(0, count)) this.#queuedSmallBytes -= smallBytesOf(entry);
-      this.#queuedSequences.splice(0, count);
-      this.#queuedBytes -= bytes;
-    }
-    if (this.#queued.length === 0 || this.#isHeldBack) return;
+  #flushQueue(): void {
+    const queue = this.#queue;
+    if (queue.first === undefined) return;
+    const entries = queue.peek(this.#options.capacity(queue.first.startedMs) - (this.#pendingBytes - queue.bytes));
+    if (entries.length > 0) this.#submit(entries);
+    if (queue.bytes === 0 || this.#isHeldBack) return;
     this.#isHeldBack = true;
     this.#options.waitForCapacity();
   }
 
-  #markSubmitted(count: number): void {
-    this.#submittedThrough = this.#queuedSequences[count - 1];
-    this.#progressMs = this.timeline.nowMs;
-    this.timeline.submitted.reach(this.#submittedThrough, this.timeline.nowMs);
+  #submit(entries: readonly Uint8Array[]): void {
+    const { node, canBind } = this.#options;
+    const isBound = canBind();
+    node.proposeBatch(entries, isBound);
+    const { submitted, nowMs } = this.timeline;
+    let last = 0;
+    for (const pending of this.#queue.take(entries.length)) {
+      pending.term = node.term;
+      pending.isRepeatable = isBound;
+      last = pending.sequence;
+    }
+    this.#progressMs = nowMs;
+    if (last > submitted.position) submitted.reach(last, nowMs);
   }
 
   /** Call when the wait started by `waitForCapacity` ends. */
@@ -308,7 +321,7 @@ export class Proposals {
     const checked = this.#urgent.map((urgent) => ({ urgent, reason: urgent.veto?.() }));
     this.#urgent = checked.filter(({ reason }) => reason === undefined).map(({ urgent }) => urgent);
     const count = this.#urgent.length;
-    for (const { urgent, reason } of checked) if (reason !== undefined) this.#fail(urgent.sequence, reason);
+    for (const { urgent, reason } of checked) if (reason !== undefined) this.#fail(urgent.pending.sequence, reason);
     // The callbacks may have proposed again.
     if (this.#urgent.length > count) this.#failVetoed();
   }
@@ -324,18 +337,24 @@ export class Proposals {
     const first = this.#urgent[0].content;
     if (first instanceof Uint8Array) node.proposeBatch(batch);
     else node.proposeConfChange(first);
-    this.#urgent.splice(0, Math.max(1, batch.length));
+    for (const { pending } of this.#urgent.splice(0, Math.max(1, batch.length))) pending.term = node.term;
   }
 
   /**
-   * Finds the proposal that an entry came from. An equal ID is not enough: another member can generate the same ID.
+   * Call for each applied entry. Finds the proposal that it came from. An equal ID is not enough: another member
+   * can generate the same ID.
    *
    * @returns its sequence, or -1 if no local caller waits for the entry.
    */
   waiterOf(id: bigint, entry: Uint8Array): number {
     const sequence = this.#options.ids.sequenceOfId(id);
-    const own = this.#pending.get(sequence)?.entry;
-    return own !== undefined && (own === entry || equalBytes(own, entry)) ? sequence : -1;
+    const pending = this.#pending.get(sequence);
+    if (pending === undefined || (pending.entry !== entry && !equalBytes(pending.entry, entry))) return -1;
+    // It may be settled much later: NOSPACE is raised first.
+    pending.isRepeatable = false;
+    // Another member's identical entry.
+    if (pending.term === 0) this.#queue.remove((queued) => queued === pending);
+    return sequence;
   }
 
   /** Delivers the result to the waiter of an applied entry, if there is one. */
@@ -349,7 +368,7 @@ export class Proposals {
     if (pending === undefined) return;
     const { kind, startedMs } = pending;
     if (kind !== undefined) this.durations.observe(kind, this.#nowMs(isApplied) - startedMs, isApplied);
-    if (sequence > this.#lostThrough) this.#releaseCapacity(pending);
+    this.#releaseCapacity(pending);
     const { timeline } = this;
     if (isApplied) this.#progressMs = timeline.nowMs;
     timeline.settling = sequence;
@@ -373,60 +392,42 @@ export class Proposals {
   expire(nowMs: number, reasonFor: (startedMs: number) => ReasonName): void {
     if (this.#pending.size === 0) verify(() => this.#assertEmpty());
     this.#dropCancelled();
-    const unqueued = this.#unqueue(({ startedMs }) => nowMs - startedMs >= this.#options.timeoutMs);
+    const unqueued = this.#queue.remove(({ startedMs }) => nowMs - startedMs >= this.#options.timeoutMs);
     for (let sequence = this.#pending.oldest(); sequence >= 0; sequence = this.#pending.oldest()) {
-      const startedMs = this.#pending.get(sequence)?.startedMs ?? nowMs;
-      if (nowMs - startedMs < this.#options.timeoutMs) return;
-      const wasQueued = unqueued.has(sequence) || this.#unqueueUrgent(sequence);
+      const pending = this.#pending.get(sequence);
+      if (pending === undefined || nowMs - pending.startedMs < this.#options.timeoutMs) return;
+      const wasQueued = unqueued.has(pending) || this.#unqueueUrgent(sequence);
       // As in etcd, a proposal that timed out waiting for a leader fails with a plain deadline error.
       const waitedForLeader = wasQueued && this.#options.node.lead === NONE;
-      this.#fail(sequence, waitedForLeader ? "contextDeadlineExceeded" : reasonFor(startedMs));
+      this.#fail(sequence, waitedForLeader ? "contextDeadlineExceeded" : reasonFor(pending.startedMs));
     }
   }
 
   #assertEmpty(): void {
-    const isEmpty = this.#pendingBytes === 0 && this.#queuedBytes === 0 && this.#queuedSmallBytes === 0;
+    const isEmpty = this.#pendingBytes === 0 && this.#queue.bytes === 0 && this.#queue.smallBytes === 0;
     assert(isEmpty, "without proposals, their accounts hold zero bytes");
   }
 
   #dropCancelled(): void {
-    const cancelled = this.#unqueue(({ owner }) => owner?.cancelled === true);
+    const cancelled = this.#queue.remove(({ owner }) => owner?.cancelled === true);
     if (cancelled.size === 0) return;
     const error = new EtcdError("contextCanceled");
     this.failed += cancelled.size;
-    for (const sequence of cancelled) this.#settle(sequence, error, undefined, false);
+    for (const { sequence } of cancelled) this.#settle(sequence, error, undefined, false);
   }
 
   /** Fails all pending proposals at shutdown. */
   failAll(reason: ReasonName): void {
-    this.#queued = [];
-    this.#queuedSequences = [];
-    this.#queuedBytes = this.#queuedSmallBytes = 0;
+    this.#queue.take(Infinity);
     this.#urgent = [];
     for (let sequence = this.#pending.oldest(); sequence >= 0; sequence = this.#pending.oldest()) {
       this.#fail(sequence, reason);
     }
   }
 
-  /** Removes the matching proposals from the queue. @returns their sequences. */
-  #unqueue(matches: (pending: Pending) => boolean): Set<number> {
-    const removed = new Set(
-      this.#queuedSequences.filter((sequence) => {
-        const pending = this.#pending.get(sequence);
-        return pending !== undefined && matches(pending);
-      }),
-    );
-    if (removed.size === 0) return removed;
-    this.#queued = this.#queued.filter((_, position) => !removed.has(this.#queuedSequences[position]));
-    this.#queuedSequences = this.#queuedSequences.filter((sequence) => !removed.has(sequence));
-    this.#queuedBytes = this.#queued.reduce((bytes, entry) => bytes + entry.length, 0);
-    this.#queuedSmallBytes = this.#queued.reduce((bytes, entry) => bytes + smallBytesOf(entry), 0);
-    return removed;
-  }
-
   /** @returns true if the proposal was still queued. */
   #unqueueUrgent(sequence: number): boolean {
-    const urgent = this.#urgent.findIndex((queued) => queued.sequence === sequence);
+    const urgent = this.#urgent.findIndex((queued) => queued.pending.sequence === sequence);
     if (urgent >= 0) this.#urgent.splice(urgent, 1);
     return urgent >= 0;
   }
@@ -435,8 +436,4 @@ export class Proposals {
     this.failed++;
     this.#settle(sequence, new EtcdError(reason), undefined, false);
   }
-}
-
-function smallBytesOf({ length }: Uint8Array): number {
-  return length <= SMALL_ENTRY_BYTES_MAX ? length : 0;
 }

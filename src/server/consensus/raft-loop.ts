@@ -308,6 +308,7 @@ export class RaftLoop {
   #appendSnapshot(message: Message, ready: Ready, snapshot: Snapshot): void {
     assert(this.#installsInFlight === 0, "one snapshot is installed at a time");
     assert(snapshot.metadata.index > this.#applied.index, "a snapshot is newer than the applied state");
+    this.#consensus.proposals.entriesSkipped();
     this.#afterSnapshot = [];
     this.#installsInFlight++;
     this.#replaceBySnapshot(ready, snapshot).then(

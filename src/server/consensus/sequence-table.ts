@@ -68,6 +68,16 @@ export class SequenceTable<Value> {
     return slot < 0 ? undefined : this.#values[slot];
   }
 
+  /** A copy, in ascending order of sequences. */
+  values(): Value[] {
+    const values: Value[] = [];
+    for (let sequence = this.oldest(); values.length < this.#count; sequence++) {
+      const value = this.get(sequence);
+      if (value !== undefined) values.push(value);
+    }
+    return values;
+  }
+
   #slotOf(sequence: number): number {
     const mask = this.#values.length - 1;
     for (let slot = sequence & mask; this.#values[slot] !== undefined; slot = (slot + 1) & mask) {

@@ -1,0 +1,69 @@
+/** The proposals that wait to be passed to Raft, oldest first, and their total size. */
+
+/** The memory of a queued proposal and its call, besides the entry. */
+const OVERHEAD_BYTES = 1024;
+/** The request of a larger entry has reserved its memory in the client budget. The rest is for the header. */
+const SMALL_ENTRY_BYTES_MAX = 17 * 1024;
+
+export class ProposalQueue<Proposal extends { readonly entry: Uint8Array }> {
+  #proposals: Proposal[] = [];
+  #bytes = 0;
+  #smallBytes = 0;
+
+  get first(): Proposal | undefined {
+    return this.#proposals[0];
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The part of {@link bytes} that only flow control can limit. */
+  get smallBytes(): number {
+    return this.#smallBytes;
+  }
+
+  get memoryBytes(): number {
+    return this.#bytes + this.#proposals.length * OVERHEAD_BYTES;
+  }
+
+  push(proposal: Proposal): void {
+    this.#proposals.push(proposal);
+    this.#count(proposal, 1);
+  }
+
+  prepend(proposals: readonly Proposal[]): void {
+    this.#proposals = proposals.concat(this.#proposals);
+    for (const proposal of proposals) this.#count(proposal, 1);
+  }
+
+  /** The first entries, until their size reaches `bytesMax`. The last one may exceed it. */
+  peek(bytesMax: number): Uint8Array[] {
+    const entries: Uint8Array[] = [];
+    for (let bytes = 0; bytes < bytesMax && entries.length < this.#proposals.length;) {
+      const { entry } = this.#proposals[entries.length];
+      entries.push(entry);
+      bytes += entry.length;
+    }
+    return entries;
+  }
+
+  take(count: number): Proposal[] {
+    const taken = this.#proposals;
+    this.#proposals = taken.splice(count);
+    for (const proposal of taken) this.#count(proposal, -1);
+    return taken;
+  }
+
+  remove(matches: (proposal: Proposal) => boolean): Set<Proposal> {
+    const removed = new Set(this.#proposals.filter(matches));
+    if (removed.size > 0) this.#proposals = this.#proposals.filter((proposal) => !removed.has(proposal));
+    for (const proposal of removed) this.#count(proposal, -1);
+    return removed;
+  }
+
+  #count({ entry: { length } }: Proposal, sign: 1 | -1): void {
+    this.#bytes += sign * length;
+    if (length <= SMALL_ENTRY_BYTES_MAX) this.#smallBytes += sign * length;
+  }
+}
