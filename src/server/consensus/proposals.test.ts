@@ -169,3 +169,41 @@ test("the proposal of a cancelled call leaves the queue, unless it was already s
   proposals.flush();
   expect([submitted.length, proposals.queuedBytes]).toEqual([2, 0]);
 });
+
+type Fixture = ReturnType<typeof fixture>;
+
+test.each<[string, number, (given: Fixture) => unknown]>([
+  ["nothing else happened", 2, () => undefined],
+  ["it was presumed lost", 2, ({ proposals }) => proposals.releaseIfStalled(0)],
+  ["a snapshot was installed", 1, ({ proposals }) => proposals.entriesSkipped()],
+  ["its deadline has passed", 1, ({ state }) => (state.nowMs = 7_000)],
+  [
+    "it is applied but not settled",
+    1,
+    ({ proposals, submitted: [entry] }) => proposals.waiterOf(decodeRaftRequest(entry).id, entry),
+  ],
+])("when a later term is applied and %s, a proposal has %i submissions and keeps its deadline", (_, count, happen) => {
+  const given = fixture(Infinity);
+  const { proposals, node, submitted, outcomes, propose } = given;
+  propose(0);
+  proposals.flush();
+  node.term = 3;
+  proposals.termApplied(2);
+  proposals.flush();
+  expect(submitted.length).toBe(1);
+  happen(given);
+  proposals.termApplied(3);
+  proposals.flush();
+  expect([submitted.length, proposals.pendingBytes]).toEqual([count, (count - 1) * submitted[0].length]);
+  proposals.expire(7_000, () => "timeout");
+  expect([outcomes, proposals.pendingBytes]).toEqual([["timeout"], 0]);
+});
+
+test("a leader's decision is never repeated", () => {
+  const { proposals, node, submitted } = fixture(Infinity);
+  proposals.proposeAsLeader("leaseRevoke", new Uint8Array(), () => undefined, 0);
+  proposals.flush();
+  proposals.termApplied(++node.term);
+  proposals.flush();
+  expect([submitted.length, proposals.pendingBytes]).toEqual([1, 0]);
+});

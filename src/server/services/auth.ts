@@ -280,7 +280,7 @@ export class AuthService {
       };
       // An Authenticate request has no token yet.
       if (kind === "authenticate") member.propose(kind, request, settle);
-      else proposer.propose(call, kind, request, settle);
+      else proposer.propose(call, kind, request, settle, call);
     });
   }
 }

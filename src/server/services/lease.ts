@@ -77,6 +77,7 @@ export class LeaseService {
       this.#context.settle(call, "leaseRevoke", ({ revision }) =>
         reply({ header: this.#context.coldHeader(revision) }),
       ),
+      call,
     );
   }
 

@@ -143,6 +143,8 @@ export class MaintenanceService {
           alarms: alarms.map(({ memberId, alarm }) => ({ memberID: memberId, alarm: alarm as never })),
         }),
       ),
+      undefined,
+      call,
     );
   }
 

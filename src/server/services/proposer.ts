@@ -137,7 +137,7 @@ export class Proposer {
       else callback(error, result);
     };
     const bytes = LeaseGrantRequest.encode({ ...request, ID }).finish();
-    this.#submit({ call, callback: granted }, "leaseGrant", bytes, this.#checks.onLocalState(call));
+    this.#submit({ call, callback: granted, owner: call }, "leaseGrant", bytes, this.#checks.onLocalState(call));
   }
 
   /** Proposes any other request. @see Member.propose. @throws {EtcdError} */

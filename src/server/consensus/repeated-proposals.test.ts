@@ -1,0 +1,106 @@
+/** A proposal is submitted again if, and only if, the log proves that it is dead and its client still waits. */
+import { expect, onTestFinished, test } from "vitest";
+import { wrap } from "../../../sim/world/wrap.ts";
+import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
+import { methods } from "../../client/methods.ts";
+import { type Message, MessageType } from "../../wire/raft/types.ts";
+import { Consensus } from "./consensus.ts";
+import { LeaderLoss } from "./leader-loss.ts";
+
+const key = Buffer.from("k");
+
+/** Delays the next forwarded proposal. @returns a function that delivers it. */
+function delayProposal(): () => Message {
+  let delayed: { readonly recipient: Consensus; readonly message: Message } | undefined;
+  onTestFinished(
+    wrap(Consensus.prototype, "receive", function (this: Consensus, receive, message) {
+      if (message.type !== MessageType.Prop || delayed !== undefined) return receive.call(this, message);
+      delayed = { recipient: this, message };
+      return true;
+    }),
+  );
+  return () => {
+    delayed!.recipient.receive(delayed!.message);
+    return delayed!.message;
+  };
+}
+
+async function transfer({ cluster }: ServedCluster, { member }: ServedCluster["leader"]): Promise<void> {
+  await cluster.scheduler.runFor(10);
+  await cluster.run((await cluster.leader()).member.moveLeader(member.memberId));
+  await cluster.scheduler.runFor(10);
+}
+
+async function timesApplied({ cluster, other }: ServedCluster): Promise<number> {
+  await cluster.scheduler.runFor(100);
+  return Number((await other.call(methods.range, { key })).kvs[0]?.version ?? 0);
+}
+
+test.each(["follows", "leads again"])("a delayed proposal is dropped by a recipient that %s", async (role) => {
+  const served = await startServedCluster();
+  const deliver = delayProposal();
+  const put = served.follower.send(methods.put, { key });
+  await transfer(served, served.other);
+  await served.cluster.run(put);
+  if (role === "leads again") await transfer(served, served.leader);
+  deliver();
+  expect(await timesApplied(served)).toBe(1);
+});
+
+test("a proposal to a leader that announces no leader lease has no term and is not repeated", async () => {
+  onTestFinished(
+    wrap(LeaderLoss.prototype, "streamOpened", function (this: LeaderLoss, streamOpened, id) {
+      streamOpened.call(this, id, undefined);
+    }),
+  );
+  const served = await startServedCluster();
+  const deliver = delayProposal();
+  const put = served.follower.send(methods.put, { key });
+  await transfer(served, served.other);
+  expect(await timesApplied(served)).toBe(0);
+  expect(deliver().term).toBe(0);
+  await served.cluster.run(put);
+  expect(await timesApplied(served)).toBe(1);
+});
+
+test("a deposed leader repeats the proposals that only its own log had", async () => {
+  const served = await startServedCluster();
+  const { cluster, leader, follower, other } = served;
+  for (const peer of [follower, other]) cluster.internet.cut(leader.virtual.host, peer.virtual.host);
+  const put = leader.send(methods.put, { key });
+  await cluster.leader([follower.virtual, other.virtual]);
+  cluster.internet.healAll();
+  await cluster.run(put);
+  expect(await timesApplied(served)).toBe(1);
+});
+
+test("a committed proposal is not repeated while applying lags behind an election", async () => {
+  const served = await startServedCluster();
+  const resume = served.follower.pauseApply();
+  const put = served.follower.send(methods.put, { key });
+  await transfer(served, served.other);
+  await served.cluster.scheduler.runFor(2000);
+  resume();
+  await served.cluster.run(put);
+  expect(await timesApplied(served)).toBe(1);
+});
+
+test.each([
+  ["put", { key }],
+  ["leaseGrant", { TTL: 60n }],
+  ["leaseRevoke", { ID: 1n }],
+  ["roleAdd", { name: "reader" }],
+] as const)("a cancelled %s is not repeated", async (name, fields) => {
+  const served = await startServedCluster();
+  const { raft } = served.other.member;
+  const { commitIndex } = raft;
+  const deliver = delayProposal();
+  const client = new AbortController();
+  void outcomeOf(served.follower.sendUntil<object, unknown>(client.signal, methods[name], fields));
+  await served.cluster.scheduler.runFor(10);
+  client.abort();
+  await transfer(served, served.other);
+  deliver();
+  await served.cluster.scheduler.runFor(100);
+  expect(raft.commitIndex, "only the new leader's empty entry").toBe(commitIndex + 1);
+});
