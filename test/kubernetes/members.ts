@@ -1,4 +1,4 @@
-/** Three quorate members with client and peer TLS, and certificates like kubeadm's. */
+/** A cluster of quorate members with client and peer TLS, and certificates like kubeadm's. */
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { join } from "node:path";
@@ -9,8 +9,6 @@ import { TestCluster } from "../support/cluster.ts";
 import { program, removeFolder, runAsync, type ServerProcess } from "../support/process.ts";
 import { clientFlags, httpsRequest } from "../support/tls-member.ts";
 import { retryUntil } from "./retry-until.ts";
-
-const memberCount = 3;
 
 interface EndpointStatus {
   readonly Endpoint: string;
@@ -46,6 +44,7 @@ export class Members {
     folder: string,
     flags: readonly string[] = [],
     env: Record<string, string> = {},
+    memberCount = 3,
   ): Promise<Members> {
     const authority = new CertificateAuthority(folder, "etcd-ca");
     const names = ["DNS:localhost", "IP:127.0.0.1"];
