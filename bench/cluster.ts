@@ -1,19 +1,16 @@
-/** A local cluster of one contender. Tracks the leader and measures failover time. */
+/** A local cluster of one contender. Tracks the leader. */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { methods } from "../src/client/methods.ts";
-import type { Client } from "../src/client/tools/client.ts";
 import { freePorts } from "../test/support/process.ts";
 import { connect } from "./connect.ts";
 import { type Contender, type ListenerOptions, type MemberAddresses, RunningServer, type TlsFiles } from "./servers.ts";
 
 /** The maximum wait for a new leader. */
 const leaderTimeoutMs = 30_000;
-/** The interval between write attempts while there is no leader, and the timeout of each attempt. */
-const attemptEveryMs = 10;
-const attemptTimeoutMs = 300;
+const pollEveryMs = 10;
 
 /** A database file that every member is restored from. */
 interface Seed {
@@ -133,24 +130,6 @@ export class RunningCluster {
     return { now: largest("now"), peak: largest("peak"), anonymous: largest("anonymous") };
   }
 
-  /** Kills the leader and later restarts it. @returns the milliseconds until another member acknowledged a write. */
-  async failOver(): Promise<number> {
-    await this.findLeader();
-    const [leader, ...others] = this.#members;
-    const clients = others.map(({ addresses }) => connect(addresses.port, { tls: this.#listeners.tls }));
-    // Connect first, so that connection setup is not measured.
-    await Promise.all(clients.map((client) => client.call(methods.status, {})));
-    const killed = leader.server.stop({ keep: true, signal: "SIGKILL" });
-    const started = performance.now();
-    const finished = new AbortController();
-    const tookMs = await Promise.any(clients.map((client) => timeToFirstWrite(client, started, finished.signal)));
-    finished.abort();
-    await killed;
-    for (const client of clients) client.close();
-    leader.server = await RunningServer.startAt(this.#contender, leader.folder, leader.addresses, this.#listeners);
-    return tookMs;
-  }
-
   async findLeader(): Promise<void> {
     const deadline = performance.now() + leaderTimeoutMs;
     while (performance.now() < deadline) {
@@ -161,7 +140,7 @@ export class RunningCluster {
         this.#members = [this.#members[index], ...this.#members.filter((_, other) => other !== index)];
         return;
       }
-      await new Promise((resolve) => setTimeout(resolve, attemptEveryMs));
+      await new Promise((resolve) => setTimeout(resolve, pollEveryMs));
     }
     throw new Error("the cluster has no leader");
   }
@@ -196,28 +175,4 @@ async function isLeader(port: number, tls: TlsFiles | undefined): Promise<boolea
   } finally {
     client.close();
   }
-}
-
-/**
- * @returns the milliseconds from `started` to the first acknowledged write. Attempts overlap because an early one can
- * hang.
- */
-function timeToFirstWrite(client: Client, started: number, finished: AbortSignal): Promise<number> {
-  const pair = { key: Buffer.from("failover"), value: Buffer.from("v") };
-  return new Promise((resolve, reject) => {
-    const timer = setInterval(() => {
-      if (finished.aborted) return clearInterval(timer);
-      if (performance.now() - started > leaderTimeoutMs) {
-        clearInterval(timer);
-        reject(new Error("no write succeeded after the leader was killed"));
-      }
-      client.call(methods.put, pair, { timeoutMs: attemptTimeoutMs }).then(
-        () => {
-          clearInterval(timer);
-          resolve(performance.now() - started);
-        },
-        () => undefined, // no leader yet
-      );
-    }, attemptEveryMs);
-  });
 }

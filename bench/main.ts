@@ -9,6 +9,7 @@ import { bursts } from "./bursts/compare.ts";
 import { capacity } from "./capacity.ts";
 import { client } from "./client.ts";
 import { help, parseCommandLine } from "./command-line.ts";
+import { faults } from "./faults/compare.ts";
 import { growth } from "./growth.ts";
 import { heartbeats } from "./heartbeats.ts";
 import { kubernetes } from "./kubernetes/compare.ts";
@@ -38,6 +39,7 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   nodes,
   stalls,
   bursts,
+  faults,
   growth,
   lists,
   heartbeats,

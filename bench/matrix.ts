@@ -2,18 +2,16 @@
  * Each operation at several numbers of streams, with values of 256 bytes.
  *
  * `--connections each` gives every stream its own connection. With several members, connections are distributed round-robin,
- * starting with the leader; CPU time is the sum of all members and memory that of the largest. The leader is then killed a few times.
+ * starting with the leader; CPU time is the sum of all members and memory that of the largest.
  */
 import { RunningCluster } from "./cluster.ts";
 import { contendersOf } from "./contenders.ts";
 import { drive } from "./drive.ts";
 import type { Job } from "./load.ts";
 import { selectNames } from "./options.ts";
-import { printFailOvers, printTable, type Row } from "./report.ts";
+import { printTable, type Row } from "./report.ts";
 import type { OptionsOf } from "./scenarios.ts";
 import { delaySyncs, listenersOf, RunningServer, type TlsFiles } from "./servers.ts";
-
-const leaderKillsPerRound = 3;
 
 interface Workload {
   readonly name: string;
@@ -82,12 +80,8 @@ export async function matrix(options: OptionsOf<"matrix">): Promise<Row[]> {
   const listeners = listenersOf(options);
   const { tls } = listeners;
   const measured = new Map<string, Row>();
-  const failOvers = new Map<string, number[]>();
   // An interrupted run prints its results too.
-  process.once("exit", () => {
-    printTable([...measured.values()]);
-    printFailOvers(failOvers);
-  });
+  process.once("exit", () => printTable([...measured.values()]));
   for (let round = 1; round <= rounds; round++) {
     const order = round % 2 === 1 ? contenders : contenders.toReversed();
     for (const contender of order) {
@@ -120,11 +114,6 @@ export async function matrix(options: OptionsOf<"matrix">): Promise<Row[]> {
             `  ${contender.name.padEnd(7)} ${id.padEnd(18)} ${Math.round(run.count / run.seconds)}/s p99 ${run.p99.toFixed(2)} ms`,
           );
         }
-      }
-      if (server instanceof RunningCluster) {
-        const times = failOvers.get(contender.name) ?? [];
-        for (let kill = 0; kill < leaderKillsPerRound; kill++) times.push(await server.failOver());
-        failOvers.set(contender.name, times);
       }
       await server.stop();
     }

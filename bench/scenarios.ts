@@ -1,4 +1,5 @@
 /** Every benchmark scenario with its options. The header of a scenario's own file describes what it measures. */
+import { faultsByName } from "./faults/faults.ts";
 import { defaultMegabytes } from "./kubernetes/loads.ts";
 import {
   count,
@@ -73,7 +74,7 @@ export const scenarios = {
     },
   },
   matrix: {
-    summary: "Each operation by number of streams, and failover with several members",
+    summary: "Each operation by number of streams",
     options: {
       members: withDefault(count, 1),
       streams: withDefault(listOf(count), [1, 10, 100, 1000]),
@@ -115,6 +116,18 @@ export const scenarios = {
       contender: oneOf("quorate"),
       logs: text("a directory that keeps the server logs"),
       go,
+      json,
+    },
+  },
+  faults: {
+    summary: "What a killed, frozen or partitioned member costs the clients of three members; needs root",
+    options: {
+      only: listOf(oneOf(...Object.keys(faultsByName))),
+      rounds,
+      quick: flag,
+      ...servers,
+      baseline,
+      logs: text("a directory that keeps the server logs"),
       json,
     },
   },

@@ -17,6 +17,7 @@ const programs = {
   "production-tracer": "production/tracer.ts",
   "migration-run": "migration/run.ts",
   "migration-delay-line": "migration/delay-line.ts",
+  "faults-trial": "faults/trial.ts",
   "nodes-load": "nodes/load.ts",
   "stalls-probe": "stalls/probe.ts",
   "stalls-slow-file": "stalls/slow-file-server.ts",

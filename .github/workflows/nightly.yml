@@ -33,7 +33,7 @@ jobs:
           - kubernetes kubernetes-integration migration
           - installation-full node-24 node-newest
           - s3-full control-plane-full helm-full console
-          - fuzz-full torture-full
+          - fuzz-full torture-full faults
           - soak
           - audit
     steps:
@@ -57,5 +57,6 @@ jobs:
           path: |
             sim-failure-*.json
             .cache/bursts
+            .cache/faults
             .cache/upstream
             .cache/kubernetes

@@ -26,23 +26,28 @@ function ip(line: string): void {
   execFileSync("ip", line.split(" "));
 }
 
+/** Creates the namespace `router`, which forwards packets directly, and the hosts. */
+export function createHosts(numbers: readonly number[]): void {
+  mkdirSync("/run/netns", { recursive: true });
+  execFileSync("mount", ["-t", "tmpfs", "tmpfs", "/run/netns"]);
+  ip("netns add router");
+  const settings = ["ip_forward=1", "conf.all.rp_filter=0", "conf.default.rp_filter=0"];
+  for (const setting of settings) ip(`netns exec router sysctl net.ipv4.${setting}`);
+  for (const host of numbers) {
+    ip(host === 0 ? `netns attach host0 ${process.pid}` : `netns add host${host}`);
+    ip(`-n router link add link${host} mtu ${mtu} up type veth peer name eth0 mtu ${mtu} netns host${host}`);
+    ip(`-n router address add 10.0.${host}.1/24 dev link${host}`);
+    ip(`-n host${host} address add ${addressOf(host)}/24 dev eth0`);
+    for (const device of ["lo", "eth0"]) ip(`-n host${host} link set ${device} up`);
+    ip(`-n host${host} route add 10.0.0.0/21 via 10.0.${host}.1 congctl cubic`);
+  }
+}
+
 export class Network {
   readonly #delayLine: ChildProcess;
 
   constructor() {
-    mkdirSync("/run/netns", { recursive: true });
-    execFileSync("mount", ["-t", "tmpfs", "tmpfs", "/run/netns"]);
-    ip("netns add router");
-    const settings = ["ip_forward=1", "conf.all.rp_filter=0", "conf.default.rp_filter=0"];
-    for (const setting of settings) ip(`netns exec router sysctl net.ipv4.${setting}`);
-    for (const host of hosts) {
-      ip(host === 0 ? `netns attach host0 ${process.pid}` : `netns add host${host}`);
-      ip(`-n router link add link${host} mtu ${mtu} up type veth peer name eth0 mtu ${mtu} netns host${host}`);
-      ip(`-n router address add 10.0.${host}.1/24 dev link${host}`);
-      ip(`-n host${host} address add ${addressOf(host)}/24 dev eth0`);
-      for (const device of ["lo", "eth0"]) ip(`-n host${host} link set ${device} up`);
-      ip(`-n host${host} route add 10.0.0.0/21 via 10.0.${host}.1 congctl cubic`);
-    }
+    createHosts(hosts);
     // Node.js cannot open a TUN device, so socat opens it and then executes the delay line.
     const socat = ["socat", "TUN,tun-name=delay,iff-no-pi,nonblock", "EXEC:node migration-delay-line.mjs,nofork"];
     this.#delayLine = spawn("ip", ["netns", "exec", "router", "nice", "-n", "-20", ...socat], {
