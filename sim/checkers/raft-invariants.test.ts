@@ -100,3 +100,44 @@ test("different configurations after the same entry are a violation", () => {
   expect(configurations("voters 1 2")).toEqual([]);
   expect(configurations("voters 1 2 3")[0]).toContain("after entry 7");
 });
+
+const request = (index: number, name?: string): ObservedEntry => ({ ...entry(index, 2), request: name });
+
+test("a request at two indexes is a violation, unless the invariant is disabled", () => {
+  const act = (raft: RaftInvariants): void => {
+    raft.committed(1n, [request(1, "a"), request(2, "b")], undefined);
+    raft.committed(2n, [request(3, "a")], 2);
+  };
+  expect(messages(act)).toEqual(["applied once: entries 1 and 3 hold the same request"]);
+  const disabled = new RaftInvariants("applied once");
+  act(disabled);
+  expect(disabled.violations).toEqual([]);
+});
+
+test("empty entries, replays and uncommitted copies are not repeated requests", () => {
+  expect(
+    messages((raft) => {
+      raft.appended([request(4, "a")], undefined);
+      for (const id of [1n, 2n, 1n]) raft.committed(id, [request(1), request(2, "a"), request(3)], undefined);
+    }),
+  ).toEqual([]);
+});
+
+test.each([
+  { restart: "no member", id: 9n, atMs: 900, isAllowed: false },
+  { restart: "a voter long before", id: 3n, atMs: 600, isAllowed: false },
+  { restart: "a member that did not vote", id: 4n, atMs: 900, isAllowed: false },
+  { restart: "a voter during the leader lease", id: 3n, atMs: 900, isAllowed: true },
+])("a leader lease after a later election and a restart of $restart: allowed $isAllowed", ({ id, atMs, isAllowed }) => {
+  expect(
+    messages((raft) => {
+      raft.elected(1n, 2, logOf());
+      raft.heldLeaderLease(1n, 2, 500);
+      raft.restarted(id, atMs);
+      raft.voted(3n, 4, 2n);
+      raft.elected(2n, 4, logOf());
+      raft.heldLeaderLease(2n, 4, 1_000);
+      raft.heldLeaderLease(1n, 2, 1_000);
+    }),
+  ).toEqual(isAllowed ? [] : ["leader lease: 1 holds a leader lease of term 2, but 2 was elected in term 4"]);
+});

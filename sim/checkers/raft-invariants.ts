@@ -7,6 +7,7 @@
  *   leader completeness   a leader has every entry that was committed before its term
  *   state machine safety  all nodes apply the same entry at an index; no index is skipped or applied twice
  *   applied once          no request is committed at two indexes
+ *   leader lease          no leader holds a valid leader lease once a later leader is elected (decision 0010)
  *   commit rule           a leader commits only entries of its own term that a quorum of the voters has
  *   one configuration     all nodes have the same voters and learners after the same entry
  * ```
@@ -16,6 +17,11 @@
 import type { Violation } from "../history/history.ts";
 
 const retainedIndexes = 50_000;
+/** The default leader lease on the slowest simulated clock. */
+const leaderLeaseMs = 300 / 0.98;
+
+/** These fail before a client sees an effect, so a mutation that tests another checker may disable one. */
+export type OptionalInvariant = "applied once" | "leader lease";
 
 export interface ObservedEntry {
   readonly index: number;
@@ -49,7 +55,13 @@ export class RaftInvariants {
   readonly #committed = new Map<number, { term: number; digest: number; by: bigint }>();
   readonly #configurations = new Map<number, { readonly text: string; readonly by: bigint }>();
   readonly #requestIndexes = new Map<string, number>();
+  readonly #restartsMs = new Map<bigint, number>();
+  readonly #disabled: OptionalInvariant | undefined;
   #newestCommitted = 0;
+
+  constructor(disabled?: OptionalInvariant) {
+    this.#disabled = disabled;
+  }
 
   elected(id: bigint, term: number, log: ObservedLog): void {
     const other = this.#leaders.get(term);
@@ -158,6 +170,23 @@ export class RaftInvariants {
     }
   }
 
+  restarted(id: bigint, nowMs: number): void {
+    this.#restartsMs.set(id, nowMs);
+  }
+
+  /** The leader of `term` finds its leader lease valid. */
+  heldLeaderLease(id: bigint, term: number, nowMs: number): void {
+    const next = [...this.#leaders].find(([laterTerm]) => laterTerm > term);
+    if (next === undefined) return;
+    const [nextTerm, leader] = next;
+    // The remaining case of decision 0010: a restart makes a voter forget that it has confirmed the leader lease.
+    for (const [voter, restartMs] of this.#restartsMs) {
+      if (nowMs - restartMs < leaderLeaseMs && this.#votes.get(`${voter} ${nextTerm}`) === leader) return;
+    }
+    const election = `${hex(leader)} was elected in term ${nextTerm}`;
+    this.#report("leader lease", `${hex(id)} holds a leader lease of term ${term}, but ${election}`);
+  }
+
   #checkAppliedOnce(request: string, index: number): void {
     const first = this.#requestIndexes.get(request) ?? index;
     if (first !== index) this.#report("applied once", `entries ${first} and ${index} hold the same request`);
@@ -165,6 +194,7 @@ export class RaftInvariants {
   }
 
   #report(invariant: string, message: string): void {
+    if (invariant === this.#disabled) return;
     // The first violation ends the run; its consequences would only obscure it.
     if (this.violations.length < 10)
       this.violations.push({ checker: "raft", message: `${invariant}: ${message}`, details: [] });

@@ -31,6 +31,7 @@ export function planOf({ seed, minutes, members, mutation }: Task): Plan {
   return drawPlan({
     backup: definition && false,
     scarceMemory: definition && false,
+    failovers: definition && [],
     ...definition?.hints,
     seed,
     minutes,
@@ -43,9 +44,10 @@ export async function runPlan(
   mutation: MutationName | undefined,
   options: SimulationOptions = {},
 ): Promise<SimulationResult> {
-  const undo = mutation === undefined ? undefined : mutations[mutation].install();
+  const definition: Mutation | undefined = mutation === undefined ? undefined : mutations[mutation];
+  const undo = definition?.install();
   try {
-    return await simulate(plan, options);
+    return await simulate(plan, { disabledInvariant: definition?.disabledInvariant, ...options });
   } finally {
     undo?.();
   }

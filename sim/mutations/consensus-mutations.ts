@@ -96,6 +96,7 @@ export const consensusMutations = {
     description:
       "the removed leader of two members serves reads without a quorum, and the other member campaigns immediately",
     hints: { members: 2, faults: ["shrink", "grow"], fills: false },
+    disabledInvariant: "leader lease",
     install: () => {
       const undos = [
         wrap(Tracker.prototype, "isSoleVoter", function (this: Tracker) {

@@ -4,6 +4,7 @@ import { VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { buckets } from "../../src/storage/backend/bucket.ts";
 import { metaKeys } from "../../src/storage/backend/schema.ts";
+import type { OptionalInvariant } from "../checkers/raft-invariants.ts";
 import type { ClusterFaultKind, DrawOptions } from "../plan/draw.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 
@@ -14,6 +15,8 @@ export interface Mutation {
   install(): Undo;
   /** Plan options that trigger the bug often enough. */
   readonly hints?: PlanHints;
+  /** Disabled, so that the mutation shows that the clients detect the bug too. */
+  readonly disabledInvariant?: OptionalInvariant;
 }
 
 export const restarts: readonly ClusterFaultKind[] = ["powerFailure", "powerFailureAtWrite", "blackout", "kill"];

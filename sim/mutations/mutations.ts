@@ -24,6 +24,7 @@ import { clientMutations } from "./client-mutations.ts";
 import { consensusMutations } from "./consensus-mutations.ts";
 import { every, type Mutation, onConsistentIndex, onFiles, partitions, restarts } from "./mutation.ts";
 import { backupMutations } from "./backup-mutations.ts";
+import { failoverMutations } from "./failover-mutations.ts";
 import { requestMutations } from "./request-mutations.ts";
 import { spaceMutations } from "./space-mutations.ts";
 import { stateMutations } from "./state-mutations.ts";
@@ -257,6 +258,7 @@ export const mutations = {
   },
   "lease-trusts-old-leader": {
     description: "a former leader keeps renewing leases",
+    disabledInvariant: "leader lease",
     hints: { faults: partitions },
     install: () => {
       const undoLeaderLease = wrap(LeaderLease.prototype, "isValid", () => true);
@@ -282,6 +284,7 @@ export const mutations = {
   ...stateMutations,
   ...clientMutations,
   ...requestMutations,
+  ...failoverMutations,
 } as const satisfies Record<string, Mutation>;
 
 export type MutationName = keyof typeof mutations;

@@ -40,6 +40,7 @@ export const requestMutations = {
     description:
       "request counters do not start at random, so identical requests on two members become identical entries",
     hints: { ...colliding, collisions: "clocks" },
+    disabledInvariant: "applied once",
     install: () => repeatRequestIds(true),
   },
   "txn-checked-on-stale-state": {

@@ -17,7 +17,7 @@ test("every kind of fault occurs, and faults are sorted by time and within the r
   const kinds = new Set(faults.map(({ kind }) => kind));
   const expected =
     "badNetwork badReads bitFlip blackout clockJump compact compareHashes cut defragment downgrade drift failedSync failpoint fullDisk fullWriteBuffer grow " +
-    "isolate kill lostDisk lostFile lostVolume moveLeader pause powerFailure powerFailureAtWrite replace reset shrink sleepAlone slicedApply slow slowDisk " +
+    "isolate kill lostDisk lostFile lostVolume moveLeader overQuota pause powerFailure powerFailureAtWrite proxyRestart replace reset shrink sleepAlone slicedApply slow slowDisk " +
     "snapshot stalledDisk stop storeFault";
   expect([...kinds].sort()).toEqual(expected.split(" "));
   for (const plan of plans) {

@@ -2,10 +2,11 @@
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { FailpointName } from "../../src/base/failpoints.ts";
 import { collidingToken } from "../world/colliding-ids.ts";
+import { drawFailovers, type Failover } from "./failovers.ts";
 import type { Collisions, Fault, FaultKind, Plan, Target } from "./plan.ts";
 
-/** Backup store faults and read faults are drawn from separate random streams. */
-export type ClusterFaultKind = Exclude<FaultKind, "storeFault" | "badReads">;
+/** Backup store faults, read faults and failovers are drawn from separate random streams. */
+export type ClusterFaultKind = Exclude<FaultKind, "storeFault" | "badReads" | "proxyRestart" | "overQuota">;
 
 export interface DrawOptions {
   readonly seed: number;
@@ -13,6 +14,8 @@ export interface DrawOptions {
   readonly members: number | undefined;
   /** Only these kinds of faults. */
   readonly faults?: readonly ClusterFaultKind[] | undefined;
+  /** Only these failovers; drawn when left out, unless `faults` is set. */
+  readonly failovers?: readonly Failover[] | undefined;
   /** Only these failpoints, each of which crashes the process. */
   readonly failpoints?: readonly FailpointName[] | undefined;
   /** The mean time between faults, and their maximum duration. */
@@ -144,6 +147,7 @@ export function drawPlan(options: DrawOptions): Plan {
   const backup = drawBackup(seed, durationMs, options.backup);
   const identity = drawIdentity(seed, options.collisions);
   const scarcity = drawScarcity(seed, durationMs, options.scarceMemory);
+  const failovers = options.failovers ?? (options.faults && []);
   return {
     seed,
     memory: scarcity.memory,
@@ -155,6 +159,7 @@ export function drawPlan(options: DrawOptions): Plan {
       ...drawFaults(random, durationMs, Math.max(size, targetsMin), options),
       ...backup.faults,
       ...scarcity.faults,
+      ...drawFailovers(seed, durationMs, filling.reserveUser !== undefined, failovers),
     ].sort((a, b) => a.atMs - b.atMs),
     hasBackup: backup.hasBackup,
     flags: [...drawFlags(random), ...filling.flags, ...backup.flags, ...identity.flags, ...flags],

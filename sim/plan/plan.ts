@@ -6,8 +6,8 @@ import type { FailpointName } from "../../src/base/failpoints.ts";
 import type { MemoryBudget } from "../../src/server/contract/memory-budget.ts";
 import type { StoreFault } from "../world/backup-store.ts";
 
-/** The machine that a fault affects: an index (modulo the number of machines), or the current leader. */
-export type Target = number | "leader";
+/** The machine that a fault affects: an index (modulo the number of machines), or its current role. */
+export type Target = number | "leader" | "firstFollower" | "lastFollower";
 
 export type Collisions = "clocks" | "counters";
 
@@ -63,8 +63,8 @@ export type Fault = { readonly atMs: number } & (
     }
   | {
       readonly kind: "cut";
-      readonly from: number;
-      readonly to: number;
+      readonly from: Target;
+      readonly to: Target;
       readonly isOneWay: boolean;
       readonly forMs: number;
     }
@@ -77,6 +77,10 @@ export type Fault = { readonly atMs: number } & (
       readonly forMs: number;
     }
   | { readonly kind: "reset"; readonly target: Target }
+  /** It keeps running, but the connections that peers open to it, or all its peer connections, are reset and refused. */
+  | { readonly kind: "proxyRestart"; readonly target: Target; readonly way: "in" | "both"; readonly forMs: number }
+  /** Its next put exceeds the quota when it is applied, and the leadership moves before NOSPACE is raised. */
+  | { readonly kind: "overQuota"; readonly target: Target; readonly forMs: number }
   | { readonly kind: "slowDisk"; readonly target: Target; readonly syncMs: number; readonly forMs: number }
   | { readonly kind: "stalledDisk"; readonly target: Target; readonly forMs: number }
   /** Reads take up to `delayMs`. Read number `atRead`, unless that is 0, hangs for `forMs` or fails. */
@@ -109,7 +113,7 @@ export type Fault = { readonly atMs: number } & (
       readonly forMs: number;
     }
   /** Its proposals stay queued. After `forMs` the leadership moves to `to`, and a second later the buffer drains. */
-  | { readonly kind: "fullWriteBuffer"; readonly target: Target; readonly to: number; readonly forMs: number }
+  | { readonly kind: "fullWriteBuffer"; readonly target: Target; readonly to: Target; readonly forMs: number }
   | {
       readonly kind: "failpoint";
       readonly target: Target;
@@ -120,7 +124,7 @@ export type Fault = { readonly atMs: number } & (
   /** A fault of the object store that continuous backup writes to. */
   | { readonly kind: "storeFault"; readonly fault: StoreFault; readonly forMs: number }
   // Operator actions.
-  | { readonly kind: "moveLeader"; readonly to: number }
+  | { readonly kind: "moveLeader"; readonly to: Target }
   /** The power fails at the `failsAt`-th disk operation after it starts, unless that is 0. */
   | { readonly kind: "defragment"; readonly target: Target; readonly failsAt: number; readonly forMs: number }
   /** Compacts all but the newest revisions; `failsAt` as above. */

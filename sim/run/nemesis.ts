@@ -3,6 +3,8 @@ import { join } from "node:path";
 import { disturbReads } from "./disk-reads.ts";
 import { fillWriteBuffer } from "./full-write-buffer.ts";
 import { loseVolume } from "./lost-volume.ts";
+import { exceedQuota } from "./over-quota.ts";
+import { restartProxy } from "./proxy-restart.ts";
 import { sliceApplies } from "./sliced-apply.ts";
 import { DiskError } from "../../src/platform/disk.ts";
 import { FileInode } from "../../src/platform/virtual/drive.ts";
@@ -63,8 +65,10 @@ export class Nemesis {
 
   #target(target: Target): Machine {
     const { machines } = this.#parts.operator;
+    if (typeof target === "number") return machines[target % machines.length];
     const leader = machines.find((machine) => machine.isServing && machine.member?.raft.isLeader === true);
-    return target === "leader" ? (leader ?? machines[0]) : machines[target % machines.length];
+    const followers = machines.filter((machine) => machine !== leader);
+    return { leader, firstFollower: followers.at(0), lastFollower: followers.at(-1) }[target] ?? machines[0];
   }
 
   #revertAfter(forMs: number, revert: Revert): void {
@@ -134,6 +138,13 @@ export class Nemesis {
         return this.#degradeNetwork(machine, fault, fault.forMs);
       case "reset":
         return world.internet.reset(machine.host);
+      case "proxyRestart":
+        return this.#revertAfter(fault.forMs, restartProxy(world, machine, fault.way));
+      case "overQuota": {
+        const delayAlarm = (): void =>
+          this.#inject({ ...fault, kind: "fullWriteBuffer", to: "lastFollower", forMs: 0 }, machine);
+        return this.#revertAfter(fault.forMs, exceedQuota(machine, delayAlarm));
+      }
       case "slowDisk": {
         const times = machine.platform?.disk.times;
         if (times === undefined) return;

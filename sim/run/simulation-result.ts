@@ -1,7 +1,9 @@
 /** The options and the result of a simulation. */
+import type { OptionalInvariant } from "../checkers/raft-invariants.ts";
 import type { History, Violation } from "../history/history.ts";
 
 export interface SimulationOptions {
+  readonly disabledInvariant?: OptionalInvariant | undefined;
   readonly verbose?: boolean | undefined;
   readonly onTrace?: ((line: string) => void) | undefined;
   /** Receives the client history before it is checked. */

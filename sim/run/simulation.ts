@@ -18,6 +18,7 @@ import type { Plan } from "../plan/plan.ts";
 import { repeatRequestIds, resetClockAtBoot } from "../world/colliding-ids.ts";
 import type { Machine } from "../world/machine.ts";
 import { observeCompactions } from "../world/observe-compactions.ts";
+import { observeLeaderLeases } from "../world/observe-leader-leases.ts";
 import { observeRaft } from "../world/observe-raft.ts";
 import { observeRevisions } from "../world/observe-revisions.ts";
 import { World } from "../world/world.ts";
@@ -71,7 +72,7 @@ class Simulation {
   readonly #operator: Operator;
   readonly #nemesis: Nemesis;
   readonly #finalChecks: FinalChecks;
-  readonly #raft = new RaftInvariants();
+  readonly #raft: RaftInvariants;
   readonly #revisions = new Map<number, readonly WatchEvent[]>();
   readonly #overQuota = new OverQuotaApplies();
   #isUndecided = false;
@@ -84,6 +85,7 @@ class Simulation {
       onTrace: options.onTrace,
       onEnd: (machine, ending) => this.supervisor.handleExit(machine, ending),
     });
+    this.#raft = new RaftInvariants(options.disabledInvariant);
     const state = new RunState(world, this.#raft);
     const clients = new Clients({ plan, world, state, machines: () => this.#operator.machines });
     const logEvent = (line: string): void => void state.eventLog.push(line);
@@ -123,6 +125,7 @@ class Simulation {
     return [
       limitSegments(this.#plan.segmentSize),
       observeRaft(this.#raft),
+      observeLeaderLeases(this.#raft, this.#world),
       observeRevisions(this.#revisions),
       observeCompactions(this.#clients.recording.operations, now),
       this.#overQuota.observe(now),

@@ -1,0 +1,60 @@
+/** Sequences of faults that change the leader while proposals are pending. Independent faults rarely coincide closely enough. */
+import { SeededRandom } from "../../src/platform/virtual/index.ts";
+import type { Fault } from "./plan.ts";
+
+const firstMs = 2_500;
+const intervalMs = { least: 2_000, spread: 3_000 };
+
+const failovers = {
+  leaderKilled: (atMs, random) => [{ kind: "kill", atMs, target: "leader", forMs: 50 + random.below(1_500) }],
+  proxyRestart: (atMs, random) => {
+    const way = random.below(3) === 0 ? "in" : "both";
+    return [{ kind: "proxyRestart", atMs, target: "leader", way, forMs: 50 + random.below(1_500) }];
+  },
+  /** A follower's proposals reach the leader after its term. */
+  lateProposals: (atMs, random) => [
+    { kind: "cut", atMs, from: "firstFollower", to: "leader", isOneWay: true, forMs: 500 + random.below(1_000) },
+    { kind: "moveLeader", atMs: atMs + 400, to: "lastFollower" },
+  ],
+  /** A follower's proposals are committed, and it receives them from the next leader, as entries or in a snapshot. */
+  missedCommits: (atMs, random) => {
+    const forMs = 300 + random.below(2_000);
+    return [
+      { kind: "isolate", atMs, target: "firstFollower", way: "in", fromClients: false, forMs },
+      { kind: "moveLeader", atMs: atMs + forMs - 100, to: "lastFollower" },
+      // Discards the appends that the partition has delayed.
+      { kind: "proxyRestart", atMs: atMs + forMs - 101, target: "firstFollower", way: "both", forMs: 101 },
+    ];
+  },
+  overQuota: (atMs) => [{ kind: "overQuota", atMs, target: "leader", forMs: 2_000 }],
+} satisfies Record<string, (atMs: number, random: SeededRandom) => Fault[]>;
+
+export type Failover = keyof typeof failovers;
+
+/**
+ * One run in two has failovers. They use a separate random stream, so the rest of the plan is unaffected.
+ *
+ * @param hasReserve - a client relies on the space reserve, so no fault may raise NOSPACE.
+ */
+export function drawFailovers(
+  seed: number,
+  durationMs: number,
+  hasReserve: boolean,
+  requested: readonly Failover[] | undefined,
+): Fault[] {
+  const random = new SeededRandom(seed ^ 0xfa11);
+  const kinds = new Set(requested ?? (random.below(2) === 0 ? (Object.keys(failovers) as Failover[]) : []));
+  if (hasReserve) kinds.delete("overQuota");
+  const faults: Fault[] = [];
+  for (
+    let now = firstMs;
+    now < durationMs && kinds.size > 0;
+    now += intervalMs.least + random.below(intervalMs.spread)
+  ) {
+    const kind = [...kinds][random.below(kinds.size)];
+    faults.push(...failovers[kind](now, random));
+    // A recurring alarm would reject writes for the rest of the run.
+    if (kind === "overQuota") kinds.delete(kind);
+  }
+  return faults.filter(({ atMs }) => atMs < durationMs);
+}
