@@ -127,6 +127,7 @@ test.each([
   { restart: "no member", id: 9n, atMs: 900, isAllowed: false },
   { restart: "a voter long before", id: 3n, atMs: 600, isAllowed: false },
   { restart: "a member that did not vote", id: 4n, atMs: 900, isAllowed: false },
+  { restart: "the candidate during the leader lease", id: 2n, atMs: 900, isAllowed: true },
   { restart: "a voter during the leader lease", id: 3n, atMs: 900, isAllowed: true },
 ])("a leader lease after a later election and a restart of $restart: allowed $isAllowed", ({ id, atMs, isAllowed }) => {
   expect(

@@ -181,7 +181,8 @@ export class RaftInvariants {
     const [nextTerm, leader] = next;
     // The remaining case of decision 0010: a restart makes a voter forget that it has confirmed the leader lease.
     for (const [voter, restartMs] of this.#restartsMs) {
-      if (nowMs - restartMs < leaderLeaseMs && this.#votes.get(`${voter} ${nextTerm}`) === leader) return;
+      const hasVoted = voter === leader || this.#votes.get(`${voter} ${nextTerm}`) === leader;
+      if (hasVoted && nowMs - restartMs < leaderLeaseMs) return;
     }
     const election = `${hex(leader)} was elected in term ${nextTerm}`;
     this.#report("leader lease", `${hex(id)} holds a leader lease of term ${term}, but ${election}`);

@@ -3,6 +3,7 @@ import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { Fault } from "./plan.ts";
 
 const firstMs = 2_500;
+const overQuotaMs = 4_000;
 const intervalMs = { least: 2_000, spread: 3_000 };
 
 const failovers = {
@@ -26,7 +27,7 @@ const failovers = {
       { kind: "proxyRestart", atMs: atMs + forMs - 101, target: "firstFollower", way: "both", forMs: 101 },
     ];
   },
-  overQuota: (atMs) => [{ kind: "overQuota", atMs, target: "leader", forMs: 2_000 }],
+  overQuota: (atMs) => [{ kind: "overQuota", atMs, forMs: overQuotaMs }],
 } satisfies Record<string, (atMs: number, random: SeededRandom) => Fault[]>;
 
 export type Failover = keyof typeof failovers;
@@ -44,17 +45,12 @@ export function drawFailovers(
 ): Fault[] {
   const random = new SeededRandom(seed ^ 0xfa11);
   const kinds = new Set(requested ?? (random.below(2) === 0 ? (Object.keys(failovers) as Failover[]) : []));
-  if (hasReserve) kinds.delete("overQuota");
-  const faults: Fault[] = [];
-  for (
-    let now = firstMs;
-    now < durationMs && kinds.size > 0;
-    now += intervalMs.least + random.below(intervalMs.spread)
-  ) {
-    const kind = [...kinds][random.below(kinds.size)];
-    faults.push(...failovers[kind](now, random));
-    // A recurring alarm would reject writes for the rest of the run.
-    if (kind === "overQuota") kinds.delete(kind);
+  const endsOverQuota = kinds.delete("overQuota") && !hasReserve && (requested !== undefined || random.below(2) === 0);
+  // It comes last, because the alarm rejects writes for the rest of the run.
+  const endMs = endsOverQuota ? Math.max(0, durationMs - overQuotaMs) : durationMs;
+  const faults: Fault[] = endsOverQuota ? failovers.overQuota(endMs) : [];
+  for (let now = firstMs; now < endMs && kinds.size > 0; now += intervalMs.least + random.below(intervalMs.spread)) {
+    faults.push(...failovers[[...kinds][random.below(kinds.size)]](now, random));
   }
   return faults.filter(({ atMs }) => atMs < durationMs);
 }

@@ -79,8 +79,8 @@ export type Fault = { readonly atMs: number } & (
   | { readonly kind: "reset"; readonly target: Target }
   /** It keeps running, but the connections that peers open to it, or all its peer connections, are reset and refused. */
   | { readonly kind: "proxyRestart"; readonly target: Target; readonly way: "in" | "both"; readonly forMs: number }
-  /** Its next put exceeds the quota when it is applied, and the leadership moves before NOSPACE is raised. */
-  | { readonly kind: "overQuota"; readonly target: Target; readonly forMs: number }
+  /** The next put exceeds the quota when its proposer applies it, and the leadership moves before NOSPACE is raised. */
+  | { readonly kind: "overQuota"; readonly forMs: number }
   | { readonly kind: "slowDisk"; readonly target: Target; readonly syncMs: number; readonly forMs: number }
   | { readonly kind: "stalledDisk"; readonly target: Target; readonly forMs: number }
   /** Reads take up to `delayMs`. Read number `atRead`, unless that is 0, hangs for `forMs` or fails. */
@@ -113,7 +113,7 @@ export type Fault = { readonly atMs: number } & (
       readonly forMs: number;
     }
   /** Its proposals stay queued. After `forMs` the leadership moves to `to`, and a second later the buffer drains. */
-  | { readonly kind: "fullWriteBuffer"; readonly target: Target; readonly to: Target; readonly forMs: number }
+  | { readonly kind: "fullWriteBuffer"; readonly target: Target; readonly to: number; readonly forMs: number }
   | {
       readonly kind: "failpoint";
       readonly target: Target;

@@ -140,11 +140,11 @@ export class Nemesis {
         return world.internet.reset(machine.host);
       case "proxyRestart":
         return this.#revertAfter(fault.forMs, restartProxy(world, machine, fault.way));
-      case "overQuota": {
-        const delayAlarm = (): void =>
-          this.#inject({ ...fault, kind: "fullWriteBuffer", to: "lastFollower", forMs: 0 }, machine);
-        return this.#revertAfter(fault.forMs, exceedQuota(machine, delayAlarm));
-      }
+      case "overQuota":
+        return this.#revertAfter(
+          fault.forMs,
+          exceedQuota(operator.machines, (full) => this.#delayAlarm(full)),
+        );
       case "slowDisk": {
         const times = machine.platform?.disk.times;
         if (times === undefined) return;
@@ -225,6 +225,16 @@ export class Nemesis {
       case "downgrade":
         return operator.enqueue(fault.kind, () => operator.downgrade(fault.forMs));
     }
+  }
+
+  /** Keeps the member's proposals queued during a leadership transfer. It bypasses the operator, who may be busy for longer. */
+  #delayAlarm(machine: Machine): void {
+    this.#revertAfter(1_000, fillWriteBuffer(machine));
+    const { member, platform } = this.#target("leader");
+    const next = this.#target("lastFollower").member;
+    if (next === undefined) return;
+    // Other faults can make the transfer fail.
+    platform?.clock.nextIteration(() => void member?.moveLeader(next.memberId).catch(() => undefined));
   }
 
   /** @param operation - counted from now; 0 for never. */

@@ -3,8 +3,9 @@
  * NOSPACE as an unknown outcome would overwhelm the linearizability search, so only requests in flight at such a moment are.
  */
 import { assert } from "../../src/base/assert.ts";
-import { Quota } from "../../src/server/apply/quota.ts";
+import { putCost, Quota } from "../../src/server/apply/quota.ts";
 import { reasons } from "../../src/wire/errors.ts";
+import { decodePutRequest } from "../../src/wire/hot/kv-requests.ts";
 import type { Operation } from "../history/history.ts";
 import type { Machine } from "../world/machine.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
@@ -33,27 +34,32 @@ export class OverQuotaApplies {
 }
 
 /**
- * Fails one quota check after the member has admitted its next put, which is usually the entry that it applies next.
+ * Makes a member exceed its quota when it applies an entry that it has proposed, as if its database had grown since the admission.
  *
  * @param onExceeded - called once, before the member proposes the alarm.
  * @returns a function that ends the fault.
  */
-export function exceedQuota({ member }: Machine, onExceeded: () => void): Undo {
-  if (member === undefined) return () => undefined;
-  const { quota } = member;
-  assert(quota instanceof Quota, "a member exposes the quota that its applier checks");
-  let state: "waiting" | "admitted" | "exceeded" = "waiting";
-  const undos = [
-    wrap(member, "propose", (propose, kind, ...rest) => {
-      if (kind === "put" && state === "waiting") state = "admitted";
-      propose.call(member, kind, ...rest);
-    }),
-    wrap(quota, "isAvailable", (isAvailable, costBytes) => {
-      if (state !== "admitted" || costBytes === 0) return isAvailable.call(quota, costBytes);
-      state = "exceeded";
-      onExceeded();
-      return isAvailable.call(quota, Infinity);
-    }),
-  ];
+export function exceedQuota(machines: readonly Machine[], onExceeded: (machine: Machine) => void): Undo {
+  let hasExceeded = false;
+  const undos = machines.flatMap((machine) => {
+    const { member } = machine;
+    if (member === undefined) return [];
+    const { quota } = member;
+    assert(quota instanceof Quota, "a member exposes the quota that its applier checks");
+    // The check receives only the cost, which almost identifies a put.
+    const ownCosts = new Set<number>();
+    return [
+      wrap(member, "propose", (propose, kind, request, ...rest) => {
+        if (kind === "put") ownCosts.add(putCost(decodePutRequest(request)));
+        propose.call(member, kind, request, ...rest);
+      }),
+      wrap(quota, "isAvailable", (isAvailable, costBytes) => {
+        if (hasExceeded || !ownCosts.has(costBytes)) return isAvailable.call(quota, costBytes);
+        hasExceeded = true;
+        onExceeded(machine);
+        return isAvailable.call(quota, Infinity);
+      }),
+    ];
+  });
   return () => undos.forEach((undo) => undo());
 }
