@@ -64,7 +64,7 @@ export class Leadership {
     const { lessor, versions, base } = this.#parts;
     const { config, platform, consensus, lifecycle } = base;
     const nowMs = platform.clock.monotonic();
-    consensus.reads.firstCommitInTerm(nowMs);
+    consensus.reads.retry(nowMs);
     // Promotion extends expired leases. Their revocation must not be in flight, from this leader or an earlier one.
     if (!consensus.node.isLeader || term !== consensus.node.term || lessor.isPrimary) return;
     lessor.promote(config.electionTimeoutMs, nowMs);

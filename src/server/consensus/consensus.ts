@@ -104,6 +104,7 @@ export class Consensus {
       log,
       node: this.node,
       voters: () => parts.applied.confState.voters,
+      onLeaderReturned: () => this.reads.retry(clock.monotonic()),
       report: (action) => this.report(action),
     });
     this.ids = RequestIds.fromRandom(memberId, random);
@@ -248,6 +249,7 @@ export class Consensus {
   receive(message: Message): boolean {
     const { lifecycle } = this.#parts;
     if (this.#scheduler.isStopped) return false;
+    if (this.leaderLoss.ignores(message)) return true;
     // Not a failure: its proposer submits it again.
     if (message.type === MessageType.Prop && this.node.isBoundElsewhere(message)) return true;
     const mustWait =

@@ -115,3 +115,35 @@ test("one follower whose connections are refused deposes nobody", async () => {
   await cluster.run(put);
   expect((await cluster.leader()).member.raft.term).toBe(term);
 });
+
+test("a voter that restarts within the leader lease does not end it early", async () => {
+  const { cluster, leader, follower, other } = await startServedCluster();
+  const { internet, scheduler } = cluster;
+  for (const { virtual } of [follower, other]) {
+    internet.link(virtual.host, leader.virtual.host).dials = "refused";
+    internet.link(leader.virtual.host, virtual.host).dials = "refused";
+  }
+  await leader.call(methods.range, { key });
+  internet.reset(follower.virtual.host);
+  await scheduler.runFor(250);
+  await leader.call(methods.range, { key });
+  const confirmedMs = scheduler.nowMs;
+  kill(cluster, other.virtual);
+  await cluster.run(cluster.start(other.virtual));
+  await msUntilReplaced(cluster, leader.virtual);
+  expect(follower.virtual.hasLogged("leader refuses connections")).toBe(true);
+  expect(scheduler.nowMs - confirmedMs).toBeGreaterThan(300);
+});
+
+test("a read that was lost in a reset is repeated when the leader is heard again", async () => {
+  const { cluster, leader, follower } = await startServedCluster();
+  const { internet, scheduler } = cluster;
+  internet.cutOneWay(leader.virtual.host, follower.virtual.host);
+  const read = follower.send(methods.range, { key });
+  await scheduler.runFor(10);
+  internet.reset(follower.virtual.host);
+  internet.healAll();
+  const resetMs = scheduler.nowMs;
+  await cluster.run(read);
+  expect(scheduler.nowMs - resetMs).toBeLessThan(250);
+});

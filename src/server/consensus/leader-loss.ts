@@ -19,6 +19,12 @@ const CLOCK_DRIFT_FACTOR = 1.1;
 /** Pre-votes are repeated, because the voters last heard from the leader at different times. */
 const ROUNDS = 4;
 const TURNS_PER_HEARTBEAT = 4;
+const electionTypes: readonly MessageType[] = [
+  MessageType.PreVote,
+  MessageType.PreVoteResp,
+  MessageType.Vote,
+  MessageType.VoteResp,
+];
 
 export interface LeaderLossParts {
   readonly config: Pick<MemberConfig, "heartbeatIntervalMs" | "preVote">;
@@ -26,6 +32,8 @@ export interface LeaderLossParts {
   readonly log: Logger;
   readonly node: RawNode;
   readonly voters: () => readonly bigint[];
+  /** Called for the leader's first message after the end of its stream. */
+  readonly onLeaderReturned: () => void;
   /** Runs `action` on the Raft core and schedules a cycle, unless the member is stopping. */
   readonly report: (action: () => void) => void;
 }
@@ -43,11 +51,15 @@ export class LeaderLoss {
   readonly #parts: LeaderLossParts;
   /** By peer, from the latest stream that it opened. etcd and quorate 0.4.0 announce none. */
   readonly #leaseDurationsMs = new Map<bigint, number | undefined>();
+  /** By peer: the monotonic time at which a stream last ended. */
+  readonly #endedMs = new Map<bigint, number>();
   /** Monotonic time of the last message from a leader. */
   #heardMs = 0;
   /** The leader, from the end of its stream until its next message. */
   #silentId = NONE;
   #suspect: Suspect | undefined;
+  /** The last leader that this member gave up early. */
+  #forgotten: Suspect | undefined;
 
   constructor(parts: LeaderLossParts) {
     this.#parts = parts;
@@ -69,7 +81,8 @@ export class LeaderLoss {
 
   /** @param refusesConnections - dials each of the peer's URLs. Never rejects. */
   streamEnded(peerId: bigint, refusesConnections: () => Promise<boolean>): void {
-    const { node, config } = this.#parts;
+    const { node, config, clock } = this.#parts;
+    this.#endedMs.set(peerId, clock.monotonic());
     if (peerId !== node.lead) return;
     this.#silentId = peerId;
     this.cancel();
@@ -79,11 +92,20 @@ export class LeaderLoss {
     this.#awaitSilence(this.#suspect);
   }
 
+  /** A peer that may just have restarted takes no part in an early election: it has forgotten that it confirmed the leader lease. */
+  ignores({ type, term, from }: Message): boolean {
+    const { node, clock } = this.#parts;
+    const leader = this.#forgotten;
+    if (leader?.term !== term - 1 || node.lead !== NONE || !electionTypes.includes(type)) return false;
+    return clock.monotonic() - (this.#endedMs.get(from) ?? -Infinity) < leader.silenceMs;
+  }
+
   /** Call after the Raft core has stepped a peer's message. */
   stepped(message: Message): void {
     const { node, clock } = this.#parts;
     if (message.from === node.lead) {
       this.#heardMs = clock.monotonic();
+      if (this.isLeaderSilent) this.#parts.onLeaderReturned();
       this.#silentId = NONE;
     } else if (this.#suspect !== undefined && node.lead === NONE && this.#isBetterCandidate(message)) {
       // Two pre-votes that cross would both succeed, and a split vote costs a whole election timeout.
@@ -114,6 +136,7 @@ export class LeaderLoss {
     const { node, log, config, voters } = this.#parts;
     log.warn("leader refuses connections; not waiting for the election timeout", { "leader-id": formatId(suspect.id) });
     node.forgetLeader();
+    this.#forgotten = suspect;
     const survivors = voters().filter((id) => id !== suspect.id);
     const turnMs = config.heartbeatIntervalMs / TURNS_PER_HEARTBEAT;
     const campaign = (round: number): void => {

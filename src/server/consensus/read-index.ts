@@ -134,8 +134,8 @@ export class ReadIndex {
     for (const callback of checks) callback(new EtcdError("leaderChanged"));
   }
 
-  /** Retries, because a new leader cannot serve ReadIndex until it has committed an entry in its term. */
-  firstCommitInTerm(nowMs: number): void {
+  /** Call when the request was probably dropped: with a connection, or by a leader that had not committed in its term yet. */
+  retry(nowMs: number): void {
     if (this.#attempt !== undefined) this.#send(this.#attempt, nowMs);
   }
 
