@@ -142,7 +142,7 @@ test.each([
     () => ({
       ...rancher("/data"),
       "etc/rancher/rke2/config.yaml": "data-dir: /old",
-      "etc/rancher/rke2/config.yaml.d/50-data.yaml": "data-dir: /data",
+      "etc/rancher/rke2/config.yaml.d/50-data.yaml": "<<: {data-dir: /data}",
     }),
     "/data/server/tls/etcd/client",
   ],

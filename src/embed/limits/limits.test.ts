@@ -31,6 +31,15 @@ test("the fingerprint depends only on the limits", () => {
 });
 
 test.each([
+  ["keys: 1, each-child", "true", ["TRUE", "True", "yes", "On", "Y", '"true"', "!!bool YES"]],
+  ["keys: 1, each-child", "false", ["FALSE", "False", "no", "OFF"]],
+  ["keys", "1000", ["1_000", "+1000", "0x3E8", "0o1750", "1e3", "1e+03", "1000.0"]],
+])("%s: %s has all of YAML's spellings", (key, plain, spellings) => {
+  const read = (value: string): Limits => parse(one(`prefix: /a/, ${key}: ${value}`));
+  for (const spelling of spellings) expect(read(spelling), spelling).toEqual(read(plain));
+});
+
+test.each([
   ["", 'line 1: expected a list named "quotas"'],
   ["# nothing\nquotas:\n", 'line 2: expected a list named "quotas"'],
   ["quota: []", 'unknown key "quota"'],
@@ -50,7 +59,7 @@ test.each([
     one(`prefix: a, bytes: ${size}`),
     "bytes must",
   ]),
-  ...["0", "1.5", "1e3", "010"].map((keys) => [one(`prefix: a, keys: ${keys}`), "keys must"]),
+  ...["0", "1.5", "-1", ".inf", "yes", "010", "+010"].map((keys) => [one(`prefix: a, keys: ${keys}`), "keys must"]),
   [one("prefix: a, keys: 1, mode: warn"), 'mode must be enforce or report, not "warn"'],
   ["quotas: [{prefix: a, keys: 1}, {prefix: a, keys: 2}]", "another quota has the prefix a"],
   ["quotas: [{prefix: a, keys: 1}, {prefix: b, keys: 2, name: 1}]", "another quota has the name 1"],

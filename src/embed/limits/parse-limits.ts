@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { oddCharacterProblem } from "../../base/odd-characters.ts";
 import { printableKey } from "../../base/printable-key.ts";
 import type { Limits, QuotaRule } from "../../server/contract/prefix-quotas.ts";
+import { resolveScalar } from "../settings/yaml-scalar.ts";
 import { YamlSyntaxError } from "../settings/yaml-syntax-error.ts";
 import { parseYaml, type YamlNode, type YamlScalar, type YamlSection } from "../settings/yaml-tree.ts";
 
@@ -67,7 +68,7 @@ function ruleOf(node: YamlNode, position: number): QuotaRule {
   const history = field("history", `"unlimited" or ${sizeForm}`, (text) =>
     text === "unlimited" ? Infinity : parseSize(text),
   );
-  const isPerChild = field("each-child", "true or false", (text) => choice(text, "true", "false")) ?? false;
+  const isPerChild = field("each-child", "true or false", parseBoolean) ?? false;
   const isEnforced = field("mode", "enforce or report", (text) => choice(text, "enforce", "report")) ?? true;
   const name = field("name", "up to 63 letters, digits and . _ -", (text) => /^[\w.-]{1,63}$/.exec(text)?.[0]);
   if (prefix === undefined) fail(node, "the quota has no prefix");
@@ -107,8 +108,15 @@ function parseSize(text: string): number | undefined {
   return positive(Math.round(Number(digits) * (suffix === "B" ? 1000 : 1024) ** "BKMGT".indexOf(unit.toUpperCase())));
 }
 
+/** Rejects `010`, which is 8 in YAML 1.1 and 10 in YAML 1.2. */
 function parseCount(text: string): number | undefined {
-  return /^[1-9][\d_]*$/.test(text) ? positive(Number(text.replaceAll("_", ""))) : undefined;
+  const value = /^\+?0[\d_]/.test(text) ? undefined : resolveScalar(text);
+  return typeof value === "bigint" || typeof value === "number" ? positive(Number(value)) : undefined;
+}
+
+function parseBoolean(text: string): boolean | undefined {
+  const value = resolveScalar(text);
+  return typeof value === "boolean" ? value : undefined;
 }
 
 function positive(value: number): number | undefined {

@@ -114,6 +114,8 @@ function scalarText(name: FlagName, { value, written }: YamlScalar): string {
     if (problem !== undefined) throw new Error(problem);
     return text;
   }
+  // Tools that rewrite YAML turn `off` into `false`.
+  if (name === "quorate-memory-limit" && value === false) return "off";
   // A YAML keyword or number is used as written: a member may be named 007, and a cluster 1e3.
   if (name !== "auto-compaction-retention" || typeof value !== "bigint") return written;
   if (/^[+-]?0\d/.test(written)) {

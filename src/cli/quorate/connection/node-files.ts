@@ -206,7 +206,7 @@ function readYaml(path: string): unknown {
   if (!exists(path)) return undefined;
   const text = readUserText(path);
   try {
-    return parse(text, { uniqueKeys: false, logLevel: "error" }) as unknown;
+    return parse(text, { uniqueKeys: false, merge: true, logLevel: "error" }) as unknown;
   } catch (cause) {
     // The following lines quote the file, which may contain a token.
     throw new Error(`${path} is not valid YAML: ${messageOf(cause).replace(/:?\n.*/s, "")}`, { cause });

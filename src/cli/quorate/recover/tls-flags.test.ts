@@ -137,7 +137,7 @@ const configMap = "kind: ConfigMap\nmetadata: {name: e}\ndata: {CLIENT_CERT_AUTH
 
 test.each([
   compose("env_file: auth.env"),
-  compose("env_file: [export.env, {path: none.env, required: false}]"),
+  compose("env_file: [export.env, {path: none.env, required: false}, {path: none.env, required: FALSE}]"),
   `${compose("env_file: auth.env")}  web: {image: nginx, env_file: none.env}\n  ctl: {image: etcd, command: etcdctl get a}`,
   `${compose("env_file: bare.env")}    environment: [ETCD_CLIENT_CERT_AUTH=1]`,
   configMap + podWith("envFrom: [{prefix: ETCD_, configMapRef: {name: e}}]"),

@@ -1,5 +1,6 @@
 /** Reads the containers of a Kubernetes manifest or the services of a Compose file. */
 import { messageOf } from "../../../base/errors.ts";
+import { resolveScalar } from "../../../embed/settings/yaml-scalar.ts";
 import type { YamlNode } from "../../../embed/settings/yaml-tree.ts";
 import { containerVariable, type Launch, unknownVariables, unresolved, type Variables } from "./launch.ts";
 import { parseContainerEnvironment, splitWords } from "./systemd.ts";
@@ -107,8 +108,9 @@ function composeLaunch(service: YamlNode, readEnvironment: ReadEnvironment): Lau
 /** A file that cannot be read is an error only if the service is the member. */
 function variablesOfFile(file: YamlNode, readEnvironment: ReadEnvironment): Variables {
   const path = interpolate(child(file, "path") ?? file);
+  const isOptional = resolveScalar(scalar(child(file, "required"))) === false;
   try {
-    return parseContainerEnvironment(readEnvironment(path, scalar(child(file, "required")) === "false") ?? "");
+    return parseContainerEnvironment(readEnvironment(path, isOptional) ?? "");
   } catch (error) {
     return unknownVariables(`env_file (${messageOf(error)})`);
   }
