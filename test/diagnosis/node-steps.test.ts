@@ -1,10 +1,11 @@
 /** The steps that doctor derives from the files of a Kubernetes node. */
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import type { Context } from "../../src/cli/etcdctl/connect.ts";
 import { shellOf } from "../../src/cli/quorate/doctor/shell.ts";
-import { logStep, restartStep, startStep } from "../../src/tools/diagnosis/checks/remedies.ts";
+import { keepHistorySteps } from "../../src/tools/diagnosis/checks/consistency.ts";
+import { logStep, replaceStep, restartStep, startStep } from "../../src/tools/diagnosis/checks/remedies.ts";
 import type { Observation, ObservedMember } from "../../src/tools/diagnosis/observation.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { PasteShell } from "./paste.ts";
@@ -44,4 +45,27 @@ test("a kubeadm node without etcd.yaml is told to restore it, unless its etcd is
   expect(action()).not.toContain("etcd.yaml");
   writeFileSync(join(folder, "pki/etcd/server.crt"), "");
   expect(action()).toContain("etcd.yaml");
+});
+
+test("in a pod of the chart, saved data leaves the pod, and kubectl controls the members", () => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const url = (name: string): string => `https://${name}.db-peers.shop.svc.cluster.local:2380`;
+  vi.stubEnv("POD_NAME", "db-2");
+  vi.stubEnv("ETCD_INITIAL_CLUSTER", `db-0=${url("db-0")},db-1=${url("db-1")}`);
+  const peer = { id: "a", name: "db-1", peerUrls: [url("db-1")], status: {} } as unknown as ObservedMember;
+  const observation = { ...observationOf("", "ca.crt"), at: 1, members: [peer] };
+  expect(
+    keepHistorySteps(observation)
+      .flatMap(({ commands }) => commands)
+      .slice(2),
+  ).toEqual([
+    "etcdctl snapshot save /tmp/quorate-backups/a-1.db",
+    "kubectl --namespace shop cp --retries=3 db-2:/tmp/quorate-backups quorate-backups",
+  ]);
+  expect(restartStep(peer, observation, "now").commands).toEqual(["kubectl --namespace shop delete pod/db-1"]);
+  expect(replaceStep(peer, observation, "then")).toMatchObject({
+    action: expect.stringContaining("delete pvc/data-db-1 pod/db-1"),
+    commands: [],
+  });
+  expect(restartStep(member, observation, "now").commands.join()).not.toContain("kubectl");
 });

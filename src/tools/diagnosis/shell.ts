@@ -1,4 +1,5 @@
 /** Builds `etcdctl` and `quorate` command lines that work in the user's shell. */
+import type { ChartPod } from "./chart-pods.ts";
 import { printableEndpoint, shellWord } from "./text.ts";
 
 /** What starts and stops a member. */
@@ -10,6 +11,7 @@ export type Supervisor =
   | { readonly kind: "distribution"; readonly unit: "k3s" }
   /** etcd is a static pod, which keeps running while the service restarts. */
   | { readonly kind: "distribution"; readonly unit: "rke2-server"; readonly dataDir: string }
+  | ChartPod
   | { readonly kind: "other" };
 
 /** The shell into which the user pastes commands. */
@@ -21,6 +23,8 @@ export interface Shell {
   readonly hasEndpointsVariable: boolean;
   /** What this machine's files reveal about how the members run. */
   readonly supervisor: Supervisor | undefined;
+  /** The pod of the Helm chart in which the shell runs. */
+  readonly pod?: ChartPod | undefined;
 }
 
 export const plainShell: Shell = { flags: [], endpoints: [], hasEndpointsVariable: false, supervisor: undefined };

@@ -1,4 +1,5 @@
 /** How a member runs, and the commands that start it, restart it and show its server log. */
+import { chartPodAt, kubectl } from "./chart-pods.ts";
 import type { Observation, ObservedMember } from "./observation.ts";
 import type { Supervisor } from "./shell.ts";
 import { shellWord } from "./text.ts";
@@ -16,6 +17,8 @@ export interface Controls {
 
 /** A member that does not report it is assumed to run like its peers, or else as this machine's files suggest. */
 export function supervisorOf(member: ObservedMember, { members, shell }: Observation): Supervisor {
+  const pod = shell.pod && chartPodAt(member.peerUrls.at(0) ?? member.endpoint);
+  if (pod !== undefined) return pod;
   const reported = members.flatMap((one) => {
     const supervisor = reportedBy(one);
     return supervisor === undefined ? [] : [{ name: one.name, supervisor }];
@@ -42,6 +45,14 @@ function reportedBy({ host }: ObservedMember): Supervisor | undefined {
 
 export function controlsOf(supervisor: Supervisor): Controls {
   if (supervisor.kind === "other") return { configuration: "its flags" };
+  if (supervisor.kind === "chart") {
+    return {
+      log: kubectl(supervisor, `logs --tail 50 ${supervisor.name}`),
+      start: kubectl(supervisor, `describe pod/${supervisor.name}`),
+      restart: kubectl(supervisor, `delete pod/${supervisor.name}`),
+      configuration: "the chart's values (flags go in extraArgs)",
+    };
+  }
   if (supervisor.kind === "kubeadm") {
     return {
       log: etcdPodLog("crictl"),

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join, resolve } from "node:path";
 import { parseEndpoint } from "../../../client/endpoint.ts";
+import { type ChartPod, chartPodAt } from "../../../tools/diagnosis/chart-pods.ts";
 import type { Shell, Supervisor } from "../../../tools/diagnosis/shell.ts";
 import { shellWord } from "../../../tools/diagnosis/text.ts";
 import type { ConnectionFlag, Context } from "../../etcdctl/connect.ts";
@@ -21,7 +22,15 @@ export function shellOf(context: Context): Shell {
     endpoints: source === undefined || source === "variable" ? [] : context.endpoints,
     hasEndpointsVariable: source === "variable",
     supervisor: localSupervisor(context),
+    pod: ownPod(),
   };
+}
+
+/** The chart sets both variables. After `kubectl scale`, the member list may omit this pod. */
+function ownPod(): ChartPod | undefined {
+  const name = process.env["POD_NAME"] ?? "";
+  const first = chartPodAt(process.env["ETCD_INITIAL_CLUSTER"]?.split("=").at(1));
+  return first !== undefined && /^[a-z\d][a-z\d-]*$/.test(name) ? { ...first, name } : undefined;
 }
 
 /** Secrets are never printed: the command asks for the password, and takes a token from `$TOKEN`. */

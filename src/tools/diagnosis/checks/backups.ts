@@ -4,7 +4,7 @@ import { isRunning, nowOf, type Observation, type ObservedMember, startedAtOf } 
 import { connected } from "../shell.ts";
 import { counted, duration, listNames, utcTime } from "../text.ts";
 import type { Step } from "../types.ts";
-import { backupStep, change, type Draft, thisMachine } from "./remedies.ts";
+import { backupSteps, change, type Draft, thisMachine } from "./remedies.ts";
 
 export const defaultBackupAgeMs = 86_400_000;
 const uploadLagMaxSeconds = 60;
@@ -60,7 +60,7 @@ export function checkBackups(observation: Observation, options: BackupOptions): 
     if (!observation.members.every(isRunning)) return [];
     const advice =
       "No member takes backups. If another tool does, ignore this; pass --dir to check a backup directory.";
-    const steps = [backupStep(observation)];
+    const steps = backupSteps(observation);
     return [{ ...stale, severity: "info", summary: "No backup is known", members: [], evidence: [], advice, steps }];
   }
   return [
@@ -78,7 +78,7 @@ function checkContinuous(members: readonly ObservedMember[], observation: Observ
     (member) => `${member.name}: ${counted(gauge(member, "failures_total") ?? 0, "failed operation")} since its start`,
   );
   const advice = `Check the repository's availability, free space and credentials. The server log of ${listNames(names)} has the cause.`;
-  const finding = { ...stale, members: names, evidence, advice, steps: [backupStep(observation)] };
+  const finding = { ...stale, members: names, evidence, advice, steps: backupSteps(observation) };
   const lagSeconds = Math.min(...members.map((member) => gauge(member, "lag_seconds")!));
   // A member without a leader reports that time as its lag.
   if (members.some(({ hasQuorum }) => hasQuorum) && lagSeconds > Math.min(uploadLagMaxSeconds, ageMaxMs / 1000)) {
@@ -131,7 +131,7 @@ function checkScheduled(member: ObservedMember, observation: Observation, ageMax
         `the next one is due at ${utcTime(1000 * (gauge(member, "next_timestamp_seconds") ?? 0))}`,
       ],
       advice: `Take a backup now. Check --quorate-backup-schedule and the server log of ${name}.`,
-      steps: [backupStep(observation)],
+      steps: backupSteps(observation),
     },
   ];
 }
@@ -149,7 +149,7 @@ function checkDirectory({ path, newest }: BackupDirectory, observation: Observat
       members: [],
       evidence: newest ? [`${printableText(newest.name)}; the limit is ${duration(ageMaxMs)}`] : [],
       advice: "Take a backup now, and check the job that should have taken one.",
-      steps: [backupStep(observation, path)],
+      steps: backupSteps(observation, path),
     },
   ];
 }

@@ -1,6 +1,7 @@
 /** How to renew a certificate or repair its files. No command leaves a certificate without its key. */
 import { printableText } from "../../../base/printable-text.ts";
 import type { ConfiguredCertificate } from "../../../wire/gen/quoratepb/host.ts";
+import { kubectlMachine } from "../chart-pods.ts";
 import { addressOf, type Observation, type ObservedMember, peerAddressOf } from "../observation.ts";
 import { controlsOf, restartStaticPod, supervisorOf } from "../supervisor.ts";
 import { shellWord } from "../text.ts";
@@ -33,6 +34,10 @@ export function renewalSteps(member: ObservedMember, expiring: readonly Use[], o
     .filter(({ path }, at, all) => path === undefined || all.findIndex((other) => other.path === path) === at);
   const rotation = expiring.some(({ use }) => isAuthority(use)) ? [rotationStep()] : [];
   if (leaves.length === 0) return rotation;
+  if (supervisor.kind === "chart") {
+    const action = "Renew the certificate in its Secret; see docs/reference/helm-chart.md#certificates.";
+    return [change("low", kubectlMachine, action, noRestart), ...rotation];
+  }
   if (supervisor.kind === "distribution") {
     const action = `Restart ${supervisor.unit}, which renews certificates that are about to expire.`;
     const consequence = "The node's API server and etcd member are unavailable meanwhile.";

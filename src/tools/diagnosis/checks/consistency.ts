@@ -1,10 +1,11 @@
 /** Members whose data differs. The majority may be the wrong side, so no command here removes or overwrites data. */
+import { podBackupDirectory } from "../chart-pods.ts";
 import type { Consistency } from "../consistency.ts";
 import { nameOf, type Observation, type ObservedMember, positionOf } from "../observation.ts";
 import { listNames } from "../text.ts";
 import { connected } from "../shell.ts";
 import type { Step } from "../types.ts";
-import { change, type Draft, inspect, logStep, statusStep, thisMachine } from "./remedies.ts";
+import { change, type Draft, downloadSteps, inspect, logStep, statusStep, thisMachine } from "./remedies.ts";
 
 export interface ConsistencyOptions {
   /** Undefined if the members were not compared. */
@@ -23,8 +24,11 @@ export const keepHistoryAdvice =
   "Otherwise stop all members and run `quorate recover` with only the directory to keep.";
 
 export function keepHistorySteps(observation: Observation, ...inspections: readonly Step[]): Step[] {
+  const directory = observation.shell.pod === undefined ? "" : `${podBackupDirectory}/`;
   const snapshots = observation.members.flatMap(({ id, endpoint, status }) =>
-    status === undefined ? [] : connected(observation, `etcdctl snapshot save ${id}-${observation.at}.db`, endpoint),
+    status === undefined
+      ? []
+      : connected(observation, `etcdctl snapshot save ${directory}${id}-${observation.at}.db`, endpoint),
   );
   return [
     statusStep(observation, "Compare the members' indexes and sizes."),
@@ -33,9 +37,11 @@ export function keepHistorySteps(observation: Observation, ...inspections: reado
       "low",
       thisMachine,
       "Save the data of each member that responds, and copy the data directories of the others.",
-      "Writes one copy of the database per member, secrets included, to the working directory.",
+      `Writes one copy of the database per member, secrets included, to ${directory || "the working directory"}. Keep them off the members' volumes.`,
+      directory === "" ? undefined : `mkdir -p -m 700 ${directory}`,
       ...snapshots,
     ),
+    ...downloadSteps(observation),
     change(
       "disruptive",
       "the member with the right data",

@@ -1,4 +1,5 @@
 /** History that takes a large part of the quota, and how to compact it without losing it. */
+import { downloadCommand } from "../chart-pods.ts";
 import { withLongTimeout } from "../../../server/space/shortage.ts";
 import { alarmsOf } from "../alarms.ts";
 import { isRunning, nowOf, type Observation, type ObservedMember, summarize } from "../observation.ts";
@@ -112,9 +113,11 @@ export function compactSteps(observation: Observation, defrag?: string): Step[] 
   if (revisions.length === 0 || defragPreconditions(observation).length > 0) return [];
   const revision = Math.max(...revisions);
   const compaction = connected(observation, withLongTimeout(`etcdctl compaction --physical ${revision}`));
+  const { pod } = observation.shell;
   const consequence =
     `Discards the history before revision ${revision}, which cannot be undone: undelete then needs --from ${defaultBackupDirectory}, ` +
-    "a copy of the whole database with its secrets. Watchers that lag must list again.";
+    "a copy of the whole database with its secrets. Watchers that lag must list again." +
+    (pod === undefined ? "" : ` The copy is lost with the pod, so download it with: ${downloadCommand(pod)}`);
   const command = `${backupCommand(observation)} && ${defrag === undefined ? compaction : `{ ${compaction}; ${defrag}; }`}`;
   return [
     change("destructive", thisMachine, "If space is needed now, take a backup and compact.", consequence, command),

@@ -1,6 +1,7 @@
 /** Whether the cluster has a quorum, how many more voters it can lose, and which members are missing. */
 import { quorumSize } from "../../../base/quorum.ts";
 import { NetworkError } from "../../../platform/network.ts";
+import { kubectlMachine } from "../chart-pods.ts";
 import { isDenied } from "../connections.ts";
 import { isRunning, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, listNames, printableEndpoint, printableError } from "../text.ts";
@@ -63,8 +64,10 @@ export function checkQuorum(observation: Observation): Draft[] {
       steps: [
         change(
           "low",
-          thisMachine,
-          "Add members with quorate member add, one at a time, until there are three.",
+          observation.shell.pod === undefined ? thisMachine : kubectlMachine,
+          observation.shell.pod === undefined
+            ? "Add members with quorate member add, one at a time, until there are three."
+            : "Raise replicas to three with helm upgrade.",
           "Each joins as a learner and votes once it has caught up. Two voters are both needed for a quorum.",
         ),
       ],
@@ -114,7 +117,8 @@ function noQuorum(observation: Observation, voters: readonly ObservedMember[]): 
       change(
         "destructive",
         "a remaining member",
-        "Only if a majority is lost for good, stop all members and run quorate recover on their data directories.",
+        "Only if a majority is lost for good, stop all members and run quorate recover on their data directories." +
+          (observation.shell.pod === undefined ? "" : " See docs/operations/kubernetes.md#recover-from-quorum-loss."),
         "It creates a new cluster. Writes that reached only the lost members are gone.",
       ),
     ],

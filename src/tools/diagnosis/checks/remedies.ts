@@ -1,4 +1,5 @@
 /** Steps that several checks suggest, and the rules that keep one finding's remedy from making another problem worse. */
+import { downloadCommand, kubectl, kubectlMachine, podBackupDirectory, relocated } from "../chart-pods.ts";
 import {
   addressOf,
   hasFullVolume,
@@ -55,12 +56,29 @@ export function logStep(member: ObservedMember, observation: Observation): Step 
 
 export function startStep(member: ObservedMember, observation: Observation): Step {
   const supervisor = supervisorOf(member, observation);
+  if (supervisor.kind === "chart") {
+    const action = "Find out why its pod does not run, and correct that. If the pod does not exist, raise replicas.";
+    return change("low", hostOf(member), action, "The member then starts automatically.", controlsOf(supervisor).start);
+  }
+  // Only an initial member has a name before its first start.
+  if (member.endpoint === undefined && member.name === member.id) return joinStep(member, observation);
   const action =
     supervisor.kind === "kubeadm"
       ? "Make sure that the kubelet runs and that /etc/kubernetes/manifests/etcd.yaml exists."
       : "Start the member with its usual flags and data directory.";
   const consequence = "It keeps its data and catches up with its peers.";
   return change("low", hostOf(member), action, consequence, controlsOf(supervisor).start);
+}
+
+/** With default flags, a member that was added but has no data would bootstrap a cluster of its own. */
+function joinStep(member: ObservedMember, { members }: Observation): Step {
+  const peers = members.filter(isRunning).flatMap(({ peerUrls }) => peerUrls.slice(0, 1));
+  const [join, own] = [peers, member.peerUrls].map((urls) => shellWord(urls.join(",")));
+  const action =
+    "Unless it is already starting, start it with its own --name, an empty data directory, the voters' TLS and quota flags, " +
+    `and --join=${join} --initial-advertise-peer-urls=${own} in place of --initial-cluster. ` +
+    "Upstream etcd has no --join: list all members in --initial-cluster, and set --initial-cluster-state=existing.";
+  return change("low", hostOf(member), action, "It joins this cluster and receives the data from the leader.");
 }
 
 const restartAction = "Restart the member";
@@ -95,6 +113,13 @@ export function replaceStep(member: ObservedMember, observation: Observation, co
   const replacement = shellWord(peerUrls.map((url) => `${isPlain ? name : id}=${url}`).join(","));
   const plan = connected(observation, `quorate member replace ${isPlain ? name : id} --with ${replacement} --dry-run`);
   const consequence = "The member is removed from the cluster, and its data directory can never be used again.";
+  const pod = supervisorOf(member, observation);
+  if (pod.kind === "chart") {
+    const deletion = kubectl(pod, `delete pvc/data-${pod.name} pod/${pod.name}`);
+    const action = `Only ${condition}, and only if the other members are a quorum, replace it with: ${deletion}`;
+    const loss = "Deletes its volume and every backup inside that pod. The new pod joins as a new member.";
+    return change("destructive", kubectlMachine, action, loss);
+  }
   return isRunning(member) || peerUrls.length === 0
     ? change("destructive", thisMachine, `Only ${condition}, replace it with quorate member replace.`, consequence)
     : change(
@@ -121,8 +146,20 @@ export function moveLeaderSteps(
   return [change("low", thisMachine, transferAction(target.name), consequence, command)];
 }
 
+function backupDirectoryOf({ shell }: Observation): string {
+  return shell.pod === undefined ? defaultBackupDirectory : podBackupDirectory;
+}
+
+/** Follows a step that saves data. Empty outside a pod. */
+export function downloadSteps({ shell: { pod } }: Observation): Step[] {
+  if (pod === undefined) return [];
+  const action = "Copy the saved data out of the pod now: it is lost when the pod is deleted.";
+  const consequence = "Writes it, secrets included, to the working directory.";
+  return [change("low", kubectlMachine, action, consequence, downloadCommand(pod))];
+}
+
 /** A backup comes from one member: the leader, which has the newest data. */
-export function backupCommand(observation: Observation, directory: string = defaultBackupDirectory): string {
+export function backupCommand(observation: Observation, directory: string = backupDirectoryOf(observation)): string {
   const { members } = observation;
   const source = members.find(isLeader) ?? members.find(isRunning);
   const save = connected(observation, `quorate backup save --dir ${shellWord(directory)}`, source?.endpoint);
@@ -135,9 +172,11 @@ export function backupCommand(observation: Observation, directory: string = defa
   return `mkdir -p -m 700 ${path} && { ${hasSpace} || { echo ${complaint} >&2; false; }; } && ${save}`;
 }
 
-export function backupStep(observation: Observation, directory?: string): Step {
-  const consequence = "Writes a copy of the whole database, secrets included, to this directory.";
-  return change("low", thisMachine, "Take a backup now.", consequence, backupCommand(observation, directory));
+export function backupSteps(observation: Observation, directory?: string): Step[] {
+  const consequence =
+    "Writes a copy of the whole database, secrets included, to this directory. Keep it off the members' volumes.";
+  const save = change("low", thisMachine, "Take a backup now.", consequence, backupCommand(observation, directory));
+  return directory === undefined ? [save, ...downloadSteps(observation)] : [save];
 }
 
 /** Removes the steps that another finding makes useless or harmful, and lists the remaining commands. */
@@ -181,6 +220,11 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
     steps = steps.filter(({ action }) => ![...unfit].map(transferAction).includes(action));
     // Such a member would not start again.
     steps = steps.filter(({ action, host }) => !(action.startsWith(restartAction) && hosts(unloadable).includes(host)));
+    const { pod } = observation.shell;
+    if (pod !== undefined)
+      steps = steps.map((step) =>
+        relocated(step.host === thisMachine ? { ...step, host: `the pod ${pod.name}` } : step),
+      );
     return { ...draft, advice, steps, commands: steps.flatMap(({ commands }) => commands) };
   });
 }
