@@ -48,6 +48,8 @@ export const nightlyFiles: readonly string[] = [
   // test/helm/compatibility.test.ts, test/helm/templates.test.ts
   "test/helm/installations.test.ts",
   "test/helm/rehearsal.test.ts",
+  // test/helm/lifecycle.test.ts, test/diagnosis/node-steps.test.ts
+  "test/helm/point-in-time.test.ts",
   // sim/auto-join/restores.test.ts
   "test/s3/rehearsal.test.ts",
   // test/backup/format.test.ts
