@@ -13,9 +13,10 @@ test("a retention takes effect for bases and for snapshots, and keeps the data o
   const args = [`--quorate-backup-url=${REPOSITORY}`, "--quorate-backup-retention=1", "--quorate-backup-interval=10ms"];
   let server = await ServerProcess.start({ dataDir: join(folder, "data"), args });
   onTestFinished(async () => void (await server.stop()));
-  const run = (commands: string): Promise<string> => execute(commands, { REPOSITORY, ENDPOINT: server.endpoint });
+  const run = (commands: string): Promise<string> =>
+    execute(commands, { REPOSITORY, ENDPOINT: server.endpoint, ETCDCTL_ENDPOINTS: server.endpoint });
   expect(await server.waitForLine("uploaded a base backup")).toBe(true);
-  await run('etcdctl --endpoints "$ENDPOINT" put a b');
+  await run("etcdctl put a b");
 
   const [takeBase, listWindows] = commandsOf("continuous-backup.md", "Retention");
   await run(takeBase);

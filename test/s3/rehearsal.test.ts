@@ -21,7 +21,9 @@ test("members with read-only credentials restore a repository that production ke
   onTestFinished(() => production.kill());
   const [mark, start, check] = commandsOf("auto-join.md", "Rehearse a restore");
 
-  await execute(mark, { PRODUCTION: production.endpoint, MARKER: "today" });
+  // As exported by the pages that a reader has followed before.
+  const ETCDCTL_ENDPOINTS = production.endpoint;
+  await execute(mark, { ETCDCTL_ENDPOINTS, PRODUCTION: production.endpoint, MARKER: "today" });
   await eventually(
     "the marker is uploaded",
     async () => {
@@ -53,7 +55,7 @@ test("members with read-only credentials restore a repository that production ke
     { pauseMs: 40 },
   );
 
-  const output = await execute(check, { ...readOnly, REHEARSAL: members[1].endpoint });
+  const output = await execute(check, { ...readOnly, ETCDCTL_ENDPOINTS, REHEARSAL: members[1].endpoint });
   expect(output).toMatch(/^today\n/);
   expect(output.match(/^Timeline /gm)).toHaveLength(1);
   expect(members.flatMap(({ lines }) => lines).join("\n")).not.toMatch(
