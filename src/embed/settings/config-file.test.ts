@@ -33,8 +33,8 @@ describe.each(Object.keys(settingOf) as (keyof typeof settingOf)[])("a value for
 test.each<[string, Record<string, unknown>]>([
   ["max-wals: 6\nmax-wals: 7\n", { "max-wals": 7 }],
   ["max-wals: 6\nmax-wals:\n", {}],
-  ["quorate-memory-limit: OFF\n", { "quorate-memory-limit": Infinity }],
-  ["quorate-memory-limit: false\n", { "quorate-memory-limit": Infinity }],
+  ["quorate-memory-limit: OFF\n", { "quorate-memory-limit": "off" }],
+  ["quorate-memory-limit: false\n", { "quorate-memory-limit": "off" }],
   ["Max-Wals: 7\n", { "max-wals": 7 }],
   ["max-wals: 6\nMAX-WALS: 7\n", { "max-wals": 6 }],
   ["mine: &mine\n  max-wals: 8\n<<: *mine\n", { "max-wals": 8 }],
