@@ -49,9 +49,9 @@ class AsyncSocket extends EagerSocket {
 class CountingPool extends BufferPool {
   lent = 0;
 
-  override take(isLarge: boolean): Uint8Array {
+  override take(size: number): Uint8Array {
     this.lent++;
-    return super.take(isLarge);
+    return super.take(size);
   }
 
   override release(buffer: Uint8Array): void {
@@ -78,8 +78,8 @@ test("buffers return to the pool when a socket completes its writes asynchronous
 test("a quiet connection borrows small buffers, and large ones only while it is busy", async () => {
   const sizes: number[] = [];
   class RecordingPool extends BufferPool {
-    override take(isLarge: boolean): Uint8Array {
-      const buffer = super.take(isLarge);
+    override take(size: number): Uint8Array {
+      const buffer = super.take(size);
       sizes.push(buffer.length);
       return buffer;
     }
@@ -96,9 +96,11 @@ test("a quiet connection borrows small buffers, and large ones only while it is 
     return [...sizes];
   };
   expect(await writeAndFlush(100, 1)).toEqual([4096]);
-  expect(await writeAndFlush(100, 100)).toEqual([4096, outputBufferSize]);
-  expect(await writeAndFlush(100, 100)).toEqual([outputBufferSize]);
+  expect(await writeAndFlush(100, 300)).toEqual([4096, 16_896, outputBufferSize]);
+  expect(await writeAndFlush(100, 300)).toEqual([outputBufferSize]);
   expect(await writeAndFlush(100, 1)).toEqual([outputBufferSize]);
   expect(await writeAndFlush(100, 1)).toEqual([4096]);
-  expect(await writeAndFlush(10_000, 1)).toEqual([outputBufferSize]);
+  expect(await writeAndFlush(10_000, 1)).toEqual([16_896]);
+  expect(await writeAndFlush(100, 1)).toEqual([16_896]);
+  expect(await writeAndFlush(20_000, 1)).toEqual([outputBufferSize]);
 });

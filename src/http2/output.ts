@@ -11,11 +11,10 @@ import { emptyBytes } from "../base/bytes.ts";
 /** Size of a large buffer: four full frames, about what the kernel accepts in one system call. */
 export const outputBufferSize = 64 * 1024 + 512;
 /**
- * Size of a small buffer, for a quiet connection. When one iteration writes to a thousand connections, small buffers
- * stay in the CPU cache and the pool has enough of them. Large buffers would exhaust the pool and load the garbage
- * collector.
+ * Quiet connections get the smaller sizes. One iteration can write to a thousand connections, and with TLS each holds its
+ * buffer until the iteration ends.
  */
-const smallBufferSize = 4096;
+const bufferSizes = [4096, 16 * 1024 + 512, outputBufferSize];
 /** The client is charged as soon as this much waits in its socket, and for less at the next check. */
 const chargedBytesMin = 32 * 1024;
 /** This much output is flushed without waiting for the end of the callback, so that backpressure is detected. */
@@ -23,8 +22,7 @@ const flushAtBytes = 1024 * 1024;
 
 /** Buffers shared by the connections of one server or client. */
 export class BufferPool {
-  readonly #large: Uint8Array[] = [];
-  readonly #small: Uint8Array[] = [];
+  readonly #idle = bufferSizes.map((): Uint8Array[] => []);
   readonly #idleBytesMax: number;
 
   /** @param idleBytesMax - limits the free buffers of each size. */
@@ -32,16 +30,20 @@ export class BufferPool {
     this.#idleBytesMax = idleBytesMax;
   }
 
-  take(isLarge: boolean): Uint8Array {
-    return isLarge
-      ? (this.#large.pop() ?? Buffer.allocUnsafeSlow(outputBufferSize))
-      : (this.#small.pop() ?? Buffer.allocUnsafeSlow(smallBufferSize));
+  /** The smallest buffer of at least this size, or else the largest. */
+  take(size: number): Uint8Array {
+    const index = sizeIndex(size);
+    return this.#idle[index].pop() ?? Buffer.allocUnsafeSlow(bufferSizes[index]);
   }
 
   release(buffer: Uint8Array): void {
-    const idle = buffer.length === smallBufferSize ? this.#small : this.#large;
+    const idle = this.#idle[sizeIndex(buffer.length)];
     if (idle.length * buffer.length < this.#idleBytesMax) idle.push(buffer);
   }
+}
+
+function sizeIndex(size: number): number {
+  return size <= bufferSizes[0] ? 0 : size <= bufferSizes[1] ? 1 : 2;
 }
 
 /** Schedules a microtask. `queueMicrotask` costs ten times as much, because Node.js tracks an async context for it. */
@@ -84,8 +86,8 @@ export class Output {
   #fullBytes = 0;
   /** Filled buffers whose contents are in `#full` or still waiting in the connection. */
   readonly #held: Uint8Array[] = [];
-  /** The current or previous flush was too big for a small buffer, so the next buffer is large. */
-  #isBusy = false;
+  /** The next buffer has room for a somewhat larger flush. */
+  #lastFlushBytes = 0;
   #isCharged = false;
   #written = 0;
 
@@ -129,6 +131,7 @@ export class Output {
     this.#queued = false;
     if (this.#closed) return;
     const connection = this.#connection;
+    this.#lastFlushBytes = this.unflushedBytes;
     let isAccepted = true;
     if (this.#full.length > 0) {
       connection.cork();
@@ -138,7 +141,6 @@ export class Output {
       isAccepted = this.#writeTail() && isAccepted;
       connection.uncork();
     } else {
-      this.#isBusy = this.position - this.#start > smallBufferSize / 2;
       isAccepted = this.#writeTail();
     }
     if (connection.waitingBytes === 0) return this.#release();
@@ -188,7 +190,7 @@ export class Output {
   }
 
   #nextBuffer(size: number): void {
-    this.#isBusy ||= this.bytes.length > 0 || size > smallBufferSize;
+    const wantedBytes = Math.max(this.position + size, 1.25 * this.#lastFlushBytes);
     if (this.position > this.#start) {
       this.#full.push(this.bytes.subarray(this.#start, this.position));
       this.#fullBytes += this.position - this.#start;
@@ -199,7 +201,7 @@ export class Output {
     this.#start = 0;
     // Flush before taking the new buffer, because a flush that completes immediately would release it as empty.
     if (this.#fullBytes >= flushAtBytes) this.flush();
-    this.bytes = this.#pool.take(this.#isBusy);
+    this.bytes = this.#pool.take(wantedBytes);
   }
 
   /** Returns the buffers to the pool. The socket's write buffer must be empty. */
