@@ -32,6 +32,10 @@ export interface Holder {
   readonly waitsForConnection?: boolean;
   /** The total that its connection has accepted. */
   readonly connectionTakenBytes?: number;
+  /** Asks its client for a sign of life. */
+  probe?(): void;
+  /** Its client has sent nothing since a {@link probe}. */
+  readonly isSilent?: boolean;
   /** Releases its memory and ends with an error that clients retry. */
   terminate(): void;
 }

@@ -9,7 +9,8 @@
  * Each queue has a small share regardless, so that it advances however much other queues or its own waiters hold.
  *
  * Connections are served round-robin, but every other grant goes to the one that has begun to wait last. A client that
- * arrives behind hundreds of paused ones would otherwise wait until all of them have been evicted.
+ * arrives behind hundreds of paused ones would otherwise wait until all of them have been evicted. When a grant goes
+ * unused, the waiting connections are probed, and those that do not respond are served last.
  */
 import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
@@ -46,6 +47,8 @@ interface Client {
   frozenAtBytes: number;
   /** When it last began to wait or completed a message. */
   activeAt: number;
+  /** @see Holder.isSilent */
+  isSilent: boolean;
   readonly waiters: Set<Reservation>;
 }
 
@@ -62,6 +65,8 @@ class Queue {
   windowWeight = 0;
   /** The check during which a grant last ended without having stalled. */
   completedAt = -Infinity;
+  /** The last check at which a grant left the window without progress. */
+  unusedAt = -Infinity;
   readonly direction: Direction;
   /** 0 within a stream's reserve, 1 for small and 2 for large messages. */
   readonly sizeClass: number;
@@ -205,8 +210,13 @@ export class Reservations {
    */
   sample(holder: Holder, progressBytes: number, isStalled: boolean): number {
     const reservation = this.#byHolder.get(holder);
-    if (reservation === undefined || reservation.granted !== undefined) return progressBytes;
+    if (reservation === undefined) return progressBytes;
     const { client, queue, windowWeight, clientWeight, grantedAt, progressSeen } = reservation;
+    if (reservation.granted !== undefined) {
+      client.isSilent = holder.isSilent === true;
+      if (this.#checks - queue.unusedAt <= 1) holder.probe?.();
+      return progressBytes;
+    }
     const waitsForServer = progressBytes === Infinity;
     const isOld =
       this.#checks - grantedAt >= windowChecks[progressBytes > 0 && !waitsForServer ? "withProgress" : "otherwise"];
@@ -219,6 +229,7 @@ export class Reservations {
       ? Math.ceil(this.#weightOf(holder.heldBytes + holder.queuedBytes) / connectionFactor)
       : clientWeight;
     if (!isRequest && isStalled && isBlocked) client.frozenAtBytes = holder.connectionTakenBytes ?? -1;
+    if (isOld && windowWeight > 0 && progressBytes === 0) queue.unusedAt = this.#checks;
     reservation.isStalled = isStalled;
     weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : weight);
     if (!isRequest || waitsForServer) return progressBytes;
@@ -266,6 +277,7 @@ export class Reservations {
 
   #addNewcomer({ client, queue }: Reservation): void {
     client.activeAt = this.#checks;
+    client.isSilent = false;
     if (queue.newcomers.push(client) > 2 * newcomersMax) queue.newcomers.splice(0, newcomersMax);
   }
 
@@ -307,8 +319,9 @@ export class Reservations {
   #nextClient(queue: Queue): Client | undefined {
     while (queue.isNewcomersTurn && queue.newcomers.length > 0) {
       const client = queue.newcomers.pop()!;
-      if (client.waiters.size > 0 && this.#isEligible(queue, client)) return client;
+      if (client.waiters.size > 0 && !client.isSilent && this.#isEligible(queue, client)) return client;
     }
+    for (const client of queue.waiting) if (!client.isSilent && this.#isEligible(queue, client)) return client;
     // Only connections with grants or full sockets are skipped, and the budget bounds their number.
     for (const client of queue.waiting) if (this.#isEligible(queue, client)) return client;
     return undefined;
@@ -350,7 +363,7 @@ function clientOf({ clients }: Queue, connection: object): Client {
   if (client === undefined)
     clients.set(
       connection,
-      (client = { weight: 0, progressBytes: 0, frozenAtBytes: -1, activeAt: 0, waiters: new Set() }),
+      (client = { weight: 0, progressBytes: 0, frozenAtBytes: -1, activeAt: 0, isSilent: false, waiters: new Set() }),
     );
   return client;
 }

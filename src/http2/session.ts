@@ -59,6 +59,7 @@ export class Http2Session extends FrameWriter {
   readonly #budget: ClientBudget | undefined;
   readonly #holder: ConnectionHolder;
   readonly #openedMs: number;
+  #probedMs = -Infinity;
   #closed = false;
   #lingerTimer: Timer | undefined;
 
@@ -114,6 +115,18 @@ export class Http2Session extends FrameWriter {
   /** The peer has acknowledged the windows of its streams, or is still sending. */
   get isResponsive(): boolean {
     return this.windows.unacknowledged <= 0 || this.#clock.monotonic() - this.lastReceivedMs < stallMs / 2;
+  }
+
+  /** Sends a PING to a peer that has been quiet, unless one is outstanding. */
+  probe(): void {
+    const nowMs = this.#clock.monotonic();
+    if (this.closing || this.isSilent || nowMs - this.lastReceivedMs < stallMs / 2) return;
+    this.#probedMs = nowMs;
+    this.ping(0);
+  }
+
+  get isSilent(): boolean {
+    return this.#probedMs > this.lastReceivedMs;
   }
 
   get streamCount(): number {

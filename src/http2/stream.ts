@@ -89,6 +89,14 @@ export abstract class Http2Stream implements Holder {
     return this.waitsForConnection ? connectionBytes : Infinity;
   }
 
+  probe(): void {
+    this.session.probe();
+  }
+
+  get isSilent(): boolean {
+    return this.session.isSilent;
+  }
+
   get connectionTakenBytes(): number {
     return this.session.output.takenBytes;
   }

@@ -180,6 +180,24 @@ test.each([0, 3000, 12_000, 20_000])(
   },
 );
 
+test("a client that is queued between hundreds of frozen ones passes them", async () => {
+  const running = await start();
+  const { client } = running.connect();
+  const addFrozen = async (): Promise<void> => {
+    for (let n = 0; n < 150; n++) new StalledClient(running, 100).open(methods.range, { key });
+    await sleep(running, 10);
+  };
+  await addFrozen();
+  await sleep(running, 100);
+  const response = call(client, methods.range, { key });
+  await sleep(running, 10);
+  await addFrozen();
+  const startMs = running.platform.clock.monotonic();
+  await running.run(response);
+  expect(running.platform.clock.monotonic() - startMs).toBeLessThan(2500);
+  expect(running.server.budget.evictions.memory).toBe(0);
+});
+
 test("the request of a transaction stays charged while its response waits", async () => {
   const running = await start();
   const client = new StalledClient(running, 100);
