@@ -5,6 +5,7 @@ import { methods } from "../client/methods.ts";
 import type { Clock } from "../platform/clock.ts";
 import { sleep } from "../platform/sleep.ts";
 import type { Member, StatusResponse } from "../wire/gen/etcdserverpb/rpc.ts";
+import type { MissingMembers } from "./missing-members.ts";
 import type { ClusterHealth, MemberHealth } from "./replacement.ts";
 
 /** How to reach a cluster. */
@@ -27,6 +28,8 @@ export interface ClusterAccess {
    * request to it would block.
    */
   readonly ownPeerUrls?: readonly string[];
+  /** Shared by the inspections of one job. Without it, each inspection waits a full timeout for a dead member. */
+  readonly missing?: MissingMembers;
 }
 
 export interface MemberReport extends MemberHealth {
@@ -129,15 +132,13 @@ async function statusOf(
   voter: Pick<Client, "token">,
 ): Promise<StatusResponse | undefined> {
   const { timeoutMs, ownPeerUrls = [] } = access;
-  if (peerURLs.some((url) => ownPeerUrls.includes(url))) return undefined;
+  if (clientURLs.length === 0 || peerURLs.some((url) => ownPeerUrls.includes(url))) return undefined;
   const getStatus = (client: Client): Promise<StatusResponse> => client.call(methods.status, {}, { timeoutMs });
-  for (const url of clientURLs) {
-    try {
-      const status = await withClient(access, [url], getStatus, isLearner ? voter : undefined);
-      if (status.header?.memberId === ID) return status;
-    } catch {
-      // Unreachable at this URL; try the next one.
-    }
-  }
-  return undefined;
+  const statusAt = async (url: string): Promise<StatusResponse> => {
+    const status = await withClient(access, [url], getStatus, isLearner ? voter : undefined);
+    if (status.header?.memberId !== ID) throw new Error(`another member responded at ${url}`);
+    return status;
+  };
+  const request = Promise.any(clientURLs.map(statusAt)).catch(() => undefined);
+  return access.missing?.waitFor(ID, request) ?? request;
 }

@@ -19,6 +19,7 @@ import {
   withClient,
 } from "./cluster-health.ts";
 import { LearnerProgress } from "./learner-progress.ts";
+import { MissingMembers } from "./missing-members.ts";
 import { commonQuota, quotaInMetrics, quotaObjection, quotaWarning, reportedQuota } from "./promotion-quota.ts";
 import { removeThenAdd } from "./readmit.ts";
 import {
@@ -83,7 +84,8 @@ const progressMs = 10_000;
 export async function replaceMember(job: ReplacementJob): Promise<void> {
   const { print } = job;
   let { replacement } = job;
-  let access = job.access;
+  const missing = new MissingMembers(job.access);
+  let access = { ...job.access, missing };
   let isAnnounced = false;
   let retries = 0;
   let { corruptIds } = job;
@@ -116,6 +118,7 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
       // The plan was feasible at the start, so a member may just have missed one poll.
       if (++retries > retriesMax) throw new ReplacementError(step.reason);
       await sleep(access.clock, pollMs);
+      missing.clear();
       continue;
     }
     if (step.kind === "start" && job.isStartedByCaller === true) return;

@@ -11,7 +11,8 @@ export type ScaleInStep = Extract<Step, { kind: "remove" | "moveLeader" }>;
 
 export type ScaleInPlan =
   | { readonly steps: readonly ScaleInStep[]; readonly remaining: readonly MemberHealth[] }
-  | { readonly refused: string };
+  /** `isTransient`: a paused member or an election can be the cause. */
+  | { readonly refused: string; readonly isTransient?: boolean };
 
 interface Pod {
   readonly member: MemberHealth;
@@ -38,10 +39,14 @@ export function planScaleIn({ members, leaderId }: ClusterHealth, replicas: numb
   const voters = members.filter(({ isLearner }) => !isLearner);
   const leader = voters.find(({ id, isUp }) => id === leaderId && isUp);
   if (leader === undefined || voters.filter(({ isUp }) => isUp).length < quorumSize(voters.length)) {
-    return { refused: "the cluster has no quorum; start its members, or run `quorate recover` if they are lost" };
+    const refused = "the cluster has no quorum; start its members, or run `quorate recover` if they are lost";
+    return { refused, isTransient: true };
   }
   const problem = findUnhealthy(staying, replicas, pods[0].statefulSet);
-  if (problem !== undefined) return { refused: `${problem}; every member that remains must be a healthy voter` };
+  if (problem !== undefined) {
+    const isTransient = remaining.length >= replicas && !remaining.some(({ isLearner }) => isLearner);
+    return { refused: `${problem}; every member that remains must be a healthy voter`, isTransient };
+  }
 
   leaving.reverse().sort((a, b) => Number(a.isUp) - Number(b.isUp));
   const steps: ScaleInStep[] = leaving.map((member) => ({ kind: "remove", member }));

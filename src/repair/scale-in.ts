@@ -6,6 +6,7 @@ import { formatId } from "../membership/member.ts";
 import { sleep } from "../platform/sleep.ts";
 import { Code, reasons } from "../wire/errors.ts";
 import { type ClusterAccess, type ClusterReport, inspectCluster, withClient } from "./cluster-health.ts";
+import { MissingMembers } from "./missing-members.ts";
 import type { PlannedStep } from "./replace-member.ts";
 import { type MemberHealth, nameOf } from "./replacement.ts";
 import { planScaleIn, type ScaleInStep } from "./scale-in-plan.ts";
@@ -34,7 +35,8 @@ const pollMs = 500;
 /** Rejects with a {@link ScaleInError} that gives the reason. */
 export async function scaleIn(job: ScaleInJob): Promise<void> {
   const { replicas, print } = job;
-  const { steps, access } = await prepare(job).catch((cause: unknown) => {
+  const initialAccess = { ...job.access, missing: new MissingMembers(job.access) };
+  const { steps, access } = await prepare({ ...job, access: initialAccess }).catch((cause: unknown) => {
     throw new ScaleInError(messageOf(cause), { cause });
   });
   const planned = steps.map((step) => ({ kind: step.kind, description: describe(step) }));
@@ -58,9 +60,9 @@ export async function scaleIn(job: ScaleInJob): Promise<void> {
 }
 
 /** @returns the plan, and access through the remaining members only: a removed member stops before it responds. */
-async function prepare({ access, replicas, print }: ScaleInJob) {
-  const cluster = await inspectCluster(access);
-  const plan = planScaleIn(cluster, replicas);
+async function prepare(job: ScaleInJob) {
+  const { access, print } = job;
+  const { cluster, plan } = await firstPlan(job);
   if ("refused" in plan) throw new ScaleInError(plan.refused);
   const corruptIds = plan.steps.length === 0 ? [] : await findCorruptVoters(access, { verdict: "optional", print });
   const corrupt = plan.remaining.find(({ id }) => corruptIds.includes(id));
@@ -69,6 +71,24 @@ async function prepare({ access, replicas, print }: ScaleInJob) {
   }
   const endpoints = plan.remaining.flatMap((member) => clientUrlsOf(member, cluster));
   return { steps: plan.steps, access: { ...access, endpoints } };
+}
+
+/** Waits for a paused member or an election as long as a later step would. */
+async function firstPlan({ access, replicas, print }: ScaleInJob) {
+  const { clock } = access;
+  const deadlineMs = clock.monotonic() + stalledMsMax;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const cluster = await inspectCluster(access);
+      const plan = planScaleIn(cluster, replicas);
+      if ("refused" in plan && plan.isTransient === true) throw new ScaleInError(plan.refused);
+      return { cluster, plan };
+    } catch (error) {
+      if (!isTransient(error) || clock.monotonic() >= deadlineMs) throw error;
+      if (attempt === 1) print(`Retrying for up to ${stalledMsMax / 1000}s: ${messageOf(error)}`);
+    }
+    await sleep(clock, pollMs);
+  }
 }
 
 /** @returns the step, or undefined if none was left. */
@@ -95,7 +115,9 @@ async function performNextStep({ access, replicas, print }: ScaleInJob): Promise
 
 /** The first plan was feasible, so a later one may be refused only because a member missed one poll. */
 function isTransient(error: unknown): boolean {
-  if (!(error instanceof ClientError)) return error instanceof ScaleInError;
+  if (error instanceof ScaleInError) return true;
+  // `connect` wraps the error of its Authenticate call.
+  if (!(error instanceof ClientError)) return error instanceof Error && isTransient(error.cause);
   if (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded) return true;
   return [reasons.unhealthy, reasons.notLeader, reasons.memberNotFound].some(
     ({ message }) => message === error.description,

@@ -210,7 +210,7 @@ test("refuses a scale-in that it cannot check, unless the override names this re
   await db.waitForPods([true, true, true]);
   const refusal = await db.apply("replicas=3").catch(String);
   expect(refusal).toContain("db-3 may still be a member");
-  // Each poll of the missing member takes the whole timeout, so a short timeout with retries is faster.
+  // The first poll of the missing member takes the whole timeout, so a short timeout with retries is faster.
   await eventually("db-3 is removed", () => db.exec("env ETCDCTL_COMMAND_TIMEOUT=4s quorate member scale-in 3"));
   const revision = Number(/forceScaleIn=4-to-3-at-revision-(\d+)/.exec(refusal)?.[1]);
   await expect(db.apply("replicas=3", `forceScaleIn=4-to-3-at-revision-${revision - 1}`)).rejects.toThrow("may still");

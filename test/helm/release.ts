@@ -9,7 +9,7 @@ import type { Pod } from "./kubelet/pod-spec.ts";
 export const namespace = "storage";
 export const image = "image=registry.example.com/quorate:test";
 
-/** `scale-in` waits for the command timeout each time it polls a missing member. */
+/** `scale-in` waits for the command timeout when it first polls a missing member. */
 const busyMachine = ["ETCDCTL_DIAL_TIMEOUT=4s", "ETCDCTL_COMMAND_TIMEOUT=8s"];
 
 interface MemberList {
