@@ -167,9 +167,9 @@ export class Bucket implements CursorSource {
     return scan === undefined ? this.#tx.page(page) : scan.page(page);
   }
 
-  readAhead(wait: Wait, branch: Elements, from: number, isScan: boolean): void {
+  readAhead(wait: Wait, branch: Elements, from: number, to: number, isScan: boolean): void {
     const purpose = isScan ? "scan" : "lookup";
-    for (let at = from; at < branch.count && this.#tx.readAhead(wait, branch.childAt(at), purpose);) at++;
+    for (let at = from; at < to && this.#tx.readAhead(wait, branch.childAt(at), purpose);) at++;
   }
 
   corrupt(elements: Elements, what: string): never {

@@ -8,15 +8,15 @@
 import { copyBytes } from "../../base/bytes.ts";
 import { reading, Wait, type Waits } from "../../base/waits.ts";
 import { treeDepthMax } from "./format.ts";
-import { childIndexFor, type Elements, type Page } from "./page.ts";
+import { childIndexFor, compareKeys, type Elements, type Page } from "./page.ts";
 
 /** Where a cursor gets its pages: a bucket. */
 export interface CursorSource {
   rootElements(): Elements;
   /** @param scan - the read-ahead source, once the cursor has become a long scan. */
   childElements(page: number, scan: PageSource | undefined): Elements;
-  /** Prefetches the children of a branch, from index `from` on, as part of `wait`. */
-  readAhead(wait: Wait, branch: Elements, from: number, isScan: boolean): void;
+  /** Prefetches the children `[from, to)` of a branch as part of `wait`. */
+  readAhead(wait: Wait, branch: Elements, from: number, to: number, isScan: boolean): void;
   /** @throws {CorruptionError} always. */
   corrupt(leaf: Elements, what: string): never;
   /** Read-ahead for a long scan; undefined inside a write transaction. */
@@ -34,6 +34,8 @@ export interface ScanSource extends PageSource {
 
 /** After this many leaves a cursor counts as a scan: it reads ahead, and bypasses the page cache. */
 const scanAfterLeaves = 16;
+/** The leaves of these branches would evict further branches from the staged blocks before the cursor reaches them. */
+const branchesAheadMax = 4;
 
 export class Cursor {
   readonly #source: CursorSource;
@@ -171,11 +173,12 @@ export class Cursor {
     return elements;
   }
 
-  #child(branch: Elements, index: number): Elements {
+  #child(branch: Elements, index: number, aheadMax = Infinity): Elements {
     try {
       return this.#source.childElements(branch.childAt(index), this.#scan);
     } catch (thrown) {
-      if (thrown instanceof Wait) this.#source.readAhead(thrown, branch, index, this.#scan !== undefined);
+      const to = Math.min(index + aheadMax, branch.count);
+      if (thrown instanceof Wait) this.#source.readAhead(thrown, branch, index, to, this.#scan !== undefined);
       throw thrown;
     }
   }
@@ -186,6 +189,7 @@ export class Cursor {
     if (this.#isTransient && edge !== undefined) edge = copyBytes(edge);
     if (++this.#leaves === scanAfterLeaves) this.#scan ??= this.#source.openScan();
     const path = this.#path;
+    const leafDepth = path.length;
     while (path.length > 0) {
       const depth = path.length - 1;
       const branch = path[depth];
@@ -196,10 +200,11 @@ export class Cursor {
         continue;
       }
       this.#indexes[depth] = index;
-      const leaf = this.#descend(this.#child(branch, index), undefined, direction === -1);
+      const child = this.#child(branch, index, path.length < leafDepth ? branchesAheadMax : Infinity);
+      const leaf = this.#descend(child, undefined, direction === -1);
       if (leaf.count === 0) continue;
       const start = leaf.keyAt(direction === 1 ? 0 : leaf.count - 1);
-      if (edge !== undefined && Buffer.compare(edge, start) * direction >= 0)
+      if (edge !== undefined && compareKeys(edge, start) * direction >= 0)
         this.#source.corrupt(leaf, "its keys do not follow its neighbour's");
       return this.#moveTo(leaf, direction === 1 ? 0 : leaf.count - 1);
     }

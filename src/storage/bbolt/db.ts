@@ -388,7 +388,7 @@ export class BoltDb {
     freelist.grow(highWater);
     const scan = this.#readAhead(highWater, true);
     const reachable = yield* reachablePages({
-      file: this.#reads,
+      file: this.#file,
       runs: this.#host.runs,
       meta: this.#host.meta,
       page: (id) => this.#page(id, highWater),

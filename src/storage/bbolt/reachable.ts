@@ -1,17 +1,18 @@
 /**
  * Finds the pages that a meta page's tree uses. A first pass reads the file sequentially in large chunks, recording
  * each page's header and validating its contents. The tree walk then rereads only branch pages, leaves that hold
- * buckets, and leaves that span two chunks. Errors in pages that the walk does not reach are ignored.
+ * buckets, and long leaves that span two chunks. Errors in pages that the walk does not reach are ignored.
  */
 import type { Steps } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
+import type { DiskFile } from "../../platform/disk.ts";
+import { visitChunks } from "./file-chunks.ts";
 import { bucketElement, type Meta, PageFlag, pageHeaderSize, treeDepthMax } from "./format.ts";
 import { type Page, findPageCorruption } from "./page.ts";
 import type { RunLengths } from "./run-lengths.ts";
-import type { StagedFile } from "./staged-file.ts";
 
 export interface ReachableOptions {
-  readonly file: StagedFile;
+  readonly file: DiskFile;
   readonly meta: Meta;
   /** Receives the length of each used run. */
   readonly runs: RunLengths;
@@ -22,6 +23,8 @@ export interface ReachableOptions {
 }
 
 const chunkBytes = 1 << 20;
+/** Chunks overlap, so that a leaf of up to this size is whole in the chunk where it begins. */
+const overlapBytes = 32 << 10;
 /** Pages read between two yields of the walk; a branch has a few hundred children. */
 const pagesPerStep = 16;
 
@@ -99,12 +102,12 @@ function* surveyPages({ file, meta }: ReachableOptions): Steps<{ seen: Uint8Arra
   const seen = new Uint8Array(highWater);
   const overflow = new Uint32Array(highWater);
   const count = Math.max(Math.floor(chunkBytes / pageSize), 1);
-  const bytes = new Uint8Array(Math.min(count, highWater) * pageSize);
-  const words = new Uint32Array(bytes.buffer);
-  for (let first = 0; first < highWater; first += count) {
-    const read = Math.floor((yield* reading(() => file.readSync(bytes, first * pageSize))) / pageSize);
-    const pages = Math.min(read, highWater - first);
-    for (let index = 0; index < pages; index++) {
+  const layout = { totalBytes: highWater * pageSize, strideBytes: count * pageSize, overlapBytes };
+  yield* visitChunks(file, layout, (bytes, position) => {
+    const words = new Uint32Array(bytes.buffer);
+    const first = position / pageSize;
+    const pages = Math.floor(bytes.length / pageSize);
+    for (let index = 0; index < Math.min(pages, count); index++) {
       const id = first + index;
       const word = (index * pageSize) >>> 2;
       if (words[word] !== id >>> 0) continue;
@@ -115,8 +118,7 @@ function* surveyPages({ file, meta }: ReachableOptions): Steps<{ seen: Uint8Arra
       if (findPageCorruption(bytes, words, index * pageSize, run * pageSize) !== undefined) continue;
       if (!hasBuckets(words, word)) seen[id] = Seen.leaf;
     }
-    yield;
-  }
+  });
   return { seen, overflow };
 }
 
