@@ -3,12 +3,14 @@
  * complete and fsynced. Source: etcd snap/db.go, `SaveDBFrom`.
  */
 import { join } from "node:path";
+import { bufferPool } from "../base/buffer-pool.ts";
 import type { FailpointSlots } from "../base/failpoints.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
+import { Writeback } from "../platform/writeback.ts";
 import { snapshotDatabaseName } from "../storage/snap/snap-files.ts";
 import { snapshotWaitingBytesMax } from "./limits.ts";
 import type { ReceivedDatabaseMetrics } from "./metrics.ts";
@@ -18,6 +20,9 @@ const permissions = 0o600;
 
 /** Maximum attempts to find an unused name for the temporary file. */
 const nameAttemptsMax = 16;
+
+/** Received bytes are collected in reused blocks, because TLS delivers them 16 KiB at a time. */
+const blockBytes = 1 << 20;
 
 export class SnapshotFile {
   /** Bytes appended so far. */
@@ -31,6 +36,10 @@ export class SnapshotFile {
   readonly #clock: Clock;
   readonly #metrics: ReceivedDatabaseMetrics;
   readonly #startedMs: number;
+  readonly #writeback = new Writeback();
+  /** The block that is being filled. */
+  #block: Uint8Array | undefined;
+  /** Full blocks. */
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #written = 0;
@@ -55,7 +64,7 @@ export class SnapshotFile {
 
   /** Too much is buffered: pause the sender until `progress` is called. */
   get isFull(): boolean {
-    return this.#waitingBytes > snapshotWaitingBytesMax;
+    return this.#waitingBytes >= snapshotWaitingBytesMax;
   }
 
   /** The write error, if any; {@link finish} also reports it. */
@@ -63,13 +72,19 @@ export class SnapshotFile {
     return this.#error;
   }
 
-  /** Takes ownership of the bytes. */
   append(chunk: Uint8Array): void {
-    if (chunk.length === 0 || this.#error !== undefined) return;
-    this.size += chunk.length;
-    this.#waiting.push(chunk);
-    this.#waitingBytes += chunk.length;
-    if (!this.#isWriting) void this.#write();
+    for (let at = 0; at < chunk.length && this.#error === undefined;) {
+      const offset = this.size % blockBytes;
+      const part = chunk.subarray(at, at + blockBytes - offset);
+      (this.#block ??= bufferPool.take(blockBytes)).set(part, offset);
+      at += part.length;
+      this.size += part.length;
+      if (offset + part.length < blockBytes) return;
+      this.#waiting.push(this.#block);
+      this.#waitingBytes += blockBytes;
+      this.#block = undefined;
+      if (!this.#isWriting) void this.#write();
+    }
   }
 
   /**
@@ -84,7 +99,9 @@ export class SnapshotFile {
     try {
       await this.#idle();
       if (this.#error !== undefined) throw this.#error;
+      if (this.#block !== undefined) await file.write(this.#block.subarray(0, this.size % blockBytes), this.#written);
       const fsyncStartMs = this.#clock.monotonic();
+      await this.#writeback.finish();
       await file.sync();
       this.#metrics.fsyncSeconds.observe((this.#clock.monotonic() - fsyncStartMs) / 1000);
       await check(file.path, index);
@@ -116,6 +133,7 @@ export class SnapshotFile {
   }
 
   async #remove(file: DiskFile): Promise<void> {
+    await this.#writeback.finish().catch(() => undefined);
     await file.closeAsync();
     await tryRemoveAsync(this.#disk, file.path, this.#log);
   }
@@ -125,15 +143,18 @@ export class SnapshotFile {
     return new Promise((resolve) => (this.#whenIdle = resolve));
   }
 
-  /** Writes the buffered chunks in order. Chunks that arrive meanwhile form the next batch. Never rejects. */
+  /** Writes the buffered blocks in order. Blocks that arrive meanwhile form the next batch. Never rejects. */
   async #write(): Promise<void> {
     this.#isWriting = true;
     while (this.#waiting.length > 0 && this.#error === undefined) {
-      const chunks = this.#waiting;
+      const blocks = this.#waiting;
       this.#waiting = [];
-      const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+      const bytes = blocks.length * blockBytes;
       try {
-        await (await this.#file).writeMany(chunks, this.#written);
+        const file = await this.#file;
+        await file.writeMany(blocks, this.#written);
+        for (const block of blocks) bufferPool.release(block);
+        this.#writeback.wrote(file, bytes);
         this.#written += bytes;
       } catch (error) {
         this.#error = error as Error;

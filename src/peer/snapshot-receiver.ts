@@ -7,7 +7,6 @@
  * exits. As in etcd, `tmp*` files left by a crash are removed at the next start. Source: etcd rafthttp/http.go,
  * `snapshotHandler`.
  */
-import { copyBytes } from "../base/bytes.ts";
 import { formatId } from "../membership/member.ts";
 import type { Logger } from "../platform/logger.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -66,7 +65,7 @@ export class SnapshotReceiver {
 
   #data(view: Uint8Array): void {
     if (this.#isFinished) return;
-    if (this.#file !== undefined) return this.#append(copyBytes(view));
+    if (this.#file !== undefined) return this.#append(view);
     this.#messageQueue.push(view);
     this.#decodeMessage();
   }

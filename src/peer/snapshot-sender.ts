@@ -139,19 +139,23 @@ class Upload {
       const encoder = new MessageEncoder();
       const encodedMessage = new Uint8Array(encoder.size(this.#message));
       encoder.write(this.#message, encodedMessage, 0);
-      await this.#write(connection, encodeChunk(encodedMessage));
-      let buffer = Buffer.allocUnsafeSlow(chunkHeaderBytes + snapshotChunkBytes + chunkTailBytes);
+      let writing = this.#write(connection, encodeChunk(encodedMessage));
+      // Each chunk is read while the previous chunk is being sent.
+      let [buffer, previous] = [chunkBuffer(), chunkBuffer()];
       for (let position = 0; position < this.#image.size && this.#isWriting;) {
-        // The connection still references the previous buffer.
-        if (connection.waitingBytes > 0) buffer = Buffer.allocUnsafeSlow(buffer.length);
         const readBytes = Math.min(snapshotChunkBytes, this.#image.size - position);
-        const count = await this.#image.read(buffer.subarray(chunkHeaderBytes, chunkHeaderBytes + readBytes), position);
+        const target = buffer.subarray(chunkHeaderBytes, chunkHeaderBytes + readBytes);
+        const [count] = await Promise.all([this.#image.read(target, position), writing]);
         if (count === 0) throw new Error(`the database image ends at ${position} of ${this.#image.size} bytes`);
         if (!this.#isWriting) return;
+        // The connection still references the previous buffer.
+        if (connection.waitingBytes > 0) previous = chunkBuffer();
         position += count;
         const start = writeChunkHeader(count, buffer, chunkHeaderBytes);
-        await this.#write(connection, buffer.subarray(start, writeChunkTail(buffer, chunkHeaderBytes + count)));
+        writing = this.#write(connection, buffer.subarray(start, writeChunkTail(buffer, chunkHeaderBytes + count)));
+        [buffer, previous] = [previous, buffer];
       }
+      await writing;
       if (!this.#isWriting) return;
       connection.write(lastChunk);
       this.#exchange.expireIn(snapshotResponseMs(this.#image.size), "timed out waiting for the response to a snapshot");
@@ -198,6 +202,10 @@ class Upload {
     this.#wake();
     this.#settle(outcome);
   }
+}
+
+function chunkBuffer(): Uint8Array {
+  return Buffer.allocUnsafeSlow(chunkHeaderBytes + snapshotChunkBytes + chunkTailBytes);
 }
 
 /** Encodes `payload` as one HTTP chunk. */

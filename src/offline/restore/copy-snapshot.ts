@@ -7,12 +7,13 @@ import { dirname } from "node:path";
 import { equalBytes } from "../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { describeFailure, describingFailure } from "../../platform/file-error.ts";
+import { Writeback } from "../../platform/writeback.ts";
 import { formatOfFile, type GivenFile } from "../unpack/file-format.ts";
 
 export const digestSize = 32;
 /** Smallest sector of a disk; page sizes are multiples of it. */
 const sectorSize = 512;
-const chunkSize = 1 << 20;
+const chunkSize = 4 << 20;
 
 /** Whether a file of `size` bytes ends in a digest. */
 export function hasDigest(size: number): boolean {
@@ -26,7 +27,7 @@ export interface CopyOptions {
 }
 
 /**
- * Writes the database in `source` to the new file `target`, without fsync. After a failure the caller removes `target`.
+ * Writes the database in `source` to the new file `target`, without the final fsync. After a failure the caller removes `target`.
  *
  * @throws {Error} with etcd's text if the digest is missing or wrong (unless `skipHashCheck`), or on a disk error.
  */
@@ -77,26 +78,33 @@ async function extractDatabase(from: DiskFile, to: DiskFile, skipHashCheck: bool
 }
 
 /**
- * Copies `[0, length)`, reading each chunk while the previous one is being written.
+ * Copies `[0, length)`, hashing each chunk while it is being written and the next chunk is being read.
  *
  * @param to - undefined: only hashes. @returns the SHA-256.
  */
 async function copy(from: DiskFile, to: DiskFile | undefined, length: number): Promise<Uint8Array> {
   const hash = createHash("sha256");
-  const buffers = [new Uint8Array(chunkSize), new Uint8Array(chunkSize)];
-  let writing: Promise<void> | undefined;
-  for (let position = 0, bufferIndex = 0; position < length; bufferIndex = 1 - bufferIndex) {
-    const chunk = buffers[bufferIndex].subarray(0, Math.min(chunkSize, length - position));
-    const count = await from.read(chunk, position);
-    if (count < chunk.length) throw new Error(`read ${from.path}: unexpected EOF`);
-    hash.update(chunk);
-    await writing;
-    writing = to?.write(chunk, position);
-    // Awaited in the next iteration; a failure before then must not count as unhandled.
-    writing?.catch(() => undefined);
-    position += count;
+  const writeback = new Writeback();
+  const read = async (buffer: Uint8Array, position: number): Promise<Uint8Array> => {
+    const target = buffer.subarray(0, length - position);
+    if (target.length > 0 && (await from.read(target, position)) < target.length)
+      throw new Error(`read ${from.path}: unexpected EOF`);
+    return target;
+  };
+  let spare: Uint8Array = new Uint8Array(Math.min(chunkSize, length));
+  let chunk = await read(new Uint8Array(spare.length), 0);
+  try {
+    for (let position = 0; position < length; position += chunkSize) {
+      const calls = [to?.write(chunk, position), read(spare, position + chunk.length)] as const;
+      hash.update(chunk);
+      // Neither call may be in flight when a failure closes the files.
+      const [, next] = await Promise.allSettled(calls).then(() => Promise.all(calls));
+      if (to !== undefined) writeback.wrote(to, chunk.length);
+      [chunk, spare] = [next, chunk];
+    }
+  } finally {
+    await writeback.finish();
   }
-  await writing;
   return hash.digest();
 }
 
