@@ -69,6 +69,28 @@ export function revertCrc32c(crc: number, bytes: Uint8Array, start = 0, end: num
   return ~value >>> 0;
 }
 
+/** The checksum of a concatenation, from the checksums of its two parts. */
+export function combineCrc32c(first: number, second: number, secondLength: number): number {
+  let shifted = first;
+  // Each byte multiplies by x^8. The top bit is the coefficient of x^0.
+  let power = 1 << 23;
+  for (let rest = secondLength; rest > 0; rest = Math.floor(rest / 2)) {
+    if (rest % 2 === 1) shifted = multiply(shifted, power);
+    power = multiply(power, power);
+  }
+  return (shifted ^ second) >>> 0;
+}
+
+/** The product of two polynomials, modulo {@link POLYNOMIAL}. */
+function multiply(a: number, b: number): number {
+  let product = 0;
+  for (let bit = 31, term = b; bit >= 0; bit--) {
+    if (((a >>> bit) & 1) === 1) product ^= term;
+    term = (term & 1) === 1 ? (term >>> 1) ^ POLYNOMIAL : term >>> 1;
+  }
+  return product;
+}
+
 function buildTopByteIndex(): Uint8Array {
   const result = new Uint8Array(256);
   for (let index = 0; index < 256; index++) result[tables[index] >>> 24] = index;

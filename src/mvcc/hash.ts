@@ -13,7 +13,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
-import { updateCrc32c } from "../base/crc32c.ts";
+import { combineCrc32c, updateCrc32c } from "../base/crc32c.ts";
 import { runToCompletion, type Steps, type WorkMeter } from "../base/steps.ts";
 import type { Waits } from "../base/waits.ts";
 import type { PinnedView, RowPosition, RowVisitor, ScanMode } from "../storage/backend/bucket.ts";
@@ -45,9 +45,17 @@ export class RowHasher {
   #pending: Uint8Array | undefined;
   #pendingBytes = 0;
   #sum = updateCrc32c(0, bucketName);
+  /** The length of the rows in the sum. */
+  #summedBytes = 0;
 
   get sum(): number {
     return updateCrc32c(this.#sum, this.#pending ?? emptyBytes, 0, this.#pendingBytes);
+  }
+
+  /** The sum as if the rows of `later` had been added too. */
+  sumFollowedBy(later: RowHasher): number {
+    // Both sums begin with the bucket name. The checksum is linear, so the xor cancels it in the second.
+    return combineCrc32c(this.sum ^ updateCrc32c(0, bucketName), later.sum, later.#summedBytes + later.#pendingBytes);
   }
 
   add(main: number, sub: number, isTombstone: boolean, value: Uint8Array): void {
@@ -58,6 +66,7 @@ export class RowHasher {
       this.#pendingBytes += value.length;
     } else {
       this.#sum = updateCrc32c(this.sum, value);
+      this.#summedBytes += end + value.length;
       this.#pendingBytes = 0;
     }
   }

@@ -1,6 +1,6 @@
 /** Hashes this member's store, and compares a hash with those of its peers. */
 import { sufficientWitnesses } from "../../base/corruption-verdicts.ts";
-import { HashCollector, type HashRequest, type HashResponse, ScanOmitted } from "../../hashes/collector.ts";
+import { HashCollector, type HashRequest, type HashResponse, hasReason, ScanOmitted } from "../../hashes/collector.ts";
 import { type PeerTarget, peerTarget, type PeerTargetOptions } from "../../hashes/peer-target.ts";
 import { type ReferenceHash, type Tally, tally } from "../../hashes/tally.ts";
 import { type ClusterMember, formatId } from "../../membership/member.ts";
@@ -80,11 +80,36 @@ export class PeerHashes {
     return this.collect(peers, { ...options, revision, bypassesCache: compactRevision === revision && keyCount > 0 });
   }
 
-  /** Asks the witnesses of a copy in turn, until further responses cannot change the verdict. */
-  async confirm(witnesses: readonly PeerTarget[], copy: LocalHash, mayScan: boolean): Promise<Tally> {
+  /**
+   * Asks the witnesses of a copy in turn, until further responses cannot change the verdict.
+   *
+   * @param earlier - from {@link askEarly}.
+   */
+  async confirm(
+    witnesses: readonly PeerTarget[],
+    copy: LocalHash,
+    mayScan: boolean,
+    earlier: readonly PeerHash[] = [],
+  ): Promise<Tally> {
+    const tallyWith = (responses: readonly PeerHash[]): Tally => tally(copy, [...earlier, ...responses]);
     const isEnough = (responses: readonly PeerHash[]): boolean =>
-      tally(copy, responses).agreeing.length >= sufficientWitnesses(witnesses.length);
-    return tally(copy, await this.counterparts(witnesses, copy, { mayScan, isEnough }));
+      tallyWith(responses).agreeing.length >= sufficientWitnesses(witnesses.length);
+    const remaining = witnesses.filter((witness) => !earlier.some(({ target }) => target === witness));
+    return tallyWith(await this.counterparts(remaining, copy, { mayScan, isEnough }));
+  }
+
+  /** Sends the requests that {@link confirm} would send whatever the copy's hash is, while it is computed. Never rejects. */
+  async askEarly(
+    witnesses: readonly PeerTarget[],
+    { revision, compactRevision }: Pick<LocalHash, "revision" | "compactRevision">,
+    mayScan: boolean,
+  ): Promise<PeerHash[]> {
+    // The request then depends on the number of keys.
+    if (compactRevision === revision) return [];
+    const isEnough = ({ length }: readonly PeerHash[]): boolean => length >= sufficientWitnesses(witnesses.length);
+    const responses = await this.collect(witnesses, { revision, mayScan, isEnough });
+    // A lagging witness is asked again.
+    return responses.filter(({ error }) => !hasReason(error, "futureRevision"));
   }
 
   /**

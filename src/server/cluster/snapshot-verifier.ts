@@ -19,7 +19,7 @@ import { isCostlyToScan, PRESENT } from "../../hashes/collector.ts";
 import { isDeclined, type Tally } from "../../hashes/tally.ts";
 import { type ClusterMember, formatId, isPublished } from "../../membership/member.ts";
 import { Membership } from "../../membership/membership.ts";
-import { hashBackend } from "../../mvcc/hash-backend.ts";
+import { hashBackend, hashedRevisions } from "../../mvcc/hash-backend.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
@@ -39,7 +39,8 @@ import {
 } from "./snapshot-witnesses.ts";
 import type { UnverifiedDatabase } from "./unverified-database.ts";
 
-const PAGE_CACHE_BYTES = 1 << 20;
+/** Also limits the read-ahead of the scan. */
+const PAGE_CACHE_BYTES = 4 << 20;
 
 type Verdict = SnapshotVerdict | "deferred";
 
@@ -186,12 +187,14 @@ export class SnapshotVerifier {
     const mayScan = awaitsPromotion(this.#parts, members) || config.corruptPeerIds?.includes(senderId) === true;
     if (!mayScan && (await Promise.all(reachable.map(isCostlyToScan))).every(Boolean)) return "deferred";
     const slicer = slicerOf(clock);
-    const hash = await slicer.run(
-      "snapshot verification",
-      hashBackend(copy, slicer.meter, { low: random.uint32(), high: random.uint32() }),
-    );
     const { hashes } = this.#parts;
-    let comparison = await hashes.confirm(reachable, hash, mayScan);
+    const revisions = await slicer.run("snapshot verification", hashedRevisions(copy));
+    const seed = { low: random.uint32(), high: random.uint32() };
+    const [responses, hash] = await Promise.all([
+      hashes.askEarly(reachable, revisions, mayScan),
+      slicer.run("snapshot verification", hashBackend(copy, slicer.meter, seed)),
+    ]);
+    let comparison = await hashes.confirm(reachable, hash, mayScan, responses);
     // Otherwise one corrupt witness would keep this member from catching up.
     if (comparison.omitted.length > 0 && verdictOf(comparison, witnesses.length) === "disputed")
       comparison = await hashes.confirm(reachable, hash, true);
