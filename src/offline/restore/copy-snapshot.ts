@@ -95,7 +95,7 @@ async function copy(from: DiskFile, to: DiskFile | undefined, length: number): P
   let chunk = await read(new Uint8Array(spare.length), 0);
   try {
     for (let position = 0; position < length; position += chunkSize) {
-      const calls = [to?.write(chunk, position), read(spare, position + chunk.length)] as const;
+      const calls = [Promise.resolve(to?.write(chunk, position)), read(spare, position + chunk.length)] as const;
       hash.update(chunk);
       // Neither call may be in flight when a failure closes the files.
       const [, next] = await Promise.allSettled(calls).then(() => Promise.all(calls));
