@@ -147,3 +147,16 @@ test("a read that was lost in a reset is repeated when the leader is heard again
   await cluster.run(read);
   expect(scheduler.nowMs - resetMs).toBeLessThan(250);
 });
+
+test("a stream between the survivors that keeps ending does not prevent the regular election", async () => {
+  const { cluster, leader } = await startServedCluster();
+  onTestFinished(
+    wrap(LeaderLoss.prototype, "ignores", function (this: LeaderLoss, ignores, message) {
+      this.streamEnded(message.from, () => Promise.resolve(false));
+      return ignores.call(this, message);
+    }),
+  );
+  kill(cluster, leader.virtual);
+  await cluster.scheduler.runFor(4000);
+  expect(cluster.members.filter((member) => member !== leader.virtual && member.isLeader)).toHaveLength(1);
+});

@@ -27,7 +27,7 @@ const electionTypes: readonly MessageType[] = [
 ];
 
 export interface LeaderLossParts {
-  readonly config: Pick<MemberConfig, "heartbeatIntervalMs" | "preVote">;
+  readonly config: Pick<MemberConfig, "heartbeatIntervalMs" | "electionTimeoutMs" | "preVote">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly node: RawNode;
@@ -97,6 +97,7 @@ export class LeaderLoss {
     const { node, clock } = this.#parts;
     const leader = this.#forgotten;
     if (leader?.term !== term - 1 || node.lead !== NONE || !electionTypes.includes(type)) return false;
+    if (clock.monotonic() - this.#heardMs >= this.#parts.config.electionTimeoutMs) return false;
     return clock.monotonic() - (this.#endedMs.get(from) ?? -Infinity) < leader.silenceMs;
   }
 
