@@ -41,13 +41,16 @@ function* hashInOnePass(rows: RowStore, meter: WorkMeter, seed: HashSeed): Steps
   const [earlier, later] = [new RowHasher(), new RowHasher()];
   const boundary = { main: compactRevision + 1, sub: 0 };
   index.beginLoad();
-  yield* scanInSteps(rows, meter, [boundary], (main, sub, isTombstone, value) => {
+  yield* scanInSteps(rows, meter, boundary, (main, sub, isTombstone, value) => {
     index.load(pair.read(value).key, main, sub, isTombstone, main, 1, false, 0);
     later.add(main, sub, isTombstone, value);
     return true;
   });
   const laterSlots = index.slotCount;
-  const isUnique = yield* scanInSteps(rows, meter, [{ main: 0, sub: 0 }, boundary], (main, sub, isTombstone, value) => {
+  let rowsBeyond = 0;
+  const isComplete = yield* scanInSteps(rows, meter, { main: 0, sub: 0 }, (main, sub, isTombstone, value) => {
+    // The first such row may have a corrupt revision. Only moving past it makes the cursor check the order.
+    if (main > compactRevision) return ++rowsBeyond < 2;
     const { key } = pair.read(value);
     const slot = index.find(key);
     if (slot >= 0) return slot < laterSlots;
@@ -55,7 +58,7 @@ function* hashInOnePass(rows: RowStore, meter: WorkMeter, seed: HashSeed): Steps
     if (!isTombstone) earlier.add(main, sub, isTombstone, value);
     return true;
   });
-  if (!isUnique) return undefined;
+  if (!isComplete && rowsBeyond === 0) return undefined;
   let keyCount = 0;
   let hasOlderKey = false;
   for (let slot = 0; slot < index.slotCount; slot++) {
@@ -69,12 +72,7 @@ function* hashInOnePass(rows: RowStore, meter: WorkMeter, seed: HashSeed): Steps
 }
 
 /** @returns false if the visitor stopped the scan. */
-function* scanInSteps(
-  rows: RowStore,
-  meter: WorkMeter,
-  [start, to]: readonly [RowPosition, RowPosition?],
-  visit: RowVisitor,
-): Steps<boolean> {
+function* scanInSteps(rows: RowStore, meter: WorkMeter, start: RowPosition, visit: RowVisitor): Steps<boolean> {
   let isAccepted = true;
   for (let next: RowPosition | undefined = start; next !== undefined;) {
     const from: RowPosition = next;
@@ -88,7 +86,7 @@ function* scanInSteps(
       isSpent = meter.spendBytes(value.length);
       return (isAccepted = visit(main, sub, isTombstone, value));
     };
-    yield* scanRows(() => rows, { from, to, mode: "transient" }, visitUntilSpent);
+    yield* scanRows(() => rows, { from, to: undefined, mode: "transient" }, visitUntilSpent);
     yield;
   }
   return isAccepted;

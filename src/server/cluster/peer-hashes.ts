@@ -109,7 +109,10 @@ export class PeerHashes {
     const isEnough = ({ length }: readonly PeerHash[]): boolean => length >= sufficientWitnesses(witnesses.length);
     const responses = await this.collect(witnesses, { revision, mayScan, isEnough });
     // A lagging witness is asked again.
-    return responses.filter(({ error }) => !hasReason(error, "futureRevision"));
+    return responses.filter(
+      ({ error, hash }) =>
+        !hasReason(error, "futureRevision") && (hash?.compactRevision ?? Infinity) >= compactRevision,
+    );
   }
 
   /**
