@@ -74,6 +74,7 @@ const concurrentChanges = [reasons.memberNotFound, reasons.peerUrlExists, reason
 
 /** Limit on consecutive unknown outcomes, and on consecutive polls at which the next step is unsafe. */
 const retriesMax = 10;
+const outdatedPlanText = "the cluster has changed since the plan was made; run the command again";
 /** Members reject membership changes until they have been connected to each other for five seconds. */
 const unhealthyMsMax = 20_000;
 const pollMs = 1_000;
@@ -105,7 +106,7 @@ export async function replaceMember(job: ReplacementJob): Promise<void> {
         const now = announce(cluster, { ...job, replacement, print: () => undefined });
         const removals = (steps: readonly PlannedStep[]) => steps.filter(({ kind }) => kind === "remove");
         if (JSON.stringify(removals(now)) !== JSON.stringify(removals(plan))) {
-          throw new ReplacementError("the cluster has changed since the plan was made; run the command again");
+          throw new ReplacementError(outdatedPlanText);
         }
       }
     }
@@ -276,9 +277,12 @@ async function remove(
   // Send the request to another member: the removed member would stop before it responds.
   const others = { ...cluster, members: cluster.members.filter(({ id }) => id !== member.id) };
   const access = { ...job.access, endpoints: endpointsOf(job.access, others) };
-  await sendChange({ ...job, access }, (client, timeoutMs) =>
-    client.call(methods.memberRemove, { ID: member.id }, { timeoutMs }),
-  );
+  await sendChange({ ...job, access }, async (client, timeoutMs) => {
+    // Attempts are repeated while a member that has just returned makes the cluster unhealthy.
+    if (!member.isUp && (await inspectWithRetry(access)).members.some(({ id, isUp }) => id === member.id && isUp))
+      throw new ReplacementError(outdatedPlanText);
+    return client.call(methods.memberRemove, { ID: member.id }, { timeoutMs });
+  });
   job.print(`Removed ${nameOf(member)} (${formatId(member.id)}). Its data directory can no longer be used.`);
 }
 

@@ -52,6 +52,13 @@ test.each([
   expect(voters()).toBe(3);
 });
 
+test("replace keeps a member that returns just before its removal", async () => {
+  const access = await startWith(faults["is frozen"]);
+  const prompt = async (): Promise<void> => void access.clock.setTimer(() => clockOf("m3").resume(), 800);
+  await expect(replace(access, prompt)).rejects.toThrow("the cluster has changed");
+  expect(voters()).toBe(3);
+});
+
 async function scaleInDuringPause(paused: readonly string[], pauseMs: number): Promise<void> {
   fleet = VirtualFleet.plan(3);
   const cluster = `--initial-cluster=${names.map((name, at) => `etcd-${at}=${fleet.machine(name).peerUrl}`).join()}`;
