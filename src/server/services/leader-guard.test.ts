@@ -33,13 +33,14 @@ function stream(hasLeader: string | undefined) {
   return { call, failures, close: () => close() };
 }
 
-test("streams with `hasleader` fail after three election timeouts without a leader, and other streams continue", () => {
+test("streams with `hasleader` fail at the third tick without a leader, and other streams continue", () => {
   const { clock, guard, lead: setLeader } = setUp();
   const [requiring, other, closed] = [stream("true"), stream(undefined), stream("true")];
   for (const { call } of [requiring, other, closed]) guard.track(call);
   closed.close();
+  clock.advance(5700);
   setLeader(0n);
-  clock.advance(2999);
+  clock.advance(2299);
   expect(requiring.failures).toEqual([]);
   clock.advance(1);
   expect(requiring.failures).toEqual([[14, "etcdserver: no leader"]]);

@@ -1,6 +1,6 @@
 /**
- * Fails the streams that require a leader (`hasleader` metadata) after three election timeouts without a leader, so
- * that the client switches to another member.
+ * Fails the streams that require a leader (`hasleader` metadata) after two to three election timeouts without a leader, so
+ * that the client switches to another member. As in etcd, that is the third tick of a period that began at startup.
  *
  * @see etcd server/etcdserver/api/v3rpc/interceptor.go, `monitorLeader`.
  */
@@ -11,15 +11,17 @@ import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import type { Member } from "../contract/member.ts";
 
-const electionTimeoutsWithoutLeader = 3;
+const ticksWithoutLeader = 3;
 
 export class LeaderGuard {
   readonly #member: Member;
   readonly #calls = new Set<StreamCall>();
+  readonly #startedMs: number;
   #timer: Timer | undefined;
 
   constructor(member: Member) {
     this.#member = member;
+    this.#startedMs = member.platform.clock.monotonic();
     member.onLeadershipChange(() => this.#check());
   }
 
@@ -34,7 +36,8 @@ export class LeaderGuard {
     this.#timer = undefined;
     if (this.#member.raft.leaderId !== 0n) return;
     const { config, platform } = this.#member;
-    const timeoutMs = electionTimeoutsWithoutLeader * config.electionTimeoutMs;
+    const sinceTickMs = Math.floor(platform.clock.monotonic() - this.#startedMs) % config.electionTimeoutMs;
+    const timeoutMs = ticksWithoutLeader * config.electionTimeoutMs - sinceTickMs;
     const end = (): unknown => slicerOf(platform.clock).start("stream teardown", this.#endStreams(), () => undefined);
     this.#timer = platform.clock.setTimer(end, timeoutMs);
   }
