@@ -32,6 +32,8 @@ export interface LeaderRequest<T> {
 
 export class LeaderRequests {
   readonly #parts: LeaderRequestsParts;
+  /** The function that rejects each attempt in flight. */
+  readonly #inFlight = new Set<(error: Error) => void>();
   #nextRetry: Promise<void> | undefined;
 
   constructor(parts: LeaderRequestsParts) {
@@ -53,7 +55,7 @@ export class LeaderRequests {
       for (const url of leader.peerUrls) {
         if (this.#parts.leaderId() !== leader.id) break;
         try {
-          return await forward(url);
+          return await this.#untilLeaderChanges(forward(url));
         } catch (error) {
           if (error instanceof EtcdError && isFinal(error)) throw error;
         }
@@ -62,6 +64,19 @@ export class LeaderRequests {
       if (clock.monotonic() >= deadlineMs) throw new EtcdError("timeout");
       await this.#pause();
     }
+  }
+
+  /** Retries the forwarded requests, because the former leader may never respond. */
+  leaderChanged(): void {
+    const error = new EtcdError("leaderChanged");
+    for (const reject of this.#inFlight) reject(error);
+  }
+
+  #untilLeaderChanges<T>(attempt: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#inFlight.add(reject);
+      void attempt.then(resolve, reject).then(() => this.#inFlight.delete(reject));
+    });
   }
 
   async #awaitLeader(deadlineMs: number): Promise<ClusterMember> {

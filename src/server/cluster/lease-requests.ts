@@ -7,6 +7,7 @@ import type { LeaseRemaining } from "../../peer/handlers.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { Consensus } from "../consensus/consensus.ts";
+import { AttemptTimeouts } from "./attempt-timeouts.ts";
 import type { LeaderRequests } from "./leader-requests.ts";
 import { RenewalForwarder } from "./renewal-forwarder.ts";
 
@@ -45,21 +46,22 @@ export class LeaseRequests {
     return forwarder;
   }
 
-  /** Retries the forwarded renewals, because the former leader may never respond. */
+  /** @see LeaderRequests.leaderChanged */
   leaderChanged(): void {
-    for (const forwarder of this.#forwarders.values()) forwarder.failAll(new EtcdError("leaderChanged"));
+    this.#parts.leaderRequests.leaderChanged();
     this.#forwarders.clear();
   }
 
   /** The remaining TTL of a lease. @throws {EtcdError} `leaseNotFound`, `noLeader`, `timeout`, `stopped`. */
   timeToLive(id: bigint, withKeys: boolean): Promise<LeaseRemaining> {
     const { lessor, client, leaderRequests, timeoutMs, failpoints } = this.#parts;
+    const attempts = new AttemptTimeouts(timeoutMs);
     return leaderRequests.send({
       serveLocally: () => {
         if (!lessor.isPrimary) return undefined;
         return this.#localTimeToLive(id, withKeys, failpoints.beforeLookupWhenLeaseTimeToLive, "notLeader");
       },
-      forward: (url) => client.leaseTimeToLive(url, id, withKeys, timeoutMs),
+      forward: (url) => attempts.run((ms) => client.leaseTimeToLive(url, id, withKeys, ms)),
       isFinal: ({ reason }) => reason === "leaseNotFound",
     });
   }

@@ -25,6 +25,8 @@ import type { Peers } from "./peers.ts";
 const HEALTHY_MS = 5_000;
 /** A learner may be promoted once it has this fraction of the leader's log. */
 const LEARNER_READY_RATIO = 0.9;
+/** A forwarded promotion without a response is sent this many times within the request timeout. */
+const PROMOTION_ATTEMPTS = 3;
 
 /** The Raft state that the checks need. */
 export interface RaftMembers {
@@ -99,14 +101,28 @@ export class Reconfiguration implements MembershipChanges {
    * Promotes a learner through the leader, which alone knows the learner's progress.
    * @returns the leader's member list, because this member may not have applied the change yet.
    */
-  promote(id: bigint, token: string | undefined): Promise<readonly ClusterMember[]> {
-    const { node, client, leaderRequests, requestTimeoutMs } = this.#parts;
-    return leaderRequests.send({
-      serveLocally: () => (node.isLeader ? this.promoteAsLeader(id) : undefined),
-      forward: (url) => client.promoteMember(url, id, token, requestTimeoutMs),
-      isFinal: ({ reason }) =>
-        reason === "learnerNotReady" || reason === "memberNotFound" || reason === "memberNotLearner",
-    });
+  async promote(id: bigint, token: string | undefined): Promise<readonly ClusterMember[]> {
+    const { node, membership, client, leaderRequests, requestTimeoutMs } = this.#parts;
+    const wasLearner = membership.member(id)?.isLearner === true;
+    let attempts = 0;
+    const counted = <T>(attempt: T): T => {
+      attempts++;
+      return attempt;
+    };
+    try {
+      return await leaderRequests.send({
+        serveLocally: () => (node.isLeader ? counted(this.promoteAsLeader(id)) : undefined),
+        forward: (url) =>
+          counted(client.promoteMember(url, id, token, Math.ceil(requestTimeoutMs / PROMOTION_ATTEMPTS))),
+        isFinal: ({ reason }) =>
+          reason === "learnerNotReady" || reason === "memberNotFound" || reason === "memberNotLearner",
+      });
+    } catch (error) {
+      const isVoter = error instanceof EtcdError && error.reason === "memberNotLearner";
+      if (!isVoter || !wasLearner || attempts < 2) throw error;
+      // An earlier attempt took effect, but its response was lost.
+      return membership.members().map((member) => (member.id === id ? { ...member, isLearner: false } : member));
+    }
   }
 
   /** The leader's part of {@link promote}. Also fails with `notLeader`. */

@@ -8,6 +8,7 @@ import type { PeerClient } from "../../peer/client.ts";
 import { notRenewed, renewalBatchMax } from "../../peer/renewal-batch.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
+import { AttemptTimeouts } from "./attempt-timeouts.ts";
 
 /**
  * Each single request in flight takes a connection. A stream may always have one, as in etcd, because the leader holds the renewal of
@@ -41,7 +42,7 @@ export class RenewalForwarder {
   readonly #url: string;
   readonly #batched: Queue = new Map();
   readonly #singles = new Map<object | undefined, Singles>();
-  readonly #inFlight = new Set<Waiter[]>();
+  readonly #attempts: AttemptTimeouts;
   #singlesInFlight = 0;
   #isBatching = false;
   #hasBatchEndpoint = true;
@@ -49,6 +50,7 @@ export class RenewalForwarder {
   constructor(parts: RenewalForwarderParts, url: string) {
     this.#parts = parts;
     this.#url = url;
+    this.#attempts = new AttemptTimeouts(parts.timeoutMs);
   }
 
   /** @see PeerClient.renewLease */
@@ -62,28 +64,18 @@ export class RenewalForwarder {
     });
   }
 
-  /** Fails all renewals, without waiting for the responses of those in flight. */
-  failAll(error: Error): void {
-    this.#failQueued(this.#batched, error);
-    for (const { queue } of this.#singles.values()) this.#failQueued(queue, error);
-    for (const waiters of this.#inFlight) this.#settle(waiters, error);
-  }
-
   async #sendBatches(): Promise<void> {
-    const { client, timeoutMs } = this.#parts;
+    const { client } = this.#parts;
     while (this.#batched.size > 0) {
       const batch = this.#take(this.#batched, renewalBatchMax);
       try {
-        const ttls = await client.renewLeases(
-          this.#url,
-          batch.map(([id]) => id),
-          timeoutMs,
-        );
+        const ids = batch.map(([id]) => id);
+        const ttls = await this.#attempts.run((ms) => client.renewLeases(this.#url, ids, ms));
         this.#hasBatchEndpoint = ttls !== undefined;
         for (const [at, [id, waiters]] of batch.entries()) {
           const ttl = ttls?.[at] ?? notRenewed;
           if (ttl !== notRenewed) this.#settle(waiters, ttl === 0 ? new EtcdError("leaseNotFound") : ttl);
-          else if (this.#inFlight.delete(waiters)) for (const waiter of waiters) this.#addSingle(id, waiter);
+          else for (const waiter of waiters) this.#addSingle(id, waiter);
         }
       } catch (error) {
         for (const [, waiters] of batch) this.#settle(waiters, asError(error));
@@ -103,13 +95,13 @@ export class RenewalForwarder {
   }
 
   async #sendSingles(stream: object | undefined, singles: Singles): Promise<void> {
-    const { client, timeoutMs } = this.#parts;
+    const { client } = this.#parts;
     const { queue } = singles;
     this.#singlesInFlight++;
     singles.inFlight++;
     while (queue.size > 0) {
       const [[id, waiters]] = this.#take(queue, 1);
-      const result = await client.renewLease(this.#url, id, timeoutMs).catch(asError);
+      const result = await this.#attempts.run((ms) => client.renewLease(this.#url, id, ms)).catch(asError);
       this.#settle(waiters, result);
       if (result instanceof Error && !(result instanceof EtcdError)) this.#failQueued(queue, result);
     }
@@ -121,7 +113,6 @@ export class RenewalForwarder {
     const taken: [bigint, Waiter[]][] = [];
     for (const [id, waiters] of queue) {
       queue.delete(id);
-      this.#inFlight.add(waiters);
       if (taken.push([id, waiters]) === countMax) break;
     }
     return taken;
@@ -134,7 +125,6 @@ export class RenewalForwarder {
   }
 
   #settle(waiters: Waiter[], result: number | Error): void {
-    this.#inFlight.delete(waiters);
     for (const { resolve, reject } of waiters) {
       if (typeof result === "number") resolve(result);
       else reject(result);
