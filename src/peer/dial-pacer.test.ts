@@ -7,8 +7,8 @@ import { NetworkError } from "../platform/network.ts";
 import { DialPacer } from "./dial-pacer.ts";
 import { handshakeRetryMs } from "./limits.ts";
 
-/** Three concurrent dials to one peer. */
-function dialThrice() {
+/** Three concurrent dials to one peer, `afterMs` after a dial that hangs. */
+function dialThrice(afterMs = handshakeRetryMs) {
   const clock = new ManualClock();
   const pacer = new DialPacer(clock);
   const attempts: { succeed(): void; fail(code: string): void }[] = [];
@@ -29,9 +29,20 @@ function dialThrice() {
       (error: Error) => outcomes.push(error.message),
     );
   };
+  dial();
+  attempts.pop();
+  clock.advance(afterMs);
   for (let count = 0; count < 3; count++) dial();
   return { clock, pacer, attempts, outcomes, dial };
 }
+
+test("dials are not paced during the first interval, even after a failure", async () => {
+  const { clock, attempts, dial } = dialThrice(handshakeRetryMs - 1);
+  attempts[0].fail("ECONNRESET");
+  await clock.settle();
+  dial();
+  expect(attempts).toHaveLength(4);
+});
 
 test("waiting dials proceed when the first attempt succeeds", async () => {
   const { clock, attempts, outcomes } = dialThrice();

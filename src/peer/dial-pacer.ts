@@ -2,12 +2,12 @@
  * Limits TLS connection attempts to a peer that does not complete them.
  *
  * Streams, probes and the pipeline dial independently. When a proxy accepts connections for a member that is down, or a
- * certificate is rejected, they would together start dozens of handshakes a second. Instead, one attempt per URL goes first
- * and the dials made meanwhile wait for its outcome:
+ * certificate is rejected, they would together start dozens of handshakes a second. After one interval without a success,
+ * one attempt per URL therefore goes first, and the dials made meanwhile wait for its outcome:
  *
  *     it succeeds     they all proceed
  *     it fails        they fail with its error; the next attempt waits for the end of the interval
- *     it is refused   they fail with its error; no handshake was spent, so the next attempt does not wait
+ *     it is refused   they fail with its error; no handshake was spent, so pacing ends
  *     it hangs        one of them proceeds at the end of the interval
  */
 import type { Url } from "../base/url.ts";
@@ -32,6 +32,8 @@ interface Interval {
 export class DialPacer {
   readonly #clock: Clock;
   readonly #intervals = new Map<string, Interval>();
+  /** By origin: the time of the first dial since the last success or refusal. */
+  readonly #dialingSinceMs = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -39,8 +41,12 @@ export class DialPacer {
 
   pace(dial: Dial): Dial {
     return (url, address, timeoutMs) => {
-      const connect = (): Promise<Connection> => dial(url, address, timeoutMs);
-      if (url.scheme !== "https") return connect();
+      if (url.scheme !== "https") return dial(url, address, timeoutMs);
+      const connect = (): Promise<Connection> => this.#observe(url, dial(url, address, timeoutMs));
+      const nowMs = this.#clock.monotonic();
+      const sinceMs = this.#dialingSinceMs.get(url.origin) ?? nowMs;
+      this.#dialingSinceMs.set(url.origin, sinceMs);
+      if (nowMs - sinceMs < handshakeRetryMs) return connect();
       return new Promise((resolve, reject) => {
         const interval = this.#intervals.get(url.origin);
         if (interval === undefined) this.#attemptFirst(url, [{ connect, resolve, reject }]);
@@ -51,6 +57,7 @@ export class DialPacer {
 
   /** The peer at `url` is known to be up: waiting dials proceed immediately. */
   release(url: Url): void {
+    this.#dialingSinceMs.delete(url.origin);
     for (const { connect, resolve, reject } of this.#endInterval(url.origin)) connect().then(resolve, reject);
   }
 
@@ -65,17 +72,19 @@ export class DialPacer {
     if (first === undefined) return;
     const timer = this.#clock.setTimer(() => this.#attemptFirst(url, this.#endInterval(url.origin)), handshakeRetryMs);
     this.#intervals.set(url.origin, { timer, waiting });
-    first.connect().then(
-      (connection) => {
-        first.resolve(connection);
-        this.release(url);
-      },
-      (error: unknown) => {
-        first.reject(error);
-        for (const { reject } of this.#intervals.get(url.origin)?.waiting.splice(0) ?? []) reject(error);
-        if (error instanceof NetworkError && error.code === "ECONNREFUSED") this.#endInterval(url.origin);
-      },
-    );
+    first.connect().then(first.resolve, first.reject);
+  }
+
+  async #observe(url: Url, attempt: Promise<Connection>): Promise<Connection> {
+    try {
+      const connection = await attempt;
+      this.release(url);
+      return connection;
+    } catch (error) {
+      for (const { reject } of this.#intervals.get(url.origin)?.waiting.splice(0) ?? []) reject(error);
+      if (error instanceof NetworkError && error.code === "ECONNREFUSED") this.release(url);
+      throw error;
+    }
   }
 
   /** @returns the dials that were waiting. */

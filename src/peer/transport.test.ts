@@ -395,7 +395,7 @@ test("a small snapshot that is lost in a half-open connection is reported as fai
   expect(a.transport.link(idB)?.snapshotError).toContain("timed out");
 });
 
-test("a peer whose TLS handshakes fail is dialed once a second, and immediately after it opens a stream", async () => {
+test("a peer whose TLS handshakes keep failing is dialed once a second, and immediately after it opens a stream", async () => {
   const peerUrls = ["https://b:2380"];
   let isDown = true;
   let failures = 0;
@@ -405,6 +405,8 @@ test("a peer whose TLS handshakes fail is dialed once a second, and immediately 
     return Promise.reject(new NetworkError("ECONNRESET", "reset by the proxy"));
   });
   a.transport.addPeer(idB, peerUrls);
+  await clock.advanceAsync(999);
+  failures = 0;
   for (let heartbeat = 0; heartbeat < 25; heartbeat++) {
     a.transport.send([message(MessageType.Heartbeat, idA, idB)]);
     await clock.advanceAsync(100);
