@@ -57,8 +57,8 @@ export class PeerClient {
     this.#dialer.close();
   }
 
-  async members(url: string, timeoutMs: number): Promise<ClusterMembers> {
-    const response = await this.#get(url, "/members", timeoutMs);
+  async members(url: string, timeoutMs: number, { isFrequent = false } = {}): Promise<ClusterMembers> {
+    const response = await this.#get(url, "/members", timeoutMs, { isFrequent });
     const members = parseResponse(() => parseMembers(response.body));
     const clusterId = parseResponse(() => parseId(response.head.fields.get("x-etcd-cluster-id") ?? ""));
     return { clusterId, members };
@@ -66,7 +66,7 @@ export class PeerClient {
 
   /** @returns undefined if the peer lacks this endpoint, as upstream etcd does. */
   async history(url: string, index: number, timeoutMs: number): Promise<HistoryReport | undefined> {
-    const { head, body } = await this.#get(url, `${historyPath}?index=${index}`, timeoutMs);
+    const { head, body } = await this.#get(url, `${historyPath}?index=${index}`, timeoutMs, { isFrequent: true });
     return head.status === 404 ? undefined : parseResponse(() => parseHistory(textOf(body)));
   }
 

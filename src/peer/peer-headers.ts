@@ -36,6 +36,15 @@ export function announcedLeaderLeaseMs({ fields }: ResponseHead): number | undef
   return /^[1-9]\d{0,8}$/.test(text) ? Number(text) : undefined;
 }
 
+/** etcd sends it with requests; quorate also with a stream's response. */
+export function peerUrlsField({ peerUrls }: LocalMember): Field {
+  return ["X-Peerurls", peerUrls.join(",")];
+}
+
+export function announcedPeerUrls({ fields }: ResponseHead): string[] {
+  return urlsOf(fields.get("x-peerurls"));
+}
+
 /** The header fields of every request to `/raft...`. */
 export function peerHeaders(local: LocalMember): Field[] {
   return [
@@ -43,7 +52,7 @@ export function peerHeaders(local: LocalMember): Field[] {
     ["X-Server-Version", local.serverVersion],
     ["X-Min-Cluster-Version", local.minClusterVersion],
     ["X-Etcd-Cluster-Id", formatId(local.clusterId)],
-    ["X-Peerurls", local.peerUrls.join(",")],
+    peerUrlsField(local),
   ];
 }
 

@@ -8,7 +8,8 @@ export class PeerStatus {
   /** Monotonic time at which the peer became active; undefined while it is inactive. */
   activeSinceMs: number | undefined;
   onActivated: (() => void) | undefined = undefined;
-  onDeactivated: (() => void) | undefined = undefined;
+  /** Called for every failure, also while the peer is inactive. */
+  onFailure: ((action: string) => void) | undefined = undefined;
   readonly #peerId: bigint;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -38,6 +39,7 @@ export class PeerStatus {
    * @param source - the channel on which it failed.
    */
   deactivate(action: string, source: string, reason: string): void {
+    this.onFailure?.(action);
     const error = `failed to ${action} ${formatId(this.#peerId)} on ${source} (${reason})`;
     if (!this.isActive) {
       this.#log.debug("peer deactivated again", { "peer-id": formatId(this.#peerId), error });
@@ -47,7 +49,6 @@ export class PeerStatus {
     this.activeSinceMs = undefined;
     this.#counters.active = 0;
     this.#counters.disconnects++;
-    this.onDeactivated?.();
   }
 
   /** Marks a removed peer inactive without reporting a failure. */

@@ -17,6 +17,8 @@ import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import { MessageDecoder, MessageEncoder } from "./message-codec.ts";
 import type { HttpDialer } from "../http1/client.ts";
 import type { PeerCounters } from "./metrics.ts";
+import type { ResponseHead } from "../http1/head.ts";
+import { announcedLeaderLeaseMs, announcedPeerUrls } from "./peer-headers.ts";
 import { PeerStatus } from "./peer-status.ts";
 import { Pipeline } from "./pipeline.ts";
 import { Prober } from "./prober.ts";
@@ -61,7 +63,7 @@ export class Peer {
   isPaused = false;
   /** See {@link PeerTransport.upstreamVersion}. */
   upstreamVersion: Version | undefined = undefined;
-  /** The peer URLs that the sender of the latest stream request advertised. */
+  /** The peer URLs advertised with the latest stream. Empty once a stream from the peer ends, because the process may be gone. */
   advertisedUrls: readonly string[] = [];
   /** In the transport's list of peers to flush. */
   needsFlush = false;
@@ -73,6 +75,10 @@ export class Peer {
   readonly #snapshots: SnapshotSender;
   readonly #logLimiter: RateLimitedLogger;
   #prober: Prober;
+  /** A failure was not reported, so the next stream that this member opens is. */
+  #hasUnreportedFailure = false;
+  /** The bytes received from the peer when a duplicate was last rejected. */
+  #bytesAtDuplicate = Infinity;
 
   constructor(parts: PeerParts) {
     const { peerId, dialer, log, counters, local, handlers } = parts;
@@ -82,7 +88,7 @@ export class Peer {
     this.#logLimiter = new RateLimitedLogger(dialer.clock);
     this.status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
     this.status.onActivated = () => handlers.becameReachable?.(peerId);
-    this.status.onDeactivated = () => handlers.connectionChanged?.(peerId, false);
+    this.status.onFailure = (action) => this.#failed(action);
     const pipelineParts = {
       local,
       peerId,
@@ -126,6 +132,13 @@ export class Peer {
     const isRegistered = (advertised: readonly string[]): boolean => advertised.some((url) => urls.includes(url));
     const isConnected = link.hasInbound && link.hasOutbound && isRegistered(this.advertisedUrls);
     return isConnected && senderUrls.length > 0 && !isRegistered(senderUrls);
+  }
+
+  /** Call for each rejection. Only data received between two rejections shows that the connected process has not lost power. */
+  confirmDuplicate(): boolean {
+    const before = this.#bytesAtDuplicate;
+    this.#bytesAtDuplicate = this.#parts.counters.receivedBytes;
+    return this.#bytesAtDuplicate > before;
   }
 
   /** Queues a message. Stream messages are written by {@link flush}. */
@@ -177,6 +190,31 @@ export class Peer {
     log.info("stopped remote peer", { "remote-peer-id": formatId(peerId) });
   }
 
+  /**
+   * While the message stream is attached, messages reach only the process that dialed it, even if the peer's URL refuses
+   * connections. But after a read timeout, that stream is probably half-open.
+   */
+  #failed(action: string): void {
+    const { peerId, handlers } = this.#parts;
+    this.#hasUnreportedFailure = action !== "read" && this.#writers.message.isAttached;
+    if (!this.#hasUnreportedFailure) handlers.connectionChanged?.(peerId, action === "dial" ? "down" : "lost");
+  }
+
+  #streamOpened(head: ResponseHead): void {
+    const { peerId, handlers } = this.#parts;
+    const urls = announcedPeerUrls(head);
+    if (urls.length > 0) this.advertisedUrls = urls;
+    handlers.streamOpened?.(peerId, announcedLeaderLeaseMs(head));
+    if (this.#hasUnreportedFailure) handlers.connectionChanged?.(peerId, "connected");
+    this.#hasUnreportedFailure = false;
+  }
+
+  #streamEnded(): void {
+    this.advertisedUrls = [];
+    this.#bytesAtDuplicate = Infinity;
+    this.#parts.handlers.streamEnded?.(this.#parts.peerId);
+  }
+
   #writerFor({ type }: Message): StreamWriter | undefined {
     const { append, message } = this.#writers;
     if (type === MessageType.App && append.isAttached) return append;
@@ -212,6 +250,8 @@ export class Peer {
       status: this.status,
       counters,
       receive: this.#parts.receive,
+      opened: (head) => this.#streamOpened(head),
+      ended: () => this.#streamEnded(),
       handlers,
     });
   }

@@ -36,7 +36,9 @@ export class Remote {
     this.#parts = parts;
     this.#logLimiter = new RateLimitedLogger(dialer.clock);
     this.#status = new PeerStatus({ peerId, clock: dialer.clock, log, counters });
-    this.#status.onDeactivated = () => parts.handlers.connectionChanged?.(peerId, false);
+    this.#status.onFailure = () => {
+      if (this.#status.isActive) parts.handlers.connectionChanged?.(peerId, "down");
+    };
     this.#pipeline = new Pipeline({
       ...parts,
       logLimiter: this.#logLimiter,

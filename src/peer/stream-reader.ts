@@ -17,7 +17,6 @@ import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { HttpDialer, HttpExchange } from "../http1/client.ts";
 import type { ResponseHead } from "../http1/head.ts";
 import {
-  announcedLeaderLeaseMs,
   announcedVersion,
   clusterIdMismatchText,
   hasStreams,
@@ -51,7 +50,9 @@ export interface StreamReaderParts {
   readonly status: PeerStatus;
   readonly counters: PeerCounters;
   readonly receive: (message: Message) => void;
-  readonly handlers: Pick<PeerHandlers, "removedFromCluster" | "streamOpened" | "streamEnded">;
+  readonly handlers: Pick<PeerHandlers, "removedFromCluster">;
+  readonly opened: (head: ResponseHead) => void;
+  readonly ended: () => void;
 }
 
 export class StreamReader {
@@ -138,7 +139,7 @@ export class StreamReader {
     this.#decoder = this.#parts.makeDecoder();
     this.dialError = undefined;
     this.#logLimiter.clear();
-    this.#parts.handlers.streamOpened?.(this.#parts.peerId, announcedLeaderLeaseMs(head));
+    this.#parts.opened(head);
     this.#parts.status.activate();
     this.#parts.log.info("established TCP streaming connection with remote peer", this.#fields());
   }
@@ -172,7 +173,7 @@ export class StreamReader {
     this.#parts.log.warn("lost TCP streaming connection with remote peer", { ...this.#fields(), error: reason });
     const isClosed = error === undefined || (error instanceof NetworkError && error.code === "ECONNRESET");
     if (!isClosed) this.#parts.status.deactivate("read", this.#parts.name, reason);
-    this.#parts.handlers.streamEnded?.(this.#parts.peerId);
+    this.#parts.ended();
     this.#dialAgain();
   }
 

@@ -199,10 +199,10 @@ export class StreamWriter {
 
   #connectionLost(connection: Connection, reason: string): void {
     if (connection !== this.#connection) return;
-    this.#parts.status.deactivate("write", this.#parts.name, reason);
     this.#parts.counters.sendFailures++;
     connection.destroy();
     this.#close();
+    this.#parts.status.deactivate("write", this.#parts.name, reason);
     this.#parts.log.warn("lost TCP streaming connection with remote peer", this.#fields());
     this.#parts.reportUnreachable(this.#parts.peerId);
   }

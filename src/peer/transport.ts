@@ -25,6 +25,7 @@ import {
   incompatibility,
   leaderLeaseFields,
   peerIdentityOf,
+  peerUrlsField,
   tryParseId,
   unstartedField,
 } from "./peer-headers.ts";
@@ -39,6 +40,7 @@ import type { LocalMember, PeerHandlers, PeerTransportOptions, SnapshotImage } f
 import { peerUrlOf } from "./url-picker.ts";
 
 const removedText = "cannot process message from removed member";
+const duplicateText = "another process with this member ID is connected";
 
 /** Maximum number of senders that are not known members yet and still get responses. */
 const remotesMax = 64;
@@ -435,10 +437,12 @@ export class PeerTransport {
       return respondError(exchange, 412, "to field mismatch", fields);
     }
     peer.upstreamVersion = upstreamVersion(exchange);
-    peer.writer(kind).attach(exchange.stream([...fields, ...leaderLeaseFields(this.#local)]));
+    peer
+      .writer(kind)
+      .attach(exchange.stream([...fields, peerUrlsField(this.#local), ...leaderLeaseFields(this.#local)]));
     peer.advertisedUrls = peerIdentityOf(exchange).peerUrls;
     for (const url of peer.advertisedUrls) this.#pacer.release(peerUrlOf(url));
-    this.#handlers.connectionChanged?.(from, true);
+    this.#handlers.connectionChanged?.(from, "connected");
   }
 
   #rejectStream(message: string, fields: Record<string, unknown>): void {
@@ -458,13 +462,15 @@ export class PeerTransport {
   /** The body for a 412 response, if the sender is a copy of a connected peer. */
   #duplication(exchange: Exchange): string | undefined {
     const { from, peerUrls } = peerIdentityOf(exchange);
-    if (from === undefined || this.#peers.get(from)?.isDuplicate(peerUrls) !== true) return undefined;
+    const peer = this.#peers.get(from ?? NONE);
+    if (from === undefined || peer?.isDuplicate(peerUrls) !== true) return undefined;
+    if (!peer.confirmDuplicate()) return duplicateText;
     this.metrics.of(from).duplicate = { peerUrls, untilMs: this.#platform.clock.monotonic() + duplicateReportMs };
     if (this.#logLimiter.shouldLog(`duplicate ${from}`)) {
       const urls = { "remote-peer-urls": this.urlsOf(from), "duplicate-peer-urls": peerUrls };
       this.#log.error("rejected a second process with the ID of a connected peer", this.#ids(from, urls));
     }
-    return "another process with this member ID is connected";
+    return duplicateText;
   }
 
   #addSenderAsRemote(exchange: Exchange): void {

@@ -17,6 +17,9 @@ export interface LocalMember {
   readonly leaderLeaseMs?: number;
 }
 
+/** `lost`: a stream or request has failed. `down`: a dial has failed, which recurs until the peer returns. */
+export type ConnectionChange = "connected" | "lost" | "down";
+
 /** The transport's callbacks into the member. They are called synchronously and must not throw. */
 export interface PeerHandlers {
   /**
@@ -26,8 +29,8 @@ export interface PeerHandlers {
    * @returns false if the message was dropped because the member is overloaded or stopping.
    */
   receive(message: Message): boolean;
-  /** A peer has dialed a stream, or has become unreachable. It may have restarted. */
-  connectionChanged?(memberId: bigint, isConnected: boolean): void;
+  /** Another process may be using the peer's ID from now on. */
+  connectionChanged?(memberId: bigint, change: ConnectionChange): void;
   /** A stream of the peer's messages is established. @param leaderLeaseMs - what the peer announced, if anything. */
   streamOpened?(memberId: bigint, leaderLeaseMs: number | undefined): void;
   /** Such a stream was closed by the peer, or has failed. */

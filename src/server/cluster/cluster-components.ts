@@ -52,6 +52,8 @@ export class ClusterComponents {
   readonly #parts: ClusterComponentsParts;
   readonly #database: UnverifiedDatabase;
   readonly #client: PeerClient;
+  /** Reuses only the connections of a recent check. An older connection may lead to the former owner of a URL. */
+  readonly #historyClient: PeerClient;
 
   constructor(parts: ClusterComponentsParts) {
     const { config, platform, log, bootstrapped, consensus, lifecycle } = parts.base;
@@ -87,9 +89,10 @@ export class ClusterComponents {
       memberId,
       quotaBytes: state.quota.limitBytes,
     });
+    this.#historyClient = createPeerClient(config, platform);
     this.history = new HistoryCheck({
       ...parts,
-      client,
+      client: this.#historyClient,
       hashes,
       urlsOf: (id) => this.peers.urlsOf(id),
       linkOf: (id) => this.peers.link(id),
@@ -239,6 +242,7 @@ export class ClusterComponents {
   async stop(): Promise<void> {
     this.corruption.stop();
     this.#client.close();
+    this.#historyClient.close();
     await this.peers.stop();
   }
 }

@@ -58,10 +58,12 @@ export class PeerReports {
   }
 
   async #fetchFrom(url: string, upTo: number, timeoutMs: number): Promise<PeerReport> {
-    const { base, client } = this.#parts;
-    // In this order, a publication that the peer applies meanwhile appears in one of the responses.
-    const history = await client.history(url, upTo, timeoutMs);
-    const { clusterId, members } = await client.members(url, timeoutMs);
+    const { base, client, log } = this.#parts;
+    const fetchingHistory = client.history(url, upTo, timeoutMs);
+    // A new member must not miss its publication. In this order, one that the peer applies meanwhile appears in a response.
+    if (!log.hasLeaderEntry) await fetchingHistory;
+    const fetchingMembers = client.members(url, timeoutMs, { isFrequent: true });
+    const [history, { clusterId, members }] = await Promise.all([fetchingHistory, fetchingMembers]);
     if (clusterId !== base.bootstrapped.clusterId) throw new Error("cluster ID mismatch");
     return { url, members, history };
   }

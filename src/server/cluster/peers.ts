@@ -72,7 +72,12 @@ export class Peers {
         ...handlers,
         receive: (message) => this.#receive(message),
         becameReachable: (id) => filter.gate.restartSlowCheck(id),
-        connectionChanged: (id, isConnected) => (isConnected ? filter.gate.connected(id) : filter.gate.close(id)),
+        connectionChanged: (id, change) => {
+          if (change === "connected") return filter.gate.connected(id);
+          filter.gate.close(id);
+          // The check runs while the streams are redialed, and takes about as long.
+          if (change === "lost" && !this.#isStopped) filter.gate.checkIfDue(id);
+        },
         unknownPeerDialed: (id) => filter.nonMemberDialed(id),
       },
       snapshotDirectory,

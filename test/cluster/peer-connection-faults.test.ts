@@ -1,0 +1,68 @@
+/** Resets, restarting proxies and half-open streams between members. In virtual time. */
+import { expect, test } from "vitest";
+import { get, put } from "../support/member.ts";
+import { outcomeOf } from "../support/served-cluster.ts";
+import { VirtualCluster } from "../support/virtual-cluster.ts";
+import { VirtualPeerPorts } from "../support/virtual-peer-ports.ts";
+
+async function startCluster(roundTripMs: number) {
+  const cluster = await VirtualCluster.bootstrap(3);
+  const ports = await VirtualPeerPorts.observe(cluster);
+  cluster.internet.delayMs = roundTripMs / 2;
+  await cluster.scheduler.runFor(1_000);
+  const leader = await cluster.leader();
+  const follower = cluster.members.find((member) => member !== leader)!;
+  return { cluster, ports, leader, follower, scheduler: cluster.scheduler, term: leader.member.raft.term };
+}
+
+test.each([80, 250])("a reset of all connections costs no election at a round trip of %i ms", async (roundTripMs) => {
+  const { cluster, ports, leader, scheduler, term } = await startCluster(roundTripMs);
+  ports.reset(cluster.members);
+  await scheduler.runFor(1);
+  void put(leader.member, "key", "value");
+  await scheduler.runFor(4.5 * roundTripMs);
+  expect(get(leader.member, "key")).toBe("value");
+  await scheduler.runFor(3_000);
+  expect(leader.member.raft.term).toBe(term);
+});
+
+const restarts = (["leader", "follower"] as const).flatMap((role) =>
+  [100, 700, 3_000].map((ms) => [role, ms] as const),
+);
+
+test.each(restarts)("no write fails or stalls while the %s's peer URL refuses for %i ms", async (role, downMs) => {
+  const started = await startCluster(10);
+  const { ports, leader, follower, scheduler, term } = started;
+  const { clock } = follower.platform;
+  const durationsMs: Promise<number>[] = [];
+  const outcomes = new Set<string>();
+  const writer = clock.setTicker(() => {
+    const startedMs = clock.monotonic();
+    const outcome = outcomeOf(put(follower.member, "key", "value")).then((text) => outcomes.add(text));
+    durationsMs.push(outcome.then(() => clock.monotonic() - startedMs));
+  }, 20);
+  await ports.restart(started[role], downMs);
+  await scheduler.runFor(500);
+  writer.cancel();
+  expect(Math.max(...(await scheduler.run(Promise.all(durationsMs))))).toBeLessThan(300);
+  expect([[...outcomes], leader.member.raft.term]).toEqual([["ok"], term]);
+});
+
+test("an idle follower keeps its leader while the follower's peer URL refuses", async () => {
+  const { ports, follower } = await startCluster(10);
+  follower.lines.length = 0;
+  await ports.restart(follower, 3_000);
+  expect([follower.hasLogged("lost TCP streaming"), follower.hasLogged("lost leader")]).toEqual([true, false]);
+});
+
+test.each([100, 10_000])("a standby with other advertised URLs takes over %i ms after a power failure", async (ms) => {
+  const { cluster, ports, leader, follower, scheduler } = await startCluster(1);
+  const dead = ports.connections.filter(({ host, peer }) => host === follower.host || peer?.host === follower.host);
+  ports.hangs = (_text, sender) => dead.includes(sender);
+  cluster.crash(follower);
+  await scheduler.runFor(ms);
+  await cluster.run(put(leader.member, "key", "value"));
+  await cluster.run(cluster.start(follower, { initialAdvertisePeerUrls: ["http://localhost:2380"] }));
+  await scheduler.runFor(7_000);
+  expect([get(follower.member, "key"), leader.hasLogged("rejected a second process")]).toEqual(["value", false]);
+});
