@@ -405,7 +405,7 @@ test("a peer whose TLS handshakes keep failing is dialed once a second, and imme
     return Promise.reject(new NetworkError("ECONNRESET", "reset by the proxy"));
   });
   a.transport.addPeer(idB, peerUrls);
-  await clock.advanceAsync(999);
+  await clock.advanceAsync(1600);
   failures = 0;
   for (let heartbeat = 0; heartbeat < 25; heartbeat++) {
     a.transport.send([message(MessageType.Heartbeat, idA, idB)]);

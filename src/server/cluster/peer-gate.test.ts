@@ -42,6 +42,17 @@ test.each(["connected", "restartSlowCheck"] as const)(
   },
 );
 
+test("a check that began shortly before the peer returned is replaced once it is slow", async () => {
+  const { scheduler, gate, checks } = startGate();
+  gate.checkIfDue(peerId);
+  await scheduler.runFor(600);
+  gate.connected(peerId);
+  await scheduler.runFor(399);
+  expect(checks).toHaveLength(1);
+  await scheduler.runFor(2);
+  expect(checks).toHaveLength(2);
+});
+
 test("the second stream of a peer does not restart the check of the first", async () => {
   const { scheduler, gate, checks, released, send } = startGate();
   gate.connected(peerId);

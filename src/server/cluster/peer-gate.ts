@@ -54,7 +54,7 @@ interface Link {
   /** Number of checks begun. A scheduled check is skipped if another has begun since. */
   checks: number;
   /** The current request to the peer. Abandoning it yields no verdict. */
-  attempt: { readonly startedMs: number; readonly abandon: () => void } | undefined;
+  attempt: { readonly startedMs: number; readonly wasRunning: boolean; readonly abandon: () => void } | undefined;
   queue: { readonly message: Message; readonly isIncoming: boolean; readonly keepUntilMs: number }[];
   queuedBytes: number;
 }
@@ -109,10 +109,17 @@ export class PeerGate {
   /** The peer is reachable. A check that began during a partition would keep it out until the check's request times out. */
   restartSlowCheck(peerId: bigint): void {
     const link = this.#links.get(peerId);
-    if (link?.attempt === undefined || this.#parts.clock.monotonic() - link.attempt.startedMs < SLOW_CHECK_MS) return;
-    link.isRunning = true;
-    link.attempt.abandon();
-    this.#release(link, false);
+    if (link?.attempt === undefined) return;
+    const { attempt } = link;
+    const restart = (): void => {
+      if (link.attempt !== attempt) return;
+      link.isRunning = true;
+      attempt.abandon();
+      this.#release(link, false);
+    };
+    const remainingMs = Math.ceil(attempt.startedMs + SLOW_CHECK_MS - this.#parts.clock.monotonic());
+    if (remainingMs <= 0) restart();
+    else if (!attempt.wasRunning) this.#parts.after(remainingMs, restart);
   }
 
   /** Checks a peer that is still unchecked, although it may never send a message. */
@@ -162,7 +169,7 @@ export class PeerGate {
       const { isRunning, state } = link;
       link.isRunning = false;
       admission = await new Promise<Admission>((resolve, reject) => {
-        link.attempt = { startedMs: clock.monotonic(), abandon: () => resolve("unreachable") };
+        link.attempt = { startedMs: clock.monotonic(), wasRunning: isRunning, abandon: () => resolve("unreachable") };
         check({ peerId, isRunning, wasIsolated: state === "isolated" }).then(resolve, reject);
       });
       if (state !== "isolated" && link.state === "isolated") admission = "isolated";
