@@ -49,7 +49,9 @@ test.each(restarts)("no write fails or stalls while the %s's peer URL refuses fo
 });
 
 test("an idle follower keeps its leader while the follower's peer URL refuses", async () => {
-  const { ports, follower } = await startCluster(10);
+  const { ports, follower, scheduler } = await startCluster(1);
+  // Between two heartbeats, no response is in flight.
+  await scheduler.runFor(50);
   follower.lines.length = 0;
   await ports.restart(follower, 3_000);
   expect([follower.hasLogged("lost TCP streaming"), follower.hasLogged("lost leader")]).toEqual([true, false]);
@@ -62,7 +64,11 @@ test.each([100, 10_000])("a standby with other advertised URLs takes over %i ms 
   cluster.crash(follower);
   await scheduler.runFor(ms);
   await cluster.run(put(leader.member, "key", "value"));
+  // A starting process listens before it dials.
+  cluster.internet.link(follower.host, leader.host).dials = "refused";
   await cluster.run(cluster.start(follower, { initialAdvertisePeerUrls: ["http://localhost:2380"] }));
+  await scheduler.runFor(300);
+  cluster.internet.healAll();
   await scheduler.runFor(7_000);
   expect([get(follower.member, "key"), leader.hasLogged("rejected a second process")]).toEqual(["value", false]);
 });
