@@ -204,6 +204,8 @@ export class Peer {
     const { peerId, handlers } = this.#parts;
     const urls = announcedPeerUrls(head);
     if (urls.length > 0) this.advertisedUrls = urls;
+    // Other programs advertise their URLs only when they dial. Appends use the message stream until the peer has redialed.
+    if (this.advertisedUrls.length === 0 && this.#writers.append.isAttached) this.#writers.append.stop();
     handlers.streamOpened?.(peerId, announcedLeaderLeaseMs(head));
     if (this.#hasUnreportedFailure) handlers.connectionChanged?.(peerId, "connected");
     this.#hasUnreportedFailure = false;
