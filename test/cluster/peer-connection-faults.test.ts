@@ -1,5 +1,6 @@
 /** Resets, restarting proxies and half-open streams between members. In virtual time. */
 import { expect, test } from "vitest";
+import { PutRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { get, put } from "../support/member.ts";
 import { outcomeOf } from "../support/served-cluster.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
@@ -71,4 +72,54 @@ test.each([100, 10_000])("a standby with other advertised URLs takes over %i ms 
   cluster.internet.healAll();
   await scheduler.runFor(7_000);
   expect([get(follower.member, "key"), leader.hasLogged("rejected a second process")]).toEqual(["value", false]);
+});
+
+test.each(["/quorate/history", "/members"])("one hung request for %s delays a write by under 700 ms", async (path) => {
+  const { ports, leader, follower, scheduler } = await startCluster(1);
+  let hung: unknown;
+  ports.hangs = (text, sender) => {
+    const isToFollower = sender.host === leader.host && sender.peer?.host === follower.host;
+    if (isToFollower && text.startsWith(`GET ${path}`)) hung ??= sender;
+    return sender === hung;
+  };
+  ports.reset([leader]);
+  await scheduler.runFor(20);
+  void put(leader.member, "key", "value");
+  await scheduler.runFor(700);
+  expect([hung !== undefined, get(follower.member, "key")]).toEqual([true, "value"]);
+});
+
+test("a peer whose stream responses lack its URLs advertises them again after a reset", async () => {
+  const { cluster, ports, leader, follower, scheduler } = await startCluster(1);
+  const add = cluster.internet.add.bind(cluster.internet);
+  let redials = 0;
+  cluster.internet.add = (connection) => {
+    add(connection);
+    const write = connection.write.bind(connection);
+    connection.write = (bytes) => {
+      const text = Buffer.from(bytes).toString("latin1");
+      if (text.startsWith("GET /raft/stream/") && connection.peer?.host === leader.host) redials++;
+      const isResponse = text.startsWith("HTTP/") && connection.host === follower.host;
+      return write(isResponse ? Buffer.from(text.replace("X-Peerurls", "X-Ignored"), "latin1") : bytes);
+    };
+  };
+  ports.reset([follower]);
+  await scheduler.runFor(3_000);
+  expect(redials).toBe(1);
+});
+
+test("a write that is cancelled while its member checks the leader has no effect", async () => {
+  const { ports, leader, follower, scheduler } = await startCluster(1);
+  ports.hangs = (text, { host }) => host === follower.host && text.startsWith("GET /quorate/history");
+  ports.reset([follower]);
+  await scheduler.runFor(20);
+  const owner = { cancelled: false };
+  const request = PutRequest.encode(PutRequest.create({ key: Buffer.from("cancelled") })).finish();
+  follower.member.propose("put", request, () => undefined, undefined, owner);
+  const kept = put(follower.member, "kept", "value");
+  await scheduler.runFor(20);
+  owner.cancelled = true;
+  ports.hangs = () => false;
+  await scheduler.run(kept);
+  expect(get(leader.member, "cancelled")).toBeUndefined();
 });

@@ -98,6 +98,7 @@ export class ClusterComponents {
       linkOf: (id) => this.peers.link(id),
       release: (message, isIncoming, isAdmitted) => this.peers.release(message, isIncoming, isAdmitted),
     });
+    consensus.canSendTo = (id) => this.history.gate.isOpen(id);
     const peers = new Peers({
       filter: this.history,
       config,

@@ -65,7 +65,8 @@ export class HistoryCheck {
         if (!lifecycle.isStopping) lifecycle.after(ms, action);
       },
       release: parts.release,
-      check: (peer) => this.check(peer),
+      // Proposals may be waiting for the verdict.
+      check: (peer) => this.check(peer).finally(() => parts.base.scheduler.schedule()),
     });
     const reports = new PeerReports({ ...parts, log: this.log });
     this.#reports = reports;

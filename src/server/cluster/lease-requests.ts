@@ -7,9 +7,9 @@ import type { LeaseRemaining } from "../../peer/handlers.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { Consensus } from "../consensus/consensus.ts";
-import { AttemptTimeouts } from "./attempt-timeouts.ts";
+import { hedged } from "./hedged.ts";
 import type { LeaderRequests } from "./leader-requests.ts";
-import { RenewalForwarder } from "./renewal-forwarder.ts";
+import { hedgeDelaysMs, RenewalForwarder } from "./renewal-forwarder.ts";
 
 export interface LeaseRequestsParts {
   readonly lessor: Lessor;
@@ -54,14 +54,13 @@ export class LeaseRequests {
 
   /** The remaining TTL of a lease. @throws {EtcdError} `leaseNotFound`, `noLeader`, `timeout`, `stopped`. */
   timeToLive(id: bigint, withKeys: boolean): Promise<LeaseRemaining> {
-    const { lessor, client, leaderRequests, timeoutMs, failpoints } = this.#parts;
-    const attempts = new AttemptTimeouts(timeoutMs);
+    const { lessor, client, clock, leaderRequests, timeoutMs, failpoints } = this.#parts;
     return leaderRequests.send({
       serveLocally: () => {
         if (!lessor.isPrimary) return undefined;
         return this.#localTimeToLive(id, withKeys, failpoints.beforeLookupWhenLeaseTimeToLive, "notLeader");
       },
-      forward: (url) => attempts.run((ms) => client.leaseTimeToLive(url, id, withKeys, ms)),
+      forward: (url) => hedged(clock, hedgeDelaysMs.single, () => client.leaseTimeToLive(url, id, withKeys, timeoutMs)),
       isFinal: ({ reason }) => reason === "leaseNotFound",
     });
   }

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { VirtualClock } from "../../platform/virtual/clock.ts";
 import { Scheduler } from "../../platform/virtual/scheduler.ts";
-import { createMessage, type Message, MessageType } from "../../wire/raft/types.ts";
+import type { Message } from "../../wire/raft/types.ts";
 import { type Admission, PeerGate } from "./peer-gate.ts";
 
 const peerId = 2n;
@@ -62,19 +62,4 @@ test("the second stream of a peer does not restart the check of the first", asyn
   checks[0]("open");
   await scheduler.runFor(1);
   expect([checks.length, released]).toEqual([1, [[1, true]]]);
-});
-
-test.each([
-  ["open", 600, true],
-  ["isolated", 600, false],
-  ["unreachable", 5_000, false],
-] as const)("an outgoing proposal outlasts a failed check, until %s after %i ms", async (admission, ms, isAdmitted) => {
-  const { scheduler, gate, checks, released } = startGate();
-  gate.hold(peerId, createMessage(MessageType.Prop, peerId), false);
-  checks[0]("unreachable");
-  await scheduler.runFor(ms);
-  expect(released).toEqual([]);
-  checks[1](admission);
-  await scheduler.runFor(1);
-  expect(released).toEqual([[0, isAdmitted]]);
 });

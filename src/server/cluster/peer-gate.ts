@@ -5,8 +5,6 @@
  *     unchecked ──► checking: messages are queued ─┬─► open: the queue is delivered
  *         ▲                                        ├─► isolated: messages are dropped
  *         └──────── the peer does not respond ─────┘
- *
- * Raft does not retransmit a proposal, so outgoing proposals stay queued across checks that give no verdict.
  */
 import { backoffMs } from "../../base/backoff.ts";
 import { streamQueueBytesMax, streamQueueMax } from "../../peer/limits.ts";
@@ -20,8 +18,6 @@ const QUEUED_BYTES_MAX = 4 << 20;
 const RETRY_MS = 500;
 /** A check takes three round trips with TLS. One that takes longer than this has probably lost packets. */
 const SLOW_CHECK_MS = 1_000;
-/** How long an outgoing proposal waits for a peer that does not respond. */
-const PROPOSAL_WAIT_MS = 5_000;
 /** Maximum interval between checks of an isolated peer that give no verdict. */
 const RECHECK_MS_MAX = 30_000;
 
@@ -55,7 +51,7 @@ interface Link {
   checks: number;
   /** The current request to the peer. Abandoning it yields no verdict. */
   attempt: { readonly startedMs: number; readonly wasRunning: boolean; readonly abandon: () => void } | undefined;
-  queue: { readonly message: Message; readonly isIncoming: boolean; readonly keepUntilMs: number }[];
+  queue: { readonly message: Message; readonly isIncoming: boolean }[];
   queuedBytes: number;
 }
 
@@ -80,20 +76,14 @@ export class PeerGate {
     const link = this.#linkOf(peerId);
     if (link.state === "isolated") return false;
     link.isRunning ||= isIncoming;
-    const nowMs = this.#parts.clock.monotonic();
-    const isProposal = message.type === MessageType.Prop;
-    // While proposals are queued, a check is running or scheduled.
-    const isDue = nowMs - link.failedAtMs >= RETRY_MS || (isProposal && link.queue.length === 0);
-    if (link.isRunning || isDue) void this.#check(peerId, link);
-    const fits = isProposal
-      ? link.queue.length < streamQueueMax && link.queuedBytes < streamQueueBytesMax
-      : link.isChecking && link.queue.length < QUEUED_MESSAGES_MAX && link.queuedBytes < QUEUED_BYTES_MAX;
-    if (!fits) return false;
-    enqueue(link, {
-      message,
-      isIncoming,
-      keepUntilMs: isProposal && !isIncoming ? nowMs + PROPOSAL_WAIT_MS : -Infinity,
-    });
+    if (link.isRunning || this.#parts.clock.monotonic() - link.failedAtMs >= RETRY_MS) void this.#check(peerId, link);
+    const [countMax, bytesMax] =
+      message.type === MessageType.Prop
+        ? [streamQueueMax, streamQueueBytesMax]
+        : [QUEUED_MESSAGES_MAX, QUEUED_BYTES_MAX];
+    if (!link.isChecking || link.queue.length >= countMax || link.queuedBytes >= bytesMax) return false;
+    link.queue.push({ message, isIncoming });
+    for (const { data } of message.entries) link.queuedBytes += data.length;
     return true;
   }
 
@@ -181,7 +171,7 @@ export class PeerGate {
     else link.state = admission;
     this.#release(link, admission === "open");
     // No message triggers the check of an isolated peer, and its streams may stay open forever.
-    if (admission === "unreachable" && (link.state === "isolated" || link.queue.length > 0)) {
+    if (admission === "unreachable" && link.state === "isolated") {
       after(backoffMs({ first: RETRY_MS, max: RECHECK_MS_MAX }, rechecks), () => {
         if (link.checks === checks) void this.#check(peerId, link, rechecks + 1);
       });
@@ -190,16 +180,6 @@ export class PeerGate {
 
   #release(link: Link, isAdmitted: boolean): void {
     link.queuedBytes = 0;
-    const nowMs = this.#parts.clock.monotonic();
-    const isUndecided = link.state === "unchecked";
-    for (const queued of link.queue.splice(0)) {
-      if (isUndecided && nowMs < queued.keepUntilMs) enqueue(link, queued);
-      else this.#parts.release(queued.message, queued.isIncoming, isAdmitted);
-    }
+    for (const { message, isIncoming } of link.queue.splice(0)) this.#parts.release(message, isIncoming, isAdmitted);
   }
-}
-
-function enqueue(link: Link, queued: Link["queue"][number]): void {
-  link.queue.push(queued);
-  for (const { data } of queued.message.entries) link.queuedBytes += data.length;
 }

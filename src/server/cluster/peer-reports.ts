@@ -5,7 +5,11 @@ import type { PeerClient } from "../../peer/client.ts";
 import type { HistoryReport } from "../../peer/history-handler.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
+import { hedged } from "./hedged.ts";
 import type { LogHistory } from "./log-history.ts";
+
+/** Raft messages wait for a report, so a hung connection must cost less than an election timeout. */
+const HEDGE_DELAYS_MS = [500];
 
 export interface PeerReport {
   readonly url: string;
@@ -39,8 +43,11 @@ export class PeerReports {
     { urls = this.#parts.urlsOf(peerId), upTo = this.#parts.log.committed } = {},
   ): Promise<PeerReport | undefined> {
     const timeoutMs = requestTimeoutMs(this.#parts.base.config);
+    const { clock } = this.#parts.base.platform;
     try {
-      return await Promise.any(urls.map((url) => this.#fetchFrom(url, upTo, timeoutMs)));
+      return await Promise.any(
+        urls.map((url) => hedged(clock, HEDGE_DELAYS_MS, () => this.#fetchFrom(url, upTo, timeoutMs))),
+      );
     } catch (error) {
       const fields = { "remote-peer-id": formatId(peerId), error: asError(error) };
       this.#parts.base.log.debug("cannot fetch the history of a peer", fields);

@@ -8,13 +8,15 @@ import type { PeerClient } from "../../peer/client.ts";
 import { notRenewed, renewalBatchMax } from "../../peer/renewal-batch.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
-import { AttemptTimeouts } from "./attempt-timeouts.ts";
+import { hedged } from "./hedged.ts";
 
 /**
  * Each single request in flight takes a connection. A stream may always have one, as in etcd, because the leader holds the renewal of
  * an expired lease until its revocation. All streams together may have this many more.
  */
 const extraSinglesMax = 32;
+/** A hung connection must not use up a lease's TTL. A batch holds the renewals of all clients, and repeating it is cheap. */
+export const hedgeDelaysMs = { batch: [500, 1_500], single: [1_000] } as const;
 
 export interface RenewalForwarderParts {
   readonly client: PeerClient;
@@ -42,7 +44,6 @@ export class RenewalForwarder {
   readonly #url: string;
   readonly #batched: Queue = new Map();
   readonly #singles = new Map<object | undefined, Singles>();
-  readonly #attempts: AttemptTimeouts;
   #singlesInFlight = 0;
   #isBatching = false;
   #hasBatchEndpoint = true;
@@ -50,7 +51,6 @@ export class RenewalForwarder {
   constructor(parts: RenewalForwarderParts, url: string) {
     this.#parts = parts;
     this.#url = url;
-    this.#attempts = new AttemptTimeouts(parts.timeoutMs);
   }
 
   /** @see PeerClient.renewLease */
@@ -65,12 +65,12 @@ export class RenewalForwarder {
   }
 
   async #sendBatches(): Promise<void> {
-    const { client } = this.#parts;
+    const { client, clock, timeoutMs } = this.#parts;
     while (this.#batched.size > 0) {
       const batch = this.#take(this.#batched, renewalBatchMax);
       try {
         const ids = batch.map(([id]) => id);
-        const ttls = await this.#attempts.run((ms) => client.renewLeases(this.#url, ids, ms));
+        const ttls = await hedged(clock, hedgeDelaysMs.batch, () => client.renewLeases(this.#url, ids, timeoutMs));
         this.#hasBatchEndpoint = ttls !== undefined;
         for (const [at, [id, waiters]] of batch.entries()) {
           const ttl = ttls?.[at] ?? notRenewed;
@@ -95,13 +95,14 @@ export class RenewalForwarder {
   }
 
   async #sendSingles(stream: object | undefined, singles: Singles): Promise<void> {
-    const { client } = this.#parts;
+    const { client, clock, timeoutMs } = this.#parts;
     const { queue } = singles;
     this.#singlesInFlight++;
     singles.inFlight++;
     while (queue.size > 0) {
       const [[id, waiters]] = this.#take(queue, 1);
-      const result = await this.#attempts.run((ms) => client.renewLease(this.#url, id, ms)).catch(asError);
+      const renew = (): Promise<number> => client.renewLease(this.#url, id, timeoutMs);
+      const result = await hedged(clock, hedgeDelaysMs.single, renew).catch(asError);
       this.#settle(waiters, result);
       if (result instanceof Error && !(result instanceof EtcdError)) this.#failQueued(queue, result);
     }

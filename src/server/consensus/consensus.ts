@@ -68,6 +68,8 @@ export class Consensus {
   readonly leaderLoss: LeaderLoss;
   /** Limits the bytes of proposals in flight. Its owner schedules a cycle when the limit rises. */
   admitProposals: (queuedMs: number) => number = () => Infinity;
+  /** Whether messages to a peer pass without waiting. Its owner schedules a cycle when that changes. */
+  canSendTo: (peerId: bigint) => boolean = () => true;
   readonly #parts: ConsensusParts;
   readonly #scheduler: ReadyScheduler;
   readonly #leaderLease: LeaderLease;
@@ -116,7 +118,7 @@ export class Consensus {
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
       capacity: (queuedMs) =>
-        this.backlog.isFull || this.leaderLoss.isLeaderSilent
+        this.backlog.isFull || !this.#reachesLeader
           ? 0
           : Math.min(backend.bufferCapacity, this.admitProposals(queuedMs)),
       waitForCapacity: () => this.#scheduleFlushRetry(),
@@ -353,6 +355,11 @@ export class Consensus {
     this.leaderLoss.cancel();
     this.proposals.failAll(reason);
     this.reads.failAll(reason);
+  }
+
+  /** Otherwise proposals stay queued, where they cannot be lost and can still be cancelled. */
+  get #reachesLeader(): boolean {
+    return this.node.isLeader || (!this.leaderLoss.isLeaderSilent && this.canSendTo(this.node.lead));
   }
 
   get #acceptsProposals(): boolean {
