@@ -77,6 +77,8 @@ export class Peer {
   #prober: Prober;
   /** A failure was not reported, so the next stream that this member opens is. */
   #hasUnreportedFailure = false;
+  /** Never set behind a proxy that removes the header, where a redial would not help. */
+  #hasForgottenUrls = false;
   /** The bytes received from the peer when a duplicate was last rejected. */
   #bytesAtDuplicate = Infinity;
 
@@ -205,13 +207,16 @@ export class Peer {
     const urls = announcedPeerUrls(head);
     if (urls.length > 0) this.advertisedUrls = urls;
     // Other programs advertise their URLs only when they dial. Appends use the message stream until the peer has redialed.
-    if (this.advertisedUrls.length === 0 && this.#writers.append.isAttached) this.#writers.append.stop();
+    const { append } = this.#writers;
+    if (this.#hasForgottenUrls && this.advertisedUrls.length === 0 && append.isAttached) append.stop();
+    this.#hasForgottenUrls = false;
     handlers.streamOpened?.(peerId, announcedLeaderLeaseMs(head));
     if (this.#hasUnreportedFailure) handlers.connectionChanged?.(peerId, "connected");
     this.#hasUnreportedFailure = false;
   }
 
   #streamEnded(): void {
+    this.#hasForgottenUrls ||= this.advertisedUrls.length > 0;
     this.advertisedUrls = [];
     this.#bytesAtDuplicate = Infinity;
     this.#parts.handlers.streamEnded?.(this.#parts.peerId);

@@ -277,9 +277,13 @@ async function remove(
   // Send the request to another member: the removed member would stop before it responds.
   const others = { ...cluster, members: cluster.members.filter(({ id }) => id !== member.id) };
   const access = { ...job.access, endpoints: endpointsOf(job.access, others) };
+  const hasSuccessor = others.members.some(({ peerUrls }) =>
+    peerUrls.some((url) => job.replacement.peerUrls.includes(url)),
+  );
+  const isUnreplaced = !member.isUp && !hasSuccessor;
   await sendChange({ ...job, access }, async (client, timeoutMs) => {
     // Attempts are repeated while a member that has just returned makes the cluster unhealthy.
-    if (!member.isUp && (await inspectWithRetry(access)).members.some(({ id, isUp }) => id === member.id && isUp))
+    if (isUnreplaced && (await inspectWithRetry(access)).members.some(({ id, isUp }) => id === member.id && isUp))
       throw new ReplacementError(outdatedPlanText);
     return client.call(methods.memberRemove, { ID: member.id }, { timeoutMs });
   });

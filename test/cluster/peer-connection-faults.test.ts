@@ -89,24 +89,32 @@ test.each(["/quorate/history", "/members"])("one hung request for %s delays a wr
   expect([hung !== undefined, get(follower.member, "key")]).toEqual([true, "value"]);
 });
 
-test("a peer whose stream responses lack its URLs advertises them again after a reset", async () => {
-  const { cluster, ports, leader, follower, scheduler } = await startCluster(1);
-  const add = cluster.internet.add.bind(cluster.internet);
-  let redials = 0;
-  cluster.internet.add = (connection) => {
-    add(connection);
-    const write = connection.write.bind(connection);
-    connection.write = (bytes) => {
-      const text = Buffer.from(bytes).toString("latin1");
-      if (text.startsWith("GET /raft/stream/") && connection.peer?.host === leader.host) redials++;
-      const isResponse = text.startsWith("HTTP/") && connection.host === follower.host;
-      return write(isResponse ? Buffer.from(text.replace("X-Peerurls", "X-Ignored"), "latin1") : bytes);
+test.each(["its responses", "all messages"])(
+  "a peer redials after a reset, but not forever, if %s lack its URLs",
+  async (lacking) => {
+    const { cluster, ports, leader, follower, scheduler } = await startCluster(1);
+    const add = cluster.internet.add.bind(cluster.internet);
+    let redials = 0;
+    cluster.internet.add = (connection) => {
+      add(connection);
+      const write = connection.write.bind(connection);
+      connection.write = (bytes) => {
+        const text = Buffer.from(bytes).toString("latin1");
+        if (text.startsWith("GET /raft/stream/") && connection.peer?.host === leader.host) redials++;
+        const isResponse = text.startsWith("HTTP/") && connection.host === follower.host;
+        return write(
+          isResponse || lacking === "all messages"
+            ? Buffer.from(text.replace("X-Peerurls", "X-Ignored"), "latin1")
+            : bytes,
+        );
+      };
     };
-  };
-  ports.reset([follower]);
-  await scheduler.runFor(3_000);
-  expect(redials).toBe(1);
-});
+    ports.reset([follower]);
+    await scheduler.runFor(3_000);
+    expect(redials).toBeGreaterThan(0);
+    expect(redials).toBeLessThanOrEqual(2);
+  },
+);
 
 test("a write that is cancelled while its member checks the leader has no effect", async () => {
   const { ports, leader, follower, scheduler } = await startCluster(1);

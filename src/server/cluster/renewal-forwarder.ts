@@ -16,7 +16,7 @@ import { hedged } from "./hedged.ts";
  */
 const extraSinglesMax = 32;
 /** A hung connection must not use up a lease's TTL. A batch holds the renewals of all clients, and repeating it is cheap. */
-export const hedgeDelaysMs = { batch: [500, 1_500], single: [1_000] } as const;
+export const hedgeDelaysMs = { batch: [500, 1_500, 3_000], single: [750, 3_000] } as const;
 
 export interface RenewalForwarderParts {
   readonly client: PeerClient;

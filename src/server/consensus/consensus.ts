@@ -118,10 +118,9 @@ export class Consensus {
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
       capacity: (queuedMs) =>
-        this.backlog.isFull || !this.#reachesLeader
-          ? 0
-          : Math.min(backend.bufferCapacity, this.admitProposals(queuedMs)),
+        this.backlog.isFull ? 0 : Math.min(backend.bufferCapacity, this.admitProposals(queuedMs)),
       waitForCapacity: () => this.#scheduleFlushRetry(),
+      reachesLeader: () => this.#reachesLeader,
       canBind: () => this.node.isLeader || this.leaderLoss.acceptsBoundProposals(this.node.lead),
     });
     const { node } = this;
@@ -359,13 +358,12 @@ export class Consensus {
 
   /** Otherwise proposals stay queued, where they cannot be lost and can still be cancelled. */
   get #reachesLeader(): boolean {
-    return this.node.isLeader || (!this.leaderLoss.isLeaderSilent && this.canSendTo(this.node.lead));
+    const { isLeader, lead } = this.node;
+    return isLeader || (lead !== NONE && !this.leaderLoss.isLeaderSilent && this.canSendTo(lead));
   }
 
   get #acceptsProposals(): boolean {
-    return (
-      this.node.lead !== NONE && !this.node.isTransferringLeadership && !(this.node.isLeader && this.backlog.isFull)
-    );
+    return this.#reachesLeader && !this.node.isTransferringLeadership && !(this.node.isLeader && this.backlog.isFull);
   }
 
   #releaseHeldProposals(): void {

@@ -79,8 +79,9 @@ test("a leader that announces no lease is replaced after the timeout, and later 
   kill(cluster, leader.virtual);
   await cluster.scheduler.runFor(1);
   const put = follower.send(methods.put, { key });
+  const update = follower.member.changes.update(follower.member.memberId, [follower.virtual.peerUrl]);
   expect(await msUntilReplaced(cluster, leader.virtual)).toBeGreaterThan(timeoutMsMin);
-  await cluster.run(put);
+  await cluster.run(Promise.all([put, update]));
 });
 
 test("there is no early election without pre-votes", async () => {

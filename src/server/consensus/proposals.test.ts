@@ -24,6 +24,7 @@ function fixture(capacity: number) {
   const state = { capacity, waits: 0, nowMs: 0 };
   const ids = new RequestIds(1n, 0);
   const proposals = new Proposals({
+    reachesLeader: () => node.lead !== NONE,
     canBind: () => true,
     ids,
     node: node as unknown as RawNode,
@@ -206,4 +207,14 @@ test("a leader's decision is never repeated", () => {
   proposals.termApplied(++node.term);
   proposals.flush();
   expect([submitted.length, proposals.pendingBytes]).toEqual([1, 0]);
+});
+
+test("a proposal that was cancelled just before the leader returned is not submitted", () => {
+  const { proposals, node, submitted } = fixture(Infinity);
+  node.lead = NONE;
+  proposals.propose("put", new Uint8Array(), () => undefined, 0, undefined, { cancelled: true });
+  proposals.flush();
+  node.lead = 1n;
+  proposals.flush();
+  expect([submitted, proposals.count]).toEqual([[], 0]);
 });

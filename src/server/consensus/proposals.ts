@@ -82,6 +82,8 @@ export interface ProposalsOptions {
   readonly capacity: (oldestQueuedMs: number) => number;
   /** Schedules a {@link Proposals.flush} for when capacity may be available. Not called again until then. */
   readonly waitForCapacity: () => void;
+  /** Whether there is a leader, and it is this member or connected. */
+  readonly reachesLeader: () => boolean;
   /** Whether the current leader accepts proposals that are bound to a term. */
   readonly canBind: () => boolean;
 }
@@ -95,6 +97,7 @@ export class Proposals {
   /** Total size of the proposals that take capacity. */
   #pendingBytes = 0;
   #appliedTerm = 0;
+  #waitedForLeader = false;
   /** When a proposal was last submitted or applied. */
   #progressMs = 0;
   /** Queued proposals are waiting for capacity. */
@@ -276,8 +279,11 @@ export class Proposals {
   /** Passes queued proposals to Raft if there is a leader. Call at the start of a cycle. */
   flush(): void {
     this.#respondedMs = undefined;
+    const reachesLeader = this.#options.reachesLeader();
+    if (reachesLeader && this.#waitedForLeader) this.#dropCancelled();
+    this.#waitedForLeader = !reachesLeader;
     if (this.#urgent.length > 0) this.#failVetoed();
-    if (this.#options.node.lead === NONE) return;
+    if (!reachesLeader) return;
     try {
       while (this.#urgent.length > 0) this.#flushUrgent();
       this.#flushQueue();
