@@ -55,12 +55,12 @@ export const grpcProxyFlags: readonly FlagSpec[] = [
   duration(
     "grpc-keepalive-interval",
     7_200_000,
-    "Frequency duration of server-to-client ping to check if a connection is alive (0 selects the default interval and timeout).",
+    "Frequency duration of server-to-client ping to check if a connection is alive (0 to disable).",
   ),
   duration(
     "grpc-keepalive-timeout",
     20_000,
-    "Additional duration of wait before closing a non-responsive connection (0 selects the default interval and timeout).",
+    "Additional duration of wait before closing a non-responsive connection (0 to disable).",
   ),
   text("cert", "identify secure connections with etcd servers using this TLS certificate file"),
   text("key", "identify secure connections with etcd servers using this TLS key file"),
