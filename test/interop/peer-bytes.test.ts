@@ -23,6 +23,8 @@ const typeNames = new Map<number, string>(Object.entries(MessageType).map(([name
 
 /** The long-lived streams that carry the Raft messages. */
 const streams = ["/raft/stream/message/ID", "/raft/stream/msgapp/ID"];
+/** The fields that quorate adds to their responses. Upstream ignores them. */
+const streamExtensions = ["X-Peerurls: http://HOST", "X-Quorate-Leader-Lease: 300"];
 
 /**
  * Paths requested on their own connections. Other requests share a connection, of which only the first request is
@@ -242,6 +244,10 @@ describe.each(["3.6", "3.7"] as const)("%s", (release) => {
       await Promise.all(members.map((member) => member.kill()));
       removeFolder(folder);
       const actual = await record(undefined, [`--quorate-etcd-version=${release}`]);
+      for (const path of streams) {
+        const [status, ...fields] = expected.headers[path][1];
+        expected.headers[path][1] = [status, ...[...fields, ...streamExtensions].sort()];
+      }
       for (const path of [...streams, ...probePaths])
         expect(actual.headers[path], path).toEqual(expected.headers[path]);
       for (const [type, shapes] of Object.entries(actual.messages)) {
