@@ -14,6 +14,12 @@ const outageMs = 8_000;
 /** As long as the longest election timeout. */
 const proxyDownMs = 2_000;
 
+interface Parts {
+  readonly proxy: TcpProxy;
+  /** Replaces the certificate and the key of all members. Resolves when the leader presents the new one. */
+  readonly renewCertificate: () => Promise<void>;
+}
+
 interface Fault {
   /** The affected member. */
   readonly host: 1 | 2;
@@ -22,7 +28,7 @@ interface Fault {
   /** The leader advertises the proxy as its peer URL. */
   readonly usesProxy?: boolean;
   /** Resolves when the fault is over. A stopped member stays down. */
-  readonly inject: (cluster: TestCluster, proxy: TcpProxy) => Promise<void>;
+  readonly inject: (cluster: TestCluster, parts: Parts) => Promise<void>;
 }
 
 export const faultsByName: Readonly<Record<string, Fault>> = {
@@ -35,7 +41,8 @@ export const faultsByName: Readonly<Record<string, Fault>> = {
   "cut-follower": { host: 2, inject: () => partition(2, [1, 3]) },
   "cut-link": { host: 2, inject: () => partition(2, [1]) },
   "reset-leader": { host: 1, inject: resetLeaderConnections },
-  "restart-proxy": { host: 1, usesProxy: true, inject: (_, proxy) => restartProxy(proxy) },
+  "restart-proxy": { host: 1, usesProxy: true, inject: (_, { proxy }) => restartProxy(proxy) },
+  "renew-certificate": { host: 1, inject: (_, { renewCertificate }) => renewCertificate() },
 };
 
 async function ip(...args: string[]): Promise<string> {

@@ -1,13 +1,16 @@
 /** One fault on a new cluster. Runs in private namespaces, takes a {@link Trial} as its argument and prints the figures, both as JSON. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
+import { connect as connectTls } from "node:tls";
 import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import { CertificateAuthority } from "../../test/support/certificates.ts";
 import { bytes, connect, put } from "../../test/support/client.ts";
 import { ClusterMember, TestCluster } from "../../test/support/cluster.ts";
+import { eventually } from "../../test/support/eventually.ts";
 import { defaultTimeoutMs, inheritedEnv } from "../../test/support/process.ts";
 import { addressOf, createHosts, onHost } from "../migration/network.ts";
 import type { Contender } from "../servers.ts";
@@ -35,13 +38,15 @@ const fault = faultsByName[name];
 const cluster = await TestCluster.plan(0, { folder: work });
 const { members } = cluster;
 const proxy = createTcpProxy(addressOf(0), addressOf(1), ports.peer);
+const authority = new CertificateAuthority(work);
+const names = hosts.map((host) => `IP:${addressOf(host)}`);
+const [pair, renewed] = ["member", "renewed"].map((subject) =>
+  authority.sign(subject, { usage: ["serverAuth", "clientAuth"], names }),
+);
 
 /** @returns a connected client for each member. */
 async function start(): Promise<Client[]> {
   createHosts(hosts);
-  const authority = new CertificateAuthority(work);
-  const names = hosts.map((host) => `IP:${addressOf(host)}`);
-  const pair = authority.sign("member", { usage: ["serverAuth", "clientAuth"], names });
   const tls = { authority, server: pair, client: pair };
   for (const host of hosts.slice(1)) {
     const peerHost = addressOf(fault.usesProxy === true && host === 1 ? 0 : host);
@@ -70,7 +75,7 @@ async function measure(clients: readonly Client[]): Promise<Figures> {
   await setTimeout(warmUpMs * (1 + Math.random() / 2));
   const before = await clients[0].call(methods.status, {}, callOptions);
   assert.equal(before.leader, before.header?.memberId, "the leader changed before the fault");
-  await fault.inject(cluster, proxy);
+  await fault.inject(cluster, { proxy, renewCertificate });
   await setTimeout(recoveryMs);
   await clients[2].call(methods.put, { key: bytes("ready") }, { ...callOptions, isRepeatable: true });
   finished.abort();
@@ -82,6 +87,20 @@ async function measure(clients: readonly Client[]): Promise<Figures> {
   const elections = Number((await clients[2].call(methods.status, {}, callOptions)).raftTerm - before.raftTerm);
   assert.ok(elections > 0 || fault.forcesElection !== true, "the fault caused no election");
   return figuresOf({ outcomes, faulted: fault.host - 1, elections, versions });
+}
+
+async function renewCertificate(): Promise<void> {
+  renameSync(renewed.key, pair.key);
+  renameSync(renewed.cert, pair.cert);
+  const [ca, cert, key] = [authority.cert, pair.cert, pair.key].map((path) => readFileSync(path));
+  const isPresented = async (): Promise<boolean> => {
+    const socket = connectTls({ host: addressOf(1), port: ports.peer, ca, cert, key });
+    await once(socket, "secureConnect");
+    const { subject } = socket.getPeerCertificate();
+    socket.end();
+    return subject.CN === "renewed";
+  };
+  await eventually("the leader presents the new certificate", isPresented, { pauseMs: 200 });
 }
 
 async function versionsAt(client: Client): Promise<Map<string, number>> {
