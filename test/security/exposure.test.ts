@@ -85,6 +85,14 @@ describe("files", () => {
     expect(warning).toContain(`${dataDir}\\" exist, but the permission is ${mode}`);
   });
 
+  test("a private data directory with the setgid bit causes no warning", async () => {
+    const dataDir = join(folder, "data");
+    mkdirSync(dataDir);
+    chmodSync(dataDir, 0o2700);
+    server = await ServerProcess.start({ dataDir });
+    expect(server.logged("check file permission")).toEqual([]);
+  });
+
   test("a world-readable JWT private key causes a warning but is used", async () => {
     const key = join(folder, "key.pem");
     const generated = runSync("openssl", ["genpkey", "-algorithm", "ed25519", "-out", key]);

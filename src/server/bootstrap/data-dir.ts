@@ -111,7 +111,8 @@ function prepare(disk: Disk, log: Logger, path: string, description: string): vo
   try {
     if (disk.exists(path)) {
       const { permissions } = disk.stat(path);
-      if (permissions !== DIRECTORY_PERMISSIONS) {
+      // Kubernetes' fsGroup adds the setgid bit, which grants no access.
+      if ((permissions & 0o777) !== DIRECTORY_PERMISSIONS) {
         log.warn("check file permission", {
           error: `directory ${JSON.stringify(path)} exist, but the permission is "d${modeText(permissions)}". The recommended permission is "-${modeText(DIRECTORY_PERMISSIONS)}" to prevent possible unprivileged access to the data`,
         });
