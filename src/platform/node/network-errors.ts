@@ -3,7 +3,7 @@ import { NetworkError } from "../network.ts";
 import { alertText } from "./tls-errors.ts";
 
 export function timedOut(timeoutMs: number): NetworkError {
-  return new NetworkError("ETIMEDOUT", `connect timed out after ${timeoutMs} ms`);
+  return new NetworkError("ETIMEDOUT", `connect timed out after ${Math.round(timeoutMs)} ms`);
 }
 
 export function networkError(cause: Error): NetworkError {

@@ -90,6 +90,7 @@ test("address families alternate, and a 600 ms connect opens no second connectio
 });
 
 test("a dial fails with a timeout if no address responds, and with the first address's error if all refuse", async () => {
+  expect(await dial({}, ["10.0.0.1"], 999.75)).toMatchObject({ error: "connect timed out after 1000 ms" });
   expect(await dial({}, ["10.0.0.1", "fd00::1"], 1000)).toMatchObject({
     error: "connect timed out after 1000 ms",
     afterMs: 1000,
