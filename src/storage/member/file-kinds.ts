@@ -84,8 +84,8 @@ export const markers = {
   }),
   superseded: marker<Superseded>({
     name: "superseded-by-<cluster>[-while-serving]",
-    meaning: "An earlier release stopped this cluster for another. A member with auto-join does not start",
-    durableBefore: "No longer written",
+    meaning: "quorate 0.3.0 stopped this cluster for another. A member with auto-join does not start",
+    durableBefore: "Only read",
     clearedBy: "The operator",
     pattern: /^superseded-by-([0-9a-f]{1,16})(-while-serving|)$/,
     parse: ([clusterId, suffix]) => ({ clusterId, wasServing: suffix !== "" }),
