@@ -50,7 +50,7 @@ const suites = [
     name: "integration",
     include: ["test/**/*.test.ts", "{src,sim}/**/*.integration.test.ts"],
     exclude: [
-      "test/{console,helm,interop,kubernetes,control-plane,installation,runbooks,s3,upgrade}/**",
+      "test/{console,guest,helm,interop,kubernetes,control-plane,installation,runbooks,s3,upgrade}/**",
       "**/*.long.test.ts",
       ...smokeFiles,
     ],
@@ -136,6 +136,13 @@ const suites = [
     // The rolling upgrade mostly waits for the Raft logs to be compacted.
     fileParallelism: true,
     maxWorkers: 2,
+  },
+  {
+    ...sequential,
+    name: "guest",
+    include: ["test/guest/*.test.ts"],
+    globalSetup: ["test/guest/network.ts"],
+    hookTimeout: sequential.testTimeout,
   },
   { ...sequential, name: "kubernetes", include: ["test/kubernetes/**/*.test.ts"] },
 ];

@@ -13,13 +13,22 @@ if (names.includes("unit") && rest.some((argument) => /^([^-]|--changed|--testNa
   names.push("integration");
 const args = [vitest, "run", ...names.map((name) => `--project=${name}`), ...rest];
 const namespaces = ["--net", "--pid", "--mount-proc", "--kill-child"];
-if (projects === "helm" && spawnSync("unshare", [...namespaces, "true"]).status !== 0) {
-  console.log("The helm suite is skipped: the user is not root, or may not create namespaces.");
-  if (process.env.CI === "true") process.exit(1);
-} else if (projects === "helm") {
-  // The suite builds a pod network, so it runs in private namespaces, where it cannot download its programs.
-  run("bash", [join(root, ".ci", "install-tools"), "helm", "kubernetes-server", "prometheus", "seaweedfs"]);
+const installTools = (...tools) => run("bash", [join(root, ".ci", "install-tools"), ...tools]);
+// These suites build a network, so they run in private namespaces, where they cannot download their programs.
+const prepare = {
+  helm: () => installTools("helm", "kubernetes-server", "prometheus", "seaweedfs"),
+  guest: () => {
+    installTools("system", "guest", "arm64", "buildah", "coredns", "helm", "kubeadm", "kubernetes-server");
+    run(process.execPath, [join(root, "scripts", "fetch-peers.mjs"), "3.6"]);
+    run(process.execPath, [join(root, "scripts", "run-ts.mjs"), "test/guest/build/main.ts"]);
+  },
+}[projects];
+if (prepare === undefined) {
+  run(process.execPath, args);
+} else if (spawnSync("unshare", [...namespaces, "true"]).status === 0) {
+  prepare();
   run("unshare", [...namespaces, process.execPath, ...args]);
 } else {
-  run(process.execPath, args);
+  console.log(`The ${projects} suite is skipped: the user is not root, or may not create namespaces.`);
+  if (process.env.CI === "true") process.exit(1);
 }

@@ -30,6 +30,7 @@ jobs:
           - long-full tests-26
           - integration-oldest long-oldest interop-oldest
           - stalls
+          - guest
           - kubernetes kubernetes-integration migration
           - installation-full node-24 node-newest
           - s3-full control-plane-full helm-full console
@@ -58,5 +59,6 @@ jobs:
             sim-failure-*.json
             .cache/bursts
             .cache/faults
+            .cache/guest/logs
             .cache/upstream
             .cache/kubernetes

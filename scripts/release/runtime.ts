@@ -25,7 +25,7 @@ export function selectRuntime(given: string | undefined, scratch: string): Runti
     return inspect(dirname(dirname(process.execPath)));
   } catch (error) {
     console.error(`${(error as Error).message}; embedding ${pinnedVersion} from npm (see --node and --archive-only)`);
-    return inspect(download(scratch));
+    return inspect(downloadRuntime(process.arch, scratch));
   }
 }
 
@@ -49,15 +49,16 @@ function inspect(prefix: string): Runtime {
   return { program, license, version };
 }
 
-function download(scratch: string): string {
-  const expected = pinnedSha512[process.arch];
-  if (expected === undefined) throw new Error(`no Node.js is pinned for ${process.arch}`);
-  const specifier = `node-linux-${process.arch}@${pinnedVersion}`;
+/** @returns the prefix of the pinned release. */
+export function downloadRuntime(arch: NodeJS.Architecture, scratch: string): string {
+  const expected = pinnedSha512[arch];
+  if (expected === undefined) throw new Error(`no Node.js is pinned for ${arch}`);
+  const specifier = `node-linux-${arch}@${pinnedVersion}`;
   const tarball = pack(specifier, scratch);
   if (createHash("sha512").update(readFileSync(tarball)).digest("base64") !== expected) {
     throw new Error(`${specifier} does not match its pinned checksum`);
   }
-  const folder = join(scratch, "node");
+  const folder = join(scratch, `node-${arch}`);
   unpack(tarball, folder);
   return folder;
 }

@@ -3,18 +3,28 @@ import { setTimeout as delay } from "node:timers/promises";
 import { expect } from "vitest";
 import { connect, type TlsOptions } from "../../src/client/api/index.ts";
 import { eventually } from "../support/eventually.ts";
+import { defaultTimeoutMs } from "../support/process.ts";
 
 type Client = Awaited<ReturnType<typeof connect>>;
 
 export const prefix = "written/";
-const timeoutMs = 3_000;
-/** Leaves CPU time for the members and the control plane. */
-const pauseMs = 25;
 const progressCount = 10;
+
+interface Timing {
+  /** The timeout of a write. */
+  readonly timeoutMs: number;
+  /** The pause between writes, which leaves CPU time for the members and the control plane. */
+  readonly pauseMs: number;
+  /** The timeout of each step of a check. */
+  readonly limitMs: number;
+}
+
+const defaultTiming: Timing = { timeoutMs: 3_000, pauseMs: 25, limitMs: defaultTimeoutMs };
 
 export class ServiceWriter {
   readonly #addresses: () => readonly string[];
   readonly #tls: TlsOptions;
+  readonly #timing: Timing;
   readonly #clients = new Map<string, Client>();
   readonly #acknowledged: number[] = [];
   #next = 0;
@@ -22,9 +32,10 @@ export class ServiceWriter {
   #running: Promise<void> | undefined;
   #isPaused = true;
 
-  constructor(addresses: () => readonly string[], tls: TlsOptions) {
+  constructor(addresses: () => readonly string[], tls: TlsOptions, timing = defaultTiming) {
     this.#addresses = addresses;
     this.#tls = tls;
+    this.#timing = timing;
   }
 
   resume(): void {
@@ -42,17 +53,22 @@ export class ServiceWriter {
 
   /** Waits for further writes, and checks that each of `count` endpoints has every acknowledged write. */
   async expectNoLostWrites(count: number): Promise<void> {
+    const { limitMs } = this.#timing;
     const target = this.#acknowledged.length + progressCount;
-    await eventually(`${count} endpoints accept writes`, () => {
-      if (this.#acknowledged.length < target) throw new Error(`last error: ${String(this.#lastError)}`);
-      expect(this.#addresses()).toHaveLength(count);
-    });
+    await eventually(
+      `${count} endpoints accept writes`,
+      () => {
+        if (this.#acknowledged.length < target) throw new Error(`last error: ${String(this.#lastError)}`);
+        expect(this.#addresses()).toHaveLength(count);
+      },
+      { limitMs },
+    );
     const expected = [...this.#acknowledged];
     for (const address of this.#addresses()) {
       const client = await this.#connect(address);
       const found = new Map<string, string>();
       try {
-        for await (const { key, value } of await client.list({ prefix }, { timeoutMs: 30_000 })) found.set(key, value);
+        for await (const { key, value } of await client.list({ prefix }, { timeoutMs: limitMs })) found.set(key, value);
       } finally {
         await client.close();
       }
@@ -61,6 +77,7 @@ export class ServiceWriter {
   }
 
   async #run(): Promise<void> {
+    const { timeoutMs, pauseMs } = this.#timing;
     for (; !this.#isPaused; await delay(pauseMs)) {
       const addresses = this.#addresses();
       if (addresses.length === 0) continue;
@@ -78,6 +95,6 @@ export class ServiceWriter {
   }
 
   #connect(address: string): Promise<Client> {
-    return connect({ endpoints: `https://${address}:2379`, tls: this.#tls, timeoutMs });
+    return connect({ endpoints: `https://${address}:2379`, tls: this.#tls, timeoutMs: this.#timing.timeoutMs });
   }
 }

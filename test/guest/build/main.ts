@@ -1,0 +1,56 @@
+/** Builds what the guest suite needs from the built checkout. It uses the npm registry, which the suite cannot reach. */
+import { cpSync, mkdirSync, realpathSync } from "node:fs";
+import { join } from "node:path";
+import { unpack, writeArchive } from "../../../scripts/release/archive.ts";
+import { downloadRuntime, selectRuntime } from "../../../scripts/release/runtime.ts";
+import { removeFolder } from "../../support/process.ts";
+import { run, shell } from "../commands.ts";
+import { buildFolder, built, checkout, toolPath } from "../layout.ts";
+import { buildImages } from "./images.ts";
+import { runKubeadm } from "./kubeadm.ts";
+
+const scratch = join(buildFolder, "scratch");
+/** The guest's root directory. */
+const tree = join(scratch, "tree");
+const share = join(tree, "share");
+
+async function copySystem(node: string): Promise<void> {
+  await run("cp", ["--archive", `${toolPath("guest", "")}/.`, tree]);
+  cpSync(join(checkout, "test/guest/build/etc"), join(tree, "etc"), { recursive: true });
+  const env = { NODE: node, KUBELET: toolPath("kubeadm", "bin/kubelet"), KEY: built.sshKey };
+  await shell(
+    `cp "$NODE" "$KUBELET" usr/local/bin
+    ssh-keygen -q -t ed25519 -N '' -C guest -f "$KEY"
+    install -D -m 0600 "$KEY.pub" root/.ssh/authorized_keys
+    # Each test starts the services that it needs.
+    find etc/systemd/system '(' -name 'etcd*.service' -o -name containerd.service -o -name '*.timer' ')' -delete
+    ln -s ../network.service etc/systemd/system/multi-user.target.wants`,
+    { cwd: tree, env },
+  );
+}
+
+async function copyPrograms(node: string): Promise<void> {
+  const peers = join(checkout, "node_modules", ".cache", "peers");
+  for (const name of ["etcd", "etcdctl", "etcdutl"]) {
+    cpSync(realpathSync(join(peers, `${name}36`)), join(share, "upstream", name));
+  }
+  writeArchive(join(share, "quorate.tar.gz"), "quorate", scratch);
+  unpack(join(share, "quorate.tar.gz"), built.archive);
+  await run("sh", ["deploy/make-executables.sh", node, join(share, "single"), "etcd", "quorate"], {
+    cwd: built.archive,
+  });
+}
+
+removeFolder(buildFolder);
+mkdirSync(scratch, { recursive: true });
+try {
+  const node = selectRuntime(undefined, scratch).program;
+  cpSync(join(downloadRuntime("arm64", scratch), "bin", "node"), built.arm64Node);
+  await copySystem(node);
+  await copyPrograms(node);
+  await buildImages(node, share, scratch);
+  await runKubeadm(tree);
+  await run("mke2fs", ["-q", "-t", "ext4", "-E", "lazy_itable_init=0", "-d", tree, built.disk, "16G"]);
+} finally {
+  removeFolder(scratch);
+}
