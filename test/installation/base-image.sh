@@ -2,7 +2,7 @@
 # base-image.sh NODE_PREFIX FOLDER: fills FOLDER with a stand-in for node:26-slim, so that no image registry is needed.
 # It has that Node.js, and this machine's npm and copies of the programs that deploy/Dockerfile, a member and the chart run.
 set -euo pipefail
-node=$1 image=$2
+node=${1:?} image=${2:?}
 mkdir -p "$image"/{etc,opt,root,tmp,usr/{bin,local/{bin,lib/node_modules}},var/lib}
 chmod 1777 "$image/tmp"
 ln -s usr/bin "$image/bin"
