@@ -8,7 +8,7 @@ import { createNodePlatform, createStderrLogger } from "../../src/platform/node/
 import { requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
 import { bytes, put, withClient } from "../support/client.ts";
 import { ServerProcess } from "../support/process.ts";
-import { limitMs, run } from "./commands.ts";
+import { limitMs, run, until } from "./commands.ts";
 import { Guest } from "./guest.ts";
 import { clientTls, guestAddress } from "./layout.ts";
 import {
@@ -132,17 +132,22 @@ describe("without an OOM kill", () => {
     expect(responses.filter(({ kvs }) => largeValue.equals(kvs[0].value)).length).toBe(readers);
   });
 
-  test("a continuous backup takes its base during a burst", async () => {
+  test("a continuous backup completes a base if a burst starts while its child process runs", async () => {
     await guest.run(createBackupFolder);
     await restartWith([...variables, "ETCD_QUORATE_BACKUP_URL=/var/backups/etcd"]);
-    await waitForBackupOf(await putBurst(writers / 3));
+    await guest.run("until pgrep --uid etcd --full quorate.*verify; do sleep 0.2; done");
+    await waitForBackupOf(await putBurst(writers / 2));
     expect(await metric("quorate_backup_failures_total")).toBe(0);
   });
 });
 
-test("control: the kernel kills a process that exceeds the unit's limit", async () => {
+test("the kernel kills another process of the unit that exceeds the limit, and the member continues", async () => {
+  const before = await unitState(guest);
   const script =
     "echo $$ >/sys/fs/cgroup/system.slice/etcd.service/cgroup.procs; exec dd if=/dev/zero of=/tmp/zeros bs=300M count=1";
   await expect(guest.run(script)).rejects.toThrow("Command failed");
-  expect(await guest.oomKills()).toBeGreaterThan(0);
+  expect(await guest.oomKills()).toBe(1);
+  await until("systemd has noticed", () => guest.run("journalctl -u etcd --grep 'OOM killer'"));
+  await putBurst(1);
+  expect(await unitState(guest)).toMatchObject({ ActiveState: "active", MainPID: before["MainPID"] });
 });
