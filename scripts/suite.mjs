@@ -18,6 +18,8 @@ const installTools = (...tools) => run("bash", [join(root, ".ci", "install-tools
 const prepare = {
   helm: () => installTools("helm", "kubernetes-server", "prometheus", "seaweedfs"),
   guest: () => {
+    // The guest's other users must be able to read the files.
+    process.umask(0o022);
     installTools("system", "guest", "arm64", "buildah", "coredns", "helm", "kubeadm", "kubernetes-server");
     run(process.execPath, [join(root, "scripts", "fetch-peers.mjs"), "3.6"]);
     run(process.execPath, [join(root, "scripts", "run-ts.mjs"), "test/guest/build/main.ts"]);

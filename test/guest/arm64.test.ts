@@ -1,5 +1,5 @@
 /** The arm64 executables under user-mode emulation, which needs no guest. Upstream on the host checks their data. */
-import { writeFileSync } from "node:fs";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
@@ -66,7 +66,10 @@ test("the four programs work, and upstream reads their WAL and their restored sn
   await emulated("etcdutl", ["snapshot", "restore", "saved.db", "--data-dir=restored"]);
   const expected = await hash();
 
-  for (const dataDir of ["data", "restored"]) {
+  await server?.kill();
+  cpSync(join(folder, "data"), join(folder, "wal-only"), { recursive: true });
+  rmSync(join(folder, "wal-only/member/snap/db"));
+  for (const dataDir of ["data", "wal-only", "restored"]) {
     await serve(upstream.etcd, [`--data-dir=${dataDir}`]);
     expect(await run(upstream.etcdctl, [...clientFlags, "get", "last", "--print-value-only"])).toBe("value");
     expect(await hash()).toBe(expected);

@@ -60,12 +60,14 @@ async function createVolume(name: string): Promise<void> {
   );
 }
 
-/** Waits until the pod has a ready successor. */
-async function waitForReplacement({ metadata: old }: Pod): Promise<void> {
+/** Waits until the pod has a ready successor, and checks that it stopped gracefully. */
+async function waitForReplacement(pod: Pod): Promise<void> {
+  const old = pod.metadata;
   await until(`${old.name} is replaced`, async () => {
     readyPods = (await node.pods()).filter(isReady);
     return readyPods.some(({ metadata }) => metadata.name === old.name && metadata.uid !== old.uid);
   });
+  await node.expectCleanExit(pod);
 }
 
 /** Checks that three voters have every acknowledged write, and that no container has restarted. @returns their IDs. */

@@ -15,6 +15,9 @@ const kernelArguments = [
 /** The guest's clock falls behind. It starts this far ahead, so that certificates issued during a test are valid. */
 const clockLeadMs = 4 * 3_600_000;
 
+/** The host's page cache outlasts a power cut of the guest, so the guest need not wait for the host's disk. */
+const cache = "cache=unsafe";
+
 /** Upstream's etcdctl, for a member in the guest with the default URLs. */
 export const etcdctl = "/share/upstream/etcdctl --endpoints=127.0.0.1:2379 --dial-timeout=60s --command-timeout=60s";
 
@@ -25,6 +28,7 @@ export class Guest {
   readonly logs: string;
   readonly #drives: string[] = [];
   readonly #sshSocket = join(this.folder, "ssh");
+  #boots = 0;
   #qemu: ServerProcess | undefined;
 
   constructor(name: string) {
@@ -38,10 +42,10 @@ export class Guest {
     const [disk, second] = [join(this.folder, "disk"), join(this.folder, "volume")];
     await run("qemu-img", ["create", "-f", "qcow2", "-F", "raw", "-b", built.disk, disk]);
     // The kernel has NVMe built in, so it needs no initrd.
-    this.#drives.push("-drive", `file=${disk},if=none,id=disk`, "-device", "nvme,drive=disk,serial=1");
+    this.#drives.push("-drive", `file=${disk},if=none,id=disk,${cache}`, "-device", "nvme,drive=disk,serial=1");
     if (volume !== undefined) {
       await run("mke2fs", ["-q", "-t", "ext4", "-d", volume, second, "8G"]);
-      this.#drives.push("-drive", `file=${second},format=raw,if=virtio`);
+      this.#drives.push("-drive", `file=${second},format=raw,if=virtio,${cache}`);
     }
     await this.boot();
   }
@@ -52,12 +56,12 @@ export class Guest {
       accel: "tcg",
       cpu: "Westmere",
       m: "4096",
-      // While the guest computes, its clock advances by 1 ns per instruction. Its timeouts then depend neither on the speed of
-      // the emulation nor on the host's load, so the programs can keep their defaults.
+      // While the guest computes, its clock advances by 1 ns per instruction. Slow emulation then causes
+      // no timeouts in the guest, so its programs can keep their defaults.
       icount: "shift=0",
       rtc: `base=${new Date(Date.now() + clockLeadMs).toISOString().slice(0, 19)},clock=vm`,
       display: "none",
-      serial: `file:${join(this.logs, "console.log")}`,
+      serial: `file:${join(this.logs, `console-${++this.#boots}.log`)}`,
       kernel: toolPath("guest", `boot/${kernel}`),
       append: kernelArguments,
       netdev: "tap,id=net,ifname=tap0,script=no,downscript=no",

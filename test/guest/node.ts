@@ -1,6 +1,7 @@
 /** Makes the guest a Kubernetes node. The control plane and its store run on the host, because emulation cannot carry them. */
 import { cpSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { expect } from "vitest";
 import { ServerProcess } from "../support/process.ts";
 import { run, until } from "./commands.ts";
 import type { Guest } from "./guest.ts";
@@ -11,6 +12,7 @@ export interface Pod {
   readonly status: {
     readonly podIP?: string;
     readonly containerStatuses?: readonly {
+      readonly containerID?: string;
       readonly image: string;
       readonly ready: boolean;
       readonly restartCount: number;
@@ -50,6 +52,14 @@ export class KubernetesNode {
   /** All pods, sorted by namespace and name. */
   async pods(): Promise<Pod[]> {
     return (JSON.parse(await this.kubectl("get --raw /api/v1/pods")) as { items: Pod[] }).items;
+  }
+
+  /** Checks that the container of a deleted pod exited with 0, which containerd logs as an event without a status. */
+  async expectCleanExit({ status }: Pod): Promise<void> {
+    const id = status.containerStatuses?.[0].containerID?.replace("containerd://", "");
+    const events = await this.#guest.run(`journalctl -u containerd -o cat | grep 'exit event.* id:..${id}'`);
+    expect(events).toContain("exited_at");
+    expect(events).not.toContain("exit_status");
   }
 
   async stop(): Promise<void> {
@@ -93,16 +103,7 @@ export class KubernetesNode {
       `--flex-volume-plugin-dir=${join(this.#guest.folder, "volume-plugins")}`,
       "--node-monitor-grace-period=1h",
     ]);
-    // kubeadm's TTL and cache.
-    const zone = [
-      ".:53 {",
-      "kubernetes cluster.local {",
-      `kubeconfig ${this.#kubeconfig}`,
-      "ttl 30",
-      "}",
-      "cache 30",
-      "}",
-    ];
+    const zone = [".:53 {", "kubernetes cluster.local {", `kubeconfig ${this.#kubeconfig}`, "ttl 30", "}", "}"];
     const corefile = join(this.#guest.folder, "Corefile");
     writeFileSync(corefile, zone.join("\n"));
     this.#spawn(toolPath("coredns", "bin/coredns"), ["-conf", corefile]);

@@ -67,6 +67,8 @@ test("a power cut loses no acknowledged write", async () => {
 });
 
 test("upstream takes over from quorate", async () => {
+  const [pod] = await node.pods();
   await switchTo(images.upstream);
+  await node.expectCleanExit(pod);
   await writer.expectNoLostWrites(1);
 });

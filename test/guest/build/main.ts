@@ -1,5 +1,5 @@
 /** Builds what the guest suite needs from the built checkout. It uses the npm registry, which the suite cannot reach. */
-import { cpSync, mkdirSync, realpathSync } from "node:fs";
+import { cpSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { unpack, writeArchive } from "../../../scripts/release/archive.ts";
 import { downloadRuntime, selectRuntime } from "../../../scripts/release/runtime.ts";
@@ -16,10 +16,11 @@ const share = join(tree, "share");
 
 async function copySystem(node: string): Promise<void> {
   await run("cp", ["--archive", `${toolPath("guest", "")}/.`, tree]);
-  cpSync(join(checkout, "test/guest/build/etc"), join(tree, "etc"), { recursive: true });
+  await run("cp", ["--recursive", "--no-preserve=mode", join(checkout, "test/guest/build/etc"), tree]);
   const env = { NODE: node, KUBELET: toolPath("kubeadm", "bin/kubelet"), KEY: built.sshKey };
   await shell(
-    `cp "$NODE" "$KUBELET" usr/local/bin
+    `chmod 0755 .
+    install "$NODE" "$KUBELET" usr/local/bin
     ssh-keygen -q -t ed25519 -N '' -C guest -f "$KEY"
     install -D -m 0600 "$KEY.pub" root/.ssh/authorized_keys
     # Each test starts the services that it needs.
@@ -32,7 +33,7 @@ async function copySystem(node: string): Promise<void> {
 async function copyPrograms(node: string): Promise<void> {
   const peers = join(checkout, "node_modules", ".cache", "peers");
   for (const name of ["etcd", "etcdctl", "etcdutl"]) {
-    cpSync(realpathSync(join(peers, `${name}36`)), join(share, "upstream", name));
+    await run("install", ["-D", join(peers, `${name}36`), join(share, "upstream", name)]);
   }
   writeArchive(join(share, "quorate.tar.gz"), "quorate", scratch);
   unpack(join(share, "quorate.tar.gz"), built.archive);
