@@ -41,8 +41,8 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await stopWriter?.();
-  await guest.stop();
   await node.stop();
+  await guest.stop();
 });
 
 async function createVolume(name: string): Promise<void> {

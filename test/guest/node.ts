@@ -62,6 +62,7 @@ export class KubernetesNode {
     expect(events).not.toContain("exit_status");
   }
 
+  /** Call it before the guest stops, because the control plane writes to the guest's folder. */
   async stop(): Promise<void> {
     for (const process of this.#processes.toReversed()) await process.kill();
   }

@@ -20,8 +20,8 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await writer.pause();
-  await guest.stop();
   await node.stop();
+  await guest.stop();
 });
 
 async function waitForContainer(image: string, restartCount: number): Promise<void> {
