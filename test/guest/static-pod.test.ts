@@ -1,4 +1,4 @@
-/** kubeadm's static pod under a real kubelet, with only its image changed. A client writes during the whole sequence. */
+/** kubeadm's static pod under a real kubelet, with only its image and a label changed. A client writes during the whole sequence. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ServiceWriter } from "../helm/service-writer.ts";
 import { limitMs, until } from "./commands.ts";
@@ -32,9 +32,12 @@ async function waitForContainer(image: string, restartCount: number): Promise<vo
   expect(status.restartCount).toBe(restartCount);
 }
 
+let switches = 0;
+
+/** The label gives each pod a new UID. A repeated manifest would continue the restart count of its earlier pod. */
 async function switchTo(image: string): Promise<void> {
   await guest.run(`
-    sed 's#image: .*#image: ${image}#' /share/etcd.yaml >/etc/kubernetes/next
+    sed 's#image: .*#image: ${image}#; /^  labels:/a\\    switch: s${++switches}' /share/etcd.yaml >/etc/kubernetes/next
     mv /etc/kubernetes/{next,manifests/etcd.yaml}
     sync`);
   await waitForContainer(image, 0);

@@ -14,8 +14,7 @@ type Name = keyof typeof images;
 /** Each script creates a container that is named after its image. It runs in an empty folder. */
 const recipes: Record<Name, string> = {
   pause: `
-    echo 'int pause(void); void _exit(int), *signal(int, void *); int main(void) { signal(15, _exit); for (;;) pause(); }' |
-      cc -static -x c -o pause -
+    echo 'int pause(void); int main(void) { for (;;) pause(); }' | cc -static -x c -o pause -
     buildah from --name pause scratch
     buildah copy pause . /
     buildah config --entrypoint '["/pause"]' pause`,
