@@ -83,7 +83,7 @@ export class FinalChecks {
         const machine = machines[failed];
         const outcome = outcomes[failed];
         health.problem = `${machine.name}: ${outcome.kind === "ok" ? "" : outcome.message}`;
-        if (!machine.isUp) void machine.boot();
+        if (!machine.isUp && operator.machines.includes(machine)) void machine.boot();
         await world.sleep(1_000);
       }
       health.isHealthy = true;

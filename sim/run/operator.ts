@@ -63,6 +63,12 @@ export class Operator {
   readonly #exited = new Set<Machine>();
   #queue: Promise<unknown> = Promise.resolve();
   #pending = 0;
+  #hasLastJobFailed = false;
+  /**
+   * The commit index when the third voter was promoted. As in etcd, only the write of a later entry makes it durable.
+   * A member that restarts before that still needs the votes of the first two.
+   */
+  #thirdVoterIndex = -1;
 
   constructor(parts: OperatorParts, machines: readonly Machine[]) {
     this.#parts = parts;
@@ -73,19 +79,24 @@ export class Operator {
     return this.#pending > 0;
   }
 
-  /** Queues a job. Unless `isNeeded`, the job is dropped if three are already pending. */
+  /** Queues a job. Unless `isNeeded`, the job is dropped if three are already pending, or if it would delay a replacement further. */
   enqueue(name: string, job: () => Promise<void>, isNeeded = false): void {
     if (this.#pending >= 3 && !isNeeded) return;
     this.#pending += 1;
     const { logEvent, world } = this.#parts;
     const ended = (how: string): void => logEvent(`[${world.nowMs.toFixed(1)}] operator: ${name} ${how}`);
     this.#queue = this.#queue
-      .then(job)
+      .then(async () => {
+        if (!isNeeded && this.#hasLastJobFailed && this.#beingReplaced.size > 0) return ended("is dropped");
+        this.#hasLastJobFailed = false;
+        await job();
+        ended("is done");
+      })
       // A failed job leaves the cluster as it is for the next job.
-      .then(
-        () => ended("is done"),
-        (error: unknown) => ended(`failed: ${messageOf(error)}`),
-      )
+      .catch((error: unknown) => {
+        this.#hasLastJobFailed = true;
+        ended(`failed: ${messageOf(error)}`);
+      })
       .finally(() => (this.#pending -= 1));
   }
 
@@ -156,6 +167,8 @@ export class Operator {
       await client.call(methods.memberPromote, { ID: member.ID }, { timeoutMs: callTimeoutMs });
     });
     this.#nonVoters.delete(machine);
+    if (this.#voterCount !== tolerantVoters) return;
+    this.#thirdVoterIndex = Math.max(...this.machines.map(({ member }) => member?.raft.commitIndex ?? 0));
   }
 
   /** Removes a member, and kills its process if it does not exit. */
@@ -215,7 +228,10 @@ export class Operator {
 
   /** Whether the loss of one member's data is survivable: there are enough voters, and none is corrupt or being replaced. */
   get canSurviveLoss(): boolean {
-    return this.#voterCount >= tolerantVoters && this.#isIntact;
+    const isPromotionDurable = this.machines.every(
+      ({ member }) => (member?.raft.appliedIndex ?? Infinity) > this.#thirdVoterIndex,
+    );
+    return this.#voterCount >= tolerantVoters && isPromotionDurable && this.#isIntact;
   }
 
   get #isIntact(): boolean {
