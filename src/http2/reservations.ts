@@ -1,6 +1,6 @@
 /**
- * Decides when a request or response may take its memory from the client budget. Each direction and size class has its
- * own queue. A reservation is granted while
+ * Decides when a request or response may take its memory from the client budget. Requests, unary responses and other
+ * responses have a queue for each size class. A reservation is granted while
  *
  * - the budget has room;
  * - its connection holds less than a quarter of what is left, so that some always remains for others; and
@@ -108,8 +108,10 @@ export class Reservations {
   readonly #slicer: Slicer;
   readonly #windowBytes: number;
   readonly #requests = [0, 1, 2].map((sizeClass) => new Queue("request", sizeClass));
-  readonly #responses = [0, 1, 2].map((sizeClass) => new Queue("response", sizeClass));
-  readonly #queues = [...this.#responses, ...this.#requests];
+  /** A running gRPC library always reads a unary response, whereas an application can leave any other unread. */
+  readonly #unaryResponses = [0, 1, 2].map((sizeClass) => new Queue("response", sizeClass));
+  readonly #otherResponses = [0, 1, 2].map((sizeClass) => new Queue("response", sizeClass));
+  readonly #queues = [...this.#unaryResponses, ...this.#otherResponses, ...this.#requests];
   readonly #byHolder = new Map<Holder, Reservation>();
   #checks = 0;
   #isWaking = false;
@@ -148,7 +150,8 @@ export class Reservations {
       return earlier.granted === undefined;
     }
     this.release(holder);
-    const queue = (direction === "request" ? this.#requests : this.#responses)[sizeClass];
+    const responses = holder.isUnary === true ? this.#unaryResponses : this.#otherResponses;
+    const queue = (direction === "request" ? this.#requests : responses)[sizeClass];
     const client = clientOf(queue, holder.session ?? holder);
     const counts = {
       windowWeight: 0,

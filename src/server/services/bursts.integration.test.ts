@@ -198,6 +198,30 @@ test("a client that is queued between hundreds of frozen ones passes them", asyn
   expect(running.server.budget.evictions.memory).toBe(0);
 });
 
+test.each([
+  ["RangeStream", (client: StalledClient) => client.open(methods.rangeStream, list)],
+  ["Snapshot", (client: StalledClient) => client.open(methods.snapshot, {})],
+])("unary reads do not wait for hundreds of running clients that leave a %s unread", async (_name, open) => {
+  const running = await start();
+  const { clock } = running.platform;
+  const addUnread = async (): Promise<void> => {
+    for (let n = 0; n < 150; n++) {
+      const unread = new StalledClient(running, 100);
+      open(unread);
+      clock.setTicker(() => unread.grant(0, 1), 250);
+    }
+    await sleep(running, 10);
+  };
+  await addUnread();
+  await sleep(running, 100);
+  const responses = Promise.all([bursts["gets"](running.connect().client), bursts["lists"](running.connect().client)]);
+  await sleep(running, 10);
+  await addUnread();
+  const startMs = clock.monotonic();
+  expect(await running.run(responses)).toEqual([true, true]);
+  expect(clock.monotonic() - startMs).toBeLessThan(500);
+});
+
 test("the request of a transaction stays charged while its response waits", async () => {
   const running = await start();
   const client = new StalledClient(running, 100);
