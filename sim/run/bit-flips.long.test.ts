@@ -11,6 +11,13 @@ test.each(Array.from({ length: 10 }, (_, at) => firstSeed + at))(
   },
 );
 
+test.each([10, 11])(
+  "a repaired member that also needs a snapshot rejects the corrupt leader's: seed %i",
+  async (seed) => {
+    expect(await simulateBitFlip(seed)).toEqual([]);
+  },
+);
+
 test.each([
   ["unverified-copy", 0],
   ["unverified-copy", 4],

@@ -18,6 +18,7 @@ const database = `${dataDir}/member/snap/db`;
 const wal = `${dataDir}/member/wal/0000000000000000-0000000000000000.wal`;
 const flags = ["--quorate-repair", "--snapshot-count=10", "--snapshot-catchup-entries=2"];
 const timeoutMs = 40_000;
+const snapshotRejected = "rejected a snapshot";
 
 /** Ten consecutive seeds cover every incident, with the flipped bit on the leader and on a follower. @returns the violations. */
 export function simulateBitFlip(seed: number): Promise<readonly string[]> {
@@ -70,14 +71,15 @@ class BitFlipRun {
     void victim.boot();
     await scheduler.runFor(3_000);
     // The operator responds to rejected snapshots.
-    if (incident === "lagging follower" && corrupt.member?.raft.isLeader === true && intact.member !== undefined) {
+    await this.#until(() => victim.isServing || hasLogged(victim, snapshotRejected));
+    if (hasLogged(victim, snapshotRejected) && corrupt.member?.raft.isLeader === true && intact.member !== undefined) {
       await scheduler.run(corrupt.member.moveLeader(intact.member.memberId));
     }
     await this.#boot([victim]);
     this.#check([victim]);
     if (this.#violations.length > 0) return;
     if (incident !== "lagging follower") this.#expectLogged(victim, "of this member cannot be used");
-    else if (wasLeaderCorrupt) this.#expectLogged(victim, "rejected a snapshot");
+    else if (wasLeaderCorrupt) this.#expectLogged(victim, snapshotRejected);
     // The repaired member must help to outvote the corrupt member, not the intact one.
     for (const machine of [intact, corrupt]) {
       await this.#until(() => machines.every(({ member }) => member?.raft.isLearner === false));
@@ -89,9 +91,9 @@ class BitFlipRun {
     this.#check(machines);
   }
 
-  #expectLogged({ name, log }: Machine, text: string): void {
-    if (!log.lines().some((line) => line.includes(text)))
-      this.#violations.push(`the fault was not detected: ${name} did not log "${text}"`);
+  #expectLogged(machine: Machine, text: string): void {
+    if (!hasLogged(machine, text))
+      this.#violations.push(`the fault was not detected: ${machine.name} did not log "${text}"`);
   }
 
   #corrupt(machine: Machine, incident: Incident): void {
@@ -160,6 +162,10 @@ class BitFlipRun {
   #disk({ drive }: Machine): VirtualDisk {
     return new VirtualDisk(drive, new VirtualClock(this.#world.scheduler));
   }
+}
+
+function hasLogged({ log }: Machine, text: string): boolean {
+  return log.lines().some((line) => line.includes(text));
 }
 
 /** The check reads outside of any request, so it may block. */
