@@ -247,6 +247,7 @@ export const scenarios = {
       tls: flag,
       backup: flag,
       "kill-every": positive,
+      "memory-limit": count,
       logs: text("a directory that keeps the server logs"),
       "no-auth": flag,
       "heap-limit": withDefault(nonNegative, 8),

@@ -68,6 +68,8 @@ export class SoakMember {
   readonly url: string;
   readonly name: string;
   readonly logFile: string;
+  /** Of all its processes, up to the last sample or kill. Without file mappings, which the kernel can reclaim. */
+  peakBytes = 0;
   readonly #config: SoakMemberConfig;
   readonly #spawn: () => ServerProcess;
   readonly #agent: http.Agent;
@@ -99,6 +101,7 @@ export class SoakMember {
   /** Resolves when the member responds again. */
   async killAndRestart(downMs: number): Promise<void> {
     this.#killedCpuSeconds = this.#cpuSeconds();
+    this.#recordPeak();
     await this.#process.kill();
     await pause(downMs);
     this.#process = this.#spawn();
@@ -127,6 +130,7 @@ export class SoakMember {
     const probed = await this.#queryProbe();
     const { residentBytes, anonymousBytes } = usageOf(pid);
     const { folder } = this.#config;
+    this.#recordPeak();
     return {
       ...probed,
       rss: residentBytes,
@@ -136,6 +140,11 @@ export class SoakMember {
       databaseBytes: statSync(join(folder, "member", "snap", "db")).size,
       segments: readdirSync(join(folder, "member", "wal")).filter((name) => name.endsWith(".wal")).length,
     };
+  }
+
+  #recordPeak(): void {
+    const { residentPeakBytes, residentBytes, anonymousBytes } = usageOf(this.#process.pid);
+    this.peakBytes = Math.max(this.peakBytes, residentPeakBytes - (residentBytes - anonymousBytes));
   }
 
   #cpuSeconds(): number {

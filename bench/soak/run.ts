@@ -2,7 +2,7 @@
  * npm run soak: runs a mixed load against real processes for a long time to detect leaks.
  *
  *     npm run soak -- --minutes N [--members 1|3] [--folder DIR] [--interval SECONDS] [--rate OPERATIONS] [--tls]
- *                     [--backup] [--kill-every SECONDS] [--logs DIR] [--no-auth]
+ *                     [--backup] [--kill-every SECONDS] [--memory-limit MiB] [--logs DIR] [--no-auth]
  *                     [--heap-limit MB] [--descriptor-limit N] [--latency-limit RATIO]
  *
  * The load has puts, guarded updates, reads, lists, deletes, watches, leases, short-lived connections and tokens,
@@ -10,7 +10,7 @@
  * on both ports, `--backup` enables continuous backup, and `--logs` keeps the members' logs. Prints a row of samples per
  * interval, and finally each figure's growth per hour: a least-squares fit over the last two thirds of the run. Exits with 1
  * if memory, descriptors or latency grow significantly faster than their limits, if too many operations failed, if a member
- * exited, if an election has no cause, if the members' data differs, or if the backup does not verify.
+ * exited or exceeded `--memory-limit`, if an election has no cause, if the members' data differs, or if the backup does not verify.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
@@ -43,6 +43,7 @@ async function startMembers(options: OptionsOf<"soak">, tls: TlsFiles | undefine
     `${tls === undefined ? "http" : "https"}://127.0.0.1:${ports[2 * number + 1]}`;
   const initialCluster = names.map((name, number) => `${name}=${peerUrl(number)}`).join(",");
   const flags = ["--bcrypt-cost=4", "--snapshot-count=5000", "--auth-token-ttl=60"];
+  if (options["memory-limit"] !== undefined) flags.push(`--quorate-memory-limit=${options["memory-limit"]}MiB`);
   if (options.backup) {
     flags.push(
       `--quorate-backup-url=${join(work, "backup")}`,
@@ -131,6 +132,13 @@ async function sampleUntilEnd(
   return rows;
 }
 
+/** @returns whether every member stayed within the limit. */
+function checkPeaks(members: readonly SoakMember[], limitMiB = Infinity): boolean {
+  const peaksMiB = members.map(({ peakBytes }) => Math.ceil(peakBytes / 2 ** 20));
+  console.log(`peak memory without file mappings: ${peaksMiB.join(", ")} MiB`);
+  return peaksMiB.every((peakMiB) => peakMiB <= limitMiB);
+}
+
 /** @returns whether every election has a cause. */
 function checkElections(members: readonly SoakMember[], actions: readonly Action[]): boolean {
   const texts = new Map(members.map(({ name, logFile }) => [name, readFileSync(logFile, "utf8")]));
@@ -190,6 +198,7 @@ export async function soak(options: OptionsOf<"soak">): Promise<void> {
     latencyRatio: options["latency-limit"],
   });
   for (const [text, times] of load.failures) console.log(`  ${times} × ${text}`);
+  if (!checkPeaks(members, options["memory-limit"])) violations.push("the memory limit");
   if (!checkElections(members, [bootstrap, ...operator.actions])) violations.push("an election without a cause");
   if (!(await checkHashes(roots))) violations.push("HashKV");
   for (const client of [...users, ...roots]) client.close();
