@@ -56,3 +56,9 @@ test.runIf(process.platform === "linux")("a child that outgrows the memory limit
   tool.requireMemory?.();
   await expect(tool.verify("", "", new AbortController().signal)).rejects.toThrow(MemoryLimitError);
 });
+
+test.runIf(process.platform === "linux")("the OOM killer prefers a child to its member", async () => {
+  const read = "+fs.readFileSync('/proc/self/oom_score_adj')";
+  const tool = toolOf(`while (${read} < 1000 && process.uptime() < 20); ${read}`);
+  expect(await tool.verify("", "", new AbortController().signal)).toBe(1000);
+});
