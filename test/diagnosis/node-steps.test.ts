@@ -5,7 +5,8 @@ import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import type { Context } from "../../src/cli/etcdctl/connect.ts";
 import { shellOf } from "../../src/cli/quorate/doctor/shell.ts";
 import { keepHistorySteps } from "../../src/tools/diagnosis/checks/consistency.ts";
-import { logStep, replaceStep, restartStep, startStep } from "../../src/tools/diagnosis/checks/remedies.ts";
+import { relocated } from "../../src/tools/diagnosis/chart-pods.ts";
+import { inspect, logStep, replaceStep, restartStep, startStep } from "../../src/tools/diagnosis/checks/remedies.ts";
 import type { Observation, ObservedMember } from "../../src/tools/diagnosis/observation.ts";
 import { removeFolder, temporaryFolder } from "../support/process.ts";
 import { PasteShell } from "./paste.ts";
@@ -68,4 +69,9 @@ test("in a pod of the chart, saved data leaves the pod, and kubectl controls the
     commands: [],
   });
   expect(restartStep(member, observation, "now").commands.join()).not.toContain("kubectl");
+});
+
+test("in a pod of the chart, a step runs on the node, or is omitted if it needs the pod's sockets", () => {
+  const steps = ["vmstat 1 3", "ss -tn"].flatMap((command) => relocated(inspect("db-1", "Look.", command)));
+  expect(steps).toMatchObject([{ host: "the node of db-1", commands: ["vmstat 1 3"] }]);
 });

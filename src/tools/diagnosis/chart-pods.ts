@@ -25,11 +25,11 @@ export function downloadCommand(pod: ChartPod): string {
   return kubectl(pod, `cp --retries=3 ${pod.name}:${podBackupDirectory} quorate-backups`);
 }
 
-/** Moves a step to the machine that has its programs: the image has neither kubectl nor system tools. */
-export function relocated(step: Step): Step {
+/** Moves a step to the machine that has its programs, or omits it: the image has neither kubectl nor system tools. */
+export function relocated(step: Step): Step[] {
   const [program] = (step.commands.at(0) ?? "").split(" ");
-  if (program === "kubectl") return { ...step, host: kubectlMachine };
-  if (!["vmstat", "timedatectl", "ss"].includes(program)) return step;
+  if (program === "kubectl") return [{ ...step, host: kubectlMachine }];
   // `ss` on a node does not list the ports of its pods.
-  return { ...step, host: `the node of ${step.host}`, commands: program === "ss" ? [] : step.commands };
+  if (program === "ss") return [];
+  return [["vmstat", "timedatectl"].includes(program) ? { ...step, host: `the node of ${step.host}` } : step];
 }

@@ -24,7 +24,7 @@ export function checkCpu(observation: Observation): Draft[] {
     evidence,
     advice:
       "Remove its CPU limit or move other work off the machine, and check for swapping. " +
-      "A higher priority helps on a shared machine.",
+      `A higher ${observation.shell.pod === undefined ? "priority" : "resources.requests.cpu"} helps on a shared machine.`,
     steps: [
       inspect(hostOf(member), "Look for waiting processes (r), swapping (si, so) and stolen time (st).", "vmstat 1 3"),
       ...moveLeaderSteps(member, observation, affected),

@@ -222,7 +222,7 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
     steps = steps.filter(({ action, host }) => !(action.startsWith(restartAction) && hosts(unloadable).includes(host)));
     const { pod } = observation.shell;
     if (pod !== undefined)
-      steps = steps.map((step) =>
+      steps = steps.flatMap((step) =>
         relocated(step.host === thisMachine ? { ...step, host: `the pod ${pod.name}` } : step),
       );
     return { ...draft, advice, steps, commands: steps.flatMap(({ commands }) => commands) };
