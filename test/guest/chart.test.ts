@@ -4,11 +4,14 @@
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import type { Finding } from "../../src/tools/diagnosis/types.ts";
+import { commandsOf } from "../backup/procedure.ts";
 import { helm } from "../helm/helm.ts";
 import { ServiceWriter } from "../helm/service-writer.ts";
-import { limitMs, until } from "./commands.ts";
+import { root } from "../support/process.ts";
+import { limitMs, shell, until } from "./commands.ts";
 import { Guest } from "./guest.ts";
-import { built, images } from "./layout.ts";
+import { built, images, toolPath } from "./layout.ts";
 import { isReady, KubernetesNode, type Pod } from "./node.ts";
 import { metric } from "./service.ts";
 
@@ -82,6 +85,13 @@ async function expectHealthyMembers(): Promise<string[]> {
   return members.map(({ ID }) => ID);
 }
 
+/** Runs commands on a machine with kubectl. */
+function paste(commands: string): Promise<string> {
+  const PATH = [toolPath("kubernetes-server", "bin"), join(root, "bin"), process.env["PATH"]].join(":");
+  const { folder } = guest;
+  return shell(commands, { cwd: folder, env: { PATH, HOME: folder, KUBECONFIG: join(folder, "kubeconfig") } });
+}
+
 const memoryLimits = () => Promise.all(addresses().map((address) => metric("quorate_memory_limit_bytes", address)));
 let ids: string[];
 
@@ -96,6 +106,27 @@ test("a rolling update keeps the members and their data", async () => {
   for (const pod of readyPods.toReversed()) await waitForReplacement(pod);
   expect(await expectHealthyMembers()).toEqual(ids);
   expect(await memoryLimits()).toEqual(names.map(() => 256 << 20));
+});
+
+test("doctor's commands bring back a paused member", async () => {
+  await guest.run(`
+    for pid in $(pgrep --exact etcd); do
+      if grep -qzx POD_NAME=db-2 /proc/$pid/environ; then kill -STOP $pid; fi
+    done`);
+  const { commands } = await until("doctor reports the member", async () => {
+    const report = await paste("kubectl exec db-0 -- quorate doctor --write-out=json || true");
+    const { findings } = JSON.parse(report) as { findings: Finding[] };
+    return findings.find(({ check, members }) => check === "unreachable-member" && members.includes("db-2")) ?? false;
+  });
+  expect(await paste(commands.join("\n"))).toMatch(/"level":[^]*"db-2" deleted/);
+  expect(await expectHealthyMembers()).toEqual(ids);
+});
+
+test("the manual's commands download a backup from a pod, and it verifies", async () => {
+  const [commands] = commandsOf("kubernetes.md", "Follow doctor's advice");
+  const output = await paste(commands);
+  const [, name] = /^Saved (\S+)/m.exec(output) ?? [];
+  expect(await paste("ls quorate-backups")).toContain(`${name}\n`);
 });
 
 test("a pod that has lost its volume replaces its member", async () => {

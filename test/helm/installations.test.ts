@@ -1,5 +1,6 @@
 /** Ways to install the chart, with running members: over an earlier release, as a dependency, and as Argo CD does. */
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { commandsOf } from "../backup/procedure.ts";
 import type { KubeObject } from "../kubernetes/api-client.ts";
 import { previousRelease } from "../upgrade/previous-release.ts";
 import { CaIssuer } from "./ca-issuer.ts";
@@ -99,7 +100,7 @@ test("runs twice in a parent chart, once as in OpenShift, and keeps the data and
   await uninstall(shop);
 });
 
-test("runs from `helm template` with the values for Argo CD, through renewals of the CA", async () => {
+test("runs from `helm template` with the values for Argo CD, through renewals of the CA and the deletion of its Secrets", async () => {
   const { plane, kubelet } = cluster;
   const db = named("argo");
   const apply = (items: readonly KubeObject[]) =>
@@ -142,4 +143,8 @@ test("runs from `helm template` with the values for Argo CD, through renewals of
   await restartLast();
   expect(await db.waitForMembers(3)).toEqual(members);
   expect(await db.exec(get, 2)).toBe("renewed\n");
+
+  const cleanup = commandsOf("kubernetes.md", "Install")[2].replaceAll("db-", "argo-");
+  expect((await db.kubectl(...cleanup.split(" ").slice(1))).match(/deleted/g)).toHaveLength(certificates.length);
+  expect(await db.kubectl("get", "secrets", "--output=name")).not.toContain("argo-");
 });
