@@ -1,6 +1,7 @@
 /** The load of test/cluster/space.long.test.ts applied to upstream etcd, which becomes read-only and does not recover. */
 import { describe, expect, test } from "vitest";
 import { methods } from "../../src/client/methods.ts";
+import { shares } from "../../src/server/space/member-space.ts";
 import { AlarmRequest_AlarmAction as AlarmAction } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { overfillQuota, spaceScenario } from "../support/api-server.ts";
 import { put, withClient } from "../support/client.ts";
@@ -51,9 +52,9 @@ describe.skipIf(upstreamEtcd("3.6") === undefined)(titleFor("3.6", "an exhausted
         };
         await expect(fill()).rejects.toThrow("database space exceeded");
         expect(await upstreamDbSize()).toBeGreaterThan(upstreamQuota * 0.9);
-        await eventually("the upstream database has shrunk", async () => {
+        await eventually("the upstream database has shrunk enough to disarm the alarm", async () => {
           const size = await upstreamDbSize();
-          if (size > upstreamQuota / 2) throw new Error(`the database has ${size} bytes`);
+          if (size >= upstreamQuota * shares.disarm) throw new Error(`the database has ${size} bytes`);
         });
       });
     } finally {
