@@ -48,7 +48,7 @@ export class Supervisor {
       this.#report(`${name} exited with a fatal error, although its disk works`, stackOf(ending.error));
     } else if (ending.kind === "refused" && !isInjectedDiskError(ending.error)) {
       if (operator.isCorrupt(machine)) return operator.replaceLost(machine);
-      if (isInCluster && !isExpectedJoinError(ending.error)) {
+      if (isInCluster && !isExpectedJoinError(ending.error) && !lacksPeerVersion(machine, reason)) {
         this.#report(`${name} refuses to start on its own data directory`, [reason, ...checkDrive(machine.drive)]);
       }
     } else if (ending.kind === "removed" && isInCluster && !operator.isBusy) {
@@ -67,4 +67,10 @@ export class Supervisor {
 
 function stackOf(error: unknown): string[] {
   return error instanceof Error ? (error.stack ?? error.message).split("\n").slice(0, stackLinesMax) : [String(error)];
+}
+
+/** As in etcd, a joining member counts as incompatible if no peer reports its version. */
+function lacksPeerVersion({ log }: Machine, reason: string): boolean {
+  const hasFailed = log.lines().at(-1)?.includes("failed to get version") === true;
+  return hasFailed && reason.includes("incompatible with current running cluster");
 }
