@@ -59,7 +59,8 @@ export class ScriptedMember {
       logger: { debug() {}, info() {}, warn() {}, error() {} },
       messageBytesMax: 1 << 20,
       inflightCountMax: 512,
-      checkQuorum: true,
+      // Its leader lease would last for `electionTicks`, and prevent the reelection of a leader that has stepped down.
+      checkQuorum: false,
       preVote: true,
     });
     this.transport = new PeerTransport({
