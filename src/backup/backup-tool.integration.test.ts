@@ -57,8 +57,9 @@ test.runIf(process.platform === "linux")("a child that outgrows the memory limit
   await expect(tool.verify("", "", new AbortController().signal)).rejects.toThrow(MemoryLimitError);
 });
 
-test.runIf(process.platform === "linux")("the OOM killer prefers a child to its member", async () => {
-  const read = "+fs.readFileSync('/proc/self/oom_score_adj')";
-  const tool = toolOf(`while (${read} < 1000 && process.uptime() < 20); ${read}`);
-  expect(await tool.verify("", "", new AbortController().signal)).toBe(1000);
+// Kubernetes and systemd's default OOMPolicy end the member with its child, so the child must be as well protected.
+test.runIf(process.platform === "linux")("a child keeps the OOM score adjustment of its member", async () => {
+  const path = "/proc/self/oom_score_adj";
+  const tool = toolOf(`while (process.uptime() < 0.3); +fs.readFileSync('${path}')`);
+  expect(await tool.verify("", "", new AbortController().signal)).toBe(Number(readFileSync(path, "utf8")));
 });

@@ -4,7 +4,6 @@
  * `MemoryLimitError` if its child does not fit the member's memory limit.
  */
 import { execFile } from "node:child_process";
-import { writeFile } from "node:fs/promises";
 import { constants } from "node:os";
 import type { ProgramCommand } from "../platform/node/own-program.ts";
 import { trySetPriority } from "../platform/node/priority.ts";
@@ -127,22 +126,12 @@ function run<Output>(
     if (child.pid === undefined) return;
     // At the lowest priority a busy machine would starve the child, and a timeline is not restorable before its first base.
     trySetPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
-    void preferForOomKill(child.pid);
     const kill = (error: MemoryLimitError): void => {
       excess = error;
       child.kill("SIGKILL");
     };
     child.once("exit", memory.watch({ pid: child.pid, estimateBytes: estimateBytes() }, kill));
   });
-}
-
-/** Linux would otherwise kill the member, which is the larger process. */
-async function preferForOomKill(pid: number): Promise<void> {
-  try {
-    await writeFile(`/proc/${pid}/oom_score_adj`, "1000", { flag: "r+" });
-  } catch {
-    // The child has exited, or there is no writable /proc.
-  }
 }
 
 /** What the child needs to start as this process did. Other Node.js options, such as a heap limit, are for the member. */
