@@ -23,7 +23,10 @@ const advices: readonly (readonly [reason: RegExp, advice: string])[] = [
     /member count is unequal|^error validating peerURLs /,
     "set --initial-cluster to the list that `etcdctl member add` printed; the member must be added before it starts",
   ],
-  [/^incompatible with current running cluster$/, "start the version that the cluster runs, or the next one"],
+  [
+    /^incompatible with current running cluster$/,
+    "start the version that the cluster runs, or the next one; this error also occurs if no peer reports its version",
+  ],
   [
     /bind: address already in use$/,
     "stop the process that uses the port, or choose another port in the --listen- flags",
