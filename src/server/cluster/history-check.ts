@@ -20,7 +20,7 @@ import { UsedIdCheck } from "./used-id-check.ts";
 
 const RETRY_MS_MAX = 60_000;
 /** A peer that can dial this member does so within this time. */
-const DIAL_BACK_MS = 3_000;
+export const DIAL_BACK_MS = 3_000;
 const UNDECIDED = Symbol("undecided");
 
 export interface HistoryCheckParts extends StateComparisonParts {
