@@ -145,8 +145,12 @@ test("NODE_EXTRA_CA_CERTS adds to the system's roots, and is ignored if the file
 });
 
 test("etcdctl ignores NODE_EXTRA_CA_CERTS, as upstream does", async () => {
-  const args = [`--endpoints=${openEndpoint}`, "--dial-timeout=1s", "--command-timeout=1s", "get", "k"];
-  const attempt = async (): Promise<string> =>
-    (await runAsync(program("etcdctl"), args, { NODE_EXTRA_CA_CERTS: caFile })).stderr;
+  // The command lasts until its timeout, which on a busy machine may expire before the system's roots are loaded.
+  let seconds = 0.5;
+  const attempt = async (): Promise<string> => {
+    seconds *= 2;
+    const flags = [`--endpoints=${openEndpoint}`, `--dial-timeout=${seconds}s`, `--command-timeout=${seconds}s`];
+    return (await runAsync(program("etcdctl"), [...flags, "get", "k"], { NODE_EXTRA_CA_CERTS: caFile })).stderr;
+  };
   await expect.poll(attempt, { timeout: defaultTimeoutMs }).toContain(unknownAuthority);
 });

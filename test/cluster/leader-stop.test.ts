@@ -60,9 +60,11 @@ test("watches, leases and writes of authenticated users continue while the leade
       closed: (error) => void ended.push(error),
     },
   );
-  const { ID: lease } = await client.call(methods.leaseGrant, { TTL: 2n });
+  // The TTL must cover a third of itself, the delay before the stream is reopened, and a login on a busy machine.
+  const { ID: lease } = await client.call(methods.leaseGrant, { TTL: 6n });
+  let renewals = 0;
   const keeper = LeaseKeeper.start(client, lease, {
-    response: () => undefined,
+    response: () => void renewals++,
     ended: () => void ended.push("the lease"),
   });
   try {
@@ -83,6 +85,8 @@ test("watches, leases and writes of authenticated users continue while the leade
     await put(writer, "w/last", "v");
     await eventually("the watch has received every event", async () => expect(seen).toContain("w/last"));
     expect(seen.filter((key) => key !== "w/before")).toEqual([...written, "w/last"]);
+    renewals = 0;
+    await eventually("another member has renewed the lease", () => renewals > 0);
     expect(ended).toEqual([]);
     const { TTL } = await writer.call(methods.leaseTimeToLive, { ID: lease });
     expect(TTL).toBeGreaterThan(0n);
