@@ -80,13 +80,24 @@ async function write(value: string, count: number, readers: readonly number[]): 
 }
 
 /** Leaves m2 stopped with the first history, after the other two members have bootstrapped a second one. */
-async function bootstrapTwice(firstWrites: number, secondWrites: number): Promise<void> {
+async function bootstrapTwice(
+  firstWrites: number,
+  secondWrites: number,
+  whileStopped?: () => Promise<void>,
+): Promise<void> {
   await start(...all);
   await write("first", firstWrites, all);
   await stop(2);
   await wipe(0, 1);
+  await whileStopped?.();
   await start(0, 1);
   await write("second", secondWrites, [1]);
+}
+
+async function saveSurvivorsSnapshot(): Promise<void> {
+  const survivor = await launch(2, "--snapshot-count=1");
+  expect(await survivor.waitForLine("saved snapshot")).toBe(true);
+  await stop(2);
 }
 
 async function expectSurvivorsData(): Promise<void> {
@@ -197,7 +208,8 @@ for (const release of releasesOr("3.6")) {
 
     test("a second cluster isolates an upstream survivor and keeps serving", async () => {
       use("qqu");
-      await bootstrapTwice(2, 9);
+      // Without a Raft snapshot, 3.5 may be admitted during its WAL replay: see the limits of decision 0015.
+      await bootstrapTwice(2, 9, release === "3.5" ? saveSurvivorsSnapshot : undefined);
       const survivor = await launch(2);
       await expectReportedConflict();
       expect(survivor.log()).not.toContain("ready to serve client requests");
