@@ -4,6 +4,7 @@ import { Applier } from "../../src/server/apply/applier.ts";
 import { decodeEntryRequest } from "../../src/server/apply/entry-request.ts";
 import { Consensus } from "../../src/server/consensus/consensus.ts";
 import { Proposals } from "../../src/server/consensus/proposals.ts";
+import { noCall } from "../../src/server/contract/member.ts";
 import { EtcdMember } from "../../src/server/etcd-member.ts";
 import { EtcdError } from "../../src/wire/errors.ts";
 import { decodeTxnRequest } from "../../src/wire/hot/txn-request.ts";
@@ -47,13 +48,13 @@ export const requestMutations = {
     description: "a member rejects a transaction as a future revision by its local state, without a ReadIndex",
     hints: { faults: ["badNetwork"], fills: false, pace: { meanMs: 1_000, longestMs: 3_000 } },
     install: () =>
-      wrap(EtcdMember.prototype, "propose", function (this: EtcdMember, propose, kind, request, callback, caller) {
+      wrap(EtcdMember.prototype, "propose", function (this: EtcdMember, propose, kind, request, callback, ...rest) {
         const isFuture = (op: RequestOp): boolean =>
           op.kind === "txn"
             ? op.txn.success.some(isFuture)
             : op.kind === "range" && op.range.revision > this.store.currentRevision;
         if (kind !== "txn" || !decodeTxnRequest(request).success.some(isFuture))
-          propose.call(this, kind, request, callback, caller);
+          propose.call(this, kind, request, callback, ...rest);
         else callback(new EtcdError("futureRevision"), undefined);
       }),
   },
@@ -65,7 +66,7 @@ export const requestMutations = {
         Consensus.prototype,
         "proposeAsLeader",
         function (this: Consensus, _proposeAsLeader, kind, request, callback, caller) {
-          this.propose(kind, request, callback, caller);
+          this.propose(kind, request, callback, noCall, caller);
         },
       ),
   },

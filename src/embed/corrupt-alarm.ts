@@ -4,7 +4,7 @@ import { Backoff } from "../base/backoff.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import { asError } from "../base/errors.ts";
 import { formatId } from "../membership/member.ts";
-import type { Member } from "../server/contract/member.ts";
+import { type Member, noCall, type ProposalCallback } from "../server/contract/member.ts";
 import { DifferentDataError } from "../server/contract/start-error.ts";
 import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../wire/gen/etcdserverpb/rpc.ts";
 
@@ -69,7 +69,7 @@ export async function disarmAfterRepair(member: Member): Promise<void> {
 function disarm(member: Member, memberID: bigint): void {
   const log = member.platform.log.withCaller("embed/corrupt-alarm.ts");
   const request = { action: AlarmAction.DEACTIVATE, memberID, alarm: AlarmType.Corrupt };
-  member.propose("alarm", AlarmRequest.encode(request).finish(), (error) => {
+  const settled: ProposalCallback = (error) => {
     const fields = { "member-id": formatId(memberID), alarm: "CORRUPT" };
     if (error === undefined) log.info("disarmed the alarm of this member, whose data is consistent again", fields);
     else
@@ -78,5 +78,6 @@ function disarm(member: Member, memberID: bigint): void {
         command: `quorate disarm CORRUPT --member=${formatId(memberID)}`,
         error,
       });
-  });
+  };
+  member.propose("alarm", AlarmRequest.encode(request).finish(), settled, noCall);
 }

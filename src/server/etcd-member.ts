@@ -364,10 +364,10 @@ export class EtcdMember implements Member {
     kind: RequestKind,
     request: Uint8Array,
     callback: ProposalCallback,
+    owner: RequestOwner,
     caller?: Caller,
-    owner?: RequestOwner,
   ): void {
-    this.#consensus.propose(kind, request, callback, caller, owner);
+    this.#consensus.propose(kind, request, callback, owner, caller);
   }
 
   readIndex(callback: ReadCallback, owner?: RequestOwner): void {

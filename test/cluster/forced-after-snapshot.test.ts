@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { Failpoints } from "../../src/base/failpoints.ts";
 import { promised } from "../../src/base/promised.ts";
+import { noCall } from "../../src/server/contract/member.ts";
 import { PutRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { VirtualCluster, type VirtualMember } from "../support/virtual-cluster.ts";
 
@@ -10,7 +11,7 @@ test("a restart does not adopt that snapshot when the new history has passed its
   const put = async ({ member }: VirtualMember, count: number): Promise<void> => {
     const request = PutRequest.encode(PutRequest.fromPartial({ key: Buffer.from("key") })).finish();
     for (let done = 0; done < count; done++)
-      await cluster.run(promised((end) => member.propose("put", request, (error) => end(error))));
+      await cluster.run(promised((end) => member.propose("put", request, (error) => end(error), noCall)));
   };
   const leader = await cluster.leader();
   const survivor = cluster.members.find((member) => member !== leader) ?? expect.unreachable();

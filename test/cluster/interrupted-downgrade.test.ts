@@ -1,6 +1,7 @@
 /** An older etcd cannot read the WAL before the snapshot that a downgrade forces. */
 import { expect, test } from "vitest";
 import { Failpoints } from "../../src/base/failpoints.ts";
+import { noCall } from "../../src/server/contract/member.ts";
 import { DowngradeInfoSetRequest } from "../../src/wire/gen/membershippb/membership.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 
@@ -21,7 +22,7 @@ test("a member that crashes before a downgrade's snapshot is recorded takes it a
   await cluster.run(cluster.start(only));
   await cluster.run(only.member.whenReady());
   const request = DowngradeInfoSetRequest.encode({ enabled: true, ver: "3.5.0" }).finish();
-  only.member.propose("downgradeInfoSet", request, () => undefined);
+  only.member.propose("downgradeInfoSet", request, () => undefined, noCall);
   await cluster.scheduler.runUntil(() => only.hasLogged("triggering snapshot"));
   await cluster.scheduler.runFor(1_000);
   expect(failpoints.slots.raftBeforeWALSaveSnaphot?.hits).toBe(1);

@@ -123,7 +123,7 @@ test("a write that is cancelled while its member checks the leader has no effect
   await scheduler.runFor(20);
   const owner = { cancelled: false };
   const request = PutRequest.encode(PutRequest.create({ key: Buffer.from("cancelled") })).finish();
-  follower.member.propose("put", request, () => undefined, undefined, owner);
+  follower.member.propose("put", request, () => undefined, owner);
   const kept = put(follower.member, "kept", "value");
   await scheduler.runFor(20);
   owner.cancelled = true;

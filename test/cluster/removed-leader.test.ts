@@ -1,6 +1,7 @@
 /** The leader of two members is removed. Here it keeps running, as a process that is slow to exit does. */
 import { expect, test } from "vitest";
 import { promised } from "../../src/base/promised.ts";
+import { noCall } from "../../src/server/contract/member.ts";
 import { LeaseGrantRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { VirtualCluster } from "../support/virtual-cluster.ts";
 
@@ -11,7 +12,7 @@ async function removeLeader() {
   const removed = await cluster.leader();
   const [last] = cluster.members.filter((member) => member !== removed);
   const grant = LeaseGrantRequest.encode({ ID: leaseId, TTL: 60n }).finish();
-  await cluster.run(promised((done) => removed.member.propose("leaseGrant", grant, (error) => done(error))));
+  await cluster.run(promised((done) => removed.member.propose("leaseGrant", grant, (error) => done(error), noCall)));
   await cluster.run(last.member.changes.remove(removed.member.memberId));
   await cluster.scheduler.runFor(10);
   return { cluster, removed, last };

@@ -4,7 +4,7 @@ import { createNodePlatform, createStderrLogger } from "../../src/platform/node/
 import type { Platform } from "../../src/platform/platform.ts";
 import type { ApplyResult } from "../../src/server/contract/apply-result.ts";
 import { memberConfig, type MemberConfig } from "../../src/server/contract/config.ts";
-import type { Member } from "../../src/server/contract/member.ts";
+import { noCall, type Member } from "../../src/server/contract/member.ts";
 import { startMember } from "../../src/server/start-member.ts";
 import { LeaseGrantRequest } from "../../src/wire/gen/etcdserverpb/rpc.ts";
 import { encodePutRequest } from "../../src/wire/hot/kv-requests.ts";
@@ -33,10 +33,15 @@ export async function startReadyMember(
 
 export function propose(member: Member, kind: RequestKind, request: Uint8Array): Promise<ApplyResult> {
   return new Promise((resolve, reject) => {
-    member.propose(kind, request, (error, result) => {
-      if (error !== undefined) reject(error);
-      else resolve(result!);
-    });
+    member.propose(
+      kind,
+      request,
+      (error, result) => {
+        if (error !== undefined) reject(error);
+        else resolve(result!);
+      },
+      noCall,
+    );
   });
 }
 

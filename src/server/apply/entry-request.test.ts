@@ -7,6 +7,7 @@ import { decodePutRequest } from "../../wire/hot/kv-requests.ts";
 import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request.ts";
 import { WireError } from "../../wire/wire-error.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
+import { noCall } from "../contract/member.ts";
 import { decodeEntryRequest, decodeLongEntryRequest } from "./entry-request.ts";
 
 /** Encodings that some upstream version preserves as an unknown field, in hex. */
@@ -69,7 +70,7 @@ test("unknown fields are skipped in auth entries, and in the options that a user
   const apply = (kind: RequestKind, hex: string): Promise<ApplyResult | Error | undefined> =>
     running.run(
       new Promise((resolve) =>
-        member.propose(kind, Buffer.from(hex, "hex"), (error, result) => resolve(error ?? result)),
+        member.propose(kind, Buffer.from(hex, "hex"), (error, result) => resolve(error ?? result), noCall),
       ),
     );
   for (const [at, extra] of Object.values(unknownFields).entries()) {

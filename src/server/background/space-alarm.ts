@@ -7,6 +7,7 @@ import { type AlarmStore, AlarmType } from "../../alarm/alarm-store.ts";
 import type { Logger } from "../../platform/logger.ts";
 import { AlarmRequest, AlarmRequest_AlarmAction as AlarmAction } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { Consensus } from "../consensus/consensus.ts";
+import { noCall } from "../contract/member.ts";
 
 export interface SpaceAlarmParts {
   readonly memberId: bigint;
@@ -53,9 +54,10 @@ export class SpaceAlarm {
     this.#waiting = waiting;
     log.warn("message exceeded backend quota; raising alarm", { "quota-size-bytes": quotaBytes });
     const request = { action: AlarmAction.ACTIVATE, memberID: memberId, alarm: AlarmType.NoSpace };
-    consensus.propose("alarm", AlarmRequest.encode(request).finish(), () => {
+    const settled = (): void => {
       this.#waiting = undefined;
       for (const waiter of waiting) waiter();
-    });
+    };
+    consensus.propose("alarm", AlarmRequest.encode(request).finish(), settled, noCall);
   }
 }

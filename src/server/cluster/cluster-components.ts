@@ -12,6 +12,7 @@ import type { MemberState } from "../apply/state.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import { requestTimeoutMs } from "../contract/config.ts";
 import type { LeaseExpiry } from "../background/lease-expiry.ts";
+import { noCall } from "../contract/member.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
 import { MemberIntegrity } from "./data-integrity.ts";
 import { HistoryCheck } from "./history-check.ts";
@@ -165,7 +166,7 @@ export class ClusterComponents {
       ...checkParts,
       isVerificationDeferred: () => database.isDeferred,
       isolatedMemberIds: () => this.history.isolated.runningIds,
-      proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
+      proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined, noCall),
     });
     this.changes = new Reconfiguration({
       memberId,
@@ -180,7 +181,7 @@ export class ClusterComponents {
       log,
       requestTimeoutMs: timeoutMs,
       waitApplied: () => consensus.whenApplied(),
-      propose: (change, callback, asLeader) => consensus.proposeConfChange(change, callback, asLeader),
+      propose: (change, callback, owner, asLeader) => consensus.proposeConfChange(change, callback, owner, asLeader),
     });
     this.versions = new VersionMonitor({
       memberId,
@@ -207,7 +208,7 @@ export class ClusterComponents {
       compactionIntervalMs: config.compactHashCheckTimeMs,
       isLeader: () => consensus.node.isLeader,
       readIndex: () => consensus.confirmRead(),
-      proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined),
+      proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined, noCall),
     });
   }
 

@@ -8,6 +8,7 @@ import type { Membership } from "../../membership/membership.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { NONE } from "../../wire/raft/types.ts";
+import type { RequestOwner } from "../contract/member.ts";
 
 /** Pause between two rounds over the leader's URLs, and between two checks for a leader. */
 const RETRY_MS = 50;
@@ -22,6 +23,8 @@ export interface LeaderRequestsParts {
 }
 
 export interface LeaderRequest<T> {
+  /** No attempt starts after it is cancelled. */
+  readonly owner?: RequestOwner;
   /** Sends the request to one of the leader's peer URLs. */
   readonly forward: (url: string) => Promise<T>;
   /** Whether an error is the leader's final response; any other error is retried. */
@@ -40,11 +43,12 @@ export class LeaderRequests {
     this.#parts = parts;
   }
 
-  /** @throws {EtcdError} the leader's error, or `noLeader`, `timeout`, `stopped`. */
-  async send<T>({ forward, isFinal, serveLocally }: LeaderRequest<T>): Promise<T> {
+  /** @throws {EtcdError} the leader's error, or `noLeader`, `timeout`, `stopped`, `contextCanceled`. */
+  async send<T>({ owner, forward, isFinal, serveLocally }: LeaderRequest<T>): Promise<T> {
     const { clock, timeoutMs } = this.#parts;
     const deadlineMs = clock.monotonic() + timeoutMs;
     for (;;) {
+      if (owner?.cancelled) throw new EtcdError("contextCanceled");
       try {
         const local = serveLocally();
         if (local !== undefined) return await local;
@@ -53,7 +57,7 @@ export class LeaderRequests {
       }
       const leader = await this.#awaitLeader(deadlineMs);
       for (const url of leader.peerUrls) {
-        if (this.#parts.leaderId() !== leader.id) break;
+        if (this.#parts.leaderId() !== leader.id || owner?.cancelled) break;
         try {
           return await this.#untilLeaderChanges(forward(url));
         } catch (error) {

@@ -7,6 +7,7 @@ import type { Logger } from "../../platform/logger.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 import type { MemberLifecycle } from "../contract/lifecycle.ts";
+import { noCall, type ProposalCallback } from "../contract/member.ts";
 
 export interface PublicationParts {
   readonly config: MemberConfig;
@@ -57,14 +58,15 @@ export class Publication {
     const memberAttributes = { name, clientUrls: [...advertiseClientUrls] };
     const request = ClusterMemberAttrSetRequest.encode({ memberID: memberId, memberAttributes }).finish();
     const attempt = ++this.#attempts;
-    consensus.submit("clusterMemberAttrSet", request, (error) => {
+    const settled: ProposalCallback = (error) => {
       if (lifecycle.isStopping || this.#onPublished === undefined) return;
       if (error === undefined) return this.#complete();
       if (attempt < this.#attempts) return;
       log.warn("failed to publish local member to cluster through raft", { ...this.#fields(), error });
       // Never retry immediately: the rejection may have been synchronous and would repeat.
       lifecycle.after(config.heartbeatIntervalMs, () => this.#onPublished !== undefined && this.#propose());
-    });
+    };
+    consensus.submit("clusterMemberAttrSet", request, settled, noCall);
   }
 
   #complete(): void {

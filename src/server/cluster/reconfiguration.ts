@@ -18,7 +18,13 @@ import { EtcdError } from "../../wire/errors.ts";
 import { type ConfChange, ConfChangeType } from "../../wire/raft/types.ts";
 import { deriveMemberId } from "../consensus/ids.ts";
 import type { LeaderRequests } from "./leader-requests.ts";
-import type { Authorize, MembershipChanges, ProposalCallback } from "../contract/member.ts";
+import {
+  type MembershipChanges,
+  noCall,
+  type ProposalCallback,
+  type Requester,
+  type RequestOwner,
+} from "../contract/member.ts";
 import type { Peers } from "./peers.ts";
 
 /** A peer counts as connected once it has been reachable for this long. */
@@ -27,6 +33,8 @@ const HEALTHY_MS = 5_000;
 const LEARNER_READY_RATIO = 0.9;
 /** A forwarded promotion without a response is sent this many times within the request timeout. */
 const PROMOTION_ATTEMPTS = 3;
+
+const thisMember: Requester = { call: noCall, authorize: () => Promise.resolve() };
 
 /** The Raft state that the checks need. */
 export interface RaftMembers {
@@ -51,7 +59,12 @@ export interface ReconfigurationParts {
   /** Resolves when the current commit index is applied locally. */
   readonly waitApplied: () => Promise<void>;
   /** @param asLeader - the change fails with `notLeader` instead of being forwarded. */
-  readonly propose: (change: Omit<ConfChange, "id">, callback: ProposalCallback, asLeader: boolean) => void;
+  readonly propose: (
+    change: Omit<ConfChange, "id">,
+    callback: ProposalCallback,
+    owner: RequestOwner,
+    asLeader: boolean,
+  ) => void;
 }
 
 /** Every method rejects with an EtcdError on failure. See `ConfChangeRefusal` for the errors at apply time. */
@@ -70,38 +83,40 @@ export class Reconfiguration implements MembershipChanges {
    * @returns the new member. Reasons: `memberBadUrls`, `notEnoughStartedMembers`, `unhealthy`, and the errors at apply
    * time.
    */
-  async add(urls: readonly string[], isLearner: boolean, authorize?: Authorize): Promise<ClusterMember> {
+  async add(urls: readonly string[], isLearner: boolean, requester = thisMember): Promise<ClusterMember> {
     const peerUrls = parsePeerUrls(urls);
     if (peerUrls === undefined) throw new EtcdError("memberBadUrls");
     const seconds = Math.floor(this.#parts.clock.now() / 1000);
     const member = { id: deriveMemberId(peerUrls, String(seconds)), peerUrls, isLearner, name: "", clientUrls: [] };
-    await this.#checkTwice(() => this.#checkAddition(member), authorize);
+    await this.#checkTwice(() => this.#checkAddition(member), requester);
     const type = isLearner ? ConfChangeType.AddLearnerNode : ConfChangeType.AddNode;
     const maxLearners = isLearner ? this.#parts.membership.maxLearners : undefined;
-    await this.#configure(type, member.id, confChangeContextToJson({ member, isPromote: false, maxLearners }));
+    const context = confChangeContextToJson({ member, isPromote: false, maxLearners });
+    await this.#configure(type, member.id, context, requester.call);
     return member;
   }
 
   /** Reasons: `notEnoughStartedMembers`, `unhealthy`, and the errors at apply time. */
-  async remove(id: bigint, authorize?: Authorize): Promise<void> {
-    await this.#checkTwice(() => this.#checkRemoval(id), authorize);
-    await this.#configure(ConfChangeType.RemoveNode, id, "");
+  async remove(id: bigint, requester = thisMember): Promise<void> {
+    await this.#checkTwice(() => this.#checkRemoval(id), requester);
+    await this.#configure(ConfChangeType.RemoveNode, id, "", requester.call);
   }
 
   /** Replaces the peer URLs. Reasons: the errors at apply time. */
-  async update(id: bigint, peerUrls: readonly string[], authorize?: Authorize): Promise<void> {
-    await authorize?.();
+  async update(id: bigint, peerUrls: readonly string[], requester = thisMember): Promise<void> {
+    await requester.authorize();
     // etcd before 3.5.31 and 3.6.12 stores this flag along with the URLs.
     const isLearner = this.#parts.membership.member(id)?.isLearner ?? false;
     const member = { id, peerUrls, isLearner, name: "", clientUrls: [] };
-    await this.#configure(ConfChangeType.UpdateNode, id, memberToJson(member));
+    await this.#configure(ConfChangeType.UpdateNode, id, memberToJson(member), requester.call);
   }
 
   /**
    * Promotes a learner through the leader, which alone knows the learner's progress.
    * @returns the leader's member list, because this member may not have applied the change yet.
    */
-  async promote(id: bigint, token: string | undefined): Promise<readonly ClusterMember[]> {
+  async promote(id: bigint, token: string | undefined, requester = thisMember): Promise<readonly ClusterMember[]> {
+    await requester.authorize();
     const { node, membership, client, leaderRequests, requestTimeoutMs } = this.#parts;
     const wasLearner = membership.member(id)?.isLearner === true;
     let attempts = 0;
@@ -111,6 +126,7 @@ export class Reconfiguration implements MembershipChanges {
     };
     try {
       return await leaderRequests.send({
+        owner: requester.call,
         serveLocally: () => (node.isLeader ? counted(this.promoteAsLeader(id)) : undefined),
         forward: (url) =>
           counted(client.promoteMember(url, id, token, Math.ceil(requestTimeoutMs / PROMOTION_ATTEMPTS))),
@@ -143,13 +159,19 @@ export class Reconfiguration implements MembershipChanges {
     await this.#parts.waitApplied();
     this.#checkPromotion(id);
     const member = { id, peerUrls: [], isLearner: false, name: "", clientUrls: [] };
-    await this.#configure(ConfChangeType.AddNode, id, confChangeContextToJson({ member, isPromote: true }), true);
+    await this.#configure(
+      ConfChangeType.AddNode,
+      id,
+      confChangeContextToJson({ member, isPromote: true }),
+      noCall,
+      true,
+    );
   }
 
   /** The first check needs no quorum. The second sees the membership that `authorize` has caught up with. */
-  async #checkTwice(check: () => void, authorize: Authorize | undefined): Promise<void> {
+  async #checkTwice(check: () => void, { authorize }: Requester): Promise<void> {
     if (this.#parts.strict) check();
-    await authorize?.();
+    await authorize();
     if (this.#parts.strict) check();
   }
 
@@ -238,7 +260,13 @@ export class Reconfiguration implements MembershipChanges {
     return true;
   }
 
-  #configure(type: ConfChange["type"], nodeId: bigint, context: string, asLeader = false): Promise<void> {
+  #configure(
+    type: ConfChange["type"],
+    nodeId: bigint,
+    context: string,
+    owner: RequestOwner,
+    asLeader = false,
+  ): Promise<void> {
     const { propose, log, memberId } = this.#parts;
     const bytes = new Uint8Array(Buffer.from(context, "utf8"));
     return new Promise((resolve, reject) => {
@@ -251,7 +279,7 @@ export class Reconfiguration implements MembershipChanges {
         });
         resolve();
       };
-      propose({ type, nodeId, context: bytes }, applied, asLeader);
+      propose({ type, nodeId, context: bytes }, applied, owner, asLeader);
     });
   }
 

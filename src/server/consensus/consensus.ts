@@ -142,11 +142,11 @@ export class Consensus {
     kind: RequestKind,
     request: Uint8Array,
     callback: ProposalCallback,
+    owner: RequestOwner,
     caller?: Caller,
-    owner?: RequestOwner,
   ): void {
     const rejection = this.#rejectionOf(kind);
-    if (rejection === undefined) this.submit(kind, request, callback, caller, owner);
+    if (rejection === undefined) this.submit(kind, request, callback, owner, caller);
     else callback(new EtcdError(rejection), undefined);
   }
 
@@ -155,10 +155,10 @@ export class Consensus {
     kind: RequestKind,
     request: Uint8Array,
     callback: ProposalCallback,
+    owner: RequestOwner,
     caller?: Caller,
-    owner?: RequestOwner,
   ): void {
-    this.#queue(callback, (nowMs) => this.proposals.propose(kind, request, callback, nowMs, caller, owner));
+    this.#queue(callback, (nowMs) => this.proposals.propose(kind, request, callback, nowMs, owner, caller));
   }
 
   /**
@@ -183,9 +183,14 @@ export class Consensus {
   }
 
   /** @param asLeader - see {@link proposeAsLeader}. */
-  proposeConfChange(change: Omit<ConfChange, "id">, callback: ProposalCallback, asLeader = false): void {
+  proposeConfChange(
+    change: Omit<ConfChange, "id">,
+    callback: ProposalCallback,
+    owner: RequestOwner,
+    asLeader = false,
+  ): void {
     if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"), undefined);
-    this.#queue(callback, (nowMs) => this.proposals.proposeConfChange(change, callback, nowMs, asLeader));
+    this.#queue(callback, (nowMs) => this.proposals.proposeConfChange(change, callback, nowMs, owner, asLeader));
   }
 
   /** False for a learner, and for a new member that has not applied its own addition yet. */

@@ -19,7 +19,7 @@ function fill({ member }: ServedMember): { windowBytes: number; outcome?: string
     settled: (bytes: number) => void (state.windowBytes -= bytes),
   };
   const request = PutRequest.encode(PutRequest.create({ key, value: Buffer.alloc(100_000) })).finish();
-  member.propose("put", request, (error) => (state.outcome = error?.reason ?? "ok"), undefined, {
+  member.propose("put", request, (error) => (state.outcome = error?.reason ?? "ok"), {
     cancelled: false,
     window,
   });

@@ -37,15 +37,13 @@ export class ProposalQueue<Proposal extends { readonly entry: Uint8Array }> {
     for (const proposal of proposals) this.#count(proposal, 1);
   }
 
-  /** The first entries, until their size reaches `bytesMax`. The last one may exceed it. */
-  peek(bytesMax: number): Uint8Array[] {
-    const entries: Uint8Array[] = [];
-    for (let bytes = 0; bytes < bytesMax && entries.length < this.#proposals.length;) {
-      const { entry } = this.#proposals[entries.length];
-      entries.push(entry);
-      bytes += entry.length;
+  /** The first proposals, until their size reaches `bytesMax`. The last one may exceed it. */
+  peek(bytesMax: number): Proposal[] {
+    let count = 0;
+    for (let bytes = 0; bytes < bytesMax && count < this.#proposals.length; count++) {
+      bytes += this.#proposals[count].entry.length;
     }
-    return entries;
+    return this.#proposals.slice(0, count);
   }
 
   take(count: number): Proposal[] {

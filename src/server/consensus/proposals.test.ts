@@ -8,6 +8,7 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { EtcdError } from "../../wire/errors.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../../wire/hot/raft-request.ts";
 import { ConfChangeType, NONE } from "../../wire/raft/types.ts";
+import { noCall } from "../contract/member.ts";
 import { RequestIds } from "./ids.ts";
 import { Proposals } from "./proposals.ts";
 
@@ -37,7 +38,7 @@ function fixture(capacity: number) {
   });
   const outcomes: (string | undefined)[] = [];
   const propose = (size: number, nowMs = 0): void =>
-    proposals.propose("put", new Uint8Array(size), (error) => void outcomes.push(error?.reason), nowMs);
+    proposals.propose("put", new Uint8Array(size), (error) => void outcomes.push(error?.reason), nowMs, noCall);
   return { ids, proposals, node, submitted, state, outcomes, propose };
 }
 
@@ -139,6 +140,7 @@ test.each([
     { type: ConfChangeType.AddNode, nodeId: 5n, context: new Uint8Array(0) },
     record,
     0,
+    noCall,
     true,
   );
   proposals.flush();
@@ -152,14 +154,7 @@ test("the proposal of a cancelled call leaves the queue, unless it was already s
   const { proposals, submitted, state, outcomes, propose } = fixture(1);
   const owner = { cancelled: false };
   for (let index = 0; index < 2; index++) {
-    proposals.propose(
-      "put",
-      new Uint8Array(kibibyte),
-      (error) => void outcomes.push(error?.reason),
-      0,
-      undefined,
-      owner,
-    );
+    proposals.propose("put", new Uint8Array(kibibyte), (error) => void outcomes.push(error?.reason), 0, owner);
   }
   propose(3 * kibibyte);
   proposals.flush();
@@ -212,7 +207,7 @@ test("a leader's decision is never repeated", () => {
 test("a proposal that was cancelled just before the leader returned is not submitted", () => {
   const { proposals, node, submitted } = fixture(Infinity);
   node.lead = NONE;
-  proposals.propose("put", new Uint8Array(), () => undefined, 0, undefined, { cancelled: true });
+  proposals.propose("put", new Uint8Array(), () => undefined, 0, { cancelled: true });
   proposals.flush();
   node.lead = 1n;
   proposals.flush();

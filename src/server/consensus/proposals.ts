@@ -31,7 +31,7 @@ import { encodeRaftRequest, type RequestKind } from "../../wire/hot/raft-request
 import { encodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
 import type { RequestIds } from "./ids.ts";
-import type { ProposalCallback, RequestOwner } from "../contract/member.ts";
+import { noCall, type ProposalCallback, type RequestOwner } from "../contract/member.ts";
 import { RequestDurations } from "../contract/request-durations.ts";
 import { WriteTimeline } from "../contract/write-timeline.ts";
 import { ProposalQueue } from "./proposal-queue.ts";
@@ -49,7 +49,7 @@ interface Pending {
   readonly startedMs: number;
   /** The data of its entry. */
   readonly entry: Uint8Array;
-  readonly owner: RequestOwner | undefined;
+  readonly owner: RequestOwner;
   /** The term in which it was passed to Raft; 0 while it is queued. */
   term: number;
   /** Its entry can only have that term, and this member has neither applied nor skipped it. */
@@ -97,7 +97,6 @@ export class Proposals {
   /** Total size of the proposals that take capacity. */
   #pendingBytes = 0;
   #appliedTerm = 0;
-  #waitedForLeader = false;
   /** When a proposal was last submitted or applied. */
   #progressMs = 0;
   /** Queued proposals are waiting for capacity. */
@@ -146,8 +145,8 @@ export class Proposals {
     request: Uint8Array,
     callback: ProposalCallback,
     nowMs: number,
+    owner: RequestOwner,
     caller?: Caller,
-    owner?: RequestOwner,
   ): void {
     const sequence = this.#options.ids.next();
     const entry = this.#encode(sequence, kind, request, caller);
@@ -169,7 +168,7 @@ export class Proposals {
   ): void {
     const sequence = this.#options.ids.next();
     const entry = this.#encode(sequence, kind, request, caller);
-    const pending = this.#add(sequence, kind, entry, callback, nowMs);
+    const pending = this.#add(sequence, kind, entry, callback, nowMs, noCall);
     this.#urgent.push({ pending, veto: this.#untilDeposed(veto), content: entry });
   }
 
@@ -182,6 +181,7 @@ export class Proposals {
     fields: Omit<ConfChange, "id">,
     callback: ProposalCallback,
     nowMs: number,
+    owner: RequestOwner,
     asLeader: boolean,
   ): void {
     const { ids, node } = this.#options;
@@ -189,7 +189,7 @@ export class Proposals {
     if (node.lead === NONE && this.#urgent.length >= QUEUED_CHANGES_MAX) throw new EtcdError("noLeader");
     const sequence = ids.next();
     const change = { ...fields, id: ids.toBigInt(sequence) };
-    const pending = this.#add(sequence, undefined, encodeConfChange(change), callback, nowMs);
+    const pending = this.#add(sequence, undefined, encodeConfChange(change), callback, nowMs, owner);
     this.#urgent.push({ pending, veto: asLeader ? this.#untilDeposed() : undefined, content: change });
   }
 
@@ -215,7 +215,7 @@ export class Proposals {
     entry: Uint8Array,
     callback: ProposalCallback,
     startedMs: number,
-    owner?: RequestOwner,
+    owner: RequestOwner,
   ): Pending {
     const pending = {
       sequence,
@@ -237,7 +237,7 @@ export class Proposals {
     if (pending.takesCapacity) return;
     pending.takesCapacity = true;
     this.#pendingBytes += pending.entry.length;
-    pending.owner?.window?.proposed(pending.entry.length);
+    pending.owner.window?.proposed(pending.entry.length);
   }
 
   /** The owner's window may propose again before this returns. */
@@ -245,7 +245,7 @@ export class Proposals {
     if (!pending.takesCapacity) return;
     pending.takesCapacity = false;
     this.#pendingBytes -= pending.entry.length;
-    pending.owner?.window?.settled(pending.entry.length);
+    pending.owner.window?.settled(pending.entry.length);
   }
 
   /** Call when an entry of `term` is applied, and therefore all entries of earlier terms that survived the election. */
@@ -254,9 +254,7 @@ export class Proposals {
     this.#appliedTerm = term;
     const expiredMs = this.#options.now() - this.#options.timeoutMs;
     const lost = this.#pending.values().filter((pending) => pending.term !== 0 && pending.term < term);
-    const repeated = lost.filter(
-      ({ isRepeatable, owner, startedMs }) => isRepeatable && owner?.cancelled !== true && startedMs > expiredMs,
-    );
+    const repeated = lost.filter(({ isRepeatable, startedMs }) => isRepeatable && startedMs > expiredMs);
     for (const pending of repeated) {
       pending.term = 0;
       this.#takeCapacity(pending);
@@ -279,11 +277,8 @@ export class Proposals {
   /** Passes queued proposals to Raft if there is a leader. Call at the start of a cycle. */
   flush(): void {
     this.#respondedMs = undefined;
-    const reachesLeader = this.#options.reachesLeader();
-    if (reachesLeader && this.#waitedForLeader) this.#dropCancelled();
-    this.#waitedForLeader = !reachesLeader;
     if (this.#urgent.length > 0) this.#failVetoed();
-    if (!reachesLeader) return;
+    if (!this.#options.reachesLeader()) return;
     try {
       while (this.#urgent.length > 0) this.#flushUrgent();
       this.#flushQueue();
@@ -296,8 +291,12 @@ export class Proposals {
   #flushQueue(): void {
     const queue = this.#queue;
     if (queue.first === undefined) return;
-    const entries = queue.peek(this.#options.capacity(queue.first.startedMs) - (this.#pendingBytes - queue.bytes));
-    if (entries.length > 0) this.#submit(entries);
+    const batch = queue.peek(this.#options.capacity(queue.first.startedMs) - (this.#pendingBytes - queue.bytes));
+    if (batch.some(isCancelled)) {
+      this.#dropCancelled();
+      return this.#flushQueue();
+    }
+    if (batch.length > 0) this.#submit(batch.map(({ entry }) => entry));
     if (queue.bytes === 0 || this.#isHeldBack) return;
     this.#isHeldBack = true;
     this.#options.waitForCapacity();
@@ -324,7 +323,7 @@ export class Proposals {
   }
 
   #failVetoed(): void {
-    const checked = this.#urgent.map((urgent) => ({ urgent, reason: urgent.veto?.() }));
+    const checked = this.#urgent.map((urgent) => ({ urgent, reason: objectionTo(urgent) }));
     this.#urgent = checked.filter(({ reason }) => reason === undefined).map(({ urgent }) => urgent);
     const count = this.#urgent.length;
     for (const { urgent, reason } of checked) if (reason !== undefined) this.#fail(urgent.pending.sequence, reason);
@@ -415,7 +414,7 @@ export class Proposals {
   }
 
   #dropCancelled(): void {
-    const cancelled = this.#queue.remove(({ owner }) => owner?.cancelled === true);
+    const cancelled = this.#queue.remove(isCancelled);
     if (cancelled.size === 0) return;
     const error = new EtcdError("contextCanceled");
     this.failed += cancelled.size;
@@ -442,4 +441,12 @@ export class Proposals {
     this.failed++;
     this.#settle(sequence, new EtcdError(reason), undefined, false);
   }
+}
+
+function isCancelled({ owner }: Pending): boolean {
+  return owner.cancelled;
+}
+
+function objectionTo({ pending, veto }: Urgent): ReasonName | undefined {
+  return isCancelled(pending) ? "contextCanceled" : veto?.();
 }

@@ -1,7 +1,7 @@
 /** A proposal is submitted again if, and only if, the log proves that it is dead and its client still waits. */
 import { expect, onTestFinished, test } from "vitest";
 import { wrap } from "../../../sim/world/wrap.ts";
-import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
+import { type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { methods } from "../../client/methods.ts";
 import { type Message, MessageType } from "../../wire/raft/types.ts";
 import { Consensus } from "./consensus.ts";
@@ -83,24 +83,4 @@ test("a committed proposal is not repeated while applying lags behind an electio
   resume();
   await served.cluster.run(put);
   expect(await timesApplied(served)).toBe(1);
-});
-
-test.each([
-  ["put", { key }],
-  ["leaseGrant", { TTL: 60n }],
-  ["leaseRevoke", { ID: 1n }],
-  ["roleAdd", { name: "reader" }],
-] as const)("a cancelled %s is not repeated", async (name, fields) => {
-  const served = await startServedCluster();
-  const { raft } = served.other.member;
-  const { commitIndex } = raft;
-  const deliver = delayProposal();
-  const client = new AbortController();
-  void outcomeOf(served.follower.sendUntil<object, unknown>(client.signal, methods[name], fields));
-  await served.cluster.scheduler.runFor(10);
-  client.abort();
-  await transfer(served, served.other);
-  deliver();
-  await served.cluster.scheduler.runFor(100);
-  expect(raft.commitIndex, "only the new leader's empty entry").toBe(commitIndex + 1);
 });

@@ -49,13 +49,19 @@ export type ProposalCallback = (error: EtcdError | undefined, result: ApplyResul
 export type ReadCallback = (error: EtcdError | undefined) => void;
 
 /**
- * The call that waits for a read or a proposal. Once it is cancelled, the next tick fails the request with
- * `contextCanceled`, unless it is a proposal that Raft already has.
+ * The call that waits for a read or a proposal. Once it is cancelled, its proposal is not passed to Raft, for the first time or
+ * again. The next tick fails the request with `contextCanceled`, unless it is a proposal that Raft already has.
  */
 export interface RequestOwner {
   readonly cancelled: boolean;
   readonly window?: ProposalWindow | undefined;
 }
+
+/**
+ * The owner of a proposal that ends with no call: the member's own, or a client's that compares the state that it was meant for.
+ * Any other could undo what its client has done since, on any member.
+ */
+export const noCall: RequestOwner = { cancelled: false };
 
 /** Counts the pending proposals of one client. Each `proposed` is followed by one `settled`, whatever the outcome. */
 export interface ProposalWindow {
@@ -154,17 +160,22 @@ export interface SpaceUsage {
   summary(): UsageSummary | undefined;
 }
 
-/** Awaited after the local checks of a change and before its proposal. It rejects the change by throwing. */
-export type Authorize = () => Promise<void>;
+/** The client that requests a membership change. The member's own changes have none. */
+export interface Requester {
+  readonly call: RequestOwner;
+  /** Awaited after the local checks of a change and before its proposal. It rejects the change by throwing. */
+  readonly authorize: () => Promise<void>;
+}
 
-/** Cluster reconfiguration. Every method rejects with an EtcdError on failure. */ export interface MembershipChanges {
+/** Cluster reconfiguration. Every method rejects with an EtcdError on failure. */
+export interface MembershipChanges {
   /** @returns the new member. */
-  add(urls: readonly string[], isLearner: boolean, authorize?: Authorize): Promise<ClusterMember>;
-  remove(id: bigint, authorize?: Authorize): Promise<void>;
+  add(urls: readonly string[], isLearner: boolean, requester?: Requester): Promise<ClusterMember>;
+  remove(id: bigint, requester?: Requester): Promise<void>;
   /** Replaces the peer URLs. */
-  update(id: bigint, peerUrls: readonly string[], authorize?: Authorize): Promise<void>;
+  update(id: bigint, peerUrls: readonly string[], requester?: Requester): Promise<void>;
   /** Promotes a learner. @param token - the caller's token, which the leader checks. @returns the leader's member list. */
-  promote(id: bigint, token: string | undefined): Promise<readonly ClusterMember[]>;
+  promote(id: bigint, token: string | undefined, requester?: Requester): Promise<readonly ClusterMember[]>;
 }
 
 export interface Member {
@@ -219,6 +230,7 @@ export interface Member {
    * @param kind - which field of InternalRaftRequest the request is.
    * @param request - canonical bytes of that field's message; borrowed until the call returns (copied once, into the
    *   log entry).
+   * @param owner - the client's call, or {@link noCall}.
    * @param caller - the authenticated caller; anonymous if absent. Permissions are checked when it is applied.
    * @param callback - see {@link ProposalCallback}. Etcd's reasons: `requestTooLarge`, `tooManyRequests`, `timeout`,
    *   `noLeader`, `stopped`, and any error from applying the request.
@@ -227,8 +239,8 @@ export interface Member {
     kind: RequestKind,
     request: Uint8Array,
     callback: ProposalCallback,
+    owner: RequestOwner,
     caller?: Caller,
-    owner?: RequestOwner,
   ): void;
 
   /**

@@ -224,7 +224,7 @@ export class AuthService {
    */
   async #authenticate(name: string, password: string, call: UnaryCall): Promise<{ token: string; revision: number }> {
     const { member } = this.#context;
-    await promised((done) => member.readIndex(done));
+    await promised((done) => member.readIndex(done, call));
     for (;;) {
       const checkedRevision = member.auth.revision;
       await this.#checkPassword(name, password, { call, requestBytes: name.length + password.length });
@@ -279,8 +279,8 @@ export class AuthService {
         resolve(result as Extract<ApplyResult, { readonly kind: Kind }>);
       };
       // An Authenticate request has no token yet.
-      if (kind === "authenticate") member.propose(kind, request, settle);
-      else proposer.propose(call, kind, request, settle, call);
+      if (kind === "authenticate") member.propose(kind, request, settle, call);
+      else proposer.propose(call, kind, request, settle);
     });
   }
 }

@@ -16,6 +16,7 @@ import {
   MemberUpdateRequest,
   MemberUpdateResponse,
 } from "../../wire/gen/etcdserverpb/rpc.ts";
+import type { Requester } from "../contract/member.ts";
 import { tokenOf } from "./callers.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { MethodRegistry } from "./token-gate.ts";
@@ -30,7 +31,7 @@ export class ClusterService {
   register(server: MethodRegistry): void {
     const context = this.#context;
     const { changes } = context.member;
-    const authorize = (call: UnaryCall) => (): Promise<void> => context.proposer.confirmAdmin(call);
+    const requester = (call: UnaryCall): Requester => ({ call, authorize: () => context.proposer.confirmAdmin(call) });
     const path = (method: string): string => `/etcdserverpb.Cluster/${method}`;
     server.unary(
       path("MemberList"),
@@ -42,14 +43,14 @@ export class ClusterService {
         // etcd validates the URLs before it checks permissions.
         if (parsePeerUrls(peerURLs) === undefined) throw new EtcdError("memberBadUrls");
         context.callers.requireAdmin(call);
-        const member = toMessage(await changes.add(peerURLs, isLearner, authorize(call)));
+        const member = toMessage(await changes.add(peerURLs, isLearner, requester(call)));
         reply({ header: context.coldHeader(0), member, members: this.#members() });
       }),
     );
     server.unary(
       path("MemberRemove"),
       context.unary(MemberRemoveRequest, MemberRemoveResponse, async ({ ID }, reply, call) => {
-        await changes.remove(ID, authorize(call));
+        await changes.remove(ID, requester(call));
         reply({ header: context.coldHeader(0), members: this.#members() });
       }),
     );
@@ -59,15 +60,14 @@ export class ClusterService {
         // etcd accepts invalid URLs here, and its peers then crash on them at every start. Only its clients validate
         // them.
         if (parsePeerUrls(peerURLs) === undefined) throw new EtcdError("memberBadUrls");
-        await changes.update(ID, peerURLs, authorize(call));
+        await changes.update(ID, peerURLs, requester(call));
         reply({ header: context.coldHeader(0), members: this.#members() });
       }),
     );
     server.unary(
       path("MemberPromote"),
       context.unary(MemberPromoteRequest, MemberPromoteResponse, async ({ ID }, reply, call) => {
-        await context.proposer.confirmAdmin(call);
-        const members = await changes.promote(ID, tokenOf(call));
+        const members = await changes.promote(ID, tokenOf(call), requester(call));
         reply({ header: context.coldHeader(0), members: members.map(toMessage) });
       }),
     );

@@ -33,7 +33,7 @@ export async function downgrade(
   const respond = (): void => reply({ header: context.coldHeader(), version: formatMinor(clusterVersion) });
   const set = (info: DowngradeInfoSetRequest): void => {
     const request = DowngradeInfoSetRequest.encode(info).finish();
-    member.propose("downgradeInfoSet", request, context.settle(call, "downgradeInfoSet", respond), undefined, call);
+    member.propose("downgradeInfoSet", request, context.settle(call, "downgradeInfoSet", respond), call);
   };
   await context.proposer.confirmAdmin(call);
   if (target === undefined) {

@@ -3,6 +3,7 @@
  * an external client's. Errors keep etcd's text and lose their code: those services return `Unknown`, because in etcd
  * the inner client's error is not mapped.
  */
+import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { promised } from "../../base/promised.ts";
@@ -27,7 +28,7 @@ import {
   type TxnRequest,
 } from "../../wire/hot/types.ts";
 import type { ApplyResult, DeleteRangeResult, LeaseGrantResult, TxnResult } from "../contract/apply-result.ts";
-import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
+import { type Member, noCall, type ProposalCallback, type RequestOwner } from "../contract/member.ts";
 import type { ServiceContext } from "./service-context.ts";
 import type { ClientCall } from "./waiting-requests.ts";
 
@@ -71,7 +72,7 @@ export class LocalClient {
   readonly #hub: WatchHub;
   readonly #call: OuterCall;
 
-  /** @param call - its token is checked with every request. Cancelling it drops queued requests, except releases. */
+  /** @param call - its token is checked with every request. Cancelling it drops queued requests, except clean-ups. */
   constructor(context: ServiceContext, hub: WatchHub, call: OuterCall) {
     this.#context = context;
     this.#member = context.member;
@@ -83,15 +84,21 @@ export class LocalClient {
     return this.#txn({ compare, success, failure }, this.#call);
   }
 
-  /** A transaction that deletes a key, and is proposed even if the call has been cancelled. */
+  /** A transaction that deletes a key. */
   async release(request: TxnRequest): Promise<TxnOutcome> {
-    const outcome = await this.#txn(request);
+    const outcome = await this.#txn(request, this.#call);
     const [first] = outcome.responses;
     this.#call.response = first?.kind === "deleteRange" ? first.deleteRange.deleted : 0;
     return outcome;
   }
 
-  async #txn(request: TxnRequest, owner?: RequestOwner): Promise<TxnOutcome> {
+  /** The only request that outlives its call. Its compares must make it harmless, whatever the client does next. */
+  cleanUp(request: TxnRequest): Promise<TxnOutcome> {
+    assert(request.compare.length > 0, "a request that outlives its call is conditional");
+    return this.#txn(request, noCall);
+  }
+
+  async #txn(request: TxnRequest, owner: RequestOwner): Promise<TxnOutcome> {
     if (request.compare.some(({ key }) => key.length === 0)) throw new EtcdError("recipeEmptyKey");
     const slicer = slicerOf(this.#member.platform.clock);
     const { revision, response, pin } = await resultOf<TxnResult>((callback, reject) => {

@@ -3,6 +3,7 @@ import { call, ServiceMember } from "../../../test/support/service-member.ts";
 import { promised } from "../../base/promised.ts";
 import { methods } from "../../client/methods.ts";
 import { AuthRoleAddRequest, AuthUserAddRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
+import { noCall } from "../contract/member.ts";
 
 const longest = "é".repeat(16_384);
 const tooLong = `${longest}a`;
@@ -34,9 +35,9 @@ describe.each([
     const running = await ServiceMember.start();
     const { member } = running;
     const { revision } = member.auth;
-    await expect(running.run(promised((done) => member.propose(kind, entry, (error) => done(error))))).rejects.toThrow(
-      "name is longer",
-    );
+    await expect(
+      running.run(promised((done) => member.propose(kind, entry, (error) => done(error), noCall))),
+    ).rejects.toThrow("name is longer");
     await running.run(member.backend.commit());
     expect(member.auth.revision).toBe(revision);
   });

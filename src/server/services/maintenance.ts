@@ -143,7 +143,6 @@ export class MaintenanceService {
           alarms: alarms.map(({ memberId, alarm }) => ({ memberID: memberId, alarm: alarm as never })),
         }),
       ),
-      undefined,
       call,
     );
   }

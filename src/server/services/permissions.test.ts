@@ -13,6 +13,7 @@ import * as election from "../../wire/gen/v3electionpb/v3election.ts";
 import * as lock from "../../wire/gen/v3lockpb/v3lock.ts";
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import type { ApplyResult } from "../contract/apply-result.ts";
+import { noCall } from "../contract/member.ts";
 import { permissionFor } from "./method-permissions.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
@@ -50,7 +51,12 @@ const putDefaults = { value: bytes(""), lease: 0n, prevKv: false, ignoreValue: f
 
 function apply(kind: RequestKind, request: Uint8Array): Promise<ApplyResult> {
   const applied = new Promise<ApplyResult>((resolve, reject) => {
-    running.member.propose(kind, request, (error, result) => (error === undefined ? resolve(result!) : reject(error)));
+    running.member.propose(
+      kind,
+      request,
+      (error, result) => (error === undefined ? resolve(result!) : reject(error)),
+      noCall,
+    );
   });
   return running.run(applied);
 }

@@ -4,6 +4,7 @@ import { AlarmType } from "../../alarm/alarm-store.ts";
 import { type Method, methods } from "../../client/methods.ts";
 import { formatMinor, newestVersion, defaultVersion } from "../../membership/version.ts";
 import { ClusterVersionSetRequest } from "../../wire/gen/membershippb/membership.ts";
+import { noCall } from "../contract/member.ts";
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 const put = (key: string, more: object = {}): object => ({ requestPut: { key: bytes(key), ...more } });
@@ -147,8 +148,8 @@ test("under an alarm in a 3.5 cluster, a rejected request does not enter the log
   const { root, user } = await enableAuth(served);
   await leader.call(methods.alarm, { memberID: 1n, alarm: AlarmType.NoSpace, action: 1 }, root);
   const version = ClusterVersionSetRequest.encode({ ver: "3.5.0" }).finish();
-  leader.member.propose("downgradeInfoSet", Buffer.from("\x08\x01\x12\x053.5.0"), () => undefined);
-  await cluster.run(new Promise((resolve) => leader.member.propose("clusterVersionSet", version, resolve)));
+  leader.member.propose("downgradeInfoSet", Buffer.from("\x08\x01\x12\x053.5.0"), () => undefined, noCall);
+  await cluster.run(new Promise((resolve) => leader.member.propose("clusterVersionSet", version, resolve, noCall)));
   const { commitIndex } = leader.member.raft;
   const outcomes = [
     leader.send(methods.deleteRange, { key: bytes("r") }, user),

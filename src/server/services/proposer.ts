@@ -17,10 +17,10 @@ import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import { canonicalTxnRequest, decodeTxnRequest } from "../../wire/hot/txn-request.ts";
 import type { PutRequest, TxnRequest, TxnResponse } from "../../wire/hot/types.ts";
 import { isWideTxn } from "../../wire/wide-request.ts";
-import type { Member, ProposalCallback, RequestOwner } from "../contract/member.ts";
+import { type Member, noCall, type ProposalCallback, type RequestOwner } from "../contract/member.ts";
 import type { Release } from "../contract/prefix-quotas.ts";
 import type { SpaceRejection } from "../contract/space.ts";
-import type { Callers, IdentifiedCall } from "./callers.ts";
+import type { Callers } from "./callers.ts";
 import { DeferredWrites } from "./deferred-writes.ts";
 import type { PinnedViews } from "./pinned-views.ts";
 import { type Checked, ProposalChecks } from "./proposal-checks.ts";
@@ -54,8 +54,8 @@ export interface Submitter {
   readonly call: ClientCall;
   /** Called once, unless the method that was given the submitter throws. */
   readonly callback: ProposalCallback;
-  /** Without it, the request is proposed even if the call has ended. */
-  readonly owner?: RequestOwner | undefined;
+  /** Stands for the call. With `noCall`, the request is proposed even if the call has ended. */
+  readonly owner: RequestOwner;
   /** Becomes `call.request` once a write is admitted and valid. As in etcd, only such a write is traced. */
   readonly retained?: unknown;
 }
@@ -140,20 +140,20 @@ export class Proposer {
     this.#submit({ call, callback: granted, owner: call }, "leaseGrant", bytes, this.#checks.onLocalState(call));
   }
 
-  /** Proposes any other request. @see Member.propose. @throws {EtcdError} */
+  /** Proposes any other request, which ends with its call. @see Member.propose. @throws {EtcdError} */
   propose(
     call: ClientCall,
     kind: UnmeteredKind,
     request: Uint8Array,
     callback: ProposalCallback,
-    owner?: RequestOwner,
+    owner: RequestOwner = call,
   ): void {
     this.#submit({ call, callback, owner }, kind, request, this.#checks.onLocalState(call));
   }
 
   /** For a request whose permission is not checked when it is applied. @throws {EtcdError} */
-  async confirmAdmin(call: IdentifiedCall): Promise<void> {
-    await promised((done) => this.#member.readIndex(done));
+  async confirmAdmin(call: ClientCall): Promise<void> {
+    await promised((done) => this.#member.readIndex(done, call));
     this.#parts.callers.requireAdmin(call);
   }
 
@@ -193,14 +193,14 @@ export class Proposer {
     this.#parts.wideTxns.add({
       parked: this.#park(by, bytes),
       share: by.call.holder.share,
-      window: by.owner?.window,
+      window: by.owner.window,
       handle: (request, owned) => this.writeInSteps(by, request, owned),
       fail: (error) => fail(by.callback, error),
     });
   }
 
   *#prepare(by: Submitter, txn: TxnRequest, bytes: Uint8Array): Steps<void> {
-    if (by.owner?.cancelled === true) throw new EtcdError("contextCanceled");
+    if (by.owner.cancelled) throw new EtcdError("contextCanceled");
     const nested = hasRevisionRange(txn) ? yield* nestRanges(bytes, txn, this.#slicer.meter) : undefined;
     const checked = yield* this.#checks.txnOnLocalState(by.call, txn);
     if (nested === undefined) return this.#submit(by, "txn", bytes, checked);
@@ -217,7 +217,7 @@ export class Proposer {
     const { caller, release } = checked;
     const callback = release === undefined ? by.callback : releasing(release, by.callback);
     by.call.wasProposed = true;
-    this.#member.propose(kind, request, callback, caller, by.owner);
+    this.#member.propose(kind, request, callback, by.owner, caller);
   }
 
   #checkAfterReadIndex(by: Submitter, kind: RequestKind, borrowed: Uint8Array): void {
@@ -225,10 +225,10 @@ export class Proposer {
     const { length } = borrowed;
     if (length > member.config.maxRequestBytes) throw new EtcdError("requestTooLarge");
     const parked = this.#park(by, borrowed);
-    by.owner?.window?.proposed(length);
+    by.owner.window?.proposed(length);
     const endWait = (): void => {
       parked.release();
-      by.owner?.window?.settled(length);
+      by.owner.window?.settled(length);
     };
     const rejected = (error: unknown): void => {
       endWait();
@@ -247,7 +247,7 @@ export class Proposer {
   }
 
   #park({ call, owner }: Submitter, borrowed: Uint8Array): Parked {
-    return this.#parts.waiting.park(call, borrowed, owner === undefined);
+    return this.#parts.waiting.park(call, borrowed, owner === noCall);
   }
 
   /** Without the tenant's share, because the request has had its turn. */

@@ -5,6 +5,7 @@ import { TypedStream } from "../../../test/support/service-member.ts";
 import { methods } from "../../client/methods.ts";
 import { Code } from "../../wire/errors.ts";
 import { InternalAuthenticateRequest } from "../../wire/gen/etcdserverpb/raft_internal.ts";
+import { noCall } from "../contract/member.ts";
 import { memoryBudget } from "../contract/memory-budget.ts";
 
 const key = Buffer.from("k");
@@ -23,7 +24,7 @@ async function logIn(waitingBytes = 32 << 20) {
   const token = `prefix.${leader.member.raft.appliedIndex}`;
   // Passwords are checked on a thread, outside virtual time.
   const entry = InternalAuthenticateRequest.encode({ name: "root", password: "", simpleToken: "prefix" }).finish();
-  await cluster.run(new Promise((resolve) => leader.member.propose("authenticate", entry, resolve)));
+  await cluster.run(new Promise((resolve) => leader.member.propose("authenticate", entry, resolve, noCall)));
   const catchUp = async <T>(result: Promise<T>): Promise<T> => {
     await cluster.scheduler.runFor(3_000);
     resume();

@@ -107,6 +107,30 @@ describe.each([
     expect(paths.filter((path) => path === codecs.path)).toHaveLength(1);
   });
 
+  test("a failed call that is cancelled while it leaves the queue keeps the key that its retry holds", async () => {
+    const served = await start();
+    const { cluster, leader, follower, other } = served;
+    await leader.call(acquire, { name, lease: 1n });
+    const controller = new AbortController();
+    void outcomeOf(follower.sendUntil(controller.signal, acquire, { name, lease: 2n }));
+    await cluster.scheduler.runFor(100);
+    let failRead!: () => void;
+    vi.spyOn(follower.member, "readIndex").mockImplementationOnce((callback) => {
+      failRead = () => callback(new EtcdError("timeout"));
+    });
+    await leader.call(methods.deleteRange, keyOf(1));
+    await cluster.scheduler.runFor(100);
+    for (const peer of [leader, other]) cluster.internet.cut(follower.virtual.host, peer.virtual.host);
+    await cluster.scheduler.runUntil(() => follower.member.raft.leaderId === 0n);
+    failRead();
+    await cluster.scheduler.runFor(100);
+    controller.abort();
+    await leader.call(acquire, { name, lease: 2n });
+    cluster.internet.healAll();
+    await cluster.leader();
+    expect(await queueOf(served)).toEqual([2n]);
+  });
+
   test.each([1, 2])(
     "a call that fails at read %i after its predecessor's release leaves the queue",
     async (failing) => {

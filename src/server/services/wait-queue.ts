@@ -88,12 +88,19 @@ export async function waitUntilFirst(
   } catch (error) {
     // Awaited, so that a client's retry comes after it. If it fails, the key ends with its lease.
     const leave = deleteIfCreatedAt(key, createRevision);
-    await client
-      .release(call.cancelled ? unlessFirst(prefix, createRevision, leave) : leave)
-      .catch((failure: unknown) => {
-        if (!(failure instanceof EtcdError)) throw failure;
-      });
+    const hasLeft = !call.cancelled && (await succeeds(client.release(leave)));
+    if (!hasLeft && call.cancelled) await succeeds(client.cleanUp(unlessFirst(prefix, createRevision, leave)));
     throw error;
+  }
+}
+
+async function succeeds(request: Promise<unknown>): Promise<boolean> {
+  try {
+    await request;
+    return true;
+  } catch (error) {
+    if (!(error instanceof EtcdError)) throw error;
+    return false;
   }
 }
 

@@ -21,11 +21,10 @@ import {
   CompactionRequest,
 } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { RequestKind } from "../../wire/hot/raft-request.ts";
-import type { ProposalCallback } from "../contract/member.ts";
+import { noCall, type ProposalCallback, type SpaceUsage } from "../contract/member.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberConfig } from "../contract/config.ts";
 import type { EventLog } from "../contract/event-log.ts";
-import type { SpaceUsage } from "../contract/member.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { revisionToCompact } from "./compaction-rule.ts";
 import { DisarmRule } from "./disarm-rule.ts";
@@ -99,7 +98,7 @@ export class QuotaController {
     const { node } = consensus;
     if (!consensus.isVoter) return report().reclaim === "wanted" ? reclaimer.run(this.#isAlarmRaised) : undefined;
     // A round that the leader began must not take effect under its successor.
-    const propose = consensus[node.isLeader ? "proposeAsLeader" : "propose"].bind(consensus);
+    const propose = node.isLeader ? consensus.proposeAsLeader.bind(consensus) : this.#propose;
     if (!node.isLeader && !(await peers.isUpstream(node.lead))) return;
     const known = await peers.poll(this.#isAlarmRaised);
     const members: MemberSpace[] = [...known, { id: memberId, kind: "quorate", space: report(), silentMs: 0 }];
@@ -139,9 +138,11 @@ export class QuotaController {
 
   /** Proposes a compaction as a client would. @returns the error, if any. */
   compact(revision: number): Promise<EtcdError | undefined> {
-    const { consensus } = this.#parts;
-    return this.#proposeCompaction(consensus.propose.bind(consensus), revision);
+    return this.#proposeCompaction(this.#propose, revision);
   }
+
+  readonly #propose: Propose = (kind, request, callback) =>
+    this.#parts.consensus.propose(kind, request, callback, noCall);
 
   /** Under CORRUPT, applying would reject the entry, but a 3.5 member that enforces only NOSPACE would apply it. */
   #proposeCompaction(propose: Propose, revision: number): Promise<EtcdError | undefined> {
