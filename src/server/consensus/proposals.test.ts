@@ -2,6 +2,7 @@
  * Raft receives only as many proposals as there is capacity for. The rest wait in order, and are rejected only beyond a
  * limit.
  */
+import fc from "fast-check";
 import { expect, test } from "vitest";
 import { RaftError } from "../../raft/errors.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -194,6 +195,61 @@ test.each<[string, number, (given: Fixture) => unknown]>([
   proposals.expire(7_000, () => "timeout");
   expect([outcomes, proposals.pendingBytes]).toEqual([["timeout"], 0]);
 });
+
+test("whatever is lost, cancelled or skipped, proposals are applied at most once and in their order", () => {
+  const steps = ["propose", "propose", "flush", "flush", "lose", "elect", "apply", "apply", "skip", "cancel"] as const;
+  let repeats = 0;
+  fc.assert(
+    fc.property(fc.array(fc.constantFrom(...steps), { minLength: 40, maxLength: 80 }), (plan) => {
+      const { proposals, node, submitted } = fixture(Infinity);
+      const owners: { cancelled: boolean }[] = [];
+      const log: { readonly term: number; readonly entry?: Uint8Array }[] = [];
+      const seen = new Set<Uint8Array>();
+      let applied = 0;
+      const run: Record<(typeof steps)[number], () => void> = {
+        propose() {
+          const owner = { cancelled: false };
+          proposals.propose("put", Uint8Array.of(0x0a, 1, owners.push(owner) - 1), () => undefined, 0, owner);
+        },
+        flush() {
+          proposals.flush();
+          for (const entry of submitted.splice(0)) {
+            expect(owners[numberOf(entry)].cancelled).toBe(false);
+            if (seen.has(entry)) repeats++;
+            seen.add(entry);
+            log.push({ term: node.term, entry });
+          }
+        },
+        lose: () => void (log.length > applied && log.at(-1)?.entry !== undefined && log.pop()),
+        elect: () => void log.push({ term: ++node.term }),
+        apply() {
+          if (applied === log.length) return;
+          const { term, entry } = log[applied++];
+          if (entry !== undefined)
+            proposals.settle(proposals.waiterOf(decodeRaftRequest(entry).id, entry), undefined, undefined);
+          proposals.termApplied(term);
+        },
+        skip() {
+          proposals.entriesSkipped();
+          applied = log.length;
+        },
+        cancel: () => void Object.assign(owners.at(-1) ?? {}, { cancelled: true }),
+      };
+      for (const step of plan) run[step]();
+      const numbers = log.flatMap(({ entry }) => (entry === undefined ? [] : [numberOf(entry)]));
+      expect(numbers).toEqual([...new Set(numbers)].toSorted((one, other) => one - other));
+      for (const step of ["elect", ...log.map(() => "apply" as const), "flush"] as const) run[step]();
+      expect(proposals.queuedBytes).toBe(0);
+    }),
+    { numRuns: 500 },
+  );
+  expect(repeats).toBeGreaterThan(50);
+});
+
+function numberOf(entry: Uint8Array): number {
+  const request = decodeRaftRequest(entry);
+  return request.kind === "put" ? request.put.key[0] : -1;
+}
 
 test("a leader's decision is never repeated", () => {
   const { proposals, node, submitted } = fixture(Infinity);

@@ -15,7 +15,8 @@
  *
  * A proposal that is bound to a term is appended in that term or never. Terms do not decrease along the log, so it is dead once
  * an entry of a later term has been applied before it. Only then is it queued again; see docs/decisions/0018-failover.md. One
- * that was only probably lost keeps waiting, but takes no capacity.
+ * that was only probably lost keeps waiting, but takes no capacity. Repeating keeps the order of the queue: no proposal is submitted
+ * while one of an earlier term may be repeated, and none is repeated after a later one was applied.
  *
  * A follower forwards proposals to the leader. The exception is a proposal that only the leader may decide, such as the
  * revocation of an expired lease: it is appended to this member's log in the term of the decision, or it fails.
@@ -97,6 +98,9 @@ export class Proposals {
   /** Total size of the proposals that take capacity. */
   #pendingBytes = 0;
   #appliedTerm = 0;
+  /** The sequences of the last proposals from the queue that were passed to Raft, and that were applied. */
+  #lastSubmitted = -1;
+  #lastApplied = -1;
   /** When a proposal was last submitted or applied. */
   #progressMs = 0;
   /** Queued proposals are waiting for capacity. */
@@ -254,7 +258,10 @@ export class Proposals {
     this.#appliedTerm = term;
     const expiredMs = this.#options.now() - this.#options.timeoutMs;
     const lost = this.#pending.values().filter((pending) => pending.term !== 0 && pending.term < term);
-    const repeated = lost.filter(({ isRepeatable, startedMs }) => isRepeatable && startedMs > expiredMs);
+    const repeated = lost.filter(
+      ({ isRepeatable, sequence, startedMs }) => isRepeatable && sequence > this.#lastApplied && startedMs > expiredMs,
+    );
+    for (const pending of lost) pending.isRepeatable = false;
     for (const pending of repeated) {
       pending.term = 0;
       this.#takeCapacity(pending);
@@ -290,7 +297,7 @@ export class Proposals {
 
   #flushQueue(): void {
     const queue = this.#queue;
-    if (queue.first === undefined) return;
+    if (queue.first === undefined || this.#awaitsEarlierTerm) return;
     const batch = queue.peek(this.#options.capacity(queue.first.startedMs) - (this.#pendingBytes - queue.bytes));
     if (batch.some(isCancelled)) {
       this.#dropCancelled();
@@ -300,6 +307,12 @@ export class Proposals {
     if (queue.bytes === 0 || this.#isHeldBack) return;
     this.#isHeldBack = true;
     this.#options.waitForCapacity();
+  }
+
+  /** If the last submitted proposal is not repeatable, no earlier one will be repeated. */
+  get #awaitsEarlierTerm(): boolean {
+    const last = this.#pending.get(this.#lastSubmitted);
+    return last !== undefined && last.isRepeatable && last.term < this.#options.node.term;
   }
 
   #submit(entries: readonly Uint8Array[]): void {
@@ -313,6 +326,7 @@ export class Proposals {
       pending.isRepeatable = isBound;
       last = pending.sequence;
     }
+    this.#lastSubmitted = last;
     this.#progressMs = nowMs;
     if (last > submitted.position) submitted.reach(last, nowMs);
   }
@@ -355,6 +369,7 @@ export class Proposals {
     const sequence = this.#options.ids.sequenceOfId(id);
     const pending = this.#pending.get(sequence);
     if (pending === undefined || (pending.entry !== entry && !equalBytes(pending.entry, entry))) return -1;
+    if (pending.isRepeatable) this.#lastApplied = sequence;
     // It may be settled much later: NOSPACE is raised first.
     pending.isRepeatable = false;
     // Another member's identical entry.
