@@ -162,7 +162,7 @@ export class MaintenanceService {
       dbSize: BigInt(backend.size),
       leader: raft.leaderId,
       raftIndex: BigInt(raft.commitIndex),
-      raftTerm: BigInt(raft.term),
+      raftTerm: BigInt(raft.appliedTerm),
       raftAppliedIndex: BigInt(raft.appliedIndex),
       errors,
       dbSizeInUse: BigInt(backend.sizeInUse),

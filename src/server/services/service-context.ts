@@ -115,15 +115,18 @@ export class ServiceContext {
     this.#headers = new HeaderEncoder({ clusterId: member.clusterId, memberId: member.memberId });
   }
 
-  /** The encoded header field of a response. It must not be modified and is valid until the next call. */
+  /**
+   * The encoded header field of a response. It must not be modified and is valid until the next call. As in etcd, its term is that of
+   * the last applied entry, by which clients recognize a member that lags behind an election.
+   */
   header(revision: number): Uint8Array {
-    return this.#headers.encode(revision, this.member.raft.term);
+    return this.#headers.encode(revision, this.member.raft.appliedTerm);
   }
 
   /** The response header as an object, for generated codecs off the hot path. The revision defaults to the store's. */
   coldHeader(revision: number = this.member.store.currentRevision): ResponseHeader {
     const { clusterId, memberId, raft } = this.member;
-    return { clusterId, memberId, revision: BigInt(revision), raftTerm: BigInt(raft.term) };
+    return { clusterId, memberId, revision: BigInt(revision), raftTerm: BigInt(raft.appliedTerm) };
   }
 
   /** Returns whether the call may proceed. If not, the call has been failed. */

@@ -1,0 +1,34 @@
+/** Clients such as Patroni reject a response whose term is lower than one that they have seen, to avoid stale data. */
+import { expect, test } from "vitest";
+import { startServedCluster } from "../../../test/support/served-cluster.ts";
+import { methods } from "../../client/methods.ts";
+
+const key = Buffer.from("k");
+
+test("a member reports a new term only once it has applied the entries of earlier terms", async () => {
+  const { cluster, leader, follower, other } = await startServedCluster();
+  const terms = async (): Promise<Set<bigint | undefined>> => {
+    const watch = follower.stream(methods.watch);
+    watch.send({ createRequest: { key } });
+    const status = await follower.call(methods.status, {});
+    const responses = [
+      status,
+      await cluster.run(watch.next()),
+      await follower.call(methods.range, { key, serializable: true }),
+      await follower.call(methods.memberList, {}),
+      await follower.call(methods.leaseList, {}),
+    ];
+    return new Set([status.raftTerm, ...responses.map(({ header }) => header?.raftTerm)]);
+  };
+  const before = await leader.call(methods.put, { key });
+  const resume = follower.pauseApply();
+  await leader.call(methods.put, { key });
+  await cluster.run(leader.member.moveLeader(other.member.memberId));
+  const after = await other.call(methods.put, { key });
+  await cluster.scheduler.runUntil(() => follower.member.raft.term === other.member.raft.term);
+  expect(after.header?.raftTerm).not.toBe(before.header?.raftTerm);
+  expect(await terms()).toEqual(new Set([before.header?.raftTerm]));
+  resume();
+  await follower.call(methods.range, { key });
+  expect(await terms()).toEqual(new Set([after.header?.raftTerm]));
+});
