@@ -160,3 +160,19 @@ test("a tick drops the reads of cancelled calls, wherever they wait", () => {
   reads.failAll("stopped");
   expect([...outcomes, other.outcome]).toEqual(["contextCanceled", "contextCanceled", "contextCanceled", "served"]);
 });
+
+test.each([100, 3_000, 6_900])(
+  "a read that arrives %i ms into an attempt without a quorum times out after 7 s",
+  (arrivalMs) => {
+    const { reads, read } = setup();
+    reads.addCheck(() => undefined);
+    let late: ReturnType<typeof read> | undefined;
+    let nowMs = 0;
+    for (; late?.outcome === undefined; nowMs += 100) {
+      if (nowMs === arrivalMs) late = read();
+      reads.tick(nowMs);
+      reads.start(nowMs);
+    }
+    expect([late.outcome, nowMs - 100 - arrivalMs]).toEqual(["timeout", 7_000]);
+  },
+);

@@ -6,7 +6,7 @@
  *
  * One attempt runs at a time and serves all reads that were waiting when it started; later reads join the next attempt.
  * An attempt without a response is retried with a new ID, because Raft drops requests that it cannot serve. No step
- * waits for the disk. Source: etcd server/etcdserver/v3_server.go, `linearizableReadLoop` and `requestCurrentIndex`.
+ * waits for the disk. A read times out by its own age, whereas in etcd it can wait for the timeouts of two attempts. Source: etcd server/etcdserver/v3_server.go, `linearizableReadLoop` and `requestCurrentIndex`.
  */
 import { formatDuration } from "../../base/duration.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -20,6 +20,8 @@ const RETRY_MS = 500;
 interface Read {
   readonly callback: ReadCallback;
   readonly owner: RequestOwner | undefined;
+  /** The time of the first tick after its arrival, which saves reading the clock for each read. */
+  sinceMs: number | undefined;
 }
 
 interface Attempt {
@@ -67,7 +69,7 @@ export class ReadIndex {
 
   /** Queues a read. The caller must ensure that {@link start} runs in this cycle. */
   add(callback: ReadCallback, owner?: RequestOwner): void {
-    this.#waiting.push({ callback, owner });
+    this.#waiting.push({ callback, owner, sinceMs: undefined });
   }
 
   /** Like {@link add}, but calls back as soon as Raft confirms the leader, regardless of the applied index. */
@@ -140,7 +142,7 @@ export class ReadIndex {
   }
 
   tick(nowMs: number): void {
-    this.#dropCancelled();
+    this.#dropEnded(nowMs);
     const attempt = this.#attempt;
     if (attempt === undefined) return;
     if (nowMs - attempt.startedMs >= this.#options.timeoutMs) {
@@ -168,21 +170,24 @@ export class ReadIndex {
     for (const callback of callbacks) callback(new EtcdError(reason));
   }
 
-  #dropCancelled(): void {
-    const cancelled: Read[] = [];
-    const remaining = (reads: Read[]): Read[] =>
+  /** Fails the reads that are cancelled or have timed out. As in etcd, a confirmed read waits for applying without a timeout. */
+  #dropEnded(nowMs: number): void {
+    const { timeoutMs } = this.#options;
+    const ended: Read[] = [];
+    const remaining = (reads: Read[], ageMsMax: number): Read[] =>
       reads.filter((read) => {
-        if (read.owner?.cancelled !== true) return true;
-        cancelled.push(read);
+        read.sinceMs ??= nowMs;
+        if (read.owner?.cancelled !== true && nowMs - read.sinceMs < ageMsMax) return true;
+        ended.push(read);
         return false;
       });
-    this.#waiting = remaining(this.#waiting);
-    if (this.#attempt !== undefined) this.#attempt.reads = remaining(this.#attempt.reads);
-    for (const confirmed of this.#confirmed) confirmed.reads = remaining(confirmed.reads);
-    if (cancelled.length === 0) return;
+    this.#waiting = remaining(this.#waiting, timeoutMs);
+    if (this.#attempt !== undefined) this.#attempt.reads = remaining(this.#attempt.reads, timeoutMs);
+    for (const confirmed of this.#confirmed) confirmed.reads = remaining(confirmed.reads, Infinity);
+    if (ended.length === 0) return;
     this.#confirmed = this.#confirmed.filter(({ reads }) => reads.length > 0);
-    const error = new EtcdError("contextCanceled");
-    for (const { callback } of cancelled) callback(error);
+    const [cancelled, timedOut] = [new EtcdError("contextCanceled"), new EtcdError("timeout")];
+    for (const { callback, owner } of ended) callback(owner?.cancelled === true ? cancelled : timedOut);
   }
 
   #failAttempt(reason: ReasonName): void {
