@@ -39,7 +39,8 @@ test.each([
 test("a lagging follower's proposals follow its acknowledgements, and delay no other peer", () => {
   const { held, matches, time } = create(256 << 20);
   matches.set(2n, 10);
-  for (let count = 0; count < 4; count++) held.hold(proposal(1 << 20));
+  for (let count = 0; count < 5; count++) held.hold(proposal(1 << 20));
+  expect(held.take(Infinity).length).toBe(1);
   expect([held.isReady, held.mustHold(2n), held.mustHold(3n)]).toEqual([false, true, false]);
   matches.set(2n, 11);
   time.nowMs = 5000;
@@ -48,10 +49,24 @@ test("a lagging follower's proposals follow its acknowledgements, and delay no o
   expect([...held.take(Infinity), ...held.take(Infinity)].length).toBe(3);
 });
 
+test.each([
+  ["are few", { ...proposal(1000), term: 0 }],
+  ["are bound to a term", { ...proposal(1 << 20), term: 2 }],
+])("a lagging follower's proposals do not wait for its acknowledgements if they %s", (_, message) => {
+  const { held, matches } = create(256 << 20);
+  matches.set(2n, 10);
+  for (let count = 0; count < 100; count++) {
+    held.hold(message);
+    expect(held.take(Infinity).length).toBe(1);
+  }
+});
+
 test("a hung follower's proposals are released before they time out, and never afterwards", () => {
   const { held, matches, time } = create(1 << 20);
   matches.set(2n, 10);
+  held.hold(proposal(600 << 10));
   held.hold(proposal(1));
+  expect([held.take(Infinity).length, held.isReady]).toEqual([1, false]);
   time.nowMs = 3500;
   expect(held.take(Infinity)).toEqual([proposal(1)]);
   held.hold(proposal(2));

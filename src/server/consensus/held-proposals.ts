@@ -7,9 +7,10 @@
  * An upstream follower forwards a burst of any size. The leader cannot pause that stream, because the acknowledgements that free
  * the backlog follow the proposals on it. Each peer has a queue, so that its burst does not delay the others.
  *
- * The proposals of a lagging follower are released at the pace of its acknowledgements. Its clients wait for it to apply them in
- * any case, and would get no response if its own burst made it need a snapshot. That ends when it has acknowledged nothing for half the
- * request timeout. A proposal that was held for all of it is dropped, because it could overwrite what its client has written since.
+ * The burst of a lagging upstream follower is released at the pace of its acknowledgements. Its clients would get no response if that
+ * burst made it need a snapshot. Nothing else is paced, because a held proposal cannot be cancelled, and may undo what its client has
+ * done since. Pacing therefore ends when the follower has acknowledged nothing for half the request timeout, and a proposal that was
+ * held for all of it is dropped. A follower that binds its proposals to a term limits them in its own queue.
  */
 import { assert } from "../../base/assert.ts";
 import { payloadSize } from "../../raft/entries.ts";
@@ -19,7 +20,7 @@ import type { Message } from "../../wire/raft/types.ts";
 const entryOverheadBytes = 256;
 /** Released from one peer before the next has its turn. */
 const turnBytes = 2 << 20;
-/** Released for each acknowledgement of a lagging follower. The last proposal may exceed it. */
+/** Released between two acknowledgements of a lagging follower. The last proposal may exceed it. */
 const pacedBytes = 512 << 10;
 
 export interface HeldProposalsParts {
@@ -33,18 +34,20 @@ export interface HeldProposalsParts {
   readonly laggingMatch: (peerId: bigint) => number | undefined;
 }
 
-interface Queue {
-  /** Never empty. */
-  readonly messages: { readonly message: Message; readonly heldMs: number }[];
-  /** The peer's `laggingMatch` at the last release, or when the queue was created. */
-  match: number | undefined;
-  /** When `match` last changed. */
-  matchMs: number;
+/** Never empty. */
+type Queue = { readonly message: Message; readonly heldMs: number }[];
+
+/** What was released for a lagging follower since its `laggingMatch` last changed. */
+interface Pace {
+  readonly match: number;
+  readonly sinceMs: number;
+  releasedBytes: number;
 }
 
 export class HeldProposals {
   /** By proposer, the least recently served first. */
   readonly #queues = new Map<bigint, Queue>();
+  readonly #paces = new Map<bigint, Pace>();
   readonly #parts: HeldProposalsParts;
   #bytes = 0;
   #hasDropped = false;
@@ -65,16 +68,16 @@ export class HeldProposals {
 
   /** Takes ownership of the message. @returns false if the buffer is full and the proposal is dropped. */
   hold(message: Message): boolean {
-    const { memoryBytesMax, laggingMatch, now, onFull } = this.#parts;
+    const { memoryBytesMax, now, onFull } = this.#parts;
     this.#hasDropped &&= this.#bytes > 0;
     if (this.#bytes >= memoryBytesMax) {
       if (!this.#hasDropped) onFull(message.from);
       this.#hasDropped = true;
       return false;
     }
-    const queue = this.#queues.get(message.from) ?? { messages: [], match: laggingMatch(message.from), matchMs: now() };
+    const queue = this.#queues.get(message.from) ?? [];
     this.#queues.set(message.from, queue);
-    queue.messages.push({ message, heldMs: now() });
+    queue.push({ message, heldMs: now() });
     this.#bytes += memoryOf(message);
     return true;
   }
@@ -84,27 +87,32 @@ export class HeldProposals {
     const next = this.#nextReady();
     if (next === undefined) return [];
     const [peerId, queue] = next;
-    const match = this.#parts.laggingMatch(peerId);
-    if (match !== queue.match) queue.matchMs = this.#parts.now();
-    queue.match = match;
-    const takenBytesMax = Math.min(bytesMax, queue.match === undefined ? turnBytes : pacedBytes);
+    const pace = this.#paceOf(peerId, queue);
+    const takenBytesMax = Math.min(bytesMax, pace === undefined ? turnBytes : pacedBytes - pace.releasedBytes);
     let [count, bytes] = [0, 0];
-    while (count < queue.messages.length && bytes < takenBytesMax) bytes += memoryOf(queue.messages[count++].message);
-    const messages = queue.messages.splice(0, count);
+    while (count < queue.length && bytes < takenBytesMax) bytes += memoryOf(queue[count++].message);
+    const messages = queue.splice(0, count);
+    if (pace !== undefined) pace.releasedBytes += bytes;
     this.#bytes -= bytes;
     this.#queues.delete(peerId);
-    if (queue.messages.length > 0) this.#queues.set(peerId, queue);
+    if (queue.length > 0) this.#queues.set(peerId, queue);
     assert(this.#queues.size > 0 || this.#bytes === 0, "without held proposals, their account holds zero bytes");
     const expiredMs = this.#parts.now() - this.#parts.timeoutMs;
     return messages.filter(({ heldMs }) => heldMs > expiredMs).map(({ message }) => message);
   }
 
   #nextReady(): [bigint, Queue] | undefined {
+    return [...this.#queues].find(([peerId, queue]) => (this.#paceOf(peerId, queue)?.releasedBytes ?? 0) < pacedBytes);
+  }
+
+  /** @returns undefined if the queue is not paced. */
+  #paceOf(peerId: bigint, [{ message }]: Queue): Pace | undefined {
     const { laggingMatch, now, timeoutMs } = this.#parts;
-    return [...this.#queues].find(
-      ([peerId, { match, matchMs }]) =>
-        match === undefined || match !== laggingMatch(peerId) || now() - matchMs >= timeoutMs / 2,
-    );
+    const match = message.term === 0 ? laggingMatch(peerId) : undefined;
+    if (match === undefined) return undefined;
+    let pace = this.#paces.get(peerId);
+    if (pace?.match !== match) this.#paces.set(peerId, (pace = { match, sinceMs: now(), releasedBytes: 0 }));
+    return now() - pace.sinceMs < timeoutMs / 2 ? pace : undefined;
   }
 }
 
