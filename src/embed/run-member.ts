@@ -227,7 +227,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     servers.openClients(routes, grpc, log);
     const stop = async (): Promise<void> => {
       try {
-        await shutDown({ ...options, servers, grpc, health, member, backups, log });
+        await shutDown({ ...options, servers, grpc, services, health, member, backups, log });
       } finally {
         await teardown.release();
       }

@@ -64,6 +64,12 @@ export interface GrpcServerOptions {
   readonly limits?: Partial<Http2Limits>;
 }
 
+/** A request that an in-process caller serves, from its headers to the end of its response. */
+export interface LocalRequest {
+  /** The server is closed: cancels the call and reports that to the client. */
+  onServerClosed(): void;
+}
+
 const defaultMaxReceiveBytes = 2 * 1024 * 1024;
 const defaultMaxSendBytes = 0x7fff_ffff;
 const defaultMaxHeldBytes = 512 * 1024 * 1024;
@@ -89,6 +95,7 @@ export class GrpcServer {
   readonly #services = new Set<string>();
   readonly #methods: MethodStats[] = [];
   readonly #connections = new Set<ServerConnection>();
+  readonly #localRequests = new Set<LocalRequest>();
   #checking: Timer | undefined = undefined;
   #draining: Promise<void> | undefined = undefined;
   #drained: (() => void) | undefined = undefined;
@@ -166,6 +173,17 @@ export class GrpcServer {
     return this.#shared.onHandled;
   }
 
+  /** Includes a request in {@link drain} and {@link close}, until {@link removeLocal}. @returns false if the server is closed. */
+  addLocal(request: LocalRequest): boolean {
+    if (!this.#closed) this.#localRequests.add(request);
+    return !this.#closed;
+  }
+
+  removeLocal(request: LocalRequest): void {
+    this.#localRequests.delete(request);
+    this.#checkDrained();
+  }
+
   /** Counts the message bytes of an in-process call. */
   countLocal(receivedBytes: number, sentBytes: number): void {
     this.#shared.receivedBytes += receivedBytes;
@@ -222,22 +240,33 @@ export class GrpcServer {
   }
 
   /**
-   * Graceful shutdown: sends GOAWAY in two steps and lets in-flight calls finish. Resolves when all connections have
-   * closed. Long-lived streams delay it indefinitely, so the caller must call {@link close} after a timeout.
+   * Graceful shutdown: sends GOAWAY in two steps and lets in-flight calls finish. Resolves when all connections and
+   * local requests have ended. Long-lived streams delay it indefinitely, so the caller must call {@link close} after a timeout.
    */
   drain(): Promise<void> {
     this.#draining ??= new Promise((resolve) => {
       this.#drained = resolve;
     });
     for (const connection of this.#connections) connection.drain();
-    if (this.#connections.size === 0) this.#drained?.();
+    this.#checkDrained();
     return this.#draining;
   }
 
   /** Closes every connection immediately and cancels in-flight calls. */
   close(): void {
     this.#closed = true;
-    for (const connection of this.#connections) connection.session.destroy();
+    for (const request of this.#localRequests) request.onServerClosed();
+    this.#localRequests.clear();
+    for (const { session } of this.#connections) {
+      // It may hold the last response of a local request.
+      session.output.flush();
+      session.destroy();
+    }
+    this.#checkDrained();
+  }
+
+  #checkDrained(): void {
+    if (this.#connections.size + this.#localRequests.size === 0) this.#drained?.();
   }
 
   #addMethod(path: string, type: MethodType): MethodStats {
@@ -288,6 +317,6 @@ export class GrpcServer {
     if (this.#connections.size > 0) return;
     this.#checking?.cancel();
     this.#checking = undefined;
-    this.#drained?.();
+    this.#checkDrained();
   }
 }

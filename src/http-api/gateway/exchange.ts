@@ -7,7 +7,7 @@ import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import type { ChunkReader } from "../../grpc/calls.ts";
 import { type CallOrigin, keepsReservation } from "../../grpc/calls.ts";
-import type { GrpcServer } from "../../grpc/server.ts";
+import type { GrpcServer, LocalRequest } from "../../grpc/server.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
 import { JobQueue, type Pausable } from "../../platform/job-queue.ts";
@@ -91,7 +91,8 @@ interface ResponseSource {
   isWaiting?: boolean;
 }
 
-export class GatewayExchange {
+export class GatewayExchange implements LocalRequest {
+  readonly #grpc: GrpcServer;
   readonly #output: GatewayOutput;
   readonly #splitter: JsonSplitter;
   readonly #requestType: MessageType | undefined;
@@ -114,6 +115,7 @@ export class GatewayExchange {
 
   constructor({ grpc, clock }: GatewayContext, request: GatewayRequest, output: GatewayOutput) {
     const slicer = slicerOf(clock);
+    this.#grpc = grpc;
     this.#output = output;
     const holder = (this.#holder = new ExchangeHolder(grpc.budget, {
       remote: request.remote,
@@ -154,6 +156,10 @@ export class GatewayExchange {
     const metadata = readMetadata(request.headers, "host" in remote ? remote.host : remote.path);
     if (typeof timeoutMs !== "number" || "code" in metadata) {
       this.#fail(typeof timeoutMs === "number" ? (metadata as Status) : timeoutMs);
+      return;
+    }
+    if (!grpc.addLocal(this)) {
+      this.onServerClosed();
       return;
     }
     const [requestName, responseName] = methodTypes[path];
@@ -238,7 +244,7 @@ export class GatewayExchange {
     this.#decoding.add(this.#readEnd());
   }
 
-  /** The client disconnected. */
+  /** The response is complete, or the client disconnected. */
   onDisconnect(): void {
     this.#holder.close();
     this.#isDone = true;
@@ -246,6 +252,13 @@ export class GatewayExchange {
     this.#writer.close();
     this.#releaseSource();
     this.#running?.cancel();
+    this.#grpc.removeLocal(this);
+  }
+
+  onServerClosed(): void {
+    const status = statusOf(new EtcdError("stopped"));
+    if (this.#running === undefined) this.#fail(status);
+    else this.#running.cancel(status);
   }
 
   /** The output has drained. */

@@ -23,6 +23,8 @@ import type { Metadata } from "./metadata.ts";
 import { jsonSliceBytes } from "./response-writer.ts";
 import type { Status } from "./status.ts";
 
+const deadlineExceeded: Status = { code: Code.DeadlineExceeded, message: "context deadline exceeded" };
+
 export interface LocalCallContext {
   readonly server: GrpcServer;
   readonly clock: Clock;
@@ -71,7 +73,7 @@ abstract class LocalCall implements HandledCall {
     this.remote = context.remote;
     this.#startedMs = clock.monotonic();
     this.deadline = timeoutMs === 0 ? undefined : this.#startedMs + timeoutMs;
-    if (timeoutMs > 0) this.#timer = clock.setTimer(() => this.#expire(), timeoutMs);
+    if (timeoutMs > 0) this.#timer = clock.setTimer(() => this.cancel(deadlineExceeded), timeoutMs);
     stats.started++;
   }
 
@@ -108,11 +110,11 @@ abstract class LocalCall implements HandledCall {
     this.settle({ code, message });
   }
 
-  /** The client disconnected. */
-  cancel(): void {
+  /** Ends the call before its handler does. By default, the client has disconnected. */
+  cancel(status: Status = { code: Code.Canceled, message: "context canceled" }): void {
     if (this.isSettled) return;
     this.cancelled = true;
-    this.settle({ code: Code.Canceled, message: "context canceled" });
+    this.settle(status);
   }
 
   protected settle(status: Status): void {
@@ -145,12 +147,6 @@ abstract class LocalCall implements HandledCall {
 
   /** Called once, when the call ends. The response of a successful unary call is delivered separately. */
   protected abstract settled(status: Status): void;
-
-  #expire(): void {
-    if (this.isSettled) return;
-    this.cancelled = true;
-    this.settle({ code: Code.DeadlineExceeded, message: "context deadline exceeded" });
-  }
 }
 
 /** Receives the result of a unary call. Exactly one callback is called, once. */

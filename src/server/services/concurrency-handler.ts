@@ -20,13 +20,12 @@ export function recipeHandler<Request, Response>(
     if (!context.admit(call, "unary")) return;
     context.attempt(call, () => {
       const decoded = decodeRequest((input: Uint8Array) => request.decode(input), copyBytes(bytes));
-      context.attemptLater(call, async () => {
-        try {
-          call.respond(response.encode(await run(decoded, call)).finish());
-        } catch (error) {
-          failRecipe(call, error);
-        }
-      });
+      const handling: Promise<void> = run(decoded, call)
+        .then((message) => call.respond(response.encode(message).finish()))
+        .catch((error: unknown) => failRecipe(call, error))
+        .finally(() => context.recipes.delete(handling));
+      context.recipes.add(handling);
+      context.attemptLater(call, () => handling);
     });
   };
 }

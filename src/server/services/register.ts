@@ -26,7 +26,7 @@ import type { ServiceMetrics } from "./service-metrics.ts";
 import { createWatchHub } from "./watch-jobs.ts";
 import { WatchService } from "./watch.ts";
 
-/** Service state that the metrics read. */
+/** Service state for the metrics and for shutdown. */
 export interface Services {
   readonly hub: WatchHub;
   /** The owner starts and stops it, and passes it the calls that the server has handled. */
@@ -38,6 +38,8 @@ export interface Services {
   authRevision(): number;
   /** Reads that took longer than `--warning-apply-duration`. */
   slowReads(): number;
+  /** Call when all calls have ended. Resolves when their Lock and Campaign requests have left the queues, or failed to. */
+  cleanedUp(): Promise<unknown>;
 }
 
 export interface ServiceOptions {
@@ -77,5 +79,6 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   new ElectionService(context, hub).register(methods);
   const { clientRequests, metrics } = context;
   const slowReads = (): number => options.requestLog?.slowReads ?? 0;
-  return { hub, statistics, clientRequests, metrics, authRevision: () => member.auth.revision, slowReads };
+  const cleanedUp = (): Promise<unknown> => Promise.allSettled(context.recipes);
+  return { hub, statistics, clientRequests, metrics, authRevision: () => member.auth.revision, slowReads, cleanedUp };
 }

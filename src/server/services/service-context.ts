@@ -74,6 +74,8 @@ export class ServiceContext {
   readonly streamTracer: StreamTracer | undefined;
   /** Calls by kind and client API version, for `etcd_server_client_requests_total`: `unary 3.6` → count. */
   readonly clientRequests = new Map<string, number>();
+  /** The running handlers of the Lock and Election services. Each may still propose a clean-up after its call has ended. */
+  readonly recipes = new Set<Promise<void>>();
   readonly metrics = new ServiceMetrics();
   readonly statistics: MemberStatistics;
   readonly callers: Callers;
