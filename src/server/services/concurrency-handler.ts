@@ -4,9 +4,9 @@
  */
 import { copyBytes } from "../../base/bytes.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
-import { Code } from "../../wire/errors.ts";
+import { Code, EtcdError } from "../../wire/errors.ts";
 import { decodeRequest } from "../../wire/wire-error.ts";
-import { CallCancelledError, recipeMessage } from "./local-client.ts";
+import { CallCancelledError } from "./local-client.ts";
 import type { MessageCodec, ServiceContext } from "./service-context.ts";
 
 /** @param run - owns the request. */
@@ -30,10 +30,10 @@ export function recipeHandler<Request, Response>(
   };
 }
 
-/** Fails the call with `Unknown` for an EtcdError, and does nothing if the call was cancelled. @throws any other error. */
+/** Fails the call for an EtcdError, and does nothing if the call was cancelled. @throws any other error. */
 export function failRecipe(call: Pick<UnaryCall, "fail">, error: unknown): void {
   if (error instanceof CallCancelledError) return;
-  const message = recipeMessage(error);
-  if (message === undefined) throw error;
-  call.fail(Code.Unknown, message);
+  if (!(error instanceof EtcdError)) throw error;
+  // grpc-go itself gives a context error its code.
+  call.fail(error.reason === "contextDeadlineExceeded" ? error.code : Code.Unknown, error.message);
 }

@@ -2,6 +2,7 @@
  * `Maintenance.Downgrade`: validates, enables or cancels a downgrade of the cluster to the previous minor version.
  * Every action starts with a linearizable read. Source: etcd server/etcdserver/version/version.go.
  */
+import { promised } from "../../base/promised.ts";
 import type { UnaryCall } from "../../grpc/calls.ts";
 import { formatMinor, type Version } from "../../membership/version.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -35,7 +36,8 @@ export async function downgrade(
     const request = DowngradeInfoSetRequest.encode(info).finish();
     member.propose("downgradeInfoSet", request, context.settle(call, "downgradeInfoSet", respond), call);
   };
-  await context.proposer.confirmAdmin(call);
+  await promised((done) => member.readIndex(done, call));
+  context.callers.requireAdmin(call);
   if (target === undefined) {
     // Nothing to cancel: succeed without a proposal.
     if (!membership.downgrade.enabled) return respond();

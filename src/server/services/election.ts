@@ -73,6 +73,8 @@ export class ElectionService {
     const { value } = request;
     const lease = request.lease === 0n ? await client.grant(sessionTtlSeconds) : request.lease;
     const waiter = await joinQueue(client, prefix, { lease, value });
+    // As in etcd, the header is from the time of joining, however long the wait.
+    const header = this.#context.coldHeader(waiter.revision);
     const leader: LeaderKey = {
       name: request.name,
       key: waiter.key,
@@ -83,7 +85,7 @@ export class ElectionService {
       await this.#proclaimAs(client, leader, value);
     }
     if ((await waitUntilFirst(client, prefix, waiter, call)) === undefined) throw new EtcdError("electionNotLeader");
-    return { header: this.#context.coldHeader(waiter.revision), leader };
+    return { header, leader };
   }
 
   async #proclaim({ leader, value }: ProclaimRequest, call: UnaryCall): Promise<ProclaimResponse> {

@@ -1,5 +1,6 @@
 /** Clients such as Patroni reject a response whose term is lower than one that they have seen, to avoid stale data. */
 import { expect, test } from "vitest";
+import { recipes } from "../../../test/support/recipe-methods.ts";
 import { startServedCluster } from "../../../test/support/served-cluster.ts";
 import { methods } from "../../client/methods.ts";
 
@@ -31,4 +32,15 @@ test("a member reports a new term only once it has applied the entries of earlie
   resume();
   await follower.call(methods.range, { key });
   expect(await terms()).toEqual(new Set([after.header?.raftTerm]));
+});
+
+test("a Campaign that waits across an election has the term of its revision", async () => {
+  const { cluster, leader, follower, other } = await startServedCluster();
+  for (const ID of [1n, 2n]) await leader.call(methods.leaseGrant, { ID, TTL: 600n });
+  const first = await leader.call(recipes.campaign, { name: key, lease: 1n });
+  const second = follower.send(recipes.campaign, { name: key, lease: 2n });
+  await cluster.scheduler.runFor(100);
+  await cluster.run(leader.member.moveLeader(other.member.memberId));
+  await other.call(recipes.resign, { leader: first.leader });
+  expect((await cluster.run(second)).header).toMatchObject({ revision: 3n, raftTerm: first.header?.raftTerm });
 });

@@ -248,8 +248,3 @@ export function deleteIfCreatedAt(key: Uint8Array, createRevision: number): TxnR
 export function pairsOf(op: ResponseOp | undefined): KeyValue[] {
   return op?.kind === "range" ? op.range.kvs.map(decodeKeyValue) : [];
 }
-
-/** The message that these services return for an error; undefined if it is not an EtcdError. */
-export function recipeMessage(error: unknown): string | undefined {
-  return error instanceof EtcdError ? error.message : undefined;
-}

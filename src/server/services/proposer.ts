@@ -151,9 +151,20 @@ export class Proposer {
     this.#submit({ call, callback, owner }, kind, request, this.#checks.onLocalState(call));
   }
 
-  /** For a request whose permission is not checked when it is applied. @throws {EtcdError} */
+  /**
+   * For a proposal whose permission is not checked when it is applied. etcd makes no read here, so without a leader it fails as the
+   * proposal would.
+   *
+   * @throws {EtcdError}
+   */
   async confirmAdmin(call: ClientCall): Promise<void> {
-    await promised((done) => this.#member.readIndex(done, call));
+    const member = this.#member;
+    await promised((done) =>
+      member.readIndex((error) => {
+        const waitedForLeader = error?.reason === "timeout" && member.raft.leaderId === 0n;
+        done(waitedForLeader ? new EtcdError("contextDeadlineExceeded") : error);
+      }, call),
+    );
     this.#parts.callers.requireAdmin(call);
   }
 
