@@ -37,7 +37,7 @@ export interface ChannelOptions extends LinkOptions {
 export class Channel {
   readonly #options: ChannelOptions;
   readonly #links: Link[];
-  #waiters: ((usable: boolean) => void)[] = [];
+  readonly #waiters = new Set<(usable: boolean) => void>();
   readonly #attemptWaiters = new Set<() => void>();
   #nextIndex = 0;
   #lastError: string | undefined;
@@ -84,15 +84,16 @@ export class Channel {
    * Waits for the next usable connection.
    *
    * @param deadline - monotonic milliseconds; undefined = no deadline.
-   * @throws {GrpcError} DeadlineExceeded, with the last connection error in its message; Canceled after `close`.
+   * @throws {GrpcError} DeadlineExceeded, with the last connection error in its message; Canceled after `close` or an abort.
    */
-  async connection(deadline: number | undefined): Promise<GrpcClient> {
+  async connection(deadline: number | undefined, signal?: AbortSignal): Promise<GrpcClient> {
     for (;;) {
       const client = this.nextConnection();
       if (client !== undefined) return client;
       if (this.#links.every((link) => link.isClosed))
         throw new GrpcError(Code.Canceled, "grpc: the client connection is closing");
-      if (!(await this.#waitForChange(deadline))) {
+      if (signal?.aborted === true) throw new GrpcError(Code.Canceled, "context canceled");
+      if (!(await this.#waitForChange(deadline, signal))) {
         const detail =
           this.#lastError === undefined ? "context deadline exceeded" : `latest balancer error: ${this.#lastError}`;
         throw new GrpcError(Code.DeadlineExceeded, detail);
@@ -137,8 +138,8 @@ export class Channel {
     return undefined;
   }
 
-  /** Resolves with true when a connection becomes ready or the channel closes, and with false at the deadline. */
-  #waitForChange(deadline: number | undefined): Promise<boolean> {
+  /** Resolves with true when a connection becomes ready, the channel closes or `signal` aborts, and with false at the deadline. */
+  #waitForChange(deadline: number | undefined, signal: AbortSignal | undefined): Promise<boolean> {
     const { clock } = this.#options;
     return new Promise((resolve) => {
       const warningTimer = clock.setTimer(() => this.#logOutage(), outageWarningMs);
@@ -149,10 +150,13 @@ export class Channel {
       const settle = (usable: boolean): void => {
         timer?.cancel();
         warningTimer.cancel();
-        this.#waiters = this.#waiters.filter((waiter) => waiter !== settle);
+        signal?.removeEventListener("abort", aborted);
+        this.#waiters.delete(settle);
         resolve(usable);
       };
-      this.#waiters.push(settle);
+      const aborted = (): void => settle(true);
+      signal?.addEventListener("abort", aborted);
+      this.#waiters.add(settle);
     });
   }
 
@@ -164,7 +168,7 @@ export class Channel {
   }
 
   #wake(usable: boolean): void {
-    for (const waiter of this.#waiters.slice()) waiter(usable);
+    for (const waiter of this.#waiters) waiter(usable);
     this.#onAttempt();
   }
 

@@ -1,4 +1,4 @@
-/** The connection to one endpoint, which is dialed again with exponential backoff whenever it fails. */
+/** The connection to one endpoint, which is dialed again whenever it fails or takes no new calls. */
 import { Backoff } from "../base/backoff.ts";
 import { GrpcClient } from "../grpc/client.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
@@ -13,8 +13,6 @@ import type { Endpoint } from "./endpoint.ts";
 const reconnectMs = { first: 100, max: 5000 };
 /** The dial timeout doubles after each failure up to this, which allows a TLS handshake over a satellite link. */
 const dialTimeoutMsMax = 8000;
-/** How often a replaced connection is checked for open calls. */
-const drainCheckMs = 1000;
 
 export interface LinkOptions {
   readonly network: Network;
@@ -131,17 +129,7 @@ export class Link {
 
   /** Dials a new connection. The calls on the present one continue, and it is closed after the last. */
   replace(reason: string): void {
-    if (this.#state.kind !== "ready") return;
-    const { client } = this.#state;
-    const closeIfIdle = (): void => (client.hasCalls ? undefined : client.close());
-    const ticker = this.#options.clock.setTicker(closeIfIdle, drainCheckMs);
-    this.#draining.add(client);
-    void client.closed.then(() => {
-      ticker.cancel();
-      this.#draining.delete(client);
-    });
-    this.#retryLater();
-    this.#events.lost?.(reason);
+    if (this.#state.kind === "ready") this.#replace(this.#state.client, reason, false);
   }
 
   close(): void {
@@ -151,6 +139,15 @@ export class Link {
     if (state.kind === "connecting") state.dial.abort();
     if (state.kind === "ready" || state.kind === "greeting") state.client.close();
     if (state.kind === "waiting" || state.kind === "greeting") state.timer?.cancel();
+  }
+
+  /** @param isRoutine - dials without a backoff. */
+  #replace(client: GrpcClient, reason: string, isRoutine: boolean): void {
+    this.#draining.add(client);
+    if (isRoutine) this.#connect();
+    else this.#retryLater();
+    this.#events.lost?.(reason);
+    client.retire(reason);
   }
 
   #connect(): void {
@@ -202,7 +199,11 @@ export class Link {
     const timer = this.#dialMs > 0 ? clock.setTimer(onPrefaceTimeout, this.#dialMs) : undefined;
     this.#state = { kind: "greeting", client, timer };
     void client.ready.then(() => this.#onPreface());
+    void client.retired.then(({ reason, isRoutine }) => {
+      if (this.#state.kind === "ready" && this.#state.client === client) this.#replace(client, reason, isRoutine);
+    });
     void client.closed.then((error) => {
+      this.#draining.delete(client);
       const state = this.#state;
       if (!("client" in state) || state.client !== client) return;
       if (state.kind === "greeting") {

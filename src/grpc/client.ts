@@ -1,5 +1,5 @@
 /** A gRPC client over one HTTP/2 connection, with promises and async iterables. Used by the CLIs and the client library. */
-import { Http2Client, PreparedHeaders } from "../http2/client.ts";
+import { Http2Client, PreparedHeaders, type Retirement } from "../http2/client.ts";
 import type { HeaderPair } from "../http2/hpack-encoder.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import type { Connection, NetworkError } from "../platform/network.ts";
@@ -66,6 +66,11 @@ export class GrpcClient {
    * certificate.
    */
   readonly ready: Promise<void>;
+  /**
+   * Resolves when the open connection stops taking calls: after GOAWAY, a refused stream, the last stream identifier, or
+   * {@link retire}. Its calls continue, and it closes after the last. The holder must open a new connection.
+   */
+  readonly retired: Promise<Retirement>;
   /** Resolves when the connection has closed, with the network error if there was one. */
   readonly closed: Promise<NetworkError | undefined>;
   readonly #client: Http2Client;
@@ -81,6 +86,7 @@ export class GrpcClient {
   #keepalive: Timer | undefined = undefined;
   #pingSentMs = 0;
   #onReady: () => void = () => undefined;
+  #onRetired: (retirement: Retirement) => void = () => undefined;
   #onClosed: (error: NetworkError | undefined) => void = () => undefined;
 
   /** Takes ownership of `connection` and sets its handlers. */
@@ -95,6 +101,9 @@ export class GrpcClient {
     this.ready = new Promise((resolve) => {
       this.#onReady = resolve;
     });
+    this.retired = new Promise((resolve) => {
+      this.#onRetired = resolve;
+    });
     this.#client = new Http2Client(connection, {
       clock: options.clock,
       onSettings: () => {
@@ -103,6 +112,10 @@ export class GrpcClient {
       },
       onPong: () => {
         this.#pingSentMs = 0;
+      },
+      onRetired: (retirement) => {
+        this.#onRetired(retirement);
+        this.#startWaiting();
       },
       onClosed: (error) => this.#connectionClosed(error),
     });
@@ -113,18 +126,19 @@ export class GrpcClient {
     }
   }
 
-  /** False once the connection is closed or has received GOAWAY. The caller must open a new connection. */
+  /** False once the connection is closed or {@link retired}. */
   get usable(): boolean {
     return this.#client.usable;
-  }
-
-  get hasCalls(): boolean {
-    return this.#client.session.streamCount > 0;
   }
 
   /** The monotonic time at which the last bytes arrived. */
   get lastReceivedMs(): number {
     return this.#client.session.lastReceivedMs;
+  }
+
+  /** Closes the connection after its last call. New calls, and calls that wait for the stream limit, fail as unsent. */
+  retire(reason: string): void {
+    this.#client.retire({ reason, isRoutine: false });
   }
 
   /** Closes the connection immediately. In-flight calls fail with Unavailable. */
@@ -233,6 +247,8 @@ export class GrpcClient {
       settled = true;
       timer?.cancel();
       signal?.removeEventListener("abort", aborted);
+      // The stream limit is respected, so the server has another reason to refuse a stream, which may last.
+      if (error?.isUnsent === true) this.retire(error.message);
       events.ended(error);
       this.#startWaiting();
     };
@@ -270,7 +286,7 @@ export class GrpcClient {
       started.isSent = true;
       opening.opened(call);
     };
-    if (this.#client.canOpenStream) start();
+    if (this.#client.canOpenStream || !this.usable) start();
     else this.#waiting.push(start);
     return started;
   }

@@ -4,6 +4,7 @@
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Connection, NetworkError } from "../platform/network.ts";
+import { ErrorCode } from "./error-code.ts";
 import { HpackEncoder, type HeaderPair } from "./hpack-encoder.ts";
 import { type Http2Limits, defaultLimits } from "./limits.ts";
 import { BufferPool, FlushQueue } from "./output.ts";
@@ -11,11 +12,20 @@ import { Http2Session } from "./session.ts";
 import type { SessionOwner } from "./session-owner.ts";
 import type { Http2Stream } from "./stream.ts";
 
+/** Why a connection takes no new streams. */
+export interface Retirement {
+  readonly reason: string;
+  /** The connection was in use and has reached its end of life, so a new one will probably work. */
+  readonly isRoutine: boolean;
+}
+
 export interface Http2ClientOptions {
   readonly clock: Clock;
   readonly limits?: Partial<Http2Limits>;
   readonly onSettings?: () => void;
   readonly onPong?: (word: number) => void;
+  /** Called at most once, when the open connection stops taking new streams. */
+  readonly onRetired?: (retirement: Retirement) => void;
   readonly onClosed?: (error: NetworkError | undefined) => void;
 }
 
@@ -37,7 +47,7 @@ export class Http2Client implements SessionOwner {
   readonly session: Http2Session;
   readonly #encoder = new HpackEncoder();
   readonly #options: Http2ClientOptions;
-  #goingAway = false;
+  #isRetired = false;
   #goAwayReason = "";
 
   /** Takes ownership of `connection` and sends the connection preface. */
@@ -54,9 +64,9 @@ export class Http2Client implements SessionOwner {
     this.session.start();
   }
 
-  /** False once the connection is closed, has received GOAWAY, or has run out of stream identifiers. */
+  /** False once the connection is closed or retired. */
   get usable(): boolean {
-    return !this.#goingAway && this.session.canOpen;
+    return !this.#isRetired && this.session.canOpen;
   }
 
   /** The debug data of the server's GOAWAY, or "". */
@@ -85,6 +95,15 @@ export class Http2Client implements SessionOwner {
     }
     session.sendHeaders(stream.id, block, 0, block.length, endStream);
     if (endStream) stream.sentEnd = true;
+    if (!session.canOpen) this.retire({ reason: "the connection has used all stream identifiers", isRoutine: true });
+  }
+
+  /** Opens no more streams, and closes the connection after the last open one. */
+  retire(retirement: Retirement): void {
+    if (this.#isRetired || this.session.closing) return;
+    this.#isRetired = true;
+    this.#options.onRetired?.(retirement);
+    if (this.session.streamCount === 0) this.session.finishConnection();
   }
 
   accept(session: Http2Session): void {
@@ -105,14 +124,14 @@ export class Http2Client implements SessionOwner {
     this.#options.onSettings?.();
   }
 
-  goAwayReceived(session: Http2Session, _lastStreamId: number, _code: number, debug: string): void {
-    this.#goingAway = true;
+  goAwayReceived(session: Http2Session, lastStreamId: number, code: number, debug: string): void {
     this.#goAwayReason = debug;
-    if (session.streamCount === 0) session.finishConnection();
+    const isRoutine = code === ErrorCode.noError && lastStreamId > 0 && session.streams.openedCount > 0;
+    this.retire({ reason: "the member closed the connection", isRoutine });
   }
 
   lastStreamClosed(session: Http2Session): void {
-    if (this.#goingAway) session.finishConnection();
+    if (this.#isRetired) session.finishConnection();
   }
 
   sessionClosed(_session: Http2Session, error: NetworkError | undefined): void {

@@ -337,14 +337,14 @@ export class FrameReceiver implements FrameSink {
     this.rateLimits.idleFrame(session.now, "too many GOAWAY frames");
     const lastStream = readUint31(bytes, start);
     const debug = Buffer.from(bytes.subarray(start + 8, Math.min(end, start + 8 + debugBytesMax))).toString("latin1");
-    if (!this.#isServer) {
-      for (const stream of this.#streams.open.all()) {
-        if (stream.id <= lastStream) continue;
-        session.remove(stream, false);
-        stream.onAborted("refused", ErrorCode.refusedStream);
-      }
-    }
+    // The owner comes first, because it would otherwise open new streams in place of the refused ones.
     this.#owner.goAwayReceived(session, lastStream, readUint32(bytes, start + 4), debug);
+    if (this.#isServer) return;
+    for (const stream of this.#streams.open.all()) {
+      if (stream.id <= lastStream || stream.closed) continue;
+      session.remove(stream, false);
+      stream.onAborted("refused", ErrorCode.refusedStream);
+    }
   }
 
   #windowUpdate(bytes: Uint8Array, start: number, end: number, id: number): void {

@@ -107,8 +107,7 @@ export class MemberSelector {
   #select(): void {
     let best: Member | undefined;
     for (const member of this.#members.values()) {
-      if (!member.connection.usable) member.replace("the member closed the connection");
-      else if (best === undefined || isBetter(member, best)) best = member;
+      if (member.connection.usable && (best === undefined || isBetter(member, best))) best = member;
     }
     this.#current = best;
   }

@@ -97,7 +97,7 @@ export class Member {
     if (this.#timer === undefined && this.#requestedMs - this.#probedMs >= maxAgeMs) this.#sendProbe();
   }
 
-  /** Calls back when the member has been stalled while another is healthy, or is closed. @returns a function that cancels. */
+  /** Calls back when the member has been stalled while another is healthy, or is given up. @returns a function that cancels. */
   whenAbandoned(callback: () => void): () => void {
     this.#streams.add(callback);
     return () => void this.#streams.delete(callback);
@@ -109,7 +109,8 @@ export class Member {
     this.#timer?.cancel();
     this.#probe?.cancel();
     this.#endLiveness();
-    this.#abandon();
+    // Streams leave a retired connection later: reopening them all at once could retire the next connection too.
+    if (this.connection.usable) this.#abandon();
   }
 
   #sendProbe(): void {

@@ -220,6 +220,8 @@ export class Watcher<T> implements Watch<T> {
       this.#end({ error });
       return;
     }
+    // The member behind a retired connection is no longer probed.
+    if (!open.member.connection.usable) return open.stream.cancel();
     // The member may be waiting for the Raft index in a token that has been replaced.
     if (!open.isCreated && open.metadata !== transport.metadata("leader")) open.stream.cancel();
     transport.watchStreams.observe(() => readHeader(transport, this.#options.range, { signal: transport.closing }));

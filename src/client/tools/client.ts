@@ -15,6 +15,7 @@ import { ClientError, clientError, type ConnectionCause, statusText } from "../c
 import { parseEndpoint } from "../endpoint.ts";
 import { encodeFields, type Fields, type MessageStream, messageStream } from "../message-stream.ts";
 import { methods, type Method } from "../methods.ts";
+import { type CallSource, callUnary, openStream } from "../resend.ts";
 
 export type { Fields, MessageStream } from "../message-stream.ts";
 
@@ -160,20 +161,14 @@ export class Client {
     method: Method<Request, Response>,
     options: CallOptions = {},
   ): Promise<MessageStream<Request, Response>> {
-    const { clock } = this.channel;
-    const { deadline, failoverDeadline } = this.#limitsOf(options);
+    const limits = this.#limitsOf(options);
+    const { deadline, failoverDeadline } = limits;
     try {
       if (this.hasCredentials) {
-        await this.channel.connection(failoverDeadline);
+        await this.channel.connection(failoverDeadline, options.signal);
         await this.#tokenForStream(deadline);
       }
-      const connection = await this.channel.connection(failoverDeadline);
-      const timeoutMs = deadline === undefined ? undefined : Math.max(1, deadline - clock.monotonic());
-      const stream = connection.stream(method.path, {
-        metadata: this.#metadata(options),
-        ...(options.signal === undefined ? {} : { signal: options.signal }),
-        ...(timeoutMs === undefined ? {} : { timeoutMs }),
-      });
+      const stream = await openStream(this.#sourceOf(method.path, limits, options), method.path);
       return messageStream(method, stream, deadline !== undefined);
     } catch (error) {
       throw await this.#explained(clientError(error, failoverDeadline !== undefined));
@@ -215,35 +210,26 @@ export class Client {
     };
   }
 
-  /** gRPC's transparent retry: sends the request once more if the connection closed before a server processed it. */
   async #attempt(path: string, bytes: Uint8Array, limits: TimeLimits, options: CallOptions): Promise<Uint8Array> {
-    try {
-      return await this.#send(path, bytes, limits, options);
-    } catch (error) {
-      if (!(error instanceof GrpcError) || !error.isUnsent) throw error;
-      return this.#send(path, bytes, limits, options);
-    }
-  }
-
-  async #send(
-    path: string,
-    bytes: Uint8Array,
-    { deadline, failoverDeadline }: TimeLimits,
-    options: CallOptions,
-  ): Promise<Uint8Array> {
-    const { clock } = this.channel;
-    if (deadline !== undefined && deadline <= clock.monotonic()) {
+    if (limits.deadline !== undefined && limits.deadline <= this.channel.clock.monotonic()) {
       throw new GrpcError(Code.DeadlineExceeded, "context deadline exceeded");
     }
-    const connection = await this.channel.connection(failoverDeadline);
-    return connection.unary(path, bytes, {
-      metadata: this.#metadata(options, path !== methods.authenticate.path),
-      ...(options.signal === undefined ? {} : { signal: options.signal }),
-      ...(deadline === undefined ? {} : { timeoutMs: Math.max(1, deadline - clock.monotonic()) }),
-    });
+    return callUnary(this.#sourceOf(path, limits, options), path, bytes);
   }
 
-  #metadata(options: CallOptions, includesToken = true): Metadata {
+  #sourceOf(path: string, { deadline, failoverDeadline }: TimeLimits, options: CallOptions): CallSource {
+    const { channel } = this;
+    return {
+      connection: () => channel.connection(failoverDeadline, options.signal),
+      options: () => ({
+        metadata: this.#metadata(options, path !== methods.authenticate.path),
+        ...(options.signal === undefined ? {} : { signal: options.signal }),
+        ...(deadline === undefined ? {} : { timeoutMs: Math.max(1, deadline - channel.clock.monotonic()) }),
+      }),
+    };
+  }
+
+  #metadata(options: CallOptions, includesToken: boolean): Metadata {
     return {
       "client-api-version": apiVersion,
       ...(options.requireLeader === true ? { hasleader: "true" } : {}),

@@ -3,6 +3,7 @@
  * the defaults of OpenTelemetry's batch processor.
  */
 import { Channel } from "../../client/channel.ts";
+import { type CallSource, callUnary } from "../../client/resend.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { Logger } from "../../platform/logger.ts";
@@ -84,12 +85,14 @@ export class SpanExporter {
 
   async #send(timeoutMs: number): Promise<void> {
     const deadline = this.#platform.clock.monotonic() + timeoutMs;
+    const source: CallSource = {
+      connection: () => this.#channel.connection(deadline),
+      options: () => ({ timeoutMs: Math.max(1, deadline - this.#platform.clock.monotonic()) }),
+    };
     while (this.#queue.length > 0) {
       const batch = this.#queue.slice(0, batchSize);
       try {
-        const connection = await this.#channel.connection(deadline);
-        const remainingMs = Math.max(1, deadline - this.#platform.clock.monotonic());
-        await connection.unary(exportPath, encodeExport(this.#resource, batch), { timeoutMs: remainingMs });
+        await callUnary(source, exportPath, encodeExport(this.#resource, batch));
         this.#queue.splice(0, batch.length);
         this.#isFailing = false;
       } catch (error) {

@@ -4,6 +4,7 @@
  */
 import { Channel, type ChannelOptions } from "../../client/channel.ts";
 import { methods } from "../../client/methods.ts";
+import { type CallSource, callUnary, openStream } from "../../client/resend.ts";
 import type { CallOptions, ClientStream, GrpcClient, Metadata } from "../../grpc/client.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import { sleep } from "../../platform/sleep.ts";
@@ -83,8 +84,7 @@ export class Upstream {
     const { length } = this.endpoints;
     for (let attempt = 1; ; attempt++) {
       try {
-        const connection = await this.#connection(caller);
-        return await connection.unary(path, request, this.#callOptions(caller));
+        return await callUnary(this.#sourceOf(caller), path, request);
       } catch (error) {
         if (!isRetryable(path, error) || attempt >= length * roundsMax) throw error;
       }
@@ -93,20 +93,24 @@ export class Upstream {
   }
 
   /** @throws {GrpcError} if no member is reachable. */
-  async stream(path: string, caller: Caller): Promise<ClientStream> {
-    const connection = await this.#connection(caller);
-    return connection.stream(path, this.#callOptions(caller));
+  stream(path: string, caller: Caller): Promise<ClientStream> {
+    return openStream(this.#sourceOf(caller), path);
   }
 
   close(): void {
     this.#channel.close();
   }
 
-  async #connection({ deadline }: Caller): Promise<GrpcClient> {
+  #sourceOf(caller: Caller): CallSource {
+    const waitUntilMs = caller.deadline ?? this.#options.clock.monotonic() + connectionWaitMs;
+    return { connection: () => this.#connection(caller, waitUntilMs), options: () => this.#callOptions(caller) };
+  }
+
+  async #connection({ deadline, signal }: Caller, waitUntilMs: number): Promise<GrpcClient> {
     try {
-      return await this.#channel.connection(deadline ?? this.#options.clock.monotonic() + connectionWaitMs);
+      return await this.#channel.connection(waitUntilMs, signal);
     } catch (error) {
-      if (!(error instanceof GrpcError) || deadline !== undefined) throw error;
+      if (!(error instanceof GrpcError) || deadline !== undefined || signal?.aborted === true) throw error;
       throw new GrpcError(Code.Unavailable, error.message, { cause: error });
     }
   }
@@ -126,6 +130,5 @@ export class Upstream {
 }
 
 function isRetryable(path: string, error: unknown): boolean {
-  if (!(error instanceof GrpcError)) return false;
-  return error.isUnsent || (repeatablePaths.has(path) && error.code === Code.Unavailable);
+  return error instanceof GrpcError && error.code === Code.Unavailable && repeatablePaths.has(path);
 }
