@@ -115,6 +115,11 @@ export class WatchStream {
     if (this.#stream.isOpen && this.#pending.length === 0) this.#sendProgressRequests();
   }
 
+  /** Sends the progress request in flight again, because the member may have ignored it. */
+  repeatProgressRequest(): void {
+    if (this.#isProgressInFlight) this.#stream.send({ progressRequest: {} });
+  }
+
   /** Closes the stream. The watches receive no further callbacks. */
   close(): void {
     this.#clear();
@@ -190,7 +195,10 @@ export class WatchStream {
     const response = parts === undefined ? part : { ...part, events: [...parts.events, ...part.events] };
     running.parts = part.fragment ? response : undefined;
     if (part.fragment) return;
-    if (response.canceled) this.#running.delete(response.watchId);
+    const { watchId } = response;
+    if (response.canceled) this.#running.delete(watchId);
+    // A member keeps a compacted watch, and reports no progress for its stream, until the client cancels it.
+    if (response.compactRevision !== 0n) this.#stream.send({ cancelRequest: { watchId } });
     running.watch.response(response);
   }
 

@@ -1,14 +1,23 @@
-/** One Watch stream to a member, shared by all callers with the same credentials. */
+/**
+ * One Watch stream to a member, shared by all callers with the same credentials.
+ *
+ * A member ignores a progress request while any watch of the stream is unsynced, compacted or starts in the future. That watch
+ * may belong to another client. So progress requests are repeated, and a watch that starts in the future is created again at
+ * the member's current revision, and its earlier events are dropped.
+ */
 import type { ClientError } from "../../client/client-error.ts";
 import { messageStream } from "../../client/message-stream.ts";
 import { methods } from "../../client/methods.ts";
 import { type StreamWatch, WatchStream } from "../../client/tools/watch-stream.ts";
 import type { GrpcError } from "../../grpc/status.ts";
-import type { Clock } from "../../platform/clock.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
 import type { ResponseHeader, WatchResponse } from "../../wire/gen/etcdserverpb/rpc.ts";
 import { grpcErrorOf } from "./forward.ts";
 import type { KeyRange } from "./key-range.ts";
 import { anonymousCaller, type Caller, type Upstream } from "./upstream.ts";
+
+/** A progress request without a response is repeated at this interval. */
+const progressRepeatMs = 200;
 
 /** An upstream watch. */
 export interface MemberWatch {
@@ -21,13 +30,18 @@ export interface MemberWatch {
   failed(error: GrpcError): void;
 }
 
+type OnProgress = (header: ResponseHeader | undefined) => void;
+
 export class WatchUpstream {
+  readonly #clock: Clock;
   readonly #stream: WatchStream;
   readonly #watches = new Map<MemberWatch, StreamWatch>();
   /** Callbacks waiting for a progress notification for the whole stream. */
-  #progressWaiters: ((header: ResponseHeader | undefined) => void)[] = [];
+  readonly #progressWaiters: OnProgress[] = [];
+  #progressTicker: Timer | undefined;
 
   constructor(upstream: Upstream, clock: Clock, { credentials, requiresLeader }: Caller) {
+    this.#clock = clock;
     // The stream outlives the call that opened it, so it has no deadline or signal.
     const caller: Caller = { ...anonymousCaller, credentials, requiresLeader };
     this.#stream = new WatchStream({
@@ -37,9 +51,7 @@ export class WatchUpstream {
       // The token belongs to the caller; the proxy cannot refresh it.
       isStaleToken: () => false,
       progress: ({ header }) => {
-        const waiters = this.#progressWaiters;
-        this.#progressWaiters = [];
-        for (const onProgress of waiters) onProgress(header);
+        for (const onProgress of this.#takeProgressWaiters()) onProgress(header);
       },
     });
   }
@@ -50,16 +62,46 @@ export class WatchUpstream {
   }
 
   add(watch: MemberWatch): void {
+    this.#create(watch, undefined);
+  }
+
+  /** Cancels a watch. It receives no further callbacks. */
+  cancel(watch: MemberWatch): void {
+    const streamWatch = this.#watches.get(watch);
+    if (streamWatch === undefined) return;
+    this.#stream.cancel(streamWatch);
+    this.#remove(watch);
+  }
+
+  /** Calls back when the member reports that all watches are synced up to a revision. */
+  requestProgress(onProgress: OnProgress): void {
+    this.#progressWaiters.push(onProgress);
+    this.#stream.requestProgress();
+    this.#progressTicker ??= this.#clock.setTicker(() => this.#stream.repeatProgressRequest(), progressRepeatMs);
+  }
+
+  /** @param earlyStart - a revision that the member has reached, if `watch` starts after it. */
+  #create(watch: MemberWatch, earlyStart: bigint | undefined): void {
     const streamWatch: StreamWatch = {
       get request() {
-        return { ...watch.range, startRevision: watch.nextRevision, progressNotify: true, prevKv: true };
+        return { ...watch.range, startRevision: earlyStart ?? watch.nextRevision, progressNotify: true, prevKv: true };
       },
       response: (response) => {
-        if (response.canceled) this.#watches.delete(watch);
-        watch.response(response);
+        const { created, canceled, header, events } = response;
+        const revision = header?.revision ?? 0n;
+        if (created && !canceled && revision > 0n && (earlyStart ?? watch.nextRevision) > revision) {
+          this.#stream.cancel(streamWatch);
+          this.#create(watch, revision);
+          return;
+        }
+        if (created) earlyStart = undefined;
+        if (canceled) this.#remove(watch);
+        const first = events.findIndex(({ kv }) => (kv?.modRevision ?? 0n) >= watch.nextRevision);
+        if (first === 0 || events.length === 0) watch.response(response);
+        else if (first > 0) watch.response({ ...response, events: events.slice(first) });
       },
       failed: (error: ClientError) => {
-        this.#watches.delete(watch);
+        this.#remove(watch);
         watch.failed(grpcErrorOf(error));
       },
     };
@@ -67,20 +109,17 @@ export class WatchUpstream {
     this.#stream.add(streamWatch);
   }
 
-  /** Cancels a watch. It receives no further callbacks. */
-  cancel(watch: MemberWatch): void {
-    const streamWatch = this.#watches.get(watch);
-    if (streamWatch === undefined) return;
+  /** The stream is closed with its last watch. */
+  #remove(watch: MemberWatch): void {
     this.#watches.delete(watch);
-    this.#stream.cancel(streamWatch);
     if (this.#watches.size > 0) return;
-    this.#progressWaiters = [];
+    this.#takeProgressWaiters();
     this.#stream.close();
   }
 
-  /** Calls back when the member reports that all watches are synced up to a revision. */
-  requestProgress(onProgress: (header: ResponseHeader | undefined) => void): void {
-    this.#progressWaiters.push(onProgress);
-    this.#stream.requestProgress();
+  #takeProgressWaiters(): OnProgress[] {
+    this.#progressTicker?.cancel();
+    this.#progressTicker = undefined;
+    return this.#progressWaiters.splice(0);
   }
 }

@@ -124,9 +124,21 @@ class WatchStream {
       stream.requestProgress((header) => {
         if (header !== undefined && (lowest === undefined || header.revision < lowest.revision)) lowest = header;
         waiting--;
-        if (waiting === 0) this.#send({ ...emptyResponse, header: lowest, watchId: allWatches });
+        if (waiting > 0 || !this.#haveReached(lowest?.revision ?? 0n, streams)) return;
+        this.#send({ ...emptyResponse, header: lowest, watchId: allWatches });
       });
     }
+  }
+
+  /** A client resumes its watches after the reported revision, so that must not precede a start revision or a delivered event. */
+  #haveReached(revision: bigint, reporting: ReadonlySet<WatchUpstream>): boolean {
+    for (const watch of this.#watches.values()) {
+      if (!watch.isCreated) continue;
+      const stream = this.#hub.streamOf(watch);
+      if (stream === undefined || !reporting.has(stream)) return false;
+      if (revision < watch.startRevision || revision < watch.nextRevision - 1n) return false;
+    }
+    return this.#watches.size > 0;
   }
 
   #send(response: WatchResponse, events?: Uint8Array): void {
@@ -151,6 +163,7 @@ class ClientWatch implements Receiver {
   readonly wantsPrevious: boolean;
   readonly dropsPuts: boolean;
   readonly dropsDeletes: boolean;
+  readonly startRevision: bigint;
   nextRevision: bigint;
   isClosed = false;
   isCreated = false;
@@ -165,6 +178,7 @@ class ClientWatch implements Receiver {
     this.wantsPrevious = request.prevKv;
     this.dropsPuts = request.filters.includes(Filter.NOPUT);
     this.dropsDeletes = request.filters.includes(Filter.NODELETE);
+    this.startRevision = request.startRevision;
     this.nextRevision = request.startRevision;
     this.#output = output;
   }
