@@ -156,7 +156,12 @@ export class EtcdMember implements Member {
       committedLog: this.committedLog,
       consistentIndex: state.consistentIndex,
       applier: new Applier({ ...state, clock }),
-      membershipApplier: new MembershipApplier({ membership, log, snapshotter }),
+      membershipApplier: new MembershipApplier({
+        membership,
+        log,
+        snapshotter,
+        discardsV2Keys: config.skipsV2KeysCheck,
+      }),
       peers,
       leadership,
       quota,

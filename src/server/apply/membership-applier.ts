@@ -19,6 +19,7 @@ import {
 import type { Logger } from "../../platform/logger.ts";
 import type { Request as OldRequest } from "../../wire/gen/etcdserverpb/etcdserver.ts";
 import { StartError } from "../contract/start-error.ts";
+import { createsV2Key } from "./v2-request.ts";
 
 const ATTRIBUTES_PATH = /^\/0\/members\/([0-9a-fA-F]{1,16})\/attributes$/;
 const VERSION_PATH = "/0/version";
@@ -28,17 +29,21 @@ export interface MembershipApplierParts {
   readonly log: Logger;
   /** Called after a downgrade. A snapshot must be saved soon, so that the older version need not read newer entries. */
   readonly snapshotter: { force(): void };
+  /** A v2 key is dropped instead of stopping the member. The replicated state never holds one in either case. */
+  readonly discardsV2Keys: boolean;
 }
 
 export class MembershipApplier {
   readonly #membership: Membership;
   readonly #log: Logger;
   readonly #snapshotter: MembershipApplierParts["snapshotter"];
+  readonly #discardsV2Keys: boolean;
 
   constructor(parts: MembershipApplierParts) {
     this.#membership = parts.membership;
     this.#log = parts.log;
     this.#snapshotter = parts.snapshotter;
+    this.#discardsV2Keys = parts.discardsV2Keys;
   }
 
   /** @throws {StartError} if the cluster version is newer than this server's version. */
@@ -74,17 +79,19 @@ export class MembershipApplier {
   }
 
   /**
-   * Applies the two requests that etcd 3.5 still writes in the v2 format.
+   * Applies the two requests that etcd 3.5 still writes in the v2 format, and ignores those that change nothing.
    *
-   * @throws {StartError} for any other v2 request, which must come from a v2 client.
+   * @throws {StartError} if a v2 client has created a key, which this member would lose.
    */
   applyV2(request: OldRequest): void {
+    if (!createsV2Key(request)) return;
     const attributes = ATTRIBUTES_PATH.exec(request.Path);
     if (request.Method !== "PUT" || (attributes === null && request.Path !== VERSION_PATH)) {
+      if (this.#discardsV2Keys) return this.#log.warn("discarding a v2 API write", { key: request.Path });
       throw new StartError(
         `detected disallowed v2 WAL for stage --v2-deprecation=write-only: the WAL holds a ${request.Method} of ` +
-          `${request.Path}, written with the v2 API; start the version that wrote it once more with ` +
-          "--snapshot-count=1 and write a key, so that a snapshot supersedes those entries",
+          `${request.Path}, written with the v2 API; delete the v2 keys with etcd 3.5 and let it take a snapshot, ` +
+          "or discard them with --v2-deprecation=write-only-skip-check",
       );
     }
     if (attributes === null) return this.setClusterVersion(request.Val);

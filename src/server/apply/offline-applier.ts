@@ -32,7 +32,12 @@ export class OfflineApplier {
     this.#state = state;
     this.#appliers = {
       applier: new Applier({ ...state, clock }),
-      membershipApplier: new MembershipApplier({ membership, log, snapshotter: { force: () => undefined } }),
+      membershipApplier: new MembershipApplier({
+        membership,
+        log,
+        snapshotter: { force: () => undefined },
+        discardsV2Keys: true,
+      }),
     };
   }
 

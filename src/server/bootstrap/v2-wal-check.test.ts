@@ -19,3 +19,13 @@ test("a v2 key in the WAL prevents startup, unless the check is skipped", () => 
 test("the v2 requests that etcd 3.5 makes itself are accepted", () => {
   expect(check("/0/version", false)).toEqual([]);
 });
+
+test.each([{ Method: "QGET" }, { Method: "SYNC" }, { Method: "DELETE" }, { Method: "PUT", PrevExist: true }])(
+  "a v2 request that creates no key is accepted: %o",
+  (fields) => {
+    const data = Request.encode(Request.fromPartial({ ID: 1n, Path: "/1/foo", ...fields })).finish();
+    const lines: LogLine[] = [];
+    checkV2Entries([{ type: EntryType.Normal, term: 2, index: 5, data }], { log: listLogger(lines), skips: true });
+    expect(lines).toEqual([]);
+  },
+);

@@ -2,6 +2,7 @@
 import type { Logger } from "../../platform/logger.ts";
 import { type Entry, EntryType } from "../../wire/raft/types.ts";
 import { decodeEntryRequest } from "../apply/entry-request.ts";
+import { createsV2Key } from "../apply/v2-request.ts";
 import { StartError } from "../contract/start-error.ts";
 
 /** Clients' keys are below this path of the v2 store; the membership is below `/0`. */
@@ -24,11 +25,11 @@ export function checkV2Entries(entries: readonly Entry[], { log, skips }: { log:
   }
 }
 
-/** The write to a client's v2 key that the entry holds, if any. */
+/** The creation of a client's v2 key that the entry holds, if any. */
 export function v2WriteOf({ type, data }: Entry): { readonly Method: string; readonly Path: string } | undefined {
   if (type !== EntryType.Normal || data.length === 0) return undefined;
   const request = decodeEntryRequest(data);
   if (request.kind !== "v2Request") return undefined;
   const { v2Request } = request;
-  return v2Request.Method !== "QGET" && clientKeysPath.test(v2Request.Path) ? v2Request : undefined;
+  return createsV2Key(v2Request) && clientKeysPath.test(v2Request.Path) ? v2Request : undefined;
 }

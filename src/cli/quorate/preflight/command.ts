@@ -32,6 +32,7 @@ import { openInspector } from "../inspector.ts";
 import { wantsJson } from "../output-format.ts";
 import type { Finding } from "./finding.ts";
 import { checkLearner } from "./learner.ts";
+import { checkV2Api } from "./v2-api.ts";
 
 interface Membership {
   /** One client URL of each voter, or the given endpoints if the member list is not available. */
@@ -55,7 +56,7 @@ export const preflightCommand: Command = {
   summary: "Checks the cluster and its backup before an upgrade, a downgrade or other maintenance",
   description:
     "Checks that every voter serves, follows the same leader and has caught up, that no alarm is raised, and that " +
-    "--dir holds a recent verified backup. A learner that is down or lags is a warning. " +
+    "--dir holds a recent verified backup. A learner that is down or lags is a warning, and so is a member that serves the v2 API. " +
     "Prints one line for each check, then the other findings of doctor as warnings.",
   example: "quorate preflight --dir /var/backups/etcd\nquorate preflight --dir /var/backups/etcd --downgrade-to 3.5",
   exitCodes: {
@@ -96,6 +97,7 @@ async function run(invocation: Invocation): Promise<void> {
     const { facts, finding } = await checkMember(context, endpoint);
     if (facts !== undefined) members.push(facts);
     findings.push(finding);
+    if (facts !== undefined) findings.push(...(await checkV2Api(context, endpoint, facts.status.version)));
   }
   if (members.length > 0) findings.push(...compareMembers(members));
   const commitIndex = highestIndexOf(members);

@@ -1,0 +1,52 @@
+/** quorate members in a cluster with an etcd 3.5 member that has `--enable-v2`. */
+import { expect, onTestFinished, test } from "vitest";
+import { put } from "../support/client.ts";
+import { eventually, TestCluster } from "../support/cluster.ts";
+import { program, runAsync } from "../support/process.ts";
+import { requireUpstreamEtcd, titleFor, upstreamEtcd } from "./upstream-etcd.ts";
+
+test.skipIf(upstreamEtcd("3.5") === undefined)(
+  titleFor("3.5", "preflight warns about v2, and only the creation of a v2 key stops a member"),
+  async () => {
+    const { etcd } = requireUpstreamEtcd("3.5");
+    const cluster = await TestCluster.bootstrap([etcd, etcd, undefined], (command) =>
+      command === etcd ? ["--enable-v2"] : [],
+    );
+    onTestFinished(() => cluster.close());
+    const [old, plain, switched] = cluster.members;
+    const request = async (method: string, path: string): Promise<number> =>
+      (await fetch(old.endpoint + path, { method })).status;
+    const expectServing = () =>
+      eventually("the quorate member applies a write", () => switched.withClient((client) => put(client, "k", "v")));
+
+    const quorate = (...args: string[]) =>
+      runAsync(program("quorate"), [...args, `--dir=${cluster.folder}/backups`, `--endpoints=${old.endpoint}`]);
+    expect(await quorate("backup", "save")).toMatchObject({ code: 0 });
+    const { code, stdout } = await quorate("preflight");
+    const warned = [...stdout.matchAll(/^warn +(\S+) serves the v2 API/gm)].map((match) => match[1]);
+    expect(warned.toSorted()).toEqual([old.endpoint, plain.endpoint].toSorted());
+    expect(code, stdout).toBe(0);
+
+    expect([
+      await request("GET", "/health"),
+      await request("GET", "/v2/keys/a?quorum=true"),
+      await request("DELETE", "/v2/keys/a"),
+      await request("PUT", "/v2/keys/a?value=1&prevExist=true"),
+      await request("PUT", "/v2/keys/a?value=1&prevValue=0"),
+      await request("PUT", "/v2/keys/a?value=1&prevIndex=1"),
+      await request("PUT", "/v2/keys/a?refresh=true&ttl=5"),
+    ]).toEqual([200, 404, 404, 404, 404, 404, 404]);
+    await expectServing();
+    await switched.kill();
+    await cluster.start(switched);
+    await expectServing();
+
+    // The TTL also makes the leader propose SYNC.
+    expect(await request("PUT", "/v2/keys/a?value=1&ttl=1")).toBe(201);
+    await eventually("the member stops", () => switched.lines.some((line) => line.includes("disallowed v2 WAL")));
+    await eventually("the key expires", async () => (await request("GET", "/v2/keys/a")) === 404);
+    await switched.kill();
+    await cluster.start(switched, undefined, ["--v2-deprecation=write-only-skip-check"]);
+    await expectServing();
+  },
+);
