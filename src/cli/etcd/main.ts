@@ -36,6 +36,8 @@ import { logProcessWarnings } from "./process-warnings.ts";
 import { applyMemoryLimit, createStallMonitor, logMemoryBudget } from "../../embed/process-runtime.ts";
 import { type RunningMember, runMember, type RunOptions } from "../../embed/run-member.ts";
 import { serviceManager } from "./service-manager/notify.ts";
+import { StartProgress } from "./service-manager/start-progress.ts";
+import { totalFileBytes } from "../../platform/node/disk-file.ts";
 import { resolveSettings, type Settings, StartSettingError } from "../../embed/settings/settings.ts";
 import { versionText } from "../../embed/version.ts";
 
@@ -100,12 +102,14 @@ async function serve(args: readonly string[]): Promise<void> {
   try {
     const { GOFAIL_HTTP: address = "" } = process.env;
     if (failpoints !== undefined && address !== "") await serveFailpoints(failpoints, address, platform);
-    manager.starting();
+    const progress = new StartProgress(totalFileBytes);
+    manager.starting(() => progress.hasAdvanced());
     const options: RunOptions = {
       settings,
       platform,
       stalls,
       onWaiting: (observe) => manager.waiting(observe, log),
+      onStarted: (member) => progress.follow(member),
       onFatal: fail,
       onRemoved,
     };

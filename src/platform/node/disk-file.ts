@@ -35,6 +35,12 @@ function writev(descriptor: number, sources: readonly Uint8Array[], position: nu
 }
 
 let hasWarnedOfMissingFlock = false;
+let fileBytes = 0;
+
+/** The bytes of all reads and writes that this process has started, apart from {@link NodeFile.writeDurably}. */
+export function totalFileBytes(): number {
+  return fileBytes;
+}
 
 export class NodeFile implements DiskFile {
   readonly path: string;
@@ -66,6 +72,7 @@ export class NodeFile implements DiskFile {
         if (read === 0) break;
         count += read;
       }
+      fileBytes += count;
       return count;
     } catch (error) {
       throw diskError(this.path, error);
@@ -73,6 +80,7 @@ export class NodeFile implements DiskFile {
   }
 
   read(target: Uint8Array, position: number, urgency: ReadUrgency = "needed"): Promise<number> {
+    fileBytes += target.length;
     return readAsync(this.#source, target, position, urgency);
   }
 
@@ -87,6 +95,7 @@ export class NodeFile implements DiskFile {
         const bytesWritten = await writev(this.#descriptor, rest, offset);
         rest = dropFirst(rest, bytesWritten);
         offset += bytesWritten;
+        fileBytes += bytesWritten;
       }
     });
   }
@@ -97,6 +106,7 @@ export class NodeFile implements DiskFile {
       while (count < source.length) {
         count += fs.writeSync(this.#descriptor, source, count, source.length - count, position + count);
       }
+      fileBytes += count;
     } catch (error) {
       throw diskError(this.path, error);
     }

@@ -29,7 +29,7 @@ afterEach(() => {
 
 test("a member that starts quickly sends READY once", async () => {
   const service = manager();
-  service.starting();
+  service.starting(() => false);
   service.waiting(() => Promise.resolve(stoppedPeers), log);
   service.ready(log);
   await vi.advanceTimersByTimeAsync(60_000);
@@ -42,15 +42,18 @@ test("a member that starts quickly sends READY once", async () => {
   expect(logged).toEqual(["notifying init daemon", "successfully notified init daemon"]);
 });
 
-test("a slow start extends the timeout repeatedly", async () => {
-  manager().starting();
+test("a slow start extends the timeout for as long as it makes progress", async () => {
+  let isAdvancing = true;
+  manager().starting(() => isAdvancing);
+  await vi.advanceTimersByTimeAsync(60_000);
+  isAdvancing = false;
   await vi.advanceTimersByTimeAsync(60_000);
   expect(sent.filter((line) => line === "EXTEND_TIMEOUT_USEC=300000000")).toHaveLength(7);
 });
 
 test("a member that waits for stopped peers sends READY after five seconds, and updates its status once it serves", async () => {
   const service = manager();
-  service.starting();
+  service.starting(() => false);
   service.waiting(() => Promise.resolve(stoppedPeers), log);
   await vi.advanceTimersByTimeAsync(4_900);
   expect(sent).not.toContain("READY=1");
@@ -65,20 +68,17 @@ test("a member that waits for stopped peers sends READY after five seconds, and 
   ]);
 });
 
-test.each([
-  ["pending", true],
-  ["rejected", false],
-] as const)(
-  "a %s member sends no READY until its peers stop; it extends the timeout: %s",
-  async (cause, isExtended) => {
+test.each(["pending", "rejected"] as const)(
+  "a %s member sends no READY until its peers stop, and does not extend the timeout",
+  async (cause) => {
     let wait: PeerWait = { cause, reason: "two\nlines" };
     const service = manager();
-    service.starting();
+    service.starting(() => false);
     service.waiting(() => Promise.resolve(wait), log);
     await vi.advanceTimersByTimeAsync(60_000);
     expect(sent).not.toContain("READY=1");
     expect(sent.at(-1)).toBe("STATUS=Starting: two lines");
-    expect(sent.slice(1).includes("EXTEND_TIMEOUT_USEC=300000000")).toBe(isExtended);
+    expect(sent.slice(1)).not.toContain("EXTEND_TIMEOUT_USEC=300000000");
     expect(logged).toEqual(["not notifying init daemon yet"]);
     wait = stoppedPeers;
     await vi.advanceTimersByTimeAsync(1_000);

@@ -13,7 +13,7 @@ import type { PeerWait } from "../../../embed/peer-wait/wait-cause.ts";
 import type { Logger } from "../../../platform/logger.ts";
 import { openNotifySocket, type NotifySocket } from "./notify-socket.ts";
 
-/** The interval at which a starting member extends the start timeout. */
+/** The interval at which a starting member reports its status and checks its progress. */
 const extendEveryMs = 10_000;
 /** The length of each extension. Reading a large database may delay the next one. */
 const extendByMs = 300_000;
@@ -42,11 +42,11 @@ export class ServiceManager {
     this.#socket = socket;
   }
 
-  /** Extends the start timeout until {@link ready}, except while the peers reject the member. */
-  starting(): void {
+  /** Extends the start timeout at first, and then while the member makes progress. @param hasAdvanced - since its last call. */
+  starting(hasAdvanced: () => boolean): void {
     if (this.#socket === undefined) return;
-    this.#reportStarting();
-    this.#extendTimer = setInterval(() => this.#reportStarting(), extendEveryMs).unref();
+    this.#reportStarting(true);
+    this.#extendTimer = setInterval(() => this.#reportStarting(hasAdvanced()), extendEveryMs).unref();
   }
 
   /** The member is waiting for its peers. @param observe - finds the current cause. */
@@ -62,7 +62,7 @@ export class ServiceManager {
       this.#wait = wait;
       if (hasChanged) {
         log.warn("not notifying init daemon yet", { reason: wait.reason });
-        this.#reportStarting();
+        this.#reportStarting(false);
       }
       this.#observeTimer = setTimeout(() => void check(), observeEveryMs).unref();
     };
@@ -84,10 +84,10 @@ export class ServiceManager {
     this.#notify("STOPPING=1\nSTATUS=Stopping");
   }
 
-  #reportStarting(): void {
+  #reportStarting(extendsTimeout: boolean): void {
     // The reason may quote a peer's response, and each line of a message is a separate assignment.
     const status = `STATUS=Starting: ${this.#wait?.reason.replaceAll(/\s+/g, " ") ?? "reading the data directory"}`;
-    this.#notify(this.#wait?.cause === "rejected" ? status : `EXTEND_TIMEOUT_USEC=${extendByMs * 1000}\n${status}`);
+    this.#notify(extendsTimeout ? `EXTEND_TIMEOUT_USEC=${extendByMs * 1000}\n${status}` : status);
   }
 
   #ready(status: string, log: Logger): void {
