@@ -12,7 +12,12 @@ import { Code } from "../../wire/errors.ts";
 
 /** The `client-api-version` that the proxy sends to members. */
 const apiVersion = "3.6";
-/** Maximum wait for a connection if the caller has no deadline. After that, all members are considered down. */
+/**
+ * As in etcd's proxy, these calls wait for a member for as long as their client does. The others fail once every member is
+ * unreachable, so that the client can try another proxy.
+ */
+const waitingPaths = /^\/etcdserverpb\.(KV|Lease|Watch)\//;
+/** Maximum wait for a connection, unless a client's call may wait longer. */
 const connectionWaitMs = 5000;
 /** Pause between rounds of attempts over all endpoints. */
 const retryPauseMs = 25;
@@ -84,7 +89,7 @@ export class Upstream {
     const { length } = this.endpoints;
     for (let attempt = 1; ; attempt++) {
       try {
-        return await callUnary(this.#sourceOf(caller), path, request);
+        return await callUnary(this.#sourceOf(path, caller), path, request);
       } catch (error) {
         if (!isRetryable(path, error) || attempt >= length * roundsMax) throw error;
       }
@@ -94,25 +99,44 @@ export class Upstream {
 
   /** @throws {GrpcError} if no member is reachable. */
   stream(path: string, caller: Caller): Promise<ClientStream> {
-    return openStream(this.#sourceOf(caller), path);
+    return openStream(this.#sourceOf(path, caller), path);
   }
 
   close(): void {
     this.#channel.close();
   }
 
-  #sourceOf(caller: Caller): CallSource {
-    const waitUntilMs = caller.deadline ?? this.#options.clock.monotonic() + connectionWaitMs;
-    return { connection: () => this.#connection(caller, waitUntilMs), options: () => this.#callOptions(caller) };
+  #sourceOf(path: string, caller: Caller): CallSource {
+    const { deadline, signal } = caller;
+    // The proxy's own calls have no client that would end the wait.
+    const ownLimit = signal === undefined ? this.#options.clock.monotonic() + connectionWaitMs : undefined;
+    return {
+      connection: () => (waitingPaths.test(path) ? this.#connection(caller, deadline ?? ownLimit) : this.#reachable()),
+      options: () => this.#callOptions(caller),
+    };
   }
 
-  async #connection({ deadline, signal }: Caller, waitUntilMs: number): Promise<GrpcClient> {
+  async #connection(caller: Caller, waitUntilMs: number | undefined): Promise<GrpcClient> {
+    const { deadline, signal } = caller;
+    const channel = this.#channel;
     try {
-      return await this.#channel.connection(waitUntilMs, signal);
+      return await channel.connection(waitUntilMs, signal);
     } catch (error) {
+      if (channel !== this.#channel) return this.#connection(caller, waitUntilMs);
       if (!(error instanceof GrpcError) || deadline !== undefined || signal?.aborted === true) throw error;
       throw new GrpcError(Code.Unavailable, error.message, { cause: error });
     }
+  }
+
+  /** Waits only for connection attempts that follow no failure. */
+  async #reachable(): Promise<GrpcClient> {
+    const channel = this.#channel;
+    const ready = channel.nextConnection();
+    if (ready !== undefined) return ready;
+    await channel.firstAttempts(connectionWaitMs);
+    const connection = channel.nextConnection();
+    if (connection !== undefined) return connection;
+    throw new GrpcError(Code.Unavailable, channel.lastError ?? "there is no connection available");
   }
 
   #callOptions({ credentials, requiresLeader, deadline, signal }: Caller): CallOptions {

@@ -1,0 +1,60 @@
+/** How the proxy's calls end: without a member, at their deadline, and when they are cancelled. */
+import { expect, onTestFinished, test } from "vitest";
+import { channelTo, startFront } from "../../../test/support/retiring-front.ts";
+import { ServiceMember } from "../../../test/support/service-member.ts";
+import { startVirtualProxy } from "../../../test/support/virtual-proxy.ts";
+import { methods } from "../../client/methods.ts";
+import { Client } from "../../client/tools/client.ts";
+import { recipes } from "../../../test/support/recipe-methods.ts";
+
+const key = Buffer.from("k");
+
+/** The proxy's endpoint refuses connections until `connect` is called. */
+async function start() {
+  const running = await ServiceMember.start();
+  onTestFinished(() => running.run(running.member.stop()));
+  const { proxy, channel } = await startVirtualProxy(running, channelTo(running, 2400));
+  const connect = async (): Promise<void> => {
+    await startFront(running, { streamsMax: 1000 });
+    await running.scheduler.runFor(10_000);
+  };
+  return { running, scheduler: running.scheduler, proxy, client: new Client(channel), connect };
+}
+
+test("without a member, a put waits for as long as its client, and a lock fails at once", async () => {
+  const { running, scheduler, client, connect } = await start();
+  const startMs = scheduler.nowMs;
+  await expect(running.run(client.call(recipes.lock, { name: key }))).rejects.toThrow(
+    /code = Unavailable desc = connection error/,
+  );
+  expect(scheduler.nowMs - startMs).toBeLessThan(1000);
+  const abandoned = new AbortController();
+  const puts = Promise.allSettled([
+    client.call(methods.put, { key }),
+    client.call(methods.put, { key }, { timeoutMs: 20_000 }),
+    client.call(methods.put, { key }, { signal: abandoned.signal }),
+  ]);
+  await scheduler.runFor(60_000);
+  abandoned.abort();
+  await connect();
+  expect((await running.run(puts)).map(({ status }) => status)).toEqual(["fulfilled", "rejected", "rejected"]);
+  expect(running.member.store.currentRevision).toBe(2);
+});
+
+test.each(["cancellation", "deadline", "shutdown"])("a lock waiter's key is deleted after its %s", async (end) => {
+  const { running, scheduler, proxy, client, connect } = await start();
+  await connect();
+  for (const ID of [1n, 2n]) await running.run(client.call(methods.leaseGrant, { ID, TTL: 600n }));
+  await running.run(client.call(recipes.lock, { name: key, lease: 1n }));
+  const cancellation = new AbortController();
+  const options = end === "deadline" ? { timeoutMs: 2000 } : { signal: cancellation.signal };
+  const waiter = client.call(recipes.lock, { name: key, lease: 2n }, options).catch(() => "failed");
+  await scheduler.runFor(1000);
+  // The holder's and the waiter's puts.
+  expect(running.member.store.currentRevision).toBe(3);
+  if (end === "cancellation") cancellation.abort();
+  if (end === "shutdown") await proxy.stop();
+  expect(await running.run(waiter)).toBe("failed");
+  await scheduler.runFor(1000);
+  expect(running.member.store.currentRevision).toBe(4);
+});
