@@ -37,6 +37,7 @@ import { inCurrentTerm } from "./late-snapshot.ts";
 import { LogBacklog } from "./log-backlog.ts";
 import { isTooFarBehind } from "./apply-gap.ts";
 import type { ReadyScheduler } from "./ready-scheduler.ts";
+import { PauseGuard } from "./pause-guard.ts";
 import { Proposals, type Veto } from "./proposals.ts";
 import { createRaftNode } from "./raft-node.ts";
 import { ReadIndex } from "./read-index.ts";
@@ -75,6 +76,7 @@ export class Consensus {
   readonly #leaderLease: LeaderLease;
   readonly #soleVoter: SoleVoter;
   readonly #heldProposals: HeldProposals;
+  readonly #pauseGuard: PauseGuard;
   /** The last append that the full backlog rejected. Stepping it later makes the leader resend before its next heartbeat. */
   #heldAppend: Message | undefined;
   #isCongested = false;
@@ -87,6 +89,7 @@ export class Consensus {
     this.#scheduler = parts.scheduler;
     this.node = createRaftNode({ config, memberId, storage, random, log: platform.log.withCaller("raft") });
     this.#soleVoter = new SoleVoter(config, this.node, parts.applied);
+    this.#pauseGuard = new PauseGuard(config.heartbeatIntervalMs);
     this.backlog = new LogBacklog({
       storage,
       bytesMax: config.memory.raftLogBytes,
@@ -299,7 +302,8 @@ export class Consensus {
       if (append.term === this.node.term && append.from === this.node.lead) this.receive(append);
     }
     this.campaignIfAlone();
-    this.proposals.flush();
+    if (this.#pauseGuard.holds(nowMs)) this.#scheduler.schedule();
+    else this.proposals.flush();
     this.#reportCongestion();
     this.reads.start(nowMs);
   }
