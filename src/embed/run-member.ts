@@ -182,8 +182,8 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
     tracer?.setMember(member);
     host.peerUrls = () => member.membership.member(member.memberId)?.peerUrls;
     const health = new HealthService();
-    health.register(grpc);
     const services = registerServices(grpc, member, {
+      health,
       onDefragment: onDefragment(settings, health, log),
       requestLog,
       streamTracer: tracer,

@@ -29,7 +29,7 @@ export class HealthService {
   #shutDown = false;
 
   /** Registers the three methods. */
-  register(server: GrpcServer): void {
+  register(server: Pick<GrpcServer, "unary" | "serverStream">): void {
     server.unary("/grpc.health.v1.Health/Check", (call, request) => this.#check(call, request));
     server.unary("/grpc.health.v1.Health/List", (call) => this.#list(call));
     server.serverStream("/grpc.health.v1.Health/Watch", (call, request) => this.#watch(call, request));

@@ -13,7 +13,7 @@ test("a write whose client closed the connection during the pause is not applied
   const cluster = await TestCluster.bootstrap([undefined]);
   onTestFinished(() => cluster.close());
   const [member] = cluster.members;
-  const socket = connect(member.ports.client, "127.0.0.1");
+  const socket = connect(member.ports.client, "127.0.0.1").on("error", () => undefined);
   socket.write("GET /version HTTP/1.1\r\nHost: etcd\r\n\r\n");
   await once(socket, "data");
   await member.withClient(async (patient) => {

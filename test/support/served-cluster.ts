@@ -3,6 +3,7 @@ import { expect } from "vitest";
 import { type FailpointName, Failpoints } from "../../src/base/failpoints.ts";
 import type { Method } from "../../src/client/methods.ts";
 import { GrpcClient } from "../../src/grpc/client.ts";
+import { HealthService } from "../../src/grpc/health.ts";
 import type { TlsIdentity } from "../../src/platform/network.ts";
 import type { MemberConfig } from "../../src/server/contract/config.ts";
 import { registerServices } from "../../src/server/services/register.ts";
@@ -50,7 +51,7 @@ export class ServedMember {
     await this.#cluster.run(this.member.whenReady());
     const { clock } = this.virtual.platform;
     const server = new OverwritingServer({ clock, maxReceiveBytes: 64 << 20 });
-    registerServices(server, this.member);
+    registerServices(server, this.member, { health: new HealthService() });
     const [near, far] = connectionPair(clock);
     far.tls = this.#tls;
     server.handleConnection(far);

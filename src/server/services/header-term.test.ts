@@ -1,5 +1,5 @@
 /** Clients such as Patroni reject a response whose term is lower than one that they have seen, to avoid stale data. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { recipes } from "../../../test/support/recipe-methods.ts";
 import { startServedCluster } from "../../../test/support/served-cluster.ts";
 import { methods } from "../../client/methods.ts";
@@ -43,4 +43,21 @@ test("a Campaign that waits across an election has the term of its revision", as
   await cluster.run(leader.member.moveLeader(other.member.memberId));
   await other.call(recipes.resign, { leader: first.leader });
   expect((await cluster.run(second)).header).toMatchObject({ revision: 3n, raftTerm: first.header?.raftTerm });
+});
+
+test("a renewal that waits for a leader has the term of its revision", async () => {
+  const { cluster, leader, follower, other } = await startServedCluster();
+  const { header } = await leader.call(methods.leaseGrant, { ID: 1n, TTL: 600n });
+  for (const peer of [follower, other]) cluster.internet.cut(leader.virtual.host, peer.virtual.host);
+  await cluster.leader([follower.virtual, other.virtual]);
+  await other.call(methods.put, { key });
+  let renewed!: () => void;
+  vi.spyOn(leader.member, "renewLease").mockImplementation((_, done) => (renewed = () => done(undefined, 600)));
+  const renewals = leader.stream(methods.leaseKeepAlive);
+  renewals.send({ ID: 1n });
+  await cluster.scheduler.runFor(100);
+  cluster.internet.healAll();
+  await leader.call(methods.range, { key });
+  renewed();
+  expect((await cluster.run(renewals.next())).header).toEqual(header);
 });

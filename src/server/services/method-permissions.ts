@@ -5,7 +5,7 @@
  *     caller   any authenticated user
  *     later    depends on the request: on keys when the request is served or its entry applied (key-value, leases,
  *              watches, users and roles), on the action of an alarm request, after validating a new member's URLs, or it needs no
- *              credentials (Authenticate)
+ *              credentials (Authenticate, gRPC health)
  *
  * An unlisted method requires admin, so that a new method cannot be left open by mistake.
  *
@@ -66,6 +66,7 @@ const services: Readonly<Record<string, Readonly<Record<string, MethodPermission
     RoleGrantPermission: "later",
     RoleRevokePermission: "later",
   },
+  "grpc.health.v1.Health": { Check: "later", List: "later", Watch: "later" },
   "quoratepb.Backup": { TakeBase: "admin" },
   "quoratepb.Host": { Describe: "admin" },
   "quoratepb.Space": { Usage: "admin" },

@@ -1,4 +1,5 @@
 /** All gRPC services of a member, on one server. */
+import type { HealthService } from "../../grpc/health.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import { reserveBytes } from "../../http2/holder.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
@@ -43,6 +44,7 @@ export interface Services {
 }
 
 export interface ServiceOptions {
+  readonly health?: HealthService;
   /** Called when a defragmentation begins (true) and ends (false). */
   readonly onDefragment?: (isActive: boolean) => void;
   /** Counts slow reads; the same instance that the gRPC server reports its calls to. */
@@ -64,6 +66,16 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   member.lifecycle.onCongested = (isCongested) => server.holdWindows(isCongested);
   member.store.writeResponseBytesMax = () => (server.budget.isAmple ? Infinity : reserveBytes);
   const guard = new LeaderGuard(member);
+  // As in etcd, a learner rejects health checks, and so does a member without a leader if the call requires one.
+  options.health?.register({
+    unary: (path, handle) => server.unary(path, (call, bytes) => context.admit(call, "unary") && handle(call, bytes)),
+    serverStream: (path, handle) =>
+      server.serverStream(path, (call, bytes) => {
+        if (!context.admit(call, "stream")) return;
+        guard.track(call);
+        handle(call, bytes);
+      }),
+  });
   const methods = tokenGate(options.audit?.observe(server) ?? server, context);
   new KvService(context, guard).register(methods);
   new WatchService(context, hub, guard, options.audit).register(methods);

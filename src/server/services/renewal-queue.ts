@@ -29,8 +29,9 @@ const checkedImmediatelyMax = 32;
 
 interface Renewal {
   readonly id: bigint;
-  /** For the header. As in etcd, it is read before the renewal. */
+  /** For the header. As in etcd, they are read before the renewal. */
   readonly revision: number;
+  readonly term: number;
   /** The TTL in seconds, which is 0 for a missing lease; undefined while the renewal is in flight. */
   result: number | EtcdError | undefined;
   renewedMs: number;
@@ -46,8 +47,9 @@ export class RenewalQueue {
   #parked: Parked | undefined;
   #parkedCount = 0;
   #leftInPass = 0;
-  /** Of the last response. A duplicate must not make the revision go back. */
+  /** Of the last response. A duplicate must not make the revision or the term go back. */
   #revision = 0;
+  #term = 0;
   /** A permission check is running or has failed, so no later request may start. */
   #isBlocked = false;
   #isFinished = false;
@@ -120,7 +122,8 @@ export class RenewalQueue {
   #start(id: bigint): Renewal {
     const { member, streamTracer } = this.#context;
     const endSpan = streamTracer?.renewal(this.#call, id);
-    const renewal: Renewal = { id, revision: member.store.currentRevision, result: undefined, renewedMs: 0, endSpan };
+    const [revision, term] = [member.store.currentRevision, member.raft.appliedTerm];
+    const renewal: Renewal = { id, revision, term, result: undefined, renewedMs: 0, endSpan };
     try {
       if (member.auth.isEnabled) this.#checkAndRenew(renewal);
       else this.#renew(renewal);
@@ -177,7 +180,7 @@ export class RenewalQueue {
   #respondToOldest(): boolean {
     const renewal = this.#window.at(0);
     if (renewal?.result === undefined) return false;
-    const { id, result, renewedMs, revision } = renewal;
+    const { id, result, renewedMs, revision, term } = renewal;
     if (typeof result !== "number") {
       this.close();
       this.#context.fail(this.#call, result);
@@ -195,7 +198,8 @@ export class RenewalQueue {
     renewal.endSpan?.();
     renewal.endSpan = undefined;
     this.#revision = Math.max(this.#revision, revision);
-    const header = this.#context.header(this.#revision);
+    this.#term = Math.max(this.#term, term);
+    const header = this.#context.header(this.#revision, this.#term);
     const response = new Uint8Array(sizeOfLeaseKeepAliveResponse(id, ttlSeconds, header));
     writeLeaseKeepAliveResponse(id, ttlSeconds, header, response, 0);
     this.#call.send(response);

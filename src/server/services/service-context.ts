@@ -121,8 +121,8 @@ export class ServiceContext {
    * The encoded header field of a response. It must not be modified and is valid until the next call. As in etcd, its term is that of
    * the last applied entry, by which clients recognize a member that lags behind an election.
    */
-  header(revision: number): Uint8Array {
-    return this.#headers.encode(revision, this.member.raft.appliedTerm);
+  header(revision: number, term: number = this.member.raft.appliedTerm): Uint8Array {
+    return this.#headers.encode(revision, term);
   }
 
   /** The response header as an object, for generated codecs off the hot path. The revision defaults to the store's. */
