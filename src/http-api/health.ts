@@ -5,6 +5,7 @@
  */
 import type { Logger } from "../platform/logger.ts";
 import { mute } from "../platform/quiet-logger.ts";
+import { EtcdError, reasons } from "../wire/errors.ts";
 import type { Handler, HandlerResponse } from "./handler.ts";
 import { onlyGet, sendError, sendText } from "./responses.ts";
 
@@ -103,7 +104,9 @@ function healthHandler(source: HealthSource, counters: HealthCounters, log: Logg
     source.read(serializable, (error) => {
       if (error === undefined) return respond("");
       log.warn("serving /health false; Range fails", { error });
-      respond(`RANGE ERROR:${error.message}`);
+      // In etcd, this route has a deadline of its own, which expires first.
+      const isTimeout = error instanceof EtcdError && error.reason === "timeout";
+      respond(`RANGE ERROR:${isTimeout ? reasons.contextDeadlineExceeded.message : error.message}`);
     });
   };
 }

@@ -4,6 +4,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { eventually } from "../../test/support/eventually.ts";
 import { NodeClock } from "../platform/node/clock.ts";
 import type { Logger } from "../platform/logger.ts";
+import { EtcdError } from "../wire/errors.ts";
 import type { AccessRules } from "./access.ts";
 import { HealthCounters, healthHandlers, type HealthSource } from "./health.ts";
 import { HttpServer, type Upgrade } from "./server.ts";
@@ -121,7 +122,8 @@ test.each([
   [{ alarms: ["NOSPACE"] }, "", "ALARM NOSPACE"],
   [{ alarms: ["NOSPACE", "CORRUPT"] }, "?exclude=NOSPACE", "ALARM CORRUPT"],
   [{ hasLeader: false }, "", "RAFT NO LEADER"],
-  [{ readError: new Error("etcdserver: request timed out") }, "", "RANGE ERROR:etcdserver: request timed out"],
+  [{ readError: new EtcdError("stopped") }, "", "RANGE ERROR:etcdserver: server stopped"],
+  [{ readError: new EtcdError("timeout") }, "", "RANGE ERROR:context deadline exceeded"],
 ])("/health of %j with %j fails for %s", async (state, query, reason) => {
   const { get } = await start(state);
   expect(await statusAndBody(await get(`/health${query}`))).toEqual([

@@ -61,7 +61,12 @@ export function memberHealth(member: Member, isHeld: () => boolean = () => false
       // A member that is waiting for its peers reports that immediately, instead of after the read timeout.
       else if (!member.isReady && member.raft.leaderId === 0n) callback(new EtcdError("noLeader"));
       else if (isHeld()) callback(new Error("the member is not serving clients yet"));
-      else member.readIndex((error) => (error === undefined ? readLocally(callback) : callback(error)));
+      else
+        member.readIndex(
+          (error) => (error === undefined ? readLocally(callback) : callback(error)),
+          undefined,
+          "applied",
+        );
     },
   };
 }

@@ -57,6 +57,7 @@ import type {
   ProposalCallback,
   RaftState,
   ReadCallback,
+  ReadTimeout,
   RenewCallback,
   SpaceQuota,
   SpaceUsage,
@@ -375,8 +376,8 @@ export class EtcdMember implements Member {
     this.#consensus.propose(kind, request, callback, owner, caller);
   }
 
-  readIndex(callback: ReadCallback, owner?: RequestOwner): void {
-    this.#consensus.readIndex(callback, owner);
+  readIndex(callback: ReadCallback, owner?: RequestOwner, timeout?: ReadTimeout): void {
+    this.#consensus.readIndex(callback, owner, timeout);
   }
 
   nextLeaseId(): bigint {

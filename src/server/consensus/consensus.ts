@@ -27,7 +27,7 @@ import {
 } from "../../wire/raft/types.ts";
 import { type MemberConfig, requestTimeoutMs } from "../contract/config.ts";
 import type { MemberLifecycle } from "../contract/lifecycle.ts";
-import type { ProposalCallback, ReadCallback, RequestOwner } from "../contract/member.ts";
+import type { ProposalCallback, ReadCallback, ReadTimeout, RequestOwner } from "../contract/member.ts";
 import type { Applied } from "./applied.ts";
 import { HeldProposals } from "./held-proposals.ts";
 import { RequestIds } from "./ids.ts";
@@ -226,9 +226,9 @@ export class Consensus {
   }
 
   /** @see Member.readIndex */
-  readIndex(callback: ReadCallback, owner?: RequestOwner): void {
+  readIndex(callback: ReadCallback, owner?: RequestOwner, timeout?: ReadTimeout): void {
     if (this.#parts.lifecycle.isStopping) return callback(new EtcdError("stopped"));
-    this.reads.add(callback, owner);
+    this.reads.add(callback, owner, timeout);
     this.#scheduler.schedule();
   }
 

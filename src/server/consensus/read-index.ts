@@ -13,13 +13,14 @@ import type { Logger } from "../../platform/logger.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { RequestIds } from "./ids.ts";
 import type { LeadershipRound } from "./leader-lease.ts";
-import type { ReadCallback, RequestOwner } from "../contract/member.ts";
+import type { ReadCallback, ReadTimeout, RequestOwner } from "../contract/member.ts";
 
 const RETRY_MS = 500;
 
 interface Read {
   readonly callback: ReadCallback;
   readonly owner: RequestOwner | undefined;
+  readonly timeout: ReadTimeout;
   /** The time of the first tick after its arrival, which saves reading the clock for each read. */
   sinceMs: number | undefined;
 }
@@ -68,8 +69,8 @@ export class ReadIndex {
   }
 
   /** Queues a read. The caller must ensure that {@link start} runs in this cycle. */
-  add(callback: ReadCallback, owner?: RequestOwner): void {
-    this.#waiting.push({ callback, owner, sinceMs: undefined });
+  add(callback: ReadCallback, owner?: RequestOwner, timeout: ReadTimeout = "confirmed"): void {
+    this.#waiting.push({ callback, owner, timeout, sinceMs: undefined });
   }
 
   /** Like {@link add}, but calls back as soon as Raft confirms the leader, regardless of the applied index. */
@@ -170,20 +171,21 @@ export class ReadIndex {
     for (const callback of callbacks) callback(new EtcdError(reason));
   }
 
-  /** Fails the reads that are cancelled or have timed out. As in etcd, a confirmed read waits for applying without a timeout. */
+  /** Fails the reads that are cancelled or have timed out. */
   #dropEnded(nowMs: number): void {
     const { timeoutMs } = this.#options;
     const ended: Read[] = [];
-    const remaining = (reads: Read[], ageMsMax: number): Read[] =>
+    const remaining = (reads: Read[], isConfirmed = false): Read[] =>
       reads.filter((read) => {
         read.sinceMs ??= nowMs;
-        if (read.owner?.cancelled !== true && nowMs - read.sinceMs < ageMsMax) return true;
+        const isInTime = nowMs - read.sinceMs < timeoutMs || (isConfirmed && read.timeout === "confirmed");
+        if (isInTime && read.owner?.cancelled !== true) return true;
         ended.push(read);
         return false;
       });
-    this.#waiting = remaining(this.#waiting, timeoutMs);
-    if (this.#attempt !== undefined) this.#attempt.reads = remaining(this.#attempt.reads, timeoutMs);
-    for (const confirmed of this.#confirmed) confirmed.reads = remaining(confirmed.reads, Infinity);
+    this.#waiting = remaining(this.#waiting);
+    if (this.#attempt !== undefined) this.#attempt.reads = remaining(this.#attempt.reads);
+    for (const confirmed of this.#confirmed) confirmed.reads = remaining(confirmed.reads, true);
     if (ended.length === 0) return;
     this.#confirmed = this.#confirmed.filter(({ reads }) => reads.length > 0);
     const [cancelled, timedOut] = [new EtcdError("contextCanceled"), new EtcdError("timeout")];

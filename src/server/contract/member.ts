@@ -49,6 +49,12 @@ export type ProposalCallback = (error: EtcdError | undefined, result: ApplyResul
 export type ReadCallback = (error: EtcdError | undefined) => void;
 
 /**
+ * What must happen within the request timeout. As in etcd, a client's read then waits for applying until its own deadline. A health check,
+ * or a read that stands before a proposal, needs `applied`. The default is `confirmed`.
+ */
+export type ReadTimeout = "confirmed" | "applied";
+
+/**
  * The call that waits for a read or a proposal. Once it is cancelled, its proposal is not passed to Raft, for the first time or
  * again. The next tick fails the request with `contextCanceled`, unless it is a proposal that Raft already has.
  */
@@ -248,7 +254,7 @@ export interface Member {
    * served from it). Calls made in one turn of the loop share one confirmation; no call waits for the disk.
    * Reasons: `timeout`, `stopped`.
    */
-  readIndex(callback: ReadCallback, owner?: RequestOwner): void;
+  readIndex(callback: ReadCallback, owner?: RequestOwner, timeout?: ReadTimeout): void;
 
   /** A positive ID for a new lease. Another member may choose the same ID, which makes the later grant fail. */
   nextLeaseId(): bigint;

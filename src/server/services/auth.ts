@@ -198,7 +198,7 @@ export class AuthService {
   async #checkGrant({ name, perm }: rpc.AuthRoleGrantPermissionRequest, call: UnaryCall): Promise<void> {
     if (perm === undefined || perm.permType === Permission_Type.READWRITE) return;
     const { member, callers } = this.#context;
-    await promised((done) => member.readIndex(done, call));
+    await promised((done) => member.readIndex(done, call, "applied"));
     // Applying rejects other callers, who must not learn the role's permissions.
     if (member.auth.isEnabled && !callers.isAdmin(call)) return;
     const check = member.auth.wouldKeepAccess(name, perm);

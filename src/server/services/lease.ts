@@ -87,7 +87,7 @@ export class LeaseService {
     const response = await this.#timeToLive(request);
     if (!request.keys) return response;
     // The permissions, and whether authentication is enabled, must be at least as recent as the keys.
-    await promised((done) => member.readIndex(done, call));
+    await promised((done) => member.readIndex(done, call, "applied"));
     if (!auth.isEnabled) return response;
     callers.require(call);
     const { revision } = auth;

@@ -17,7 +17,13 @@ import type { RequestKind } from "../../wire/hot/raft-request.ts";
 import { canonicalTxnRequest, decodeTxnRequest } from "../../wire/hot/txn-request.ts";
 import type { PutRequest, TxnRequest, TxnResponse } from "../../wire/hot/types.ts";
 import { isWideTxn } from "../../wire/wide-request.ts";
-import { type Member, noCall, type ProposalCallback, type RequestOwner } from "../contract/member.ts";
+import {
+  type Member,
+  noCall,
+  type ProposalCallback,
+  type ReadCallback,
+  type RequestOwner,
+} from "../contract/member.ts";
 import type { Release } from "../contract/prefix-quotas.ts";
 import type { SpaceRejection } from "../contract/space.ts";
 import type { Callers } from "./callers.ts";
@@ -151,21 +157,20 @@ export class Proposer {
     this.#submit({ call, callback, owner }, kind, request, this.#checks.onLocalState(call));
   }
 
-  /**
-   * For a proposal whose permission is not checked when it is applied. etcd makes no read here, so without a leader it fails as the
-   * proposal would.
-   *
-   * @throws {EtcdError}
-   */
+  /** For a proposal whose permission is not checked when it is applied. @throws {EtcdError} */
   async confirmAdmin(call: ClientCall): Promise<void> {
-    const member = this.#member;
-    await promised((done) =>
-      member.readIndex((error) => {
-        const waitedForLeader = error?.reason === "timeout" && member.raft.leaderId === 0n;
-        done(waitedForLeader ? new EtcdError("contextDeadlineExceeded") : error);
-      }, call),
-    );
+    await promised((done) => this.#catchUp(done, call));
     this.#parts.callers.requireAdmin(call);
+  }
+
+  /** A ReadIndex before a proposal. etcd makes none, so it times out as the proposal would. */
+  #catchUp(callback: ReadCallback, owner: RequestOwner): void {
+    const member = this.#member;
+    const ended: ReadCallback = (error) => {
+      const waitedForLeader = error?.reason === "timeout" && member.raft.leaderId === 0n;
+      callback(waitedForLeader ? new EtcdError("contextDeadlineExceeded") : error);
+    };
+    member.readIndex(ended, owner, "applied");
   }
 
   /** @param request - undefined for a lease grant. */
@@ -254,7 +259,7 @@ export class Proposer {
       };
       this.#slicer.start("request check", this.#checks.onCurrentState(by.call, kind, request), accepted, rejected);
     };
-    member.prefixQuotas.afterReservations(() => member.readIndex(check, by.owner));
+    member.prefixQuotas.afterReservations(() => this.#catchUp(check, by.owner));
   }
 
   #park({ call, owner }: Submitter, borrowed: Uint8Array): Parked {

@@ -1,14 +1,15 @@
-/** How calls without a deadline end on a member that has no leader. The expected results are etcd's. */
+/** How calls without a deadline end on a member that has no leader, or cannot apply. The expected results are etcd's. */
 import { expect, test } from "vitest";
 import { recipes } from "../../../test/support/recipe-methods.ts";
-import { startServedCluster } from "../../../test/support/served-cluster.ts";
+import { outcomeOf, startServedCluster } from "../../../test/support/served-cluster.ts";
 import { type Method, methods } from "../../client/methods.ts";
+import { memberHealth } from "../../http-api/member-health.ts";
 import { Code } from "../../wire/errors.ts";
 
 const name = Buffer.from("q");
 const leader = { name, key: name, rev: 2n, lease: 1n };
 
-test("a proposal fails with a deadline error, and a read with etcd's timeout", async () => {
+test("without a leader, a proposal fails with a deadline error, and a read with etcd's timeout", async () => {
   const { cluster, follower, members } = await startServedCluster();
   for (const peer of members) if (peer !== follower) cluster.internet.cut(follower.virtual.host, peer.virtual.host);
   await cluster.scheduler.runUntil(() => follower.member.raft.leaderId === 0n);
@@ -29,4 +30,21 @@ test("a proposal fails with a deadline error, and a read with etcd's timeout", a
     proposals.map(() => ({ code: Code.DeadlineExceeded })),
   );
   expect(await cluster.run(Promise.all(reads))).toMatchObject(reads.map(() => ({ code: Code.Unavailable })));
+});
+
+test("while applying lags, proposals and health checks time out, and a read waits", async () => {
+  const { cluster, leader: leading, follower } = await startServedCluster();
+  const resume = follower.pauseApply();
+  await leading.call(methods.put, { key: name });
+  const read = follower.send(methods.range, { key: name });
+  const outcomes = [
+    follower.send(methods.put, { key: name }),
+    follower.send(methods.compact, { revision: 1n }),
+    follower.send(methods.alarm, { action: 2, alarm: 1 }),
+    new Promise((_, reject) => memberHealth(follower.member).read(false, reject)),
+  ].map(outcomeOf);
+  expect(await cluster.run(Promise.all(outcomes))).toEqual(outcomes.map(() => "request timed out"));
+  await cluster.scheduler.runFor(10_000);
+  resume();
+  expect((await cluster.run(read)).count).toBe(1n);
 });
