@@ -48,6 +48,7 @@ async function runOne(options: Options): Promise<number> {
     operations,
     unknown,
     watchMessages,
+    holds,
     boots,
     traceHash,
     isUndecided,
@@ -57,7 +58,7 @@ async function runOne(options: Options): Promise<number> {
   const seconds = (performance.now() - started) / 1000;
   print(
     `seed ${plan.seed}: ${(virtualMs / 1000).toFixed(0)} simulated seconds in ${seconds.toFixed(1)} s, ${events} events, ` +
-      `${operations} operations (${unknown} of unknown outcome), ${watchMessages} watch messages, ${boots} starts, ` +
+      `${operations} operations (${unknown} of unknown outcome), ${watchMessages} watch messages, ${holds} locks held, ${boots} starts, ` +
       `${hashComparisons} hashes compared, ${backupsChecked} backups checked, trace ${traceHash}${isUndecided ? ", linearizability UNDECIDED" : ""}`,
   );
   if (options.twice) {

@@ -1,4 +1,4 @@
-/** Runs every checker on a client history, from a simulated cluster or from real processes. */
+/** Runs the checkers that hold for any etcd on a client history, from a simulated cluster or from real processes. */
 import type { History, Violation } from "../history/history.ts";
 import { checkDurability } from "./durability.ts";
 import { checkLeases, type LeaseRules } from "./leases.ts";
@@ -6,6 +6,7 @@ import { checkLinearizability, searchStepsMax } from "./linearizability.ts";
 import { collectObservations, noObservations, type Revisions } from "./observations.ts";
 import { checkStaleReads } from "./stale-reads.ts";
 import { checkWatches } from "./watch.ts";
+import { checkWriteOrder } from "./write-order.ts";
 
 export interface HistoryRules {
   /** If omitted, leases are not checked. */
@@ -44,6 +45,7 @@ export function checkHistory({ operations, watches }: History, rules: HistoryRul
       ...checkWatches(watches, linearization),
       ...checkStaleReads(operations, linearization),
       ...(rules.leases === undefined ? [] : checkLeases(operations, watches, linearization, rules.leases)),
+      ...checkWriteOrder(operations, linearization),
     ],
     isUndecided: false,
   };

@@ -21,7 +21,7 @@ const retainedIndexes = 50_000;
 const leaderLeaseMs = 300 / 0.98;
 
 /** These fail before a client sees an effect, so a mutation that tests another checker may disable one. */
-export type OptionalInvariant = "applied once" | "leader lease";
+export type OptionalInvariant = "applied once" | "leader lease" | "live call";
 
 export interface ObservedEntry {
   readonly index: number;

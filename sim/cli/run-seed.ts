@@ -32,6 +32,8 @@ export function planOf({ seed, minutes, members, mutation }: Task): Plan {
     backup: definition && false,
     scarceMemory: definition && false,
     failovers: definition && [],
+    locks: definition && false,
+    ordering: definition && false,
     ...definition?.hints,
     seed,
     minutes,

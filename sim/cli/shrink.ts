@@ -2,6 +2,19 @@
 import type { Plan } from "../plan/plan.ts";
 import type { SimulationResult } from "../run/simulation-result.ts";
 
+const clientLists = [
+  "clients",
+  "watchers",
+  "keepers",
+  "libraryUsers",
+  "errorProbes",
+  "lateKeepers",
+  "lockUsers",
+  "candidates",
+  "pipeliners",
+  "termProbes",
+] as const;
+
 export interface Shrinking {
   readonly plan: Plan;
   readonly result: SimulationResult;
@@ -38,7 +51,7 @@ export async function shrink(
       if (!(await attempt({ ...best.plan, faults: fewer }))) start += size;
     }
   }
-  for (const list of ["clients", "watchers", "keepers", "libraryUsers", "errorProbes", "lateKeepers"] as const) {
+  for (const list of clientLists) {
     for (let index = (best.plan[list]?.length ?? 0) - 1; index >= 0; index--) {
       await attempt({ ...best.plan, [list]: best.plan[list]?.filter((_, place) => place !== index) });
     }

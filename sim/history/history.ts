@@ -96,6 +96,8 @@ export interface Pair {
 /** `revision` is the response header's; it is 0 in the nested responses of a transaction. */
 interface ResultBase {
   readonly revision: number;
+  /** The response header's Raft term; omitted if it was not recorded. */
+  readonly term?: number | undefined;
 }
 
 export interface RangeResult extends ResultBase {
@@ -149,6 +151,8 @@ export interface Operation {
   readonly outcome: Outcome;
   /** The member that received the request, for reports. */
   readonly endpoint?: string | undefined;
+  /** Shared by the puts that one client sent in order over one connection. */
+  readonly pipeline?: number | undefined;
 }
 
 export interface WatchEvent {

@@ -85,20 +85,25 @@ function toCompareMessage({ key, target, is, to }: Compare): rpc.Compare {
 
 const revisionOf = (header: rpc.ResponseHeader | undefined): number => Number(header?.revision ?? 0n);
 
+/** The nested responses of a transaction have no term. */
+function fromHeader(header: rpc.ResponseHeader | undefined): Pick<KvResult, "revision" | "term"> {
+  return { revision: revisionOf(header), ...(header?.raftTerm ? { term: Number(header.raftTerm) } : {}) };
+}
+
 export function fromRange({ header, kvs, count }: rpc.RangeResponse): KvResult {
-  return { kind: "range", revision: revisionOf(header), pairs: kvs.map(toPair), count: Number(count) };
+  return { kind: "range", ...fromHeader(header), pairs: kvs.map(toPair), count: Number(count) };
 }
 
 export function fromPut({ header, prevKv }: rpc.PutResponse): KvResult {
-  return { kind: "put", revision: revisionOf(header), previous: prevKv === undefined ? null : toPair(prevKv) };
+  return { kind: "put", ...fromHeader(header), previous: prevKv === undefined ? null : toPair(prevKv) };
 }
 
 export function fromDelete({ header, deleted }: rpc.DeleteRangeResponse): KvResult {
-  return { kind: "delete", revision: revisionOf(header), deleted: Number(deleted) };
+  return { kind: "delete", ...fromHeader(header), deleted: Number(deleted) };
 }
 
 export function fromTxn({ header, succeeded, responses }: rpc.TxnResponse): KvResult {
-  return { kind: "txn", revision: revisionOf(header), succeeded, responses: responses.map(fromOperation) };
+  return { kind: "txn", ...fromHeader(header), succeeded, responses: responses.map(fromOperation) };
 }
 
 function fromOperation({ responseRange, responsePut, responseDeleteRange, responseTxn }: rpc.ResponseOp): KvResult {

@@ -53,8 +53,8 @@ export class RecordingClient {
     this.#options = options;
   }
 
-  /** Executes and records `request`. Never rejects: an error becomes the outcome. */
-  async perform(request: Request): Promise<Outcome> {
+  /** Executes and records `request`. Never rejects: an error becomes the outcome. @see Operation.pipeline */
+  async perform(request: Request, pipeline?: number): Promise<Outcome> {
     const { now, recording } = this.#options;
     const call = now();
     const pending: { -readonly [Name in keyof Operation]: Operation[Name] } = {
@@ -64,6 +64,7 @@ export class RecordingClient {
       return: null,
       outcome: { kind: "unknown", message: "no response before the run ended" },
       endpoint: this.client.endpoints[0],
+      pipeline,
     };
     // Recorded immediately, because the run may end before the response.
     recording.operations.push(pending);

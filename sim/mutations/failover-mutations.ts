@@ -3,11 +3,10 @@ import { RawNode } from "../../src/raft/raw-node.ts";
 import { Consensus } from "../../src/server/consensus/consensus.ts";
 import { LeaderLoss } from "../../src/server/consensus/leader-loss.ts";
 import { Proposals } from "../../src/server/consensus/proposals.ts";
-import { SequenceTable } from "../../src/server/consensus/sequence-table.ts";
 import { MessageType, NONE } from "../../src/wire/raft/types.ts";
 import type { Failover } from "../plan/failovers.ts";
 import { wrap } from "../world/wrap.ts";
-import type { Mutation, PlanHints } from "./mutation.ts";
+import { type Mutation, type PlanHints, withLookup } from "./mutation.ts";
 
 export const failoverMutations = {
   "bound-term-ignored": {
@@ -45,16 +44,11 @@ export const failoverMutations = {
     hints: only("overQuota"),
     install: () =>
       wrap(Proposals.prototype, "waiterOf", function (this: Proposals, waiterOf, id, entry) {
-        // `waiterOf` marks a copy of the proposal.
-        const unwrap = wrap(SequenceTable.prototype, "get", function (this: SequenceTable<object>, get, sequence) {
-          const pending: unknown = get.call(this, sequence);
-          return typeof pending === "object" ? { ...pending } : undefined;
-        });
-        try {
-          return waiterOf.call(this, id, entry);
-        } finally {
-          unwrap();
-        }
+        // `waiterOf` marks a copy of the proposal, and does not count it as the last one applied.
+        return withLookup(
+          (pending) => ({ ...pending, isRepeatable: false }),
+          () => waiterOf.call(this, id, entry),
+        );
       }),
   },
   "elects-in-leader-lease": {

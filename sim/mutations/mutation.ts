@@ -1,6 +1,7 @@
 /** The type of a mutation, which is a deliberate bug that the checkers must catch, and shared helpers. */
 import type { DiskFile } from "../../src/platform/disk.ts";
 import { VirtualDisk } from "../../src/platform/virtual/index.ts";
+import { SequenceTable } from "../../src/server/consensus/sequence-table.ts";
 import { Backend } from "../../src/storage/backend/backend.ts";
 import { buckets } from "../../src/storage/backend/bucket.ts";
 import { metaKeys } from "../../src/storage/backend/schema.ts";
@@ -35,6 +36,19 @@ export function onFiles(path: RegExp, change: (file: DiskFile) => void): Undo {
     if (mode !== "read" && path.test(name)) change(file);
     return file;
   });
+}
+
+/** Runs `action`, and replaces each pending proposal that it looks up by its sequence. */
+export function withLookup<Result>(replace: (pending: object) => object | undefined, action: () => Result): Result {
+  const unwrap = wrap(SequenceTable.prototype, "get", function (this: SequenceTable<object>, get, sequence) {
+    const pending: unknown = get.call(this, sequence);
+    return typeof pending === "object" && pending !== null ? replace(pending) : undefined;
+  });
+  try {
+    return action();
+  } finally {
+    unwrap();
+  }
 }
 
 /** Changes the consistent index that is written to the database. */

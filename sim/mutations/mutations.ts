@@ -25,6 +25,8 @@ import { consensusMutations } from "./consensus-mutations.ts";
 import { every, type Mutation, onConsistentIndex, onFiles, partitions, restarts } from "./mutation.ts";
 import { backupMutations } from "./backup-mutations.ts";
 import { failoverMutations } from "./failover-mutations.ts";
+import { lockMutations } from "./lock-mutations.ts";
+import { orderMutations } from "./order-mutations.ts";
 import { requestMutations } from "./request-mutations.ts";
 import { spaceMutations } from "./space-mutations.ts";
 import { stateMutations } from "./state-mutations.ts";
@@ -285,6 +287,8 @@ export const mutations = {
   ...clientMutations,
   ...requestMutations,
   ...failoverMutations,
+  ...lockMutations,
+  ...orderMutations,
 } as const satisfies Record<string, Mutation>;
 
 export type MutationName = keyof typeof mutations;

@@ -28,6 +28,10 @@ export interface DrawOptions {
   readonly scarceMemory?: boolean | undefined;
   /** The kind of collision in addition to two colliding member IDs; chosen at random if omitted. */
   readonly collisions?: Collisions | "none" | undefined;
+  /** Whether clients use the Lock and Election services; drawn when left out. */
+  readonly locks?: boolean | undefined;
+  /** Whether clients pipeline puts and probe the terms in response headers; drawn when left out. */
+  readonly ordering?: boolean | undefined;
   /** Member flags that override the generated flags. */
   readonly flags?: readonly string[] | undefined;
 }
@@ -147,6 +151,13 @@ export function drawPlan(options: DrawOptions): Plan {
   const backup = drawBackup(seed, durationMs, options.backup);
   const identity = drawIdentity(seed, options.collisions);
   const scarcity = drawScarcity(seed, durationMs, options.scarceMemory);
+  const ordering = drawOrdering(seed, filling.flags.length > 0, options.ordering);
+  const locks = drawLocks(seed, options.locks);
+  const clients = {
+    hasReserve: filling.reserveUser !== undefined,
+    hasPipelines: ordering.pipeliners !== undefined,
+    hasLocks: locks.lockUsers !== undefined,
+  };
   const failovers = options.failovers ?? (options.faults && []);
   return {
     seed,
@@ -159,7 +170,7 @@ export function drawPlan(options: DrawOptions): Plan {
       ...drawFaults(random, durationMs, Math.max(size, targetsMin), options),
       ...backup.faults,
       ...scarcity.faults,
-      ...drawFailovers(seed, durationMs, filling.reserveUser !== undefined, failovers),
+      ...drawFailovers(seed, durationMs, clients, failovers),
     ].sort((a, b) => a.atMs - b.atMs),
     hasBackup: backup.hasBackup,
     flags: [...drawFlags(random), ...filling.flags, ...backup.flags, ...identity.flags, ...flags],
@@ -171,7 +182,33 @@ export function drawPlan(options: DrawOptions): Plan {
     collisions: identity.collisions,
     fillers: filling.fillers,
     reserveUser: filling.reserveUser,
+    ...locks,
+    ...ordering,
   };
+}
+
+/** One run in three has locks and elections. It uses a separate random stream, so the rest of the plan is unaffected. */
+function drawLocks(seed: number, requested: boolean | undefined): Pick<Plan, "lockUsers" | "candidates"> {
+  const random = new SeededRandom(seed ^ 0x10c5);
+  const isDrawn = random.below(3) === 0;
+  if (!(requested ?? isDrawn)) return {};
+  return { lockUsers: seeds(random, 2 + random.below(2)), candidates: seeds(random, 2) };
+}
+
+/**
+ * One run in three has these clients. It uses a separate random stream, so the rest of the plan is unaffected.
+ *
+ * @param fills - a put may wait for space before it is proposed, while a later one is admitted.
+ */
+function drawOrdering(
+  seed: number,
+  fills: boolean,
+  requested: boolean | undefined,
+): Pick<Plan, "pipeliners" | "termProbes"> {
+  const random = new SeededRandom(seed ^ 0x02de2);
+  const isDrawn = random.below(3) === 0;
+  if (!(requested ?? isDrawn)) return {};
+  return { termProbes: seeds(random, 1), pipeliners: fills ? undefined : seeds(random, 2) };
 }
 
 /** One run in four has colliding member IDs, and one in three has cluster version 3.7. */

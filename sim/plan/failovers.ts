@@ -27,24 +27,47 @@ const failovers = {
       { kind: "proxyRestart", atMs: atMs + forMs - 101, target: "firstFollower", way: "both", forMs: 101 },
     ];
   },
+  /** A broken connection loses a follower's proposals. Its later ones are committed, and then the leader changes. */
+  lostProposals: (atMs) => [
+    { kind: "cut", atMs, from: "firstFollower", to: "leader", isOneWay: true, forMs: 300 },
+    { kind: "proxyRestart", atMs: atMs + 280, target: "firstFollower", way: "both", forMs: 21 },
+    { kind: "moveLeader", atMs: atMs + 1_200, to: "lastFollower" },
+  ],
+  /** The followers' proposals are lost with the leader, and their later ones are queued until the election ends. */
+  stalledLeaderKilled: (atMs, random) => [
+    { kind: "pause", atMs, target: "leader", forMs: 300 },
+    { kind: "kill", atMs: atMs + 250, target: "leader", forMs: 500 + random.below(1_000) },
+  ],
+  /** Clients give up their calls to the leader and continue at other members, before it returns with their proposals. */
+  leaderIsolated: (atMs, random) => [
+    { kind: "isolate", atMs, target: "leader", way: "both", fromClients: false, forMs: 2_000 + random.below(1_000) },
+  ],
   overQuota: (atMs) => [{ kind: "overQuota", atMs, forMs: overQuotaMs }],
 } satisfies Record<string, (atMs: number, random: SeededRandom) => Fault[]>;
 
 export type Failover = keyof typeof failovers;
 
-/**
- * One run in two has failovers. They use a separate random stream, so the rest of the plan is unaffected.
- *
- * @param hasReserve - a client relies on the space reserve, so no fault may raise NOSPACE.
- */
+const forPipelines: readonly Failover[] = ["lostProposals", "stalledLeaderKilled"];
+
+/** The clients of a plan that decide which failovers it may have. */
+export interface FailoverClients {
+  /** A client relies on the space reserve, so no fault may raise NOSPACE. */
+  readonly hasReserve: boolean;
+  readonly hasPipelines: boolean;
+  readonly hasLocks: boolean;
+}
+
+/** One run in two has failovers. They use a separate random stream, so the rest of the plan is unaffected. */
 export function drawFailovers(
   seed: number,
   durationMs: number,
-  hasReserve: boolean,
+  { hasReserve, hasPipelines, hasLocks }: FailoverClients,
   requested: readonly Failover[] | undefined,
 ): Fault[] {
   const random = new SeededRandom(seed ^ 0xfa11);
   const kinds = new Set(requested ?? (random.below(2) === 0 ? (Object.keys(failovers) as Failover[]) : []));
+  if (!hasPipelines) for (const kind of forPipelines) kinds.delete(kind);
+  if (!hasLocks) kinds.delete("leaderIsolated");
   const endsOverQuota = kinds.delete("overQuota") && !hasReserve && (requested !== undefined || random.below(2) === 0);
   // It comes last, because the alarm rejects writes for the rest of the run.
   const endMs = endsOverQuota ? Math.max(0, durationMs - overQuotaMs) : durationMs;

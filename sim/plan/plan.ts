@@ -161,6 +161,13 @@ export interface Plan {
   readonly libraryUsers: readonly number[];
   /** Clients that provoke errors such as "compacted" and "lease not found" across members. */
   readonly errorProbes?: readonly number[] | undefined;
+  /** Clients of the Lock service and of the Election service. All of one service compete. */
+  readonly lockUsers?: readonly number[] | undefined;
+  readonly candidates?: readonly number[] | undefined;
+  /** Clients that send puts without waiting for the responses. */
+  readonly pipeliners?: readonly number[] | undefined;
+  /** Clients that compare the terms and revisions of the members' response headers. */
+  readonly termProbes?: readonly number[] | undefined;
   /** Clients that fill the database; none where the quota is large. */
   readonly fillers: readonly number[];
   /** A client that fills the database with live data and relies on the space reserve. */

@@ -1,9 +1,12 @@
 /** The clients of a run: their connections, the plan's workloads, and the history that they record. */
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import type { RangeResult, Violation } from "../history/history.ts";
+import { type Claim, LockClient } from "../history/lock-client.ts";
+import type { Hold } from "../history/lock-history.ts";
 import { Recording, RecordingClient } from "../history/recorder.ts";
 import type { Plan } from "../plan/plan.ts";
 import { KvClient, type KvClientParts } from "../workload/kv-client.ts";
+import { LockUser } from "../workload/lock-user.ts";
 import { probeRemoval } from "../workload/removal-probe.ts";
 import { useReserve } from "../workload/reserve-user.ts";
 import { runWatcher } from "../workload/watcher.ts";
@@ -15,11 +18,14 @@ import type { RunState } from "./run-state.ts";
 
 /** Client IDs in the history, besides those of the key-value clients and of `startWorkloads`. */
 export const clientIds = {
+  firstLockUser: 20,
+  firstCandidate: 30,
   reserveUser: 90,
   firstWatcher: 100,
   finalChecks: 900,
   restore: 901,
   operator: 902,
+  stoppedWaiters: 905,
   removedMember: 910,
   remainingMember: 911,
 } as const;
@@ -38,10 +44,16 @@ export interface ClientsParts {
   readonly machines: () => readonly Machine[];
 }
 
+interface Connection {
+  readonly recorder: RecordingClient;
+  readonly locks: LockClient;
+}
+
 export class Clients {
   readonly recording = new Recording();
+  readonly holds: Hold[] = [];
   readonly #parts: ClientsParts;
-  readonly #clients = new Map<string, RecordingClient>();
+  readonly #clients = new Map<string, Connection>();
   readonly #probeEndsMs = new Map<Machine, number>();
 
   constructor(parts: ClientsParts) {
@@ -55,6 +67,8 @@ export class Clients {
     const work = plan.clients.map((seed, position) => this.#runKvClient(seed, position));
     void world.sleep(startDelayMs).then(() => {
       work.push(...startWorkloads(plan, (id, seed) => this.#workloadParts(id, seed)));
+      work.push(...this.#useLocks("lock", clientIds.firstLockUser, plan.lockUsers));
+      work.push(...this.#useLocks("election", clientIds.firstCandidate, plan.candidates));
       if (plan.reserveUser !== undefined) work.push(this.#useReserve(plan.reserveUser));
       for (const [position, seed] of plan.watchers.entries()) {
         const parts = this.#workloadParts(clientIds.firstWatcher + position, seed);
@@ -65,16 +79,13 @@ export class Clients {
   }
 
   /** The connection of client `id` to a machine. `timeoutMs` applies when the first call creates it. */
-  clientOf(machine: Machine, id: number, timeoutMs = 5_000): RecordingClient {
-    const name = `${machine.name} ${id}`;
-    let recorder = this.#clients.get(name);
-    if (recorder === undefined) {
-      const { world } = this.#parts;
-      const { client } = world.connect([machine.clientUrl]);
-      recorder = new RecordingClient({ id, client, recording: this.recording, now: () => world.nowMs, timeoutMs });
-      this.#clients.set(name, recorder);
-    }
-    return recorder;
+  clientOf(machine: Machine, id: number, timeoutMs?: number): RecordingClient {
+    return this.#connectionOf(machine, id, timeoutMs).recorder;
+  }
+
+  /** Shares the connection of {@link clientOf}. */
+  lockClientOf(machine: Machine, id: number): LockClient {
+    return this.#connectionOf(machine, id).locks;
   }
 
   /** Records restored data as a serializable read, which the checker compares with the model at its revision. */
@@ -105,7 +116,38 @@ export class Clients {
   }
 
   close(): void {
-    for (const { client } of this.#clients.values()) client.close();
+    for (const { recorder } of this.#clients.values()) recorder.client.close();
+  }
+
+  #connectionOf(machine: Machine, id: number, timeoutMs = 5_000): Connection {
+    const name = `${machine.name} ${id}`;
+    let connection = this.#clients.get(name);
+    if (connection === undefined) {
+      const { world } = this.#parts;
+      const { client, platform } = world.connect([machine.clientUrl]);
+      const recorder = new RecordingClient({
+        id,
+        client,
+        recording: this.recording,
+        now: () => world.nowMs,
+        timeoutMs,
+      });
+      connection = { recorder, locks: new LockClient({ client, platform }) };
+      this.#clients.set(name, connection);
+    }
+    return connection;
+  }
+
+  #useLocks(kind: Claim["kind"], firstId: number, seeds: readonly number[] = []): Promise<void>[] {
+    return seeds.map((seed, position) =>
+      new LockUser({
+        ...this.#workloadParts(firstId + position, seed),
+        kind,
+        connectLocks: (choice) => this.lockClientOf(this.#machineOf(choice), firstId + position),
+        now: () => this.#parts.world.nowMs,
+        record: (hold) => this.holds.push(hold),
+      }).run(),
+    );
   }
 
   async #runKvClient(seed: number, id: number): Promise<void> {
@@ -139,9 +181,11 @@ export class Clients {
   }
 
   #connector(id: number, timeoutMs?: number): (choice: number) => RecordingClient {
-    return (choice) => {
-      const machines = this.#parts.machines();
-      return this.clientOf(machines[choice % machines.length], id, timeoutMs);
-    };
+    return (choice) => this.clientOf(this.#machineOf(choice), id, timeoutMs);
+  }
+
+  #machineOf(choice: number): Machine {
+    const machines = this.#parts.machines();
+    return machines[choice % machines.length];
   }
 }

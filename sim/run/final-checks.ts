@@ -11,6 +11,7 @@ import { clientIds, type Clients } from "./clients.ts";
 import type { Operator } from "./operator.ts";
 import { checkRepository } from "./restored-repository.ts";
 import type { RunState } from "./run-state.ts";
+import { checkStoppedWaiters } from "./stopped-waiters.ts";
 import { checkDrive } from "./storage-checks.ts";
 
 /** Allowance after a lease's TTL for an election and the revocation. */
@@ -56,6 +57,7 @@ export class FinalChecks {
       this.#report("recovery", "the final reads do not complete after the faults have ended");
     }
     await this.#expectSpace();
+    if (plan.lockUsers !== undefined && !state.hasFailed) await this.#stopWithWaiters();
     await state.runUntilSettled(operator.compactNewest(operator.machines[0]));
     const isAlone = await state.runUntilSettled(operator.forceSingleMember());
     if (!isAlone && !state.hasFailed) {
@@ -122,6 +124,15 @@ export class FinalChecks {
       return `${name}: ${size} bytes, ${sizeInUse} in use`;
     });
     this.#report("recovery", "the NOSPACE alarm is never disarmed", sizes);
+  }
+
+  async #stopWithWaiters(): Promise<void> {
+    const { state, operator } = this.#parts;
+    const checking = checkStoppedWaiters({ ...this.#parts, machines: operator.machines }).then((violation) => {
+      if (violation !== undefined) state.report(violation);
+    });
+    if ((await state.runUntilSettled(checking, recoveryMs)) || state.hasFailed) return;
+    this.#report("recovery", "a member does not serve again after a shutdown with lock waiters");
   }
 
   /** @returns the revision that the backup must reach. */

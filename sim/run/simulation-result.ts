@@ -18,6 +18,8 @@ export interface SimulationResult {
   readonly events: number;
   readonly operations: number;
   readonly unknown: number;
+  /** How often a client held a lock or was the leader of an election. */
+  readonly holds: number;
   readonly watchMessages: number;
   readonly boots: number;
   readonly isUndecided: boolean;

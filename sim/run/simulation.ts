@@ -12,15 +12,20 @@ import { setPoisoning } from "../../src/base/buffer-pool.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import { checkHistory } from "../checkers/check-history.ts";
+import { checkHeaderTerms } from "../checkers/header-terms.ts";
+import { checkLocks } from "../checkers/locks.ts";
 import { RaftInvariants } from "../checkers/raft-invariants.ts";
 import type { Violation, WatchEvent } from "../history/history.ts";
+import type { Waiter } from "../history/lock-history.ts";
 import type { Plan } from "../plan/plan.ts";
 import { repeatRequestIds, resetClockAtBoot } from "../world/colliding-ids.ts";
 import type { Machine } from "../world/machine.ts";
 import { observeCompactions } from "../world/observe-compactions.ts";
 import { observeLeaderLeases } from "../world/observe-leader-leases.ts";
+import { ProposalObserver } from "../world/observe-proposals.ts";
 import { observeRaft } from "../world/observe-raft.ts";
 import { observeRevisions } from "../world/observe-revisions.ts";
+import { observeWaitQueues } from "../world/observe-wait-queues.ts";
 import { World } from "../world/world.ts";
 import { type Undo, wrap } from "../world/wrap.ts";
 import { clientIds, Clients } from "./clients.ts";
@@ -74,6 +79,7 @@ class Simulation {
   readonly #finalChecks: FinalChecks;
   readonly #raft: RaftInvariants;
   readonly #revisions = new Map<number, readonly WatchEvent[]>();
+  readonly #waiters: Waiter[] = [];
   readonly #overQuota = new OverQuotaApplies();
   #isUndecided = false;
 
@@ -122,12 +128,18 @@ class Simulation {
   /** Wraps methods of production classes for this run. The caller reverts the wrappers in reverse order. */
   instrument(): Undo[] {
     const now = (): number => this.#world.nowMs;
+    const proposals = new ProposalObserver(now, (violation) => {
+      if (this.#options.disabledInvariant !== "live call") this.#state.report(violation);
+    });
+    const { operations } = this.#clients.recording;
     return [
       limitSegments(this.#plan.segmentSize),
       observeRaft(this.#raft),
       observeLeaderLeases(this.#raft, this.#world),
       observeRevisions(this.#revisions),
-      observeCompactions(this.#clients.recording.operations, now),
+      observeCompactions(operations, now),
+      proposals.observe(),
+      observeWaitQueues({ operations, waiters: this.#waiters, proposals, now }),
       this.#overQuota.observe(now),
       this.#collideIds(),
     ];
@@ -171,7 +183,9 @@ class Simulation {
     this.#isUndecided = isUndecided;
     if (undecided !== undefined)
       state.eventLog.push("the linearizability search is undecided; its deepest point:", ...undecided);
-    for (const violation of violations) state.report(violation);
+    const locks = checkLocks({ holds: this.#clients.holds, waiters: this.#waiters });
+    for (const violation of [...violations, ...locks, ...checkHeaderTerms(recording.operations)])
+      state.report(violation);
   }
 
   #result(): SimulationResult {
@@ -186,6 +200,7 @@ class Simulation {
       events: scheduler.eventCount,
       operations: operations.length,
       unknown: operations.filter(({ outcome }) => outcome.kind === "unknown").length,
+      holds: this.#clients.holds.length,
       watchMessages: watches.reduce((sum, { messages }) => sum + messages.length, 0),
       boots: machines.reduce((sum, { boots }) => sum + boots, 0),
       isUndecided: this.#isUndecided,

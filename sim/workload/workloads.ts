@@ -5,6 +5,8 @@ import { fillDatabase } from "./filler.ts";
 import type { KvClientParts } from "./kv-client.ts";
 import { keepLeases } from "./lease-keeper.ts";
 import { useLibrary } from "./library-user.ts";
+import { pipelinePuts } from "./pipeliner.ts";
+import { probeTerms } from "./term-probe.ts";
 import { writeTwins } from "./twin-writer.ts";
 
 /** @returns one promise per client, which resolves when it has finished. */
@@ -18,5 +20,7 @@ export function startWorkloads(plan: Plan, partsOf: (id: number, seed: number) =
     ...start(65, writeTwins, plan.collisions && [plan.collisions.seed]),
     ...start(70, useLibrary, plan.libraryUsers),
     ...start(80, fillDatabase, plan.fillers),
+    ...start(40, pipelinePuts, plan.pipeliners),
+    ...start(45, probeTerms, plan.termProbes),
   ];
 }

@@ -1,0 +1,45 @@
+/** Bugs that break mutual exclusion, or leave a waiter in its queue. */
+import { GrpcServer } from "../../src/grpc/server.ts";
+import { noCall } from "../../src/server/contract/member.ts";
+import { LocalClient } from "../../src/server/services/local-client.ts";
+import { Proposer } from "../../src/server/services/proposer.ts";
+import { wrap } from "../world/wrap.ts";
+import type { Mutation, PlanHints } from "./mutation.ts";
+
+const healthy: PlanHints = { locks: true, faults: ["compareHashes"], fills: false, collisions: "none" };
+const isolated: PlanHints = { ...healthy, failovers: ["leaderIsolated"] };
+
+export const lockMutations = {
+  "unlock-outlives-call": {
+    description: "an Unlock is passed to Raft after its call has ended",
+    hints: isolated,
+    disabledInvariant: "live call",
+    install: () =>
+      wrap(Proposer.prototype, "propose", function (this: Proposer, propose, call, kind, request, callback, owner) {
+        propose.call(this, call, kind, request, callback, call.path === "/v3lockpb.Lock/Unlock" ? noCall : owner);
+      }),
+  },
+  "resign-outlives-call": {
+    description:
+      "a Resign is passed to Raft after its call has ended, when its client may lead again with the same key",
+    hints: isolated,
+    install: () =>
+      wrap(LocalClient.prototype, "release", function (this: LocalClient, _release, request) {
+        return this.cleanUp(request);
+      }),
+  },
+  "waiter-skips-queue": {
+    description: "a waiter acquires without waiting for its predecessors",
+    hints: healthy,
+    install: () =>
+      wrap(LocalClient.prototype, "range", async function (this: LocalClient, range, request) {
+        const result = await range.call(this, request);
+        return request.maxCreateRevision > 0 ? { ...result, kvs: [] } : result;
+      }),
+  },
+  "shutdown-ignores-json": {
+    description: "a shutdown does not end the calls of the JSON gateway before Raft stops, so their waiters stay",
+    hints: healthy,
+    install: () => wrap(GrpcServer.prototype, "addLocal", () => true),
+  },
+} as const satisfies Record<string, Mutation>;
