@@ -4,6 +4,8 @@ import { channelTo, startFront } from "../../../test/support/retiring-front.ts";
 import { ServiceMember } from "../../../test/support/service-member.ts";
 import { startVirtualProxy } from "../../../test/support/virtual-proxy.ts";
 import { methods } from "../../client/methods.ts";
+import { GrpcServer } from "../../grpc/server.ts";
+import { Code } from "../../wire/errors.ts";
 import { Client } from "../../client/tools/client.ts";
 import { recipes } from "../../../test/support/recipe-methods.ts";
 
@@ -57,4 +59,28 @@ test.each(["cancellation", "deadline", "shutdown"])("a lock waiter's key is dele
   expect(await running.run(waiter)).toBe("failed");
   await scheduler.runFor(1000);
   expect(running.member.store.currentRevision).toBe(4);
+});
+
+test.each([
+  [methods.leaseGrant.path, "etcdserver: request timed out", 1],
+  [methods.leaseGrant.path, "a lost connection", 1],
+  [methods.range.path, "etcdserver: request timed out", 1],
+  [methods.range.path, "a lost connection", 2],
+])("%s after %s is sent %i time(s)", async (path, failure, expected) => {
+  const { running, client } = await start();
+  const { clock, network } = running.platform;
+  let calls = 0;
+  await network.listen({ host: "10.0.0.1", port: 2400 }, (connection) => {
+    const server = new GrpcServer({ clock });
+    server.unary(path, (call) => {
+      if (++calls > 1) call.respond(new Uint8Array(0));
+      else if (failure === "a lost connection") server.close();
+      else call.fail(Code.Unavailable, failure);
+    });
+    server.handleConnection(connection);
+  });
+  // Without the retries of the client.
+  const connection = await running.run(client.channel.connection(undefined));
+  const [{ status }] = await running.run(Promise.allSettled([connection.unary(path, new Uint8Array(0))]));
+  expect([calls, status]).toEqual([expected, expected === 1 ? "rejected" : "fulfilled"]);
 });

@@ -1,6 +1,6 @@
 /**
  * The proxy's connection to the members. Calls are forwarded as bytes on the next usable connection, with the caller's
- * token, deadline and cancellation. A call that was not sent, or is idempotent, is retried on another member.
+ * token, deadline and cancellation. A call that was not sent, or a Range that lost its connection, is sent again.
  */
 import { Channel, type ChannelOptions } from "../../client/channel.ts";
 import { methods } from "../../client/methods.ts";
@@ -25,12 +25,6 @@ const retryPauseMs = 25;
 const roundsMax = 3;
 /** Grace period for calls on the old connections after the endpoints change. */
 const closeGraceMs = 30_000;
-
-const repeatablePaths: ReadonlySet<string> = new Set(
-  Object.values(methods)
-    .filter(({ repeatable }) => repeatable)
-    .map(({ path }) => path),
-);
 
 /** The client on whose behalf the proxy calls a member. */
 export interface Caller {
@@ -153,6 +147,8 @@ export class Upstream {
   }
 }
 
+/** A member's own errors are passed on, and so is the failure of a write, which may have been applied. */
 function isRetryable(path: string, error: unknown): boolean {
-  return error instanceof GrpcError && error.code === Code.Unavailable && repeatablePaths.has(path);
+  if (path !== methods.range.path || !(error instanceof GrpcError)) return false;
+  return error.code === Code.Unavailable && !error.message.startsWith("etcdserver: ");
 }
