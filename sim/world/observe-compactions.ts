@@ -10,7 +10,8 @@ const client = 903;
 export function observeCompactions(operations: Operation[], now: () => number): Undo {
   const undos = (["propose", "proposeAsLeader"] as const).map((method) =>
     wrap(Proposals.prototype, method, function (this: Proposals, propose, ...args) {
-      const [kind, bytes, callback, , caller] = args;
+      const [kind, bytes, callback] = args;
+      const caller = args[method === "propose" ? 5 : 4];
       // A client's request has a caller, and the client records it.
       if (kind !== "compaction" || caller !== undefined) return propose.apply(this, args);
       const request = { kind: "compact", revision: Number(CompactionRequest.decode(bytes).revision) } as const;
