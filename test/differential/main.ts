@@ -4,18 +4,24 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { isMainThread } from "node:worker_threads";
 import { type Release, releases, requireUpstreamEtcd } from "../interop/upstream-etcd.ts";
 import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanOptions } from "./generator/generate.ts";
 import { type Difference, type Mode, type Plan, readPlan, writePlan } from "./plan.ts";
 import { runPlan, smallCache } from "./run.ts";
 import { shrink } from "./shrink.ts";
+import { serveNetwork } from "./transitions/network.ts";
+import { runTransitions } from "./transitions/run.ts";
+import { ciSettings, selectedSettings } from "./transitions/schedule.ts";
 
 const usage = `Usage: npm run test:differential -- [OPTIONS]
-  --ci                  run the stored replays and fixed seeds in every mode and version
+  --ci                  run the stored replays and fixed seeds in every mode and version, and a sample of the transitions
   --shrink FILE         run a replay file and shrink it further
   --replay FILE         run a replay file; may be repeated
-  --mode pair|mixed     default: both
+  --mode MODE           pair, mixed or transition; default: pair and mixed
+  --state NAME          transition only: the state of the probed member; may be repeated; default: all
+  --control             transition only: compare upstream with upstream
   --version VERSION     3.5 (mixed only), 3.6 or 3.7; default: all
   --seed N              the first seed; default: a random seed for each run
   --seconds N           start runs for this long; default: one run per mode and version
@@ -24,7 +30,7 @@ const usage = `Usage: npm run test:differential -- [OPTIONS]
   --small-cache         use a page cache that is a fraction of the database; a run without misses fails
   --coverage            report the code of the apply path that the runs did not reach
   --shrink-seconds N    time limit for shrinking each kind of failure; default 120
-  --out DIRECTORY       where replay files are written; default: in the temporary directory`;
+  --out DIRECTORY       where replay files, observations and server logs are written; default: in the temporary directory`;
 
 const { values: options } = parseArgs({
   options: {
@@ -33,6 +39,8 @@ const { values: options } = parseArgs({
     replay: { type: "string", multiple: true },
     shrink: { type: "string" },
     mode: { type: "string" },
+    state: { type: "string", multiple: true },
+    control: { type: "boolean", default: false },
     version: { type: "string" },
     seed: { type: "string" },
     seconds: { type: "string" },
@@ -130,12 +138,23 @@ async function saveReplay(
   return path;
 }
 
-async function main(): Promise<number> {
+async function compareTransitions(): Promise<number> {
+  const versions = releases.filter((version) => version !== "3.5" && (options.version ?? version) === version);
+  const seed = options.seed === undefined ? undefined : wholeNumber(options.seed);
+  const settings =
+    options.ci === true
+      ? ciSettings.filter(({ version }) => versions.includes(version))
+      : selectedSettings({ states: options.state, versions, seed, tls: options.tls });
+  if (settings.length === 0 && options.mode === "transition") throw new Error(`no such mode and version\n${usage}`);
+  for (const { version } of settings) requireUpstreamEtcd(version);
+  const failed = await runTransitions(settings, { isControl: options.control, out: options.out });
+  console.log(`\n${settings.length} transitions, ${failed} failed`);
+  return failed === 0 ? 0 : 1;
+}
+
+async function comparePlans(): Promise<number> {
   if (targets.length === 0) throw new Error(`no such mode and version\n${usage}`);
   if (options.coverage === true && options["small-cache"]) throw new Error("--coverage excludes --small-cache");
-  // The test runs as a bundle, whose location does not identify the checkout.
-  process.env["QUORATE_BIN"] ??= resolve("bin");
-  process.env["QUORATE_PEERS"] ??= resolve("node_modules/.cache/peers");
   if (options.replay === undefined) for (const { version } of targets) requireUpstreamEtcd(version);
   const replaysByKind = new Map<string, string[]>();
   const total = { runs: 0, steps: 0, failed: 0 };
@@ -172,5 +191,15 @@ async function main(): Promise<number> {
   return total.runs > 0 && total.failed + gaps === 0 ? 0 : 1;
 }
 
-if (options.help === true) console.log(usage);
+async function main(): Promise<number> {
+  // The test runs as a bundle, whose location does not identify the checkout.
+  process.env["QUORATE_BIN"] ??= resolve("bin");
+  process.env["QUORATE_PEERS"] ??= resolve("node_modules/.cache/peers");
+  if (options.mode === "transition") return compareTransitions();
+  const status = await comparePlans();
+  return options.ci === true && options.mode === undefined ? Math.max(status, await compareTransitions()) : status;
+}
+
+if (!isMainThread) serveNetwork();
+else if (options.help === true) console.log(usage);
 else process.exitCode = await main();

@@ -36,7 +36,7 @@ export async function runPlan(plan: Plan, instrumented?: Instrumented): Promise<
   ];
 }
 
-function reasonOf(error: unknown): string {
+export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause === undefined ? error.message : `${error.message}: ${reasonOf(error.cause)}`;
 }
