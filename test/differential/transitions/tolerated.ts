@@ -33,7 +33,15 @@ const differOnlyIn =
   (upstream: Observation, ours: Observation): boolean =>
     upstream[aspect].replaceAll(part, "") === ours[aspect].replaceAll(part, "");
 
-const httpPart = ({ end }: Observation): string | undefined => /\(HTTP.*/.exec(end)?.[0];
+/** The ends of a call that a shutdown cuts off. Upstream's depends on which of its connections closes first. */
+const cutOff =
+  /^(connection lost|RST_STREAM 0|Canceled: grpc:|Internal: server closed|Unknown: unexpected HTTP|Unavailable: (error reading|closing transport|etcdserver: server stopped))/;
+
+/** Both calls have a complete HTTP response, or neither has. */
+function areEquallyComplete(upstream: Observation, ours: Observation): boolean {
+  const isComplete = ({ end }: Observation): boolean => end.includes("(HTTP") && !end.includes("truncated");
+  return isComplete(upstream) === isComplete(ours);
+}
 
 const isEarlier = (upstream: Observation, ours: Observation): boolean => ours.times[0] < upstream.times[0] + 1000;
 
@@ -73,6 +81,12 @@ export const variations: readonly Rule[] = [
   { states: /^partitioned.*heals/, calls: /^standing-(lock|campaign)/, limits: ["cancel"], aspects: ["left"] },
   // The member gives up its leader after a random timeout, and a periodic timer then ends the stream.
   { states: /^unaware/, calls: /(watch|keep-alive)-require-leader/, upstream: /no leader/, aspects: ["time"] },
+  // Reads race with the writes that follow the election.
+  { states: /^killed-leader/, when: differOnlyIn("responses", /revision:(initial|current)/g), aspects: ["responses"] },
+  // The proxy's last attempt to connect may have reached the dying process.
+  { states: /^starting/, when: differOnlyIn("end", /connection error: desc = .*/g), aspects: ["end"] },
+  // The proxy gives up a rejected keepalive after a few seconds, which may precede the client's cancellation.
+  { states: /^learner/, calls: /^standing-keep-alive/, upstream: /^Canceled/, ours: /^cancelled/, aspects: ["end"] },
   // The member finds the request and the end of its connection together.
   { states: /^starting/, transports: ["json"], limits: ["cancel"], aspects: ["left"] },
   // The deadline starts when the member serves, and so does the wait for the next event.
@@ -126,9 +140,10 @@ export const intended: readonly Intended[] = [
     row: "Linearizable read without a quorum",
     states: /^stopping-no-quorum/,
     calls: reads,
-    upstream: /connection lost|error reading from server/,
-    ours: /request timed out/,
+    upstream: new RegExp(`${cutOff.source}|linearizable_read failed`),
+    ours: /request timed out|linearizable_read failed/,
     aspects: ["end", "responses", "time"],
+    isRace: true,
   },
   {
     row: "The read that starts an `Observe` fails",
@@ -175,10 +190,9 @@ export const intended: readonly Intended[] = [
   {
     row: "Calls that are open at shutdown",
     states: /^stopping/,
-    upstream: /^(Unavailable|Internal|Unknown: unexpected HTTP|connection lost)/,
-    ours: /^Unavailable: (etcdserver: server stopped|error reading from server|closing transport)|^connection lost/,
-    when: (upstream, ours) =>
-      isEarlier(upstream, ours) && (httpPart(upstream) === httpPart(ours) || upstream.end.startsWith("Unknown")),
+    upstream: cutOff,
+    ours: cutOff,
+    when: (upstream, ours) => areEquallyComplete(upstream, ours) && isEarlier(upstream, ours),
     aspects: ["end", "time"],
     isRace: true,
   },
@@ -273,7 +287,7 @@ export const intended: readonly Intended[] = [
     states: /^stopping-no-quorum/,
     calls: /^range$/,
     transports: ["proxy"],
-    upstream: /^Unavailable|^Internal|^Unknown: unexpected HTTP/,
+    upstream: cutOff,
     ours: /^OK/,
     aspects: ["end", "responses", "time"],
   },
