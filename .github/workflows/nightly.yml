@@ -22,6 +22,7 @@ jobs:
       matrix:
         steps:
           - differential-full
+          - differential-transitions
           - bursts-full
           - upstream-full
           - simulator-full mutations-full
