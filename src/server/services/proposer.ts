@@ -166,8 +166,9 @@ export class Proposer {
   /** A ReadIndex before a proposal. etcd makes none, so it times out as the proposal would. */
   #catchUp(callback: ReadCallback, owner: RequestOwner): void {
     const member = this.#member;
+    const hadLeader = member.raft.leaderId !== 0n;
     const ended: ReadCallback = (error) => {
-      const waitedForLeader = error?.reason === "timeout" && member.raft.leaderId === 0n;
+      const waitedForLeader = error?.reason === "timeout" && !hadLeader && member.raft.leaderId === 0n;
       callback(waitedForLeader ? new EtcdError("contextDeadlineExceeded") : error);
     };
     member.readIndex(ended, owner, "applied");

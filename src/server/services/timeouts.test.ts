@@ -48,3 +48,10 @@ test("while applying lags, proposals and health checks time out, and a read wait
   resume();
   expect((await cluster.run(read)).count).toBe(1n);
 });
+
+test("a proposal that arrives before the member notices its partition fails with etcd's timeout", async () => {
+  const { cluster, follower, members } = await startServedCluster();
+  for (const peer of members) if (peer !== follower) cluster.internet.cut(follower.virtual.host, peer.virtual.host);
+  const outcome = outcomeOf(follower.send(methods.compact, { revision: 1n }));
+  expect(await cluster.run(outcome)).toBe("request timed out");
+});
