@@ -23,7 +23,13 @@ test("a write whose client closed the connection during the pause is not applied
       member.process?.signal("SIGSTOP");
       await setTimeout(pauseMs);
       const body = JSON.stringify({ key: btoa("json"), value: btoa("1") });
-      socket.end(`POST /v3/kv/put HTTP/1.1\r\nHost: etcd\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+      const request = `POST /v3/kv/put HTTP/1.1\r\nHost: etcd\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+      socket.end(request);
+      // These wait in the listener's backlog.
+      for (let count = 0; count < 40; count++) {
+        const fresh = connect(member.ports.client, "127.0.0.1").on("error", () => undefined);
+        await once(fresh.end(request), "finish");
+      }
       const outcome = client.call(methods.put, { key: bytes("grpc"), value: bytes("1") }).catch(() => "failed");
       await setTimeout(pauseMs);
       return { outcome };
@@ -33,6 +39,8 @@ test("a write whose client closed the connection during the pause is not applied
     await setTimeout(pauseMs);
     member.process?.signal("SIGCONT");
     await waiting;
+    // A new connection is accepted after those in the backlog.
+    await member.withClient((client) => put(client, "last", "1"));
     const values = await Promise.all(["json", "grpc", "patient"].map((key) => get(patient, key)));
     expect(values).toEqual([undefined, undefined, "1"]);
   });

@@ -302,8 +302,9 @@ export class Consensus {
       if (append.term === this.node.term && append.from === this.node.lead) this.receive(append);
     }
     this.campaignIfAlone();
-    if (this.#pauseGuard.holds(nowMs)) this.#scheduler.schedule();
-    else this.proposals.flush();
+    const startedMsMax = this.#pauseGuard.beginCycle(nowMs);
+    this.proposals.flush(startedMsMax);
+    if (this.proposals.hasQueuedAfter(startedMsMax)) this.#scheduler.schedule();
     this.#reportCongestion();
     this.reads.start(nowMs);
   }

@@ -5,13 +5,17 @@ const OVERHEAD_BYTES = 1024;
 /** The request of a larger entry has reserved its memory in the client budget. The rest is for the header. */
 const SMALL_ENTRY_BYTES_MAX = 17 * 1024;
 
-export class ProposalQueue<Proposal extends { readonly entry: Uint8Array }> {
+export class ProposalQueue<Proposal extends { readonly entry: Uint8Array; readonly startedMs: number }> {
   #proposals: Proposal[] = [];
   #bytes = 0;
   #smallBytes = 0;
 
   get first(): Proposal | undefined {
     return this.#proposals[0];
+  }
+
+  get last(): Proposal | undefined {
+    return this.#proposals.at(-1);
   }
 
   get bytes(): number {
@@ -37,11 +41,13 @@ export class ProposalQueue<Proposal extends { readonly entry: Uint8Array }> {
     for (const proposal of proposals) this.#count(proposal, 1);
   }
 
-  /** The first proposals, until their size reaches `bytesMax`. The last one may exceed it. */
-  peek(bytesMax: number): Proposal[] {
+  /** The first proposals that started by `startedMsMax`, until their size reaches `bytesMax`. The last one may exceed it. */
+  peek(bytesMax: number, startedMsMax: number): Proposal[] {
     let count = 0;
     for (let bytes = 0; bytes < bytesMax && count < this.#proposals.length; count++) {
-      bytes += this.#proposals[count].entry.length;
+      const { entry, startedMs } = this.#proposals[count];
+      if (startedMs > startedMsMax) break;
+      bytes += entry.length;
     }
     return this.#proposals.slice(0, count);
   }

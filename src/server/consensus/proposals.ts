@@ -281,27 +281,33 @@ export class Proposals {
     for (const pending of this.#pending.values()) if (pending.term !== 0) this.#releaseCapacity(pending);
   }
 
-  /** Passes queued proposals to Raft if there is a leader. Call at the start of a cycle. */
-  flush(): void {
+  /** Passes queued proposals to Raft if there is a leader. Call at the start of a cycle. @param startedMsMax - later ones stay queued. */
+  flush(startedMsMax = Infinity): void {
     this.#respondedMs = undefined;
     if (this.#urgent.length > 0) this.#failVetoed();
     if (!this.#options.reachesLeader()) return;
     try {
       while (this.#urgent.length > 0) this.#flushUrgent();
-      this.#flushQueue();
+      this.#flushQueue(startedMsMax);
     } catch (error) {
       // The proposals stay queued until leadership is stable or they time out.
       if (!(error instanceof RaftError)) throw error;
     }
   }
 
-  #flushQueue(): void {
+  hasQueuedAfter(startedMs: number): boolean {
+    const { last } = this.#queue;
+    return last !== undefined && last.startedMs > startedMs;
+  }
+
+  #flushQueue(startedMsMax: number): void {
     const queue = this.#queue;
     if (queue.first === undefined || this.#awaitsEarlierTerm) return;
-    const batch = queue.peek(this.#options.capacity(queue.first.startedMs) - (this.#pendingBytes - queue.bytes));
+    const capacity = this.#options.capacity(queue.first.startedMs) - (this.#pendingBytes - queue.bytes);
+    const batch = queue.peek(capacity, startedMsMax);
     if (batch.some(isCancelled)) {
       this.#dropCancelled();
-      return this.#flushQueue();
+      return this.#flushQueue(startedMsMax);
     }
     if (batch.length > 0) this.#submit(batch.map(({ entry }) => entry));
     if (queue.bytes === 0 || this.#isHeldBack) return;
