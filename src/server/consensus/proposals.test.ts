@@ -182,6 +182,7 @@ test.each<[string, number, (given: Fixture) => unknown]>([
 ])("when a later term is applied and %s, a proposal has %i submissions and keeps its deadline", (_, count, happen) => {
   const given = fixture(Infinity);
   const { proposals, node, submitted, outcomes, propose } = given;
+  node.isLeader = false;
   propose(0);
   proposals.flush();
   node.term = 3;
@@ -208,7 +209,7 @@ test("whatever is lost, cancelled or skipped, proposals are applied at most once
       let applied = 0;
       const run: Record<(typeof steps)[number], () => void> = {
         propose() {
-          const owner = { cancelled: false };
+          const owner = { cancelled: false, deadline: owners.length % 3 === 0 ? undefined : 7_000 };
           proposals.propose("put", Uint8Array.of(0x0a, 1, owners.push(owner) - 1), () => undefined, 0, owner);
         },
         flush() {

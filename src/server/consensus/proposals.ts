@@ -55,6 +55,8 @@ interface Pending {
   term: number;
   /** Its entry can only have that term, and this member has neither applied nor skipped it. */
   isRepeatable: boolean;
+  /** This member appended it as the leader. */
+  wasLeader: boolean;
   takesCapacity: boolean;
 }
 
@@ -230,6 +232,7 @@ export class Proposals {
       owner,
       term: 0,
       isRepeatable: false,
+      wasLeader: false,
       takesCapacity: false,
     };
     this.#pending.add(sequence, pending);
@@ -258,9 +261,11 @@ export class Proposals {
     this.#appliedTerm = term;
     const expiredMs = this.#options.now() - this.#options.timeoutMs;
     const lost = this.#pending.values().filter((pending) => pending.term !== 0 && pending.term < term);
-    const repeated = lost.filter(
-      ({ isRepeatable, sequence, startedMs }) => isRepeatable && sequence > this.#lastApplied && startedMs > expiredMs,
-    );
+    const repeated = lost.filter(({ isRepeatable, sequence, startedMs, wasLeader, owner }) => {
+      // A deposed leader learns of the election late, when a client without a deadline may have moved on without cancelling.
+      if (wasLeader && owner.deadline === undefined) return false;
+      return isRepeatable && sequence > this.#lastApplied && startedMs > expiredMs;
+    });
     for (const pending of lost) pending.isRepeatable = false;
     for (const pending of repeated) {
       pending.term = 0;
@@ -330,6 +335,7 @@ export class Proposals {
     for (const pending of this.#queue.take(entries.length)) {
       pending.term = node.term;
       pending.isRepeatable = isBound;
+      pending.wasLeader = node.isLeader;
       last = pending.sequence;
     }
     this.#lastSubmitted = last;

@@ -1,7 +1,8 @@
 /** A proposal is submitted again if, and only if, the log proves that it is dead and its client still waits. */
 import { expect, onTestFinished, test } from "vitest";
 import { wrap } from "../../../sim/world/wrap.ts";
-import { type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
+import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
+import { call } from "../../../test/support/service-member.ts";
 import { methods } from "../../client/methods.ts";
 import { type Message, MessageType } from "../../wire/raft/types.ts";
 import { Consensus } from "./consensus.ts";
@@ -63,16 +64,22 @@ test("a proposal to a leader that announces no leader lease has no term and is n
   expect(await timesApplied(served)).toBe(1);
 });
 
-test("a deposed leader repeats the proposals that only its own log had", async () => {
-  const served = await startServedCluster();
-  const { cluster, leader, follower, other } = served;
-  for (const peer of [follower, other]) cluster.internet.cut(leader.virtual.host, peer.virtual.host);
-  const put = leader.send(methods.put, { key });
-  await cluster.leader([follower.virtual, other.virtual]);
-  cluster.internet.healAll();
-  await cluster.run(put);
-  expect(await timesApplied(served)).toBe(1);
-});
+test.each([
+  [{ timeoutMs: 10_000 }, 1],
+  [{}, 0],
+])(
+  "a deposed leader repeats a proposal that only its own log had if the call has a deadline: %j",
+  async (options, count) => {
+    const served = await startServedCluster();
+    const { cluster, leader, follower, other } = served;
+    for (const peer of [follower, other]) cluster.internet.cut(leader.virtual.host, peer.virtual.host);
+    const put = outcomeOf(call(leader.client, methods.put, { key }, options));
+    await cluster.leader([follower.virtual, other.virtual]);
+    cluster.internet.healAll();
+    await cluster.run(put);
+    expect(await timesApplied(served)).toBe(count);
+  },
+);
 
 test("a committed proposal is not repeated while applying lags behind an election", async () => {
   const served = await startServedCluster();

@@ -60,6 +60,8 @@ export type ReadTimeout = "confirmed" | "applied";
  */
 export interface RequestOwner {
   readonly cancelled: boolean;
+  /** Without one, the call outlasts a client that gives up and does not cancel it. */
+  readonly deadline?: number | undefined;
   readonly window?: ProposalWindow | undefined;
 }
 
@@ -273,9 +275,9 @@ export interface Member {
    * Renews a lease on the primary lessor without a Raft proposal; calls back with its TTL in seconds. Reasons:
    * `leaseNotFound`, `noLeader`, `timeout`, `stopped`.
    *
-   * @param stream - the renewals of one stream never wait for those of another.
+   * @param stream - the renewals of one stream never wait for those of another. None is forwarded after its end.
    */
-  renewLease(leaseId: bigint, callback: RenewCallback, stream?: object): void;
+  renewLease(leaseId: bigint, callback: RenewCallback, stream?: RequestOwner): void;
 
   /**
    * The remaining TTL of a lease according to the leader. Rejects with `leaseNotFound`, `noLeader`, `timeout`,

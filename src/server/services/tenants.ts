@@ -62,6 +62,7 @@ export class Tenants {
     if (!this.isContended(call)) return call;
     return {
       window: this.#find(call)?.tenant.windowFor(units),
+      deadline: call.deadline,
       get cancelled() {
         return call.cancelled;
       },
