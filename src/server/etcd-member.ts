@@ -388,7 +388,7 @@ export class EtcdMember implements Member {
     return this.#background.leases.tryRenew(leaseId);
   }
 
-  renewLease(leaseId: bigint, callback: RenewCallback, stream?: object): void {
+  renewLease(leaseId: bigint, callback: RenewCallback, stream?: RequestOwner): void {
     this.#background.leases.renew(leaseId, callback, stream);
   }
 

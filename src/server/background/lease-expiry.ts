@@ -14,7 +14,7 @@ import { slicerOf } from "../../platform/slicer.ts";
 import { EtcdError } from "../../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../../wire/gen/etcdserverpb/rpc.ts";
 import type { Veto } from "../consensus/proposals.ts";
-import type { ProposalCallback, ReadCallback, RenewCallback } from "../contract/member.ts";
+import type { ProposalCallback, ReadCallback, RenewCallback, RequestOwner } from "../contract/member.ts";
 import { LeaseRevoker, type LeaseRevokerParts } from "./lease-revoker.ts";
 
 const CHECK_INTERVAL_MS = 500;
@@ -31,7 +31,7 @@ export interface LeaseExpiryParts extends LeaseRevokerParts {
   readonly checkpoints: boolean;
   readonly failpoints: FailpointSlots;
   /** Renews on the primary. @param renewLocally - called if this member becomes the primary. */
-  readonly forward: (id: bigint, renewLocally: () => Promise<number>, stream?: object) => Promise<number>;
+  readonly forward: (id: bigint, renewLocally: () => Promise<number>, stream?: RequestOwner) => Promise<number>;
   /** Confirms leadership with a quorum, regardless of the applied index. */
   readonly confirmLeader: (callback: ReadCallback) => void;
   /** Whether the leader lease is valid; if false, a quorum must confirm leadership. */
@@ -109,7 +109,7 @@ export class LeaseExpiry {
   }
 
   /** @see Member.renewLease */
-  renew(id: bigint, callback: RenewCallback, stream?: object): void {
+  renew(id: bigint, callback: RenewCallback, stream?: RequestOwner): void {
     this.#renew({ id, callback, onNotPrimary: () => void this.#forward(id, callback, stream) });
   }
 
@@ -197,7 +197,7 @@ export class LeaseExpiry {
     this.#waitingForRevoke.set(id, waiting);
   }
 
-  async #forward(id: bigint, callback: RenewCallback, stream: object | undefined): Promise<void> {
+  async #forward(id: bigint, callback: RenewCallback, stream: RequestOwner | undefined): Promise<void> {
     const renewLocally = (): Promise<number> => promised<number>((done) => this.renew(id, done, stream));
     let ttlSeconds = 0;
     let failure: EtcdError | undefined;

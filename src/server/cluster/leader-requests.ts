@@ -24,7 +24,7 @@ export interface LeaderRequestsParts {
 
 export interface LeaderRequest<T> {
   /** No attempt starts after it is cancelled. */
-  readonly owner?: RequestOwner;
+  readonly owner?: RequestOwner | undefined;
   /** Sends the request to one of the leader's peer URLs. */
   readonly forward: (url: string) => Promise<T>;
   /** Whether an error is the leader's final response; any other error is retried. */

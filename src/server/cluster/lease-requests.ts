@@ -7,6 +7,7 @@ import type { LeaseRemaining } from "../../peer/handlers.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { EtcdError, type ReasonName } from "../../wire/errors.ts";
 import type { Consensus } from "../consensus/consensus.ts";
+import type { RequestOwner } from "../contract/member.ts";
 import { hedged } from "./hedged.ts";
 import type { LeaderRequests } from "./leader-requests.ts";
 import { hedgeDelaysMs, RenewalForwarder } from "./renewal-forwarder.ts";
@@ -31,9 +32,10 @@ export class LeaseRequests {
   }
 
   /** Renews a lease on the leader. @param renewLocally - called if this member becomes the primary. */
-  renew(id: bigint, renewLocally: () => Promise<number>, stream?: object): Promise<number> {
+  renew(id: bigint, renewLocally: () => Promise<number>, stream?: RequestOwner): Promise<number> {
     const { lessor, leaderRequests } = this.#parts;
     return leaderRequests.send({
+      owner: stream,
       serveLocally: () => (lessor.isPrimary ? renewLocally() : undefined),
       forward: (url) => this.#forwarderTo(url).renew(id, stream),
       isFinal: ({ reason }) => reason === "leaseNotFound",

@@ -96,3 +96,23 @@ describe.each([
     expect(await entriesOf(served, given, fault, false)).toBeGreaterThan(0);
   });
 });
+
+test.each([false, true])(
+  "a renewal that waits for a leader is forwarded unless it is cancelled: %s",
+  async (isCancelled) => {
+    const { cluster, leader: leading, follower, other } = await startServedCluster();
+    await leading.call(methods.leaseGrant, { ID: 1n, TTL: 600n });
+    for (const peer of [leading, other]) cluster.internet.cut(follower.virtual.host, peer.virtual.host);
+    await cluster.scheduler.runFor(5_000);
+    const renewals = follower.stream(methods.leaseKeepAlive);
+    renewals.send({ ID: 1n });
+    await cluster.scheduler.runFor(100);
+    if (isCancelled) renewals.stream.cancel();
+    await cluster.scheduler.runFor(100);
+    cluster.internet.healAll();
+    await follower.call(methods.range, { key });
+    await cluster.scheduler.runFor(500);
+    const { TTL } = await leading.call(methods.leaseTimeToLive, { ID: 1n });
+    expect(TTL < 596n).toBe(isCancelled);
+  },
+);

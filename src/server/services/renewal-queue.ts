@@ -173,7 +173,7 @@ export class RenewalQueue {
       renewal.renewedMs = clock.monotonic();
       this.#schedule();
     };
-    member.renewLease(renewal.id, renewed, this);
+    member.renewLease(renewal.id, renewed, this.#call);
   }
 
   /** @returns false if the oldest request has no result. */
