@@ -50,3 +50,17 @@ test.skipIf(upstreamEtcd("3.5") === undefined)(
     await expectServing();
   },
 );
+
+test.skipIf(upstreamEtcd("3.5") === undefined)(
+  titleFor("3.5", "a received snapshot with a v2 key stops a member"),
+  async () => {
+    const { etcd } = requireUpstreamEtcd("3.5");
+    const flags = ["--enable-v2", "--snapshot-count=5", "--experimental-snapshot-catchup-entries=2"];
+    const cluster = await TestCluster.bootstrap([etcd], (command) => (command === etcd ? flags : []));
+    onTestFinished(() => cluster.close());
+    const [old] = cluster.members;
+    expect((await fetch(`${old.endpoint}/v2/keys/a?value=1`, { method: "PUT" })).status).toBe(201);
+    for (let count = 0; count < 30; count++) await old.withClient((client) => put(client, "k", "v"));
+    await expect(cluster.join("learner", { isLearner: true })).rejects.toThrow("disallowed custom content in v2store");
+  },
+);

@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 import { testPlatform } from "../../../test/support/member.ts";
 import type { Snapshot } from "../../wire/raft/types.ts";
-import { checkV2Keys, membersAt } from "./bootstrap-checks.ts";
+import { checkV2Keys } from "../apply/v2-snapshot.ts";
+import { membersAt } from "./bootstrap-checks.ts";
 
 /** A snapshot whose v2 store has these client keys in addition to the membership. */
 function snapshotWith(children: Record<string, unknown>): Snapshot {

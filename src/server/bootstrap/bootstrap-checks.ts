@@ -2,20 +2,16 @@
  * Checks that a data directory must pass before a member starts. Each error states what was found, where, and the
  * remedy.
  */
-import { join } from "node:path";
-import { hex16 } from "../../base/hex.ts";
-import { CorruptionError } from "../../base/corruption.ts";
 import { MemberTable } from "../../membership/member-table.ts";
 import { formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
-import { decodeV2Store, type V2Store } from "../../membership/v2store.ts";
 import { formatVersion, isOlderMinor, newestVersion, parseVersion, type Version } from "../../membership/version.ts";
-import type { Logger } from "../../platform/logger.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { readConsistentIndex } from "../../storage/backend/schema.ts";
 import { decodeConfChange } from "../../wire/raft/conf-change-codec.ts";
 import { type Entry, EntryType, type HardState, type Snapshot } from "../../wire/raft/types.ts";
 import { rejectNewerCluster } from "../apply/membership-applier.ts";
+import { v2StoreOf } from "../apply/v2-snapshot.ts";
 import type { DataDir } from "../contract/bootstrapped.ts";
 import { MismatchedDataError, RemovedError, StartError } from "../contract/start-error.ts";
 import { storageVersion } from "../cluster/version-monitor.ts";
@@ -23,48 +19,6 @@ import { storageVersion } from "../cluster/version-monitor.ts";
 /** The members as of a snapshot; empty without a snapshot. @throws {CorruptionError} if its payload is not a v2 store. */
 export function membersAt(snapshot: Snapshot | undefined, snapDir: string): MemberTable {
   return snapshot === undefined ? new MemberTable() : v2StoreOf(snapshot, snapDir).table;
-}
-
-/**
- * Keys written through the v2 API exist nowhere else and would be lost at the next snapshot.
- *
- * @param options.skips - `--v2-deprecation=write-only-skip-check`: discard them.
- * @throws {StartError} when there are such keys.
- */
-export function checkV2Keys(
-  snapshot: Snapshot,
-  { snapDir, log, skips }: { readonly snapDir: string; readonly log: Logger; readonly skips: boolean },
-): void {
-  const [first] = v2StoreOf(snapshot, snapDir).foreignPaths;
-  if (first === undefined) return;
-  if (skips) {
-    log.warn(
-      "WARNING: --v2-deprecation=write-only-skip-check is enabled; v2 content detected, but validation check is being bypassed",
-      { "first-key": first },
-    );
-    return;
-  }
-  const text = "detected disallowed custom content in v2store for stage --v2-deprecation=write-only";
-  log.error("illegal v2store content", { error: text });
-  throw new StartError(
-    `${text}: ${snapshotPath(snapshot, snapDir)} holds ${first}; remove the v2 keys with the version that wrote them, or ` +
-      "lose them with --v2-deprecation=write-only-skip-check",
-  );
-}
-
-function v2StoreOf(snapshot: Snapshot, snapDir: string): V2Store {
-  try {
-    return decodeV2Store(snapshot.data);
-  } catch (cause) {
-    const path = snapshotPath(snapshot, snapDir);
-    throw new CorruptionError({ path }, "the payload is not a membership", "restore the member from a backup", {
-      cause,
-    });
-  }
-}
-
-function snapshotPath({ metadata: { index, term } }: Snapshot, snapDir: string): string {
-  return join(snapDir, `${hex16(term)}-${hex16(index)}.snap`);
 }
 
 /**

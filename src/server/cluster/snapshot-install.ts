@@ -24,6 +24,7 @@ import { saveSnapshot, snapshotDatabaseName } from "../../storage/snap/snap-file
 import type { Snapshot } from "../../wire/raft/types.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import type { Snapshotter } from "../background/snapshotter.ts";
+import { checkV2Keys } from "../apply/v2-snapshot.ts";
 import type { Peers } from "./peers.ts";
 import type { Publication } from "./publication.ts";
 import type { MemberState } from "../apply/state.ts";
@@ -59,14 +60,15 @@ export class SnapshotInstall {
     this.#parts = parts;
   }
 
-  /** Writes the snapshot file, then its record into the WAL. */
+  /** Writes the snapshot file, then its record into the WAL. @throws {StartError} if it holds v2 keys, which this member would lose. */
   async save(snapshot: Snapshot): Promise<void> {
-    const { platform, bootstrapped, log } = this.#parts.base;
+    const { platform, bootstrapped, log, config } = this.#parts.base;
     const { disk, failpoints = failpointsOff } = platform;
     const { dirs, wal } = bootstrapped;
     const { index, term, confState } = snapshot.metadata;
     await failpoints.raftBeforeSaveSnap?.pass();
     await saveSnapshot(disk, dirs.snapDir, snapshot);
+    checkV2Keys(snapshot, { snapDir: dirs.snapDir, log, skips: config.skipsV2KeysCheck });
     await failpoints.raftBeforeWALSaveSnaphot?.pass();
     await promised((done) => wal.saveSnapshot({ index, term, confState }, done));
     log.info("applied incoming Raft snapshot", { "snapshot-index": index });

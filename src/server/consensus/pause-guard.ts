@@ -23,12 +23,8 @@ export class PauseGuard {
   /** Call once per cycle. @returns the time after which a proposal is too recent to be submitted; usually Infinity. */
   beginCycle(nowMs: number): number {
     const cyclesMs = this.#cyclesMs;
-    const previousMs = this.#cycleMs;
+    if (nowMs - this.#cycleMs > this.#gapMsMax) this.#guardedUntilMs = nowMs + GUARDED_MS;
     this.#cycleMs = nowMs;
-    if (nowMs - previousMs > this.#gapMsMax) {
-      if (previousMs >= this.#guardedUntilMs) cyclesMs.length = 0;
-      this.#guardedUntilMs = nowMs + GUARDED_MS;
-    }
     if (nowMs >= this.#guardedUntilMs) return Infinity;
     if (cyclesMs.push(nowMs) > HELD_CYCLES + 1) cyclesMs.shift();
     return cyclesMs.length > HELD_CYCLES ? cyclesMs[0] : -Infinity;
