@@ -71,9 +71,10 @@ export class WatchHub {
     if (broadcast.receivers.size === 0) this.#stop(broadcast);
   }
 
-  /** The upstream stream that serves a watch, if it has been assigned one. */
+  /** The upstream stream that serves a watch, once the member has created the upstream watch. */
   streamOf(watch: Receiver): WatchUpstream | undefined {
-    return this.#broadcastOf.get(watch)?.upstream;
+    const broadcast = this.#broadcastOf.get(watch);
+    return broadcast?.isCreated ? broadcast.upstream : undefined;
   }
 
   #findBroadcast(watch: Receiver): Broadcast | undefined {

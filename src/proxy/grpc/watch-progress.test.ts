@@ -43,8 +43,6 @@ async function start() {
 test.each([
   ["compacted", 2n],
   ["rejected", -1n],
-  ["at the next revision", 6n],
-  ["at a distant revision", 1000n],
 ])("another client's watch that is %s does not suppress progress", async (_, startRevision) => {
   const { watch, settle } = await start();
   const own = await watch("own", 0n);
@@ -55,6 +53,17 @@ test.each([
   other.stream.cancel();
   await settle();
   expect(await own.progress()).toEqual([5n]);
+});
+
+test.each(["reached", "cancelled"])("another client's future watch delays progress until it is %s", async (end) => {
+  const { put, watch, settle } = await start();
+  const own = await watch("own", 0n);
+  const other = await watch("other", 6n);
+  expect(await own.progress()).toEqual([]);
+  if (end === "reached") await put("k");
+  else other.stream.cancel();
+  await settle();
+  expect(own.responses.slice(1)).toMatchObject([{ watchId: -1n, header: { revision: end === "reached" ? 6n : 5n } }]);
 });
 
 test.each(["alone", "coalesced"])(

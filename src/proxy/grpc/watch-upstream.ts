@@ -2,8 +2,7 @@
  * One Watch stream to a member, shared by all callers with the same credentials.
  *
  * A member ignores a progress request while any watch of the stream is unsynced, compacted or starts in the future. That watch
- * may belong to another client. So progress requests are repeated, and a watch that starts in the future is created again at
- * the member's current revision, and its earlier events are dropped.
+ * may belong to another client, so progress requests are repeated until the member responds.
  */
 import type { ClientError } from "../../client/client-error.ts";
 import { messageStream } from "../../client/message-stream.ts";
@@ -62,7 +61,21 @@ export class WatchUpstream {
   }
 
   add(watch: MemberWatch): void {
-    this.#create(watch, undefined);
+    const streamWatch: StreamWatch = {
+      get request() {
+        return { ...watch.range, startRevision: watch.nextRevision, progressNotify: true, prevKv: true };
+      },
+      response: (response) => {
+        if (response.canceled) this.#remove(watch);
+        watch.response(response);
+      },
+      failed: (error: ClientError) => {
+        this.#remove(watch);
+        watch.failed(grpcErrorOf(error));
+      },
+    };
+    this.#watches.set(watch, streamWatch);
+    this.#stream.add(streamWatch);
   }
 
   /** Cancels a watch. It receives no further callbacks. */
@@ -78,35 +91,6 @@ export class WatchUpstream {
     this.#progressWaiters.push(onProgress);
     this.#stream.requestProgress();
     this.#progressTicker ??= this.#clock.setTicker(() => this.#stream.repeatProgressRequest(), progressRepeatMs);
-  }
-
-  /** @param earlyStart - a revision that the member has reached, if `watch` starts after it. */
-  #create(watch: MemberWatch, earlyStart: bigint | undefined): void {
-    const streamWatch: StreamWatch = {
-      get request() {
-        return { ...watch.range, startRevision: earlyStart ?? watch.nextRevision, progressNotify: true, prevKv: true };
-      },
-      response: (response) => {
-        const { created, canceled, header, events } = response;
-        const revision = header?.revision ?? 0n;
-        if (created && !canceled && revision > 0n && (earlyStart ?? watch.nextRevision) > revision) {
-          this.#stream.cancel(streamWatch);
-          this.#create(watch, revision);
-          return;
-        }
-        if (created) earlyStart = undefined;
-        if (canceled) this.#remove(watch);
-        const first = events.findIndex(({ kv }) => (kv?.modRevision ?? 0n) >= watch.nextRevision);
-        if (first === 0 || events.length === 0) watch.response(response);
-        else if (first > 0) watch.response({ ...response, events: events.slice(first) });
-      },
-      failed: (error: ClientError) => {
-        this.#remove(watch);
-        watch.failed(grpcErrorOf(error));
-      },
-    };
-    this.#watches.set(watch, streamWatch);
-    this.#stream.add(streamWatch);
   }
 
   /** The stream is closed with its last watch. */

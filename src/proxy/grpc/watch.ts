@@ -120,23 +120,26 @@ class WatchStream {
     }
     let lowest: ResponseHeader | undefined;
     let waiting = streams.size;
+    const synced = new Set<ClientWatch>();
     for (const stream of streams) {
       stream.requestProgress((header) => {
         if (header !== undefined && (lowest === undefined || header.revision < lowest.revision)) lowest = header;
+        for (const watch of this.#watches.values()) if (this.#hub.streamOf(watch) === stream) synced.add(watch);
         waiting--;
-        if (waiting > 0 || !this.#haveReached(lowest?.revision ?? 0n, streams)) return;
+        if (waiting > 0 || !this.#haveReached(lowest?.revision ?? 0n, synced)) return;
         this.#send({ ...emptyResponse, header: lowest, watchId: allWatches });
       });
     }
   }
 
-  /** A client resumes its watches after the reported revision, so that must not precede a start revision or a delivered event. */
-  #haveReached(revision: bigint, reporting: ReadonlySet<WatchUpstream>): boolean {
+  /**
+   * A client resumes its watches after the reported revision, so that must not skip or repeat an event.
+   *
+   * @param synced - the watches that a member's progress notification covered.
+   */
+  #haveReached(revision: bigint, synced: ReadonlySet<ClientWatch>): boolean {
     for (const watch of this.#watches.values()) {
-      if (!watch.isCreated) continue;
-      const stream = this.#hub.streamOf(watch);
-      if (stream === undefined || !reporting.has(stream)) return false;
-      if (revision < watch.startRevision || revision < watch.nextRevision - 1n) return false;
+      if (watch.isCreated && (!synced.has(watch) || revision < watch.nextRevision - 1n)) return false;
     }
     return this.#watches.size > 0;
   }
@@ -163,7 +166,6 @@ class ClientWatch implements Receiver {
   readonly wantsPrevious: boolean;
   readonly dropsPuts: boolean;
   readonly dropsDeletes: boolean;
-  readonly startRevision: bigint;
   nextRevision: bigint;
   isClosed = false;
   isCreated = false;
@@ -178,7 +180,6 @@ class ClientWatch implements Receiver {
     this.wantsPrevious = request.prevKv;
     this.dropsPuts = request.filters.includes(Filter.NOPUT);
     this.dropsDeletes = request.filters.includes(Filter.NODELETE);
-    this.startRevision = request.startRevision;
     this.nextRevision = request.startRevision;
     this.#output = output;
   }
