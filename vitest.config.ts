@@ -50,7 +50,7 @@ const suites = [
     name: "integration",
     include: ["test/**/*.test.ts", "{src,sim}/**/*.integration.test.ts"],
     exclude: [
-      "test/{console,guest,helm,interop,kubernetes,control-plane,installation,runbooks,s3,upgrade}/**",
+      "test/{applications,console,guest,helm,interop,kubernetes,control-plane,installation,runbooks,s3,upgrade}/**",
       "**/*.long.test.ts",
       ...smokeFiles,
     ],
@@ -82,6 +82,13 @@ const suites = [
     maxConcurrency: 5,
     testTimeout: 600_000,
     env: { QUORATE_KUBERNETES: join(import.meta.dirname, "node_modules/.cache/tools/kubernetes-server/bin") },
+  },
+  {
+    ...sequential,
+    name: "applications",
+    include: ["test/applications/*.test.ts"],
+    globalSetup: ["test/applications/install-programs.ts"],
+    testTimeout: 600_000,
   },
   {
     ...common,

@@ -27,7 +27,7 @@ jobs:
           - upstream-full
           - simulator-full mutations-full
           - interop-full upgrade-full upgrade-earlier upgrade-oldest
-          - runbooks-full
+          - runbooks-full applications
           - long-full tests-26
           - integration-oldest long-oldest interop-oldest
           - stalls
@@ -58,6 +58,7 @@ jobs:
           if-no-files-found: ignore
           path: |
             sim-failure-*.json
+            .cache/applications
             .cache/bursts
             .cache/faults
             .cache/guest/logs

@@ -37,7 +37,7 @@ async function importsOf(folders: string): Promise<string[]> {
 }
 
 describe.runIf(process.platform === "linux" && isCheckout)(".ci/inputs", () => {
-  test.each(["helm", "s3", "console", "installation", "control-plane", "guest"])(
+  test.each(["helm", "s3", "console", "installation", "control-plane", "guest", "applications"])(
     "%s depends on its imports, the product and the pinned tools, but not on other tests",
     async (name) => {
       const inputs = new Set(listed(`component test/${name}`));

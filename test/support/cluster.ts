@@ -101,10 +101,10 @@ export class TestCluster {
     return found;
   }
 
-  /** Waits for a leader that all running members agree on. */
-  async leader(): Promise<ClusterMember> {
+  /** Waits for a leader that all running members of `among` agree on. */
+  async leader(among: readonly ClusterMember[] = this.members): Promise<ClusterMember> {
     return eventually("there is a leader", async () => {
-      const running = this.members.filter((member) => member.process !== undefined);
+      const running = among.filter((member) => member.process !== undefined);
       const all = await Promise.all(running.map((member) => member.status()));
       const leader = all.find(({ memberId, leaderId }) => memberId === leaderId);
       if (leader === undefined || all.some(({ leaderId }) => leaderId !== leader.memberId)) {
@@ -115,10 +115,10 @@ export class TestCluster {
   }
 
   /** Retries until `to` is the leader, because on a busy machine an election may intervene. */
-  async moveLeader(to: ClusterMember): Promise<void> {
+  async moveLeader(to: ClusterMember, among?: readonly ClusterMember[]): Promise<void> {
     const { memberId } = await to.status();
     await eventually(`${to.name} leads`, async () => {
-      const leader = await this.leader();
+      const leader = await this.leader(among);
       if (leader === to) return;
       await leader.withClient((client) =>
         client.call(methods.moveLeader, { targetID: memberId }, { timeoutMs: transferTimeoutMs }),
