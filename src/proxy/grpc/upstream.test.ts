@@ -5,7 +5,8 @@ import { ServiceMember } from "../../../test/support/service-member.ts";
 import { startVirtualProxy } from "../../../test/support/virtual-proxy.ts";
 import { methods } from "../../client/methods.ts";
 import { GrpcServer } from "../../grpc/server.ts";
-import { Code } from "../../wire/errors.ts";
+import { SeededRandom } from "../../platform/virtual/index.ts";
+import { Code, reasons } from "../../wire/errors.ts";
 import { Client } from "../../client/tools/client.ts";
 import { recipes } from "../../../test/support/recipe-methods.ts";
 
@@ -84,3 +85,44 @@ test.each([
   const [{ status }] = await running.run(Promise.allSettled([connection.unary(path, new Uint8Array(0))]));
   expect([calls, status]).toEqual([expected, expected === 1 ? "rejected" : "fulfilled"]);
 });
+
+test.each([1, 2, 3, 4, 5, 6])(
+  "a read that requires a leader is served by a member that has one: seed %i",
+  async (seed) => {
+    const random = new SeededRandom(seed + Number(process.env["QUORATE_SEED"] ?? 0));
+    const running = await ServiceMember.start();
+    onTestFinished(() => running.run(running.member.stop()));
+    const { clock, network } = running.platform;
+    const reads = [methods.range, methods.leaseTimeToLive, methods.leaseList, methods.memberList].map(
+      ({ path }) => path,
+    );
+    const ports = Array.from({ length: 2 + (random.uint32() % 4) }, (_, index) => 2410 + index);
+    let portWithLeader: number | undefined;
+    let calls = 0;
+    for (const port of ports) {
+      const server = new GrpcServer({ clock });
+      for (const path of [...reads, methods.leaseGrant.path]) {
+        server.unary(path, (call) => {
+          calls++;
+          if (port === portWithLeader) call.respond(new Uint8Array(0));
+          else call.fail(Code.Unavailable, reasons.noLeader.message);
+        });
+      }
+      await network.listen({ host: "10.0.0.1", port }, (connection) => server.handleConnection(connection));
+    }
+    const endpoints = ports.map((port) => `10.0.0.1:${port}`);
+    const { channel } = await startVirtualProxy(running, { ...channelTo(running, 0), endpoints });
+    // Without the retries of the client.
+    const connection = await running.run(new Client(channel).channel.connection(undefined));
+    const send = (path: string) =>
+      running.run(connection.unary(path, new Uint8Array(0), { metadata: { hasleader: "true" } }));
+    await expect(send(methods.range.path)).rejects.toThrow("no leader");
+    calls = 0;
+    await expect(send(methods.leaseGrant.path)).rejects.toThrow("no leader");
+    expect(calls).toBe(1);
+    for (let count = 0; count < 20; count++) {
+      portWithLeader = ports[random.uint32() % ports.length];
+      await expect(send(reads[random.uint32() % reads.length])).resolves.toBeDefined();
+    }
+  },
+);

@@ -1,6 +1,7 @@
 /**
  * The proxy's connection to the members. Calls are forwarded as bytes on the next usable connection, with the caller's
- * token, deadline and cancellation. A call that was not sent, or a Range that lost its connection, is sent again.
+ * token, deadline and cancellation. A call that was not sent, a Range that lost its connection, and a read that a member
+ * rejected for lack of a leader are sent again.
  */
 import { Channel, type ChannelOptions } from "../../client/channel.ts";
 import { methods } from "../../client/methods.ts";
@@ -8,7 +9,7 @@ import { type CallSource, callUnary, openStream } from "../../client/resend.ts";
 import type { CallOptions, ClientStream, GrpcClient, Metadata } from "../../grpc/client.ts";
 import { GrpcError } from "../../grpc/status.ts";
 import { sleep } from "../../platform/sleep.ts";
-import { Code } from "../../wire/errors.ts";
+import { Code, reasons } from "../../wire/errors.ts";
 
 /** The `client-api-version` that the proxy sends to members. */
 const apiVersion = "3.6";
@@ -17,6 +18,10 @@ const apiVersion = "3.6";
  * unreachable, so that the client can try another proxy.
  */
 const waitingPaths = /^\/etcdserverpb\.(KV|Lease|Watch)\//;
+/** Reads that any member can serve. */
+const readPaths: ReadonlySet<string> = new Set(
+  [methods.range, methods.leaseTimeToLive, methods.leaseList, methods.memberList].map(({ path }) => path),
+);
 /** Maximum wait for a connection, unless a client's call may wait longer. */
 const connectionWaitMs = 5000;
 /** Pause between rounds of attempts over all endpoints. */
@@ -85,7 +90,7 @@ export class Upstream {
       try {
         return await callUnary(this.#sourceOf(path, caller), path, request);
       } catch (error) {
-        if (!isRetryable(path, error) || attempt >= length * roundsMax) throw error;
+        if (!isRetryable(path, error, caller, length) || attempt >= length * roundsMax) throw error;
       }
       if (attempt % length === 0) await this.#pause();
     }
@@ -147,8 +152,10 @@ export class Upstream {
   }
 }
 
-/** A member's own errors are passed on, and so is the failure of a write, which may have been applied. */
-function isRetryable(path: string, error: unknown): boolean {
-  if (path !== methods.range.path || !(error instanceof GrpcError)) return false;
-  return error.code === Code.Unavailable && !error.message.startsWith("etcdserver: ");
+/** The failure of a write is passed on, because the write may have been applied. So is an error that a member waited for. */
+function isRetryable(path: string, error: unknown, { requiresLeader }: Caller, endpointCount: number): boolean {
+  if (!(error instanceof GrpcError) || error.code !== Code.Unavailable) return false;
+  // With `hasleader`, a member without a leader rejects the call at once, and another member may have one.
+  if (error.message === reasons.noLeader.message) return requiresLeader && endpointCount > 1 && readPaths.has(path);
+  return path === methods.range.path && !error.message.startsWith("etcdserver: ");
 }
