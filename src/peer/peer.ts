@@ -51,6 +51,7 @@ export interface PeerLink {
   readonly hasOutbound: boolean;
   readonly receivedBytes: number;
   readonly isReceivingSnapshot: boolean;
+  readonly snapshotReceiveFailures: number;
   readonly dialError: string | undefined;
   /** Why the last snapshot transfer to the peer failed. */
   readonly snapshotError: string | undefined;
@@ -120,6 +121,7 @@ export class Peer {
       hasOutbound: this.#readers.some((reader) => reader.isEstablished),
       receivedBytes: this.#parts.counters.receivedBytes,
       isReceivingSnapshot: this.#parts.counters.snapshotsReceiving > 0,
+      snapshotReceiveFailures: this.#parts.counters.snapshotReceiveFailures,
       dialError: this.#readers.find((reader) => reader.dialError !== undefined)?.dialError,
       snapshotError: this.#snapshots.lastError,
     };

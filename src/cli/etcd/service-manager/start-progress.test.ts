@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { SeededRandom } from "../../../platform/virtual/index.ts";
 import { StartProgress } from "./start-progress.ts";
 
 function starting() {
@@ -7,6 +8,7 @@ function starting() {
     hasInbound: true,
     hasOutbound: true,
     isReceivingSnapshot: false,
+    snapshotReceiveFailures: 0,
     receivedBytes: 0,
     dialError: undefined,
     snapshotError: undefined,
@@ -50,6 +52,25 @@ test("a snapshot is progress while its bytes move", () => {
   link.isReceivingSnapshot = false;
   member.counters.snapshotsInstalling = 1;
   expect([after({ bytes: 4096 }), after({})]).toEqual([true, false]);
+});
+
+test.each([1, 2, 3, 4])("snapshot transfers that keep failing stop being progress: seed %i", (seed) => {
+  const random = new SeededRandom(seed + Number(process.env["QUORATE_SEED"] ?? 0));
+  const { progress, member, link, after } = starting();
+  progress.follow(member);
+  member.raft.leaderId = 1n;
+  const attempts = Array.from({ length: 10 }, () => {
+    link.isReceivingSnapshot = true;
+    const samples = Array.from({ length: 1 + (random.uint32() % 50) }, () => after({ bytes: 1 + random.uint32() }));
+    link.isReceivingSnapshot = false;
+    link.snapshotReceiveFailures++;
+    if (random.float() < 0.5) expect(after({ bytes: random.uint32() })).toBe(false);
+    return [...new Set(samples)];
+  });
+  expect(attempts).toEqual([[true], [true], [true], ...Array.from({ length: 7 }, () => [false])]);
+  // A transfer has succeeded at last.
+  member.counters.snapshotsInstalling = 1;
+  expect(after({ bytes: 4096 })).toBe(true);
 });
 
 test("applied entries are progress only while they lead to the member's publication", () => {

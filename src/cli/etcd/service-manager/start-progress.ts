@@ -6,6 +6,8 @@ import type { Member } from "../../../server/contract/member.ts";
 
 /** A waiting member reads small files, such as its auto-join record, again and again. */
 const loadedBytesMin = 256 * 1024;
+/** The leader retries a snapshot forever, also if the member can never accept it, for example because its disk is full. */
+const failedSnapshotsMax = 3;
 
 export interface StartingMember extends Pick<Member, "isReady" | "peerLink"> {
   readonly raft: Pick<Member["raft"], "appliedIndex" | "leaderId">;
@@ -42,8 +44,9 @@ export class StartProgress {
     const leader = member.peerLink(leaderId);
     // A member that waits for its promotion, or cannot send its publication, may apply the cluster's writes forever.
     if (member.isReady || leader?.hasOutbound === false || leader?.hasInbound === false) return false;
+    const isReceiving = leader?.isReceivingSnapshot === true && leader.snapshotReceiveFailures < failedSnapshotsMax;
     // Background tasks use the files too.
-    const hasSnapshot = leader?.isReceivingSnapshot === true || member.counters.snapshotsInstalling > 0;
+    const hasSnapshot = isReceiving || member.counters.snapshotsInstalling > 0;
     return hasApplied || (hasSnapshot && bytes > 0);
   }
 }
