@@ -1,5 +1,6 @@
 /** quorate members in a cluster with an etcd 3.5 member that has `--enable-v2`. */
 import { expect, onTestFinished, test } from "vitest";
+import { SeededRandom } from "../../src/platform/virtual/index.ts";
 import { put } from "../support/client.ts";
 import { eventually, TestCluster } from "../support/cluster.ts";
 import { program, runAsync } from "../support/process.ts";
@@ -62,5 +63,38 @@ test.skipIf(upstreamEtcd("3.5") === undefined)(
     expect((await fetch(`${old.endpoint}/v2/keys/a?value=1`, { method: "PUT" })).status).toBe(201);
     for (let count = 0; count < 30; count++) await old.withClient((client) => put(client, "k", "v"));
     await expect(cluster.join("learner", { isLearner: true })).rejects.toThrow("disallowed custom content in v2store");
+  },
+);
+
+test.skipIf(upstreamEtcd("3.5") === undefined)(
+  titleFor("3.5", "after deleted v2 keys and the advised snapshot, a learner joins and the member switches"),
+  async () => {
+    const { etcd } = requireUpstreamEtcd("3.5");
+    const random = new SeededRandom(Number(process.env["QUORATE_SEED"] ?? 1));
+    const cluster = await TestCluster.bootstrap([etcd]);
+    onTestFinished(() => cluster.close());
+    const [old] = cluster.members;
+    const write = () => eventually("a write", () => old.withClient((client) => put(client, "k", "v")));
+    const restart = async (command: string | undefined, flags: string[]): Promise<void> => {
+      await old.kill();
+      await cluster.start(old, command, flags);
+    };
+    await restart(etcd, ["--enable-v2"]);
+    for (let left = 1 + (random.uint32() % 10); left > 0; left--) {
+      if (random.float() < 0.5) await write();
+      const url = `${old.endpoint}/v2/keys/${random.uint32()}`;
+      expect((await fetch(`${url}?value=1`, { method: "PUT" })).status).toBe(201);
+      expect((await fetch(url, { method: "DELETE" })).status).toBe(200);
+    }
+    await expect(restart(undefined, [])).rejects.toThrow("--snapshot-count=1");
+
+    await restart(etcd, ["--snapshot-count=1"]);
+    await write();
+    await write();
+    await eventually("a snapshot", () => old.lines.some((line) => line.includes("saved snapshot")));
+    await restart(etcd, []);
+    await cluster.join("learner", { isLearner: true });
+    await restart(undefined, []);
+    await write();
   },
 );

@@ -90,8 +90,8 @@ export class MembershipApplier {
       if (this.#discardsV2Keys) return this.#log.warn("discarding a v2 API write", { key: request.Path });
       throw new StartError(
         `detected disallowed v2 WAL for stage --v2-deprecation=write-only: the WAL holds a ${request.Method} of ` +
-          `${request.Path}, written with the v2 API; delete the v2 keys with etcd 3.5 and let it take a snapshot, ` +
-          "or discard them with --v2-deprecation=write-only-skip-check",
+          `${request.Path}, written with the v2 API; delete the v2 keys with etcd 3.5 and let it take a snapshot ` +
+          "(start it with --snapshot-count=1 and write a key), or discard them with --v2-deprecation=write-only-skip-check",
       );
     }
     if (attributes === null) return this.setClusterVersion(request.Val);

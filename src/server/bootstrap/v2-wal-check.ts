@@ -20,7 +20,8 @@ export function checkV2Entries(entries: readonly Entry[], { log, skips }: { log:
     if (skips) return log.warn("discarding v2 API writes in the WAL", { "first-key": Path });
     throw new StartError(
       `detected disallowed v2 WAL for stage --v2-deprecation=write-only: the WAL holds a ${Method} of ${JSON.stringify(Path)}; ` +
-        "delete the v2 keys with etcd 3.5 and let it take a snapshot, or discard them with --v2-deprecation=write-only-skip-check",
+        "delete the v2 keys with etcd 3.5 and let it take a snapshot (start it with --snapshot-count=1 and write a key), " +
+        "or discard them with --v2-deprecation=write-only-skip-check",
     );
   }
 }
