@@ -3,6 +3,7 @@ import { GrpcServer } from "../../src/grpc/server.ts";
 import { noCall } from "../../src/server/contract/member.ts";
 import { LocalClient } from "../../src/server/services/local-client.ts";
 import { Proposer } from "../../src/server/services/proposer.ts";
+import { RunningRecipes } from "../../src/server/services/running-recipes.ts";
 import { wrap } from "../world/wrap.ts";
 import type { Mutation, PlanHints } from "./mutation.ts";
 
@@ -40,6 +41,12 @@ export const lockMutations = {
   "shutdown-ignores-json": {
     description: "a shutdown does not end the calls of the JSON gateway before Raft stops, so their waiters stay",
     hints: healthy,
-    install: () => wrap(GrpcServer.prototype, "addLocal", () => true),
+    install: () => {
+      const unwraps = [
+        wrap(GrpcServer.prototype, "addLocal", () => true),
+        wrap(RunningRecipes.prototype, "stop", () => Promise.resolve()),
+      ];
+      return () => unwraps.forEach((unwrap) => unwrap());
+    },
   },
 } as const satisfies Record<string, Mutation>;

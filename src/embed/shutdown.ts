@@ -15,13 +15,13 @@ import type { Servers } from "./listeners/servers.ts";
 
 /** Time that in-flight calls get to finish before their connections are closed. */
 const drainTimeoutMs = 5_000;
-/** Time that cancelled lock waiters get to delete their keys. Without a quorum, those end with their leases. */
-const cleanUpTimeoutMs = 2_000;
+/** Time that lock waiters get to delete their keys. Without a quorum, those end with their leases. */
+const leaveTimeoutMs = 2_000;
 
 interface ShutdownContext {
   readonly servers: Servers;
   readonly grpc: GrpcServer;
-  readonly services: Pick<Services, "cleanedUp">;
+  readonly services: Pick<Services, "endWaits">;
   readonly health: HealthService;
   readonly member: Member;
   readonly backups: RunningBackups | undefined;
@@ -47,8 +47,8 @@ export async function shutDown(context: ShutdownContext): Promise<void> {
   await servers.close();
   // Streams such as watches never end on their own, so close whatever remains after the timeout.
   await waitAtMost(platform.clock, context.drainTimeoutMs ?? drainTimeoutMs, grpc.drain());
+  await waitAtMost(platform.clock, leaveTimeoutMs, services.endWaits());
   grpc.close();
-  await waitAtMost(platform.clock, cleanUpTimeoutMs, services.cleanedUp());
   // After the last response, so that the repository has every write that this member acknowledged.
   await backups?.continuous?.stop();
   await member.stop();

@@ -6,7 +6,7 @@ import { GrpcClient } from "../../src/grpc/client.ts";
 import { HealthService } from "../../src/grpc/health.ts";
 import type { TlsIdentity } from "../../src/platform/network.ts";
 import type { MemberConfig } from "../../src/server/contract/config.ts";
-import { registerServices } from "../../src/server/services/register.ts";
+import { registerServices, type Services } from "../../src/server/services/register.ts";
 import { connectionPair } from "./memory-connection.ts";
 import { OverwritingServer } from "./overwriting-server.ts";
 import { call, TypedStream } from "./service-member.ts";
@@ -17,6 +17,7 @@ export class ServedMember {
   readonly #cluster: VirtualCluster;
   readonly #failpoints: Failpoints;
   readonly #tls: TlsIdentity | undefined;
+  services!: Services;
   #client!: GrpcClient;
   #paused: Promise<void> = Promise.resolve();
 
@@ -51,7 +52,7 @@ export class ServedMember {
     await this.#cluster.run(this.member.whenReady());
     const { clock } = this.virtual.platform;
     const server = new OverwritingServer({ clock, maxReceiveBytes: 64 << 20 });
-    registerServices(server, this.member, { health: new HealthService() });
+    this.services = registerServices(server, this.member, { health: new HealthService() });
     const [near, far] = connectionPair(clock);
     far.tls = this.#tls;
     server.handleConnection(far);

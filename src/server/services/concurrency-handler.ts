@@ -20,10 +20,9 @@ export function recipeHandler<Request, Response>(
     if (!context.admit(call, "unary")) return;
     context.attempt(call, () => {
       const decoded = decodeRequest((input: Uint8Array) => request.decode(input), copyBytes(bytes));
-      const handling: Promise<void> = run(decoded, call)
+      const handling = run(decoded, call)
         .then((message) => call.respond(response.encode(message).finish()))
-        .catch((error: unknown) => failRecipe(call, error))
-        .finally(() => context.recipes.delete(handling));
+        .catch((error: unknown) => failRecipe(call, error));
       context.recipes.add(handling);
       context.attemptLater(call, () => handling);
     });
@@ -34,6 +33,7 @@ export function recipeHandler<Request, Response>(
 export function failRecipe(call: Pick<UnaryCall, "fail">, error: unknown): void {
   if (error instanceof CallCancelledError) return;
   if (!(error instanceof EtcdError)) throw error;
-  // grpc-go itself gives a context error its code.
-  call.fail(error.reason === "contextDeadlineExceeded" ? error.code : Code.Unknown, error.message);
+  // In etcd, grpc-go gives a context error its code, and a shutdown closes the connection.
+  const keepsCode = error.reason === "contextDeadlineExceeded" || error.reason === "stopped";
+  call.fail(keepsCode ? error.code : Code.Unknown, error.message);
 }

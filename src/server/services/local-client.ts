@@ -141,7 +141,7 @@ export class LocalClient {
    * Resolves at the first deletion in the range at `startRevision` or later.
    *
    * @throws {CallCancelledError} if the call ends first.
-   * @throws {EtcdError} if the caller may not read the range.
+   * @throws {EtcdError} if the caller may not read the range, or the member shuts down.
    */
   waitForDelete(
     range: { key: Uint8Array; rangeEnd: Uint8Array },
@@ -149,7 +149,9 @@ export class LocalClient {
     call: RecipeCall,
   ): Promise<void> {
     return new Promise((resolve, reject) => {
+      const { recipes } = this.#context;
       if (call.cancelled) return reject(new CallCancelledError());
+      if (recipes.isStopping) return reject(new EtcdError("stopped"));
       this.#member.auth.authorizer.requireRead(this.#context.callers.of(this.#call), range.key, range.rangeEnd);
       const sink: WatchSink = {
         hasCapacity: true,
@@ -160,8 +162,11 @@ export class LocalClient {
       const stream = this.#hub.openStream(sink);
       const settle = (action: () => void): void => {
         stream.close();
+        recipes.waits.delete(stop);
         action();
       };
+      const stop = (): void => settle(() => reject(new EtcdError("stopped")));
+      recipes.waits.add(stop);
       call.onEnd(() => settle(() => reject(new CallCancelledError())));
       stream.watch(0n, { ...range, startRevision, prevKv: false, noPut: true, noDelete: false });
     });

@@ -39,8 +39,8 @@ export interface Services {
   authRevision(): number;
   /** Reads that took longer than `--warning-apply-duration`. */
   slowReads(): number;
-  /** Call when all calls have ended. Resolves when their Lock and Campaign requests have left the queues, or failed to. */
-  cleanedUp(): Promise<unknown>;
+  /** Fails the waiting Lock and Campaign calls. Resolves when they have left their queues, or failed to. */
+  endWaits(): Promise<void>;
 }
 
 export interface ServiceOptions {
@@ -91,6 +91,6 @@ export function registerServices(server: GrpcServer, member: Member, options: Se
   new ElectionService(context, hub).register(methods);
   const { clientRequests, metrics } = context;
   const slowReads = (): number => options.requestLog?.slowReads ?? 0;
-  const cleanedUp = (): Promise<unknown> => Promise.allSettled(context.recipes);
-  return { hub, statistics, clientRequests, metrics, authRevision: () => member.auth.revision, slowReads, cleanedUp };
+  const endWaits = (): Promise<void> => context.recipes.stop();
+  return { hub, statistics, clientRequests, metrics, authRevision: () => member.auth.revision, slowReads, endWaits };
 }

@@ -26,6 +26,7 @@ import { Callers } from "./callers.ts";
 import { permissionFor } from "./method-permissions.ts";
 import { PinnedViews } from "./pinned-views.ts";
 import { Proposer } from "./proposer.ts";
+import { RunningRecipes } from "./running-recipes.ts";
 import { ServiceMetrics } from "./service-metrics.ts";
 import { Tenants } from "./tenants.ts";
 import { WaitingRequests } from "./waiting-requests.ts";
@@ -74,8 +75,7 @@ export class ServiceContext {
   readonly streamTracer: StreamTracer | undefined;
   /** Calls by kind and client API version, for `etcd_server_client_requests_total`: `unary 3.6` → count. */
   readonly clientRequests = new Map<string, number>();
-  /** The running handlers of the Lock and Election services. Each may still propose a clean-up after its call has ended. */
-  readonly recipes = new Set<Promise<void>>();
+  readonly recipes = new RunningRecipes();
   readonly metrics = new ServiceMetrics();
   readonly statistics: MemberStatistics;
   readonly callers: Callers;

@@ -131,6 +131,25 @@ describe.each([
     expect(await queueOf(served)).toEqual([2n]);
   });
 
+  test("whenever the holder unlocks during a shutdown, a waiter either acquires or leaves no key", async () => {
+    const served = await start();
+    const { cluster, leader, follower } = served;
+    const outcomes = new Set<string>();
+    for (const unlockedMs of [0, 1, 2, 3, 5, 8, 50]) {
+      await follower.restart();
+      await leader.call(acquire, { name, lease: 1n });
+      const waiting = outcomeOf(follower.send(acquire, { name, lease: 2n }));
+      await cluster.scheduler.runFor(100);
+      const unlock = leader.send(methods.deleteRange, keyOf(1));
+      await cluster.scheduler.runFor(unlockedMs);
+      const [outcome] = await cluster.run(Promise.all([waiting, unlock, follower.services.endWaits()]));
+      outcomes.add(outcome);
+      expect(await queueOf(served)).toEqual(outcome === "ok" ? [2n] : []);
+      await leader.call(methods.deleteRange, keyOf(2));
+    }
+    expect(outcomes).toEqual(new Set(["ok", "server stopped"]));
+  });
+
   test.each([1, 2])(
     "a call that fails at read %i after its predecessor's release leaves the queue",
     async (failing) => {
