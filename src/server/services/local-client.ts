@@ -5,10 +5,11 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";
+import type { Clock } from "../../platform/clock.ts";
 import { slicerOf } from "../../platform/slicer.ts";
 import { promised } from "../../base/promised.ts";
 import { copyBytes, emptyBytes } from "../../base/bytes.ts";
-import type { UnaryCall, StreamCall } from "../../grpc/calls.ts";
+import type { UnaryCall } from "../../grpc/calls.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { WatchSink } from "../../mvcc/watch/watch-stream.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -30,29 +31,10 @@ import {
 import type { ApplyResult, DeleteRangeResult, LeaseGrantResult, TxnResult } from "../contract/apply-result.ts";
 import { type Member, noCall, type ProposalCallback, type RequestOwner } from "../contract/member.ts";
 import type { ServiceContext } from "./service-context.ts";
+import type { Wait } from "./wait.ts";
 import type { ClientCall } from "./waiting-requests.ts";
 
-/** The call of a Lock or Election request. Its wait is aborted when the call ends. */
-export type RecipeCall = Pick<UnaryCall | StreamCall, "cancelled"> & { onEnd(callback: () => void): void };
-
-/**
- * @param register - subscribes to the end of the call. It is called once, however often the recipe waits, so that a long
- *   wait accumulates no callbacks.
- */
-export function recipeCall(call: RequestOwner, register: (callback: () => void) => void): RecipeCall {
-  let onEnd: (() => void) | undefined;
-  register(() => onEnd?.());
-  return {
-    get cancelled() {
-      return call.cancelled;
-    },
-    onEnd(callback) {
-      onEnd = callback;
-    },
-  };
-}
-
-/** The call was cancelled while a Lock or Election request was waiting. */
+/** The call of a waiting Lock or Election request was cancelled, or is about to reach its deadline. */
 export class CallCancelledError extends Error {
   override readonly name = "CallCancelledError";
 }
@@ -78,6 +60,10 @@ export class LocalClient {
     this.#member = context.member;
     this.#hub = hub;
     this.#call = call;
+  }
+
+  get clock(): Clock {
+    return this.#member.platform.clock;
   }
 
   txn(compare: Compare[], success: RequestOp[], failure: RequestOp[] = []): Promise<TxnOutcome> {
@@ -140,17 +126,13 @@ export class LocalClient {
   /**
    * Resolves at the first deletion in the range at `startRevision` or later.
    *
-   * @throws {CallCancelledError} if the call ends first.
+   * @throws {CallCancelledError} if the wait is over first.
    * @throws {EtcdError} if the caller may not read the range, or the member shuts down.
    */
-  waitForDelete(
-    range: { key: Uint8Array; rangeEnd: Uint8Array },
-    startRevision: number,
-    call: RecipeCall,
-  ): Promise<void> {
+  waitForDelete(range: { key: Uint8Array; rangeEnd: Uint8Array }, startRevision: number, wait: Wait): Promise<void> {
     return new Promise((resolve, reject) => {
       const { recipes } = this.#context;
-      if (call.cancelled) return reject(new CallCancelledError());
+      if (wait.isOver) return reject(new CallCancelledError());
       if (recipes.isStopping) return reject(new EtcdError("stopped"));
       this.#member.auth.authorizer.requireRead(this.#context.callers.of(this.#call), range.key, range.rangeEnd);
       const sink: WatchSink = {
@@ -167,7 +149,7 @@ export class LocalClient {
       };
       const stop = (): void => settle(() => reject(new EtcdError("stopped")));
       recipes.waits.add(stop);
-      call.onEnd(() => settle(() => reject(new CallCancelledError())));
+      wait.onOver = () => settle(() => reject(new CallCancelledError()));
       stream.watch(0n, { ...range, startRevision, prevKv: false, noPut: true, noDelete: false });
     });
   }

@@ -1,6 +1,6 @@
 /**
  * The running handlers of the Lock and Election services. At shutdown their waits fail while their calls are still open, so that
- * each waiter deletes its key before its client can retry. A cancelled waiter must keep a key that has become first.
+ * each waiter either leaves its queue or reports that it has become first.
  */
 export class RunningRecipes {
   /** No wait may start once it is set. */

@@ -1,6 +1,7 @@
 /** A Lock or Campaign that is cancelled or fails neither acquires nor deletes the key of another call. */
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { outcomeOf, type ServedCluster, startServedCluster } from "../../../test/support/served-cluster.ts";
+import { call } from "../../../test/support/service-member.ts";
 import { type Method, methods } from "../../client/methods.ts";
 import { UnaryServerCall } from "../../grpc/unary-call.ts";
 import { EtcdError } from "../../wire/errors.ts";
@@ -103,7 +104,7 @@ describe.each([
       await cluster.scheduler.runFor(100);
       await leader.call(methods.put, { ...keyOf(1), lease: 1n });
     }
-    const paths = onCancel.mock.contexts.map((call) => (call as UnaryServerCall).path);
+    const paths = onCancel.mock.contexts.map((each) => (each as UnaryServerCall).path);
     expect(paths.filter((path) => path === codecs.path)).toHaveLength(1);
   });
 
@@ -135,14 +136,16 @@ describe.each([
     const served = await start();
     const { cluster, leader, follower } = served;
     const outcomes = new Set<string>();
-    for (const unlockedMs of [0, 1, 2, 3, 5, 8, 50]) {
+    for (const unlockedMs of [-50, -3, -1, 0, 1, 3, 50]) {
       await follower.restart();
       await leader.call(acquire, { name, lease: 1n });
       const waiting = outcomeOf(follower.send(acquire, { name, lease: 2n }));
       await cluster.scheduler.runFor(100);
-      const unlock = leader.send(methods.deleteRange, keyOf(1));
-      await cluster.scheduler.runFor(unlockedMs);
-      const [outcome] = await cluster.run(Promise.all([waiting, unlock, follower.services.endWaits()]));
+      const steps = [() => follower.services.endWaits(), () => leader.send(methods.deleteRange, keyOf(1))];
+      const [first, second] = unlockedMs < 0 ? steps.toReversed() : steps;
+      const started = first();
+      await cluster.scheduler.runFor(Math.abs(unlockedMs));
+      const [outcome] = await cluster.run(Promise.all([waiting, started, second()]));
       outcomes.add(outcome);
       expect(await queueOf(served)).toEqual(outcome === "ok" ? [2n] : []);
       await leader.call(methods.deleteRange, keyOf(2));
@@ -150,22 +153,41 @@ describe.each([
     expect(outcomes).toEqual(new Set(["ok", "server stopped"]));
   });
 
-  test.each([1, 2])(
-    "a call that fails at read %i after its predecessor's release leaves the queue",
-    async (failing) => {
-      const served = await start();
-      const { cluster, leader, follower } = served;
+  test("whenever the holder unlocks near its deadline, a waiter either acquires or leaves no key", async () => {
+    const served = await start();
+    const { cluster, leader, follower } = served;
+    const outcomes = new Set<boolean>();
+    for (const unlockedMs of [700, 795, 798, 799, 800, 801, 805, 990, 995, 998, 999, 1000, 1001]) {
       await leader.call(acquire, { name, lease: 1n });
-      const waiting = outcomeOf(follower.send(acquire, { name, lease: 2n }));
-      await cluster.scheduler.runFor(100);
-      const readIndex = follower.member.readIndex.bind(follower.member);
-      let reads = 0;
-      vi.spyOn(follower.member, "readIndex").mockImplementation((callback) =>
-        ++reads === failing ? callback(new EtcdError("timeout")) : readIndex(callback),
-      );
+      const waiting = outcomeOf(call(follower.client, acquire, { name, lease: 2n }, { timeoutMs: 1000 }));
+      await cluster.scheduler.runFor(unlockedMs);
       await leader.call(methods.deleteRange, keyOf(1));
-      expect(await cluster.run(waiting)).toBe("request timed out");
-      expect(await queueOf(served)).toEqual([]);
-    },
-  );
+      const hasAcquired = (await cluster.run(waiting)) === "ok";
+      outcomes.add(hasAcquired);
+      expect(await queueOf(served), `after ${unlockedMs} ms`).toEqual(hasAcquired ? [2n] : []);
+      await leader.call(methods.deleteRange, keyOf(2));
+    }
+    expect(outcomes.size).toBe(2);
+  });
+
+  test.each([
+    [1, "ok", [2n]],
+    [2, "ok", [2n]],
+    [1, "request timed out", [1n]],
+  ])("a call whose read %i fails ends with %s, and its key agrees", async (failing, outcome, leases) => {
+    const served = await start();
+    const { cluster, leader, follower } = served;
+    await leader.call(acquire, { name, lease: 1n });
+    const isReleased = outcome === "ok";
+    const waiting = outcomeOf(follower.send(acquire, { name, lease: 2n }));
+    if (isReleased) await cluster.scheduler.runFor(100);
+    const readIndex = follower.member.readIndex.bind(follower.member);
+    let reads = 0;
+    vi.spyOn(follower.member, "readIndex").mockImplementation((callback) =>
+      ++reads === failing ? callback(new EtcdError("timeout")) : readIndex(callback),
+    );
+    if (isReleased) await leader.call(methods.deleteRange, keyOf(1));
+    expect(await cluster.run(waiting)).toBe(outcome);
+    expect(await queueOf(served)).toEqual(leases);
+  });
 });

@@ -16,10 +16,9 @@ import {
   pairsOf,
   put,
   rangeOf,
-  recipeCall,
   type LocalClient,
-  type RecipeCall,
 } from "./local-client.ts";
+import { Wait } from "./wait.ts";
 
 export interface Waiter {
   readonly key: Uint8Array;
@@ -66,8 +65,8 @@ export async function joinQueue(
 }
 
 /**
- * Waits until the waiter is first. If the wait fails or is cancelled, the waiter leaves the queue, because it would otherwise
- * acquire without its client knowing.
+ * Waits until the waiter is first. If the wait fails, is cancelled or nears its deadline, the waiter leaves the queue, because it
+ * would otherwise acquire without its client knowing. If it has become first by then, it has acquired after all.
  *
  * @returns a revision at which it is first; undefined if its key was deleted meanwhile.
  */
@@ -80,48 +79,43 @@ export async function waitUntilFirst(
   if (isFirst) return revision;
   // The key belongs to the client's retry, which overtook this call.
   if (call.cancelled && existing !== undefined) throw new CallCancelledError();
+  const wait = new Wait(call, client.clock);
   try {
-    const waiting = recipeCall(call, (callback) => call.onCancel(callback));
-    await waitForPredecessors(client, prefix, createRevision, waiting);
+    await waitForPredecessors(client, prefix, createRevision, wait);
     const read = await client.range(rangeOf(key));
     return read.kvs[0]?.createRevision === createRevision ? read.revision : undefined;
   } catch (error) {
     // Awaited, so that a client's retry comes after it. If it fails, the key ends with its lease.
-    const leave = deleteIfCreatedAt(key, createRevision);
-    const hasLeft = !call.cancelled && (await succeeds(client.release(leave)));
-    if (!hasLeft && call.cancelled) await succeeds(client.cleanUp(unlessFirst(prefix, createRevision, leave)));
+    const outcome = await client.cleanUp(leaveUnlessFirst(prefix, key, createRevision)).catch((failure: unknown) => {
+      if (!(failure instanceof EtcdError)) throw failure;
+    });
+    if (outcome?.succeeded && pairsOf(outcome.responses[0])[0]?.createRevision === createRevision)
+      return outcome.revision;
     throw error;
+  } finally {
+    wait.close();
   }
 }
 
-async function succeeds(request: Promise<unknown>): Promise<boolean> {
-  try {
-    await request;
-    return true;
-  } catch (error) {
-    if (!(error instanceof EtcdError)) throw error;
-    return false;
-  }
-}
-
-/** The client of a cancelled call may have retried on another member. If the key is first, that retry may hold the lock. */
-function unlessFirst(prefix: Uint8Array, createRevision: number, txn: TxnRequest): TxnRequest {
+/** The client may have retried on another member before this is applied. If the key is first, that retry may hold the lock. */
+function leaveUnlessFirst(prefix: Uint8Array, key: Uint8Array, createRevision: number): TxnRequest {
   const noneIsOlder = {
     ...createRevisionIs(prefix, createRevision - 1),
     rangeEnd: prefixEnd(prefix),
     result: CompareResult.Greater,
   };
-  return { compare: [noneIsOlder], success: [], failure: [{ kind: "txn", txn }] };
+  const leave = deleteIfCreatedAt(key, createRevision);
+  return { compare: [noneIsOlder], success: [get(rangeOf(key))], failure: [{ kind: "txn", txn: leave }] };
 }
 
 async function waitForPredecessors(
   client: LocalClient,
   prefix: Uint8Array,
   createRevision: number,
-  call: RecipeCall,
+  wait: Wait,
 ): Promise<void> {
   for (;;) {
-    if (call.cancelled) throw new CallCancelledError();
+    if (wait.isOver) throw new CallCancelledError();
     const { kvs, revision } = await client.range(
       rangeOf(prefix, {
         rangeEnd: prefixEnd(prefix),
@@ -132,6 +126,6 @@ async function waitForPredecessors(
       }),
     );
     if (createRevision <= 1 || kvs.length === 0) return;
-    await client.waitForDelete({ key: kvs[0].key, rangeEnd: new Uint8Array(0) }, revision + 1, call);
+    await client.waitForDelete({ key: kvs[0].key, rangeEnd: new Uint8Array(0) }, revision + 1, wait);
   }
 }
