@@ -118,6 +118,7 @@ export class Consensus {
       node: this.node,
       now: () => clock.monotonic(),
       timeoutMs,
+      electionTimeoutMs: config.electionTimeoutMs,
       requestBytesMax: config.maxRequestBytes,
       queuedBytesMax: Math.max(config.memory.proposalBytes, 2 * config.maxRequestBytes),
       capacity: (queuedMs) =>

@@ -32,6 +32,7 @@ function fixture(capacity: number) {
     node: node as unknown as RawNode,
     now: () => state.nowMs,
     timeoutMs: 7_000,
+    electionTimeoutMs: 1_000,
     requestBytesMax: 2 << 20,
     queuedBytesMax: 256 << 20,
     capacity: () => state.capacity,
@@ -251,6 +252,23 @@ function numberOf(entry: Uint8Array): number {
   const request = decodeRaftRequest(entry);
   return request.kind === "put" ? request.put.key[0] : -1;
 }
+
+test.each([
+  { isLeader: false, deadline: undefined, ageMs: 1_999, count: 2 },
+  { isLeader: false, deadline: undefined, ageMs: 2_000, count: 1 },
+  { isLeader: true, deadline: undefined, ageMs: 0, count: 1 },
+  { isLeader: true, deadline: 10_000, ageMs: 6_999, count: 2 },
+  { isLeader: false, deadline: 10_000, ageMs: 7_000, count: 1 },
+])("a proposal is repeated late only if its call has a deadline: %j", ({ isLeader, deadline, ageMs, count }) => {
+  const { proposals, node, submitted, state } = fixture(Infinity);
+  node.isLeader = isLeader;
+  proposals.propose("put", new Uint8Array(), () => undefined, 0, { cancelled: false, deadline });
+  proposals.flush();
+  state.nowMs = ageMs;
+  proposals.termApplied(++node.term);
+  proposals.flush();
+  expect(submitted.length).toBe(count);
+});
 
 test("a leader's decision is never repeated", () => {
   const { proposals, node, submitted } = fixture(Infinity);

@@ -77,6 +77,7 @@ export interface ProposalsOptions {
   /** Monotonic time. */
   readonly now: () => number;
   readonly timeoutMs: number;
+  readonly electionTimeoutMs: number;
   /** Maximum size of an entry. */
   readonly requestBytesMax: number;
   /** Limit on the entries that wait for a leader or for the write buffer. Backpressure begins much earlier. */
@@ -259,12 +260,14 @@ export class Proposals {
   termApplied(term: number): void {
     if (term <= this.#appliedTerm) return;
     this.#appliedTerm = term;
-    const expiredMs = this.#options.now() - this.#options.timeoutMs;
+    const { now, timeoutMs, electionTimeoutMs } = this.#options;
+    const nowMs = now();
     const lost = this.#pending.values().filter((pending) => pending.term !== 0 && pending.term < term);
     const repeated = lost.filter(({ isRepeatable, sequence, startedMs, wasLeader, owner }) => {
-      // A deposed leader learns of the election late, when a client without a deadline may have moved on without cancelling.
-      if (wasLeader && owner.deadline === undefined) return false;
-      return isRepeatable && sequence > this.#lastApplied && startedMs > expiredMs;
+      if (!isRepeatable || sequence < this.#lastApplied) return false;
+      if (owner.deadline !== undefined) return nowMs - startedMs < timeoutMs;
+      // Its client may give up without cancelling. If this member learns of the election late, that client has had time to move on.
+      return !wasLeader && nowMs - startedMs < 2 * electionTimeoutMs;
     });
     for (const pending of lost) pending.isRepeatable = false;
     for (const pending of repeated) {

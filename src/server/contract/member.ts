@@ -275,7 +275,7 @@ export interface Member {
    * Renews a lease on the primary lessor without a Raft proposal; calls back with its TTL in seconds. Reasons:
    * `leaseNotFound`, `noLeader`, `timeout`, `stopped`.
    *
-   * @param stream - the renewals of one stream never wait for those of another. None is forwarded after its end.
+   * @param stream - the renewals of one stream never wait for those of another. None waits for a leader after its end.
    */
   renewLease(leaseId: bigint, callback: RenewCallback, stream?: RequestOwner): void;
 
