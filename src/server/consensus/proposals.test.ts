@@ -199,7 +199,18 @@ test.each<[string, number, (given: Fixture) => unknown]>([
 });
 
 test("whatever is lost, cancelled or skipped, proposals are applied at most once and in their order", () => {
-  const steps = ["propose", "propose", "flush", "flush", "lose", "elect", "apply", "apply", "skip", "cancel"] as const;
+  const steps = [
+    "propose",
+    "propose",
+    "flush",
+    "flush",
+    "lose",
+    "elect",
+    "apply",
+    "apply",
+    "install",
+    "cancel",
+  ] as const;
   let repeats = 0;
   fc.assert(
     fc.property(fc.array(fc.constantFrom(...steps), { minLength: 40, maxLength: 80 }), (plan) => {
@@ -231,7 +242,7 @@ test("whatever is lost, cancelled or skipped, proposals are applied at most once
             proposals.settle(proposals.waiterOf(decodeRaftRequest(entry).id, entry), undefined, undefined);
           proposals.termApplied(term);
         },
-        skip() {
+        install() {
           proposals.entriesSkipped();
           applied = log.length;
         },
