@@ -2,6 +2,7 @@
 package robustness
 
 import (
+	"context"
 	"slices"
 	"testing"
 
@@ -33,17 +34,19 @@ func TestRestartAfterDefragCrash(t *testing.T) {
 	cluster, err := e2e.NewEtcdProcessCluster(t.Context(), t, e2e.WithConfig(&scenario.Cluster))
 	require.NoError(t, err)
 	defer forcestopCluster(cluster)
-	defer logProxyErrors(t, cluster)
+	for _, member := range cluster.Procs {
+		go drainProxyErrors(t.Context(), member.PeerProxy().Error())
+	}
 	runScenario(t.Context(), t, scenario, log, cluster)
 }
 
 // The suite never reads a proxy's error channel. Once it is full, the next failed dial blocks the accept loop for good.
-func logProxyErrors(t *testing.T, cluster *e2e.EtcdProcessCluster) {
-	for _, member := range cluster.Procs {
-		queued := member.PeerProxy().Error()
-		t.Logf("proxy of %s: %d of %d errors queued", member.Config().Name, len(queued), cap(queued))
-		for range len(queued) {
-			t.Logf("proxy error: %v", <-queued)
+func drainProxyErrors(ctx context.Context, errors <-chan error) {
+	for {
+		select {
+		case <-errors:
+		case <-ctx.Done():
+			return
 		}
 	}
 }
