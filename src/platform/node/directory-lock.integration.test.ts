@@ -1,6 +1,7 @@
-import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { Server } from "node:net";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../test/support/fixture.ts";
 import type { DirectoryLock } from "../disk.ts";
 import { tryLockDirectory } from "./directory-lock.ts";
@@ -73,4 +74,21 @@ test.runIf(process.platform === "linux").each([
   });
   vi.unstubAllEnvs();
   expect(await tryLock(folder)).toBeDefined();
+});
+
+test.runIf(process.platform === "linux")("the inode number stays in use until its kernel name is free", async () => {
+  const lock = await tryLock(folder);
+  const { dev, ino } = statSync(folder);
+  const isOpen = (): boolean =>
+    readdirSync("/proc/self/fd")
+      .map((descriptor) => statSync(`/proc/self/fd/${descriptor}`, { throwIfNoEntry: false }))
+      .some((status) => status?.dev === dev && status.ino === ino);
+  let wasOpen = false;
+  const close = vi.spyOn(Server.prototype, "close").mockImplementationOnce(function (this: Server) {
+    wasOpen = isOpen();
+    return this.close();
+  });
+  onTestFinished(() => close.mockRestore());
+  lock?.release();
+  expect([wasOpen, isOpen()]).toEqual([true, false]);
 });

@@ -76,8 +76,9 @@ class NodeDirectoryLock implements DirectoryLock {
     if (this.#isReleased) return;
     this.#isReleased = true;
     this.#sockets.close();
-    fs.closeSync(this.#descriptor);
     for (const resource of this.#resources) resource.close();
+    // Last, because a new directory can then get the inode number, and with it the kernel name.
+    fs.closeSync(this.#descriptor);
   }
 
   async #acquireOnLinux(options: DirectoryLockOptions): Promise<boolean> {
