@@ -1,0 +1,44 @@
+/** What docs/decisions/0019-client-budget.md promises to the clients of a plan. */
+import { budgetBytes, bytesOf, type Group } from "./plan.ts";
+import type { Operation, Size } from "./requests.ts";
+
+export const ceilingBytes = 1.5 * budgetBytes;
+/** Below this, the budget has room for a new connection. */
+export const roomBytes = (5 / 8) * budgetBytes;
+/** Nothing is evicted below this. */
+export const evictionBytesMin = (3 / 8) * budgetBytes;
+/** For a call that waits only for its own transfer. */
+export const immediateMs = 200;
+/** For a call that waits while the budget has room. */
+export const promptMs = 2000;
+/** For a small call behind the deadlocked requests of its proxy. */
+export const recoveryMs = 4000;
+
+export const neverResumes = ({ kind }: Group): boolean => kind === "frozen" || kind === "abandoning";
+const isStopped = ({ kind }: Group): boolean => kind === "frozen" || kind === "paused";
+const totalBytes = (plan: readonly Group[]): number => plan.reduce((sum, group) => sum + bytesOf(group), 0);
+
+/** Its proxy delivers none of a client's requests until the member accepts all of them. */
+export const needsAllAtOnce = ({ kind, operation, callsEach }: Group): boolean =>
+  kind === "proxied" && operation === "put" && callsEach > 1;
+
+export function mayFail(plan: readonly Group[], group: Group): boolean {
+  if (needsAllAtOnce(group)) return totalBytes(plan) > 1.2 * budgetBytes;
+  return neverResumes(group) || (group.kind === "paused" && group.operation === "watch");
+}
+
+/** The longest that a call of another client may take, whatever the budget holds. */
+export function bystanderMs(plan: readonly Group[], operation: Operation, size: Size): number {
+  if (size === "small") return immediateMs;
+  if (operation === "watch") return plan.every((group) => group.operation === "get") ? immediateMs : Infinity;
+  const competes = (group: Group): boolean =>
+    group.operation === "txn"
+      ? operation !== "stream"
+      : group.operation === operation && (group.size === size || operation === "stream");
+  if (!plan.some(competes)) return immediateMs;
+  // Neither stopped processes nor one connection fill the budget.
+  const [group] = plan;
+  return plan.length === 1 && (isStopped(group) || (group.clients === 1 && group.kind !== "proxied"))
+    ? promptMs
+    : Infinity;
+}
