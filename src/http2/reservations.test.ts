@@ -95,14 +95,6 @@ test("new connections exceed the window by a quarter per check, and only while t
   expect(late.map(({ isGranted }) => isGranted)).toEqual([false, false, true, true]);
 });
 
-test("grants alternate between the oldest and the newest connection", async () => {
-  const { reservations, open, check } = create(64 * MiB);
-  const [first, waiters] = [open(2), open(4)];
-  for (const stream of first) reservations.release(stream);
-  await check(1);
-  expect(waiters.map(({ isGranted }) => isGranted)).toEqual([true, false, false, true]);
-});
-
 test("a connection with a stalled socket gets no grant until it reads", async () => {
   const { open, check } = create();
   const streams = open(5, { session: {}, waitsForConnection: true });

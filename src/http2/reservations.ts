@@ -8,8 +8,7 @@
  *
  * Each queue has a small share regardless, so that it advances however much other queues or its own waiters hold.
  *
- * Connections are served round-robin, but every other grant goes to the one that has begun to wait last. A client that
- * arrives behind hundreds of paused ones would otherwise wait until all of them have been evicted. When a grant goes
+ * Connections are served round-robin. When a grant goes
  * unused, the waiting connections are probed, and those that do not respond are served last.
  */
 import { assert } from "../base/assert.ts";
@@ -58,7 +57,6 @@ class Queue {
   readonly clients = new WeakMap<object, Client>();
   /** Clients in the order of their `activeAt`. Some no longer wait. */
   newcomers: Client[] = [];
-  isNewcomersTurn = false;
   /** Granted beyond the window since the last check. */
   extraWeight = 0;
   grantedBytes = 0;
@@ -313,17 +311,12 @@ export class Reservations {
     const { granted, holder } = reservation;
     this.#stopWaiting(reservation);
     if (queue.waiting.delete(client)) queue.waiting.add(client);
-    queue.isNewcomersTurn = !queue.isNewcomersTurn;
     this.#grant(reservation);
     if (this.has(holder)) granted?.();
     return true;
   }
 
   #nextClient(queue: Queue): Client | undefined {
-    while (queue.isNewcomersTurn && queue.newcomers.length > 0) {
-      const client = queue.newcomers.pop()!;
-      if (client.waiters.size > 0 && !client.isSilent && this.#isEligible(queue, client)) return client;
-    }
     for (const client of queue.waiting) if (!client.isSilent && this.#isEligible(queue, client)) return client;
     // Only connections with grants or full sockets are skipped, and the budget bounds their number.
     for (const client of queue.waiting) if (this.#isEligible(queue, client)) return client;
