@@ -30,8 +30,6 @@ export interface Holder {
   readonly progressDelayMs?: number;
   /** Its connection accepts no data, for any stream. */
   readonly waitsForConnection?: boolean;
-  /** The total that its connection has accepted. */
-  readonly connectionTakenBytes?: number;
   /** Asks its client for a sign of life. */
   probe?(): void;
   /** Its client has sent nothing since a {@link probe}. */

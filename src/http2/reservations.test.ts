@@ -95,16 +95,6 @@ test("new connections exceed the window by a quarter per check, and only while t
   expect(late.map(({ isGranted }) => isGranted)).toEqual([false, false, true, true]);
 });
 
-test("a connection with a stalled socket gets no grant until it reads", async () => {
-  const { open, check } = create();
-  const streams = open(5, { session: {}, waitsForConnection: true });
-  await check(20, 0, true);
-  expect(granted(streams)).toBe(4);
-  streams[4].connectionTakenBytes++;
-  await check(1);
-  expect(granted(streams)).toBe(5);
-});
-
 test("the requests of a connection share their progress", () => {
   const { reservations, open } = create();
   const streams = [...open(2, { session: {} }, MiB, "request"), ...open(1, {}, MiB, "request")];

@@ -42,8 +42,6 @@ interface Client {
   weight: number;
   /** The sum over its requests. */
   progressBytes: number;
-  /** What it had read when it stalled, or -1. It gets no grant until it reads more. */
-  frozenAtBytes: number;
   /** When it last began to wait or completed a message. */
   activeAt: number;
   /** @see Holder.isSilent */
@@ -229,7 +227,6 @@ export class Reservations {
     const weight = isSlow
       ? Math.ceil(this.#weightOf(holder.heldBytes + holder.queuedBytes) / connectionFactor)
       : clientWeight;
-    if (!isRequest && isStalled && isBlocked) client.frozenAtBytes = holder.connectionTakenBytes ?? -1;
     if (isOld && windowWeight > 0 && progressBytes === 0) queue.unusedAt = this.#checks;
     reservation.isStalled = isStalled;
     weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : weight);
@@ -318,7 +315,7 @@ export class Reservations {
 
   #nextClient(queue: Queue): Client | undefined {
     for (const client of queue.waiting) if (!client.isSilent && this.#isEligible(queue, client)) return client;
-    // Only connections with grants or full sockets are skipped, and the budget bounds their number.
+    // Only connections with grants are skipped, and the budget bounds their number.
     for (const client of queue.waiting) if (this.#isEligible(queue, client)) return client;
     return undefined;
   }
@@ -342,10 +339,8 @@ export class Reservations {
     return undefined;
   }
 
-  #isEligible(queue: Queue, { waiters, weight, frozenAtBytes }: Client): boolean {
-    const [{ holder }] = waiters;
-    const isFrozen = holder.waitsForConnection === true && holder.connectionTakenBytes === frozenAtBytes;
-    return !isFrozen && this.#hasRoom(queue, weight);
+  #isEligible(queue: Queue, { weight }: Client): boolean {
+    return this.#hasRoom(queue, weight);
   }
 }
 
@@ -359,7 +354,7 @@ function clientOf({ clients }: Queue, connection: object): Client {
   if (client === undefined)
     clients.set(
       connection,
-      (client = { weight: 0, progressBytes: 0, frozenAtBytes: -1, activeAt: 0, isSilent: false, waiters: new Set() }),
+      (client = { weight: 0, progressBytes: 0, activeAt: 0, isSilent: false, waiters: new Set() }),
     );
   return client;
 }

@@ -97,10 +97,6 @@ export abstract class Http2Stream implements Holder {
     return this.session.isSilent;
   }
 
-  get connectionTakenBytes(): number {
-    return this.session.output.takenBytes;
-  }
-
   get waitsForConnection(): boolean {
     return this.session.output.blocked || this.session.sendWindow < usefulWindowBytes;
   }
