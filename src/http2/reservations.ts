@@ -221,15 +221,11 @@ export class Reservations {
       this.#checks - grantedAt >= windowChecks[progressBytes > 0 && !waitsForServer ? "withProgress" : "otherwise"];
     const isRequest = queue.direction === "request";
     const isBlocked = holder.waitsForConnection === true;
-    // Neither an abandoned stream nor a lost proposal delays the others of its connection. A stream that is read slowly counts less.
+    // Neither an abandoned stream nor a lost proposal delays the others of its connection.
     const isDetached = isRequest ? isStalled || (isOld && waitsForServer) : isStalled && !isBlocked;
-    const isSlow = !isRequest && isOld && !isBlocked && !waitsForServer;
-    const weight = isSlow
-      ? Math.ceil(this.#weightOf(holder.heldBytes + holder.queuedBytes) / connectionFactor)
-      : clientWeight;
     if (isOld && windowWeight > 0 && progressBytes === 0) queue.unusedAt = this.#checks;
     reservation.isStalled = isStalled;
-    weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : weight);
+    weigh(reservation, isOld ? 0 : windowWeight, isDetached ? 0 : clientWeight);
     if (!isRequest || waitsForServer) return progressBytes;
     reservation.progressSeen = client.progressBytes += progressBytes;
     return client.progressBytes - progressSeen;
