@@ -65,11 +65,6 @@ test("in a full budget, every connection may hold 64 KiB of small responses", ()
   expect([open(500, {}, 16 * KiB), open(9, { session: {} }, 16 * KiB)].map(granted)).toEqual([500, 4]);
 });
 
-test("one very large message does not fill the window", () => {
-  const { open } = create();
-  expect([open(1, {}, 30 * MiB), open(9)].map(granted)).toEqual([1, 3]);
-});
-
 test("a connection leaves part of the remaining budget to others", () => {
   const { open } = create(45 * MiB);
   expect([open(9, { session: {} }), open(1)].map(granted)).toEqual([3, 1]);

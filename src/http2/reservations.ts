@@ -258,15 +258,10 @@ export class Reservations {
 
   #charge(reservation: Reservation, change: number, isInWindow: boolean): void {
     reservation.queue.grantedBytes += change;
-    const weight = this.#weightOf(reservation.bytes);
+    const weight = reservation.bytes;
     if (weight < reservation.clientWeight) this.wake();
     weigh(reservation, isInWindow ? weight : 0, weight);
     this.#memory.charge(reservation.holder, reservation.bytes);
-  }
-
-  /** One very large message fills neither the window nor its connection's part. */
-  #weightOf(bytes: number): number {
-    return Math.min(bytes, Math.ceil(this.#windowBytes / 4));
   }
 
   #addNewcomer({ client, queue }: Reservation): void {
@@ -320,7 +315,7 @@ export class Reservations {
     const newest = this.#newestWithin(queue, arrivalChecks);
     const isFull = this.#memory.usedBytes() >= this.#memory.limitBytes * pressureShare;
     if (newest === undefined || isFull || queue.extraWeight >= this.#windowBytes / 4) return undefined;
-    queue.extraWeight += this.#weightOf(newest.bytes);
+    queue.extraWeight += newest.bytes;
     return newest.client;
   }
 
