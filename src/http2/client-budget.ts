@@ -43,7 +43,7 @@ const progressBytesMin = 16 * 1024;
  * An evicted watcher resumes, but a call fails, and healthy clients also pause on a saturated link or machine. Calls and
  * connections therefore get longer, unless the budget is full.
  */
-const callStallMs = { whileStarved: 5000, otherwise: 15_000 };
+const callStallMs = 15_000;
 
 // Shares of the limit.
 const ampleShare = 1 / 8;
@@ -301,11 +301,10 @@ export class ClientBudget {
   }
 
   *#evictStalled(stalled: readonly Holder[]): Steps<void> {
-    const patienceMs = this.#reservations.isStarved ? callStallMs.whileStarved : callStallMs.otherwise;
     let stalledBytes = stalled.reduce((sum, holder) => sum + this.#sizeOf(holder), 0);
     const isSpared = (holder: Holder): boolean =>
       (holder.isUnary === true || holder.path === undefined || this.#reservations.has(holder)) &&
-      this.#idleMs(holder) < patienceMs;
+      this.#idleMs(holder) < callStallMs;
     const rounds = [
       { holders: stalled.filter((holder) => !isSpared(holder)), share: evictedToShare },
       { holders: stalled.filter(isSpared), share: fullShare },

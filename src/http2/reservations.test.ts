@@ -105,17 +105,6 @@ test("a response replaces a request of similar size without waiting", () => {
   reservations.assertIdle();
 });
 
-test("a queue is starved only while a recent client waits and nothing completes", async () => {
-  const { reservations, open, check } = create(64 * MiB);
-  const [first] = open(9);
-  await check(60);
-  expect(reservations.isStarved).toBe(false);
-  open(1);
-  expect(reservations.isStarved).toBe(true);
-  reservations.release(first);
-  expect(reservations.isStarved).toBe(false);
-});
-
 test("connections that do not respond to a probe are served, but last", async () => {
   const { open, check } = create();
   const frozen = { respondsToProbes: false };

@@ -33,7 +33,6 @@ const windowChecks = { withProgress: 2, otherwise: 10 };
 /** A waiter that has arrived within this many checks shows that its client is running, and may exceed the window. */
 const arrivalChecks = 2;
 const guaranteedShare = 1 / 32;
-const starvedChecks = 50;
 const newcomersMax = 1024;
 const grantUnits = 16;
 
@@ -59,8 +58,6 @@ class Queue {
   extraWeight = 0;
   grantedBytes = 0;
   windowWeight = 0;
-  /** The check during which a grant last ended without having stalled. */
-  completedAt = -Infinity;
   /** The last check at which a grant left the window without progress. */
   unusedAt = -Infinity;
   readonly direction: Direction;
@@ -116,14 +113,6 @@ export class Reservations {
     this.#slicer = slicer;
     this.#memory = memory;
     this.#windowBytes = Math.min(memory.limitBytes * windowShare, windowBytesMax);
-  }
-
-  /** Whether a client that has recently arrived waits in a queue whose grants no longer complete. */
-  get isStarved(): boolean {
-    return this.#queues.some(
-      (queue) =>
-        this.#checks - queue.completedAt >= starvedChecks && this.#newestWithin(queue, starvedChecks) !== undefined,
-    );
   }
 
   /** Whether others wait in the holder's queue. */
@@ -183,7 +172,6 @@ export class Reservations {
     if (reservation.granted !== undefined) return this.#stopWaiting(reservation);
     const { queue } = reservation;
     queue.grantedBytes -= reservation.bytes;
-    if (!reservation.isStalled) queue.completedAt = this.#checks;
     if (!reservation.isStalled && reservation.client.waiters.size > 0) this.#addNewcomer(reservation);
     weigh(reservation, 0, 0);
     this.wake();
