@@ -59,7 +59,7 @@ export class RangeMessage {
   }
 
   #grow(needed: number): void {
-    const bytes = new Uint8Array(Math.max(needed, this.#bytes.length * 2));
+    const bytes = new Uint8Array(needed + Math.min(needed, 2 * initialBytes));
     bytes.set(this.#bytes.subarray(0, this.#end));
     this.#bytes = bytes;
   }

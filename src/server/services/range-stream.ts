@@ -27,7 +27,7 @@ import { checkRange } from "./txn-check.ts";
 const firstPairs = 10;
 /** A message is complete once it reaches this size. */
 const messageBytes = 64 * 1024;
-/** Reserved at the start, when the sizes of the pairs are not known. */
+/** Reserved for the first message, because the sizes of the pairs are not known. Later messages resize it without waiting. */
 const assumedBytes = 512 * 1024;
 
 /** @throws {EtcdError} */
@@ -103,6 +103,7 @@ class Sender {
       if (this.#isComplete) this.#end();
       else message = this.#continueReading();
     });
+    if (message !== undefined) this.#call.reserve(Math.max(message.length, messageBytes), () => undefined);
     return message;
   }
 
