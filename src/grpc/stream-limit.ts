@@ -1,6 +1,7 @@
 /** Bounds the number of open streams of a server. Each uses memory even if its client sends and reads nothing. */
 import type { Steps, WorkMeter } from "../base/steps.ts";
-import { type ClientBudget, evictionUnits } from "../http2/client-budget.ts";
+import type { ClientBudget } from "../http2/client-budget.ts";
+import { holderUnits } from "../http2/holder.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import { ServerCall } from "./server-call.ts";
 import type { ServerConnection } from "./server-connection.ts";
@@ -33,7 +34,7 @@ export function* limitStreams(all: Iterable<ServerConnection>, budget: ClientBud
         const isEvicted = !stream.closed && !(sparesRequests && hasRequest(stream));
         if (isEvicted) budget.evict(stream, "streams");
         excess -= Number(isEvicted);
-        if (meter.spend(isEvicted ? evictionUnits : 1 / 4)) yield;
+        if (meter.spend(isEvicted ? holderUnits : 1 / 4)) yield;
       }
     }
   }

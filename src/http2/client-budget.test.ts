@@ -48,14 +48,6 @@ test("a request that was incomplete at one check is not evicted before much larg
   expect([...evicted]).toEqual(["burst"]);
 });
 
-test("a stream that stays idle is evicted before larger active ones", async () => {
-  const { clock, evicted, hold, burst } = createBudget();
-  hold("idle", 100 * KiB, 0);
-  await clock.advanceAsync(550);
-  burst(48);
-  expect([...evicted]).toEqual(["idle"]);
-});
-
 test("streams are evicted by their current size", () => {
   const { budget, evicted, hold, burst } = createBudget();
   const [growing, draining] = [hold("growing", KiB), hold("draining", 4 * MiB)];

@@ -1,19 +1,16 @@
 /**
  * The memory that a server holds for its clients. Streams, connections and gateway requests are all {@link Holder}s.
  * Requests and responses wait until they can reserve their memory, and stalled holders are evicted to make room for them.
- * See docs/internals/isolation.md.
- *
- *     0 ──────────────── 3/4 ──────────────────────── 7/8 ─────────────── the limit and its slack
- *                         messages wait, and stalled   watchers without    the ceiling, for memory that
- *                         holders are evicted          a backlog wait too  cannot wait
+ * docs/decisions/0019-client-budget.md has the guarantees.
  */
 import { assert, verify } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
 import type { Clock, Timer } from "../platform/clock.ts";
 import { type Slicer, slicerOf } from "../platform/slicer.ts";
 import { EvictionQueue } from "./eviction-queue.ts";
-import { type Holder, isReserved, pressureShare } from "./holder.ts";
-import { type Direction, Reservations } from "./reservations.ts";
+import { checkPeriodMs, type Holder, holderUnits, isReserved, levels, reserveBytes, stallMs } from "./holder.ts";
+import type { Direction } from "./memory-queue.ts";
+import { Reservations } from "./reservations.ts";
 
 /** The resource that the holder withheld from other clients: memory, database pages, or a stream slot. */
 export const evictionReasons = ["memory", "database", "streams"] as const;
@@ -35,31 +32,14 @@ interface Account {
   idleChecks: number;
 }
 
-const checkPeriodMs = 100;
-/** A holder is stalled after this long with less than {@link progressBytesMin}. */
-export const stallMs = 1000;
-const progressBytesMin = 16 * 1024;
-/**
- * An evicted watcher resumes, but a call fails, and healthy clients also pause on a saturated link or machine. Calls and
- * connections therefore get longer, unless the budget is full.
- */
-const callStallMs = 15_000;
-
-// Shares of the limit.
-const ampleShare = 1 / 8;
-const backpressureShare = 1 / 2;
-const evictedToShare = 5 / 8;
-const fullShare = 7 / 8;
-/** Evicting the last stalled holders would not help anyone, unless they occupy a queue of reservations. */
-const harmlessShare = 1 / 16;
+/** An evicted watcher resumes, but a call fails, and healthy clients also pause on a saturated link or machine. */
+const callStallMs = 10_000;
 /** Lets a short burst pass a small limit. */
 const slackBytesMax = 16 * 1024 * 1024;
-/** The work of ending one stream. */
-export const evictionUnits = 8;
 
 /** Part of the fixed cost of a stream. */
 const unreservedBytesMax = 1024;
-/** A stream with a larger backlog gets no further response; the second limit applies above {@link backpressureShare}. */
+/** A stream with a larger backlog gets no further response; the second limit applies above half of the budget. */
 const backlogBytesMax = 1024 * 1024;
 const backpressureBacklogBytesMax = 64 * 1024;
 /** A chunk of at least this size is charged once, however many queues contain it. */
@@ -96,6 +76,8 @@ export class ClientBudget {
     this.#ceilingBytes = limitBytes + Math.min(limitBytes / 2, slackBytesMax);
     this.#reservations = new Reservations(this.#slicer, {
       limitBytes,
+      ceilingBytes: this.#ceilingBytes,
+      refuse: (holder) => this.evict(holder, "memory", () => holder.refuse?.()),
       usedBytes: () => this.#countedBytes,
       charge: (holder, bytes) => {
         this.#accountOf(holder).reservedBytes = bytes;
@@ -111,7 +93,7 @@ export class ClientBudget {
 
   /** Little of the budget is in use. */
   get isAmple(): boolean {
-    return !this.#exceeds(ampleShare);
+    return !this.#exceeds(levels.step);
   }
 
   /**
@@ -144,8 +126,8 @@ export class ClientBudget {
    */
   admits(bytes: number, backlogBytes: number, isBulk: boolean): boolean {
     if (backlogBytes > backpressureBacklogBytesMax)
-      return backlogBytes < backlogBytesMax && !this.#exceeds(backpressureShare);
-    return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? pressureShare : fullShare);
+      return backlogBytes < backlogBytesMax && !this.#exceeds(levels.half);
+    return isReserved(backlogBytes + bytes) || !this.#exceeds(isBulk ? levels.full : levels.critical);
   }
 
   /** Charges a queued chunk until {@link release}. Its holder must then be passed to {@link update}. */
@@ -173,7 +155,7 @@ export class ClientBudget {
    * already allocated, and it could otherwise never be delivered. Only one response is exempt at a time.
    */
   exempt(holder: Holder, bytes: number): void {
-    if (bytes > this.limitBytes * backpressureShare) this.#exempt ??= { holder, bytes };
+    if (bytes > this.limitBytes * levels.half) this.#exempt ??= { holder, bytes };
   }
 
   /**
@@ -207,10 +189,10 @@ export class ClientBudget {
     return (this.#accounts.get(holder)?.idleChecks ?? 0) * checkPeriodMs;
   }
 
-  evict(holder: Holder, reason: EvictionReason): void {
+  evict(holder: Holder, reason: EvictionReason, end = (): void => holder.terminate()): void {
     this.evictions[reason]++;
     this.onEvicted?.(holder, reason, this.#sizeOf(holder), this.#idleMs(holder));
-    holder.terminate();
+    end();
     this.remove(holder);
   }
 
@@ -219,7 +201,7 @@ export class ClientBudget {
   }
 
   #exceeds(share: number): boolean {
-    return this.#countedBytes > this.limitBytes * share;
+    return this.#countedBytes >= this.limitBytes * share;
   }
 
   get #exceedsCeiling(): boolean {
@@ -277,7 +259,6 @@ export class ClientBudget {
 
   *#check(): Steps<void> {
     const stalled: Holder[] = [];
-    this.#reservations.beginCheck();
     for (const holder of Array.from(this.#accounts.keys())) {
       this.#sample(holder);
       if (this.#idleMs(holder) >= stallMs) {
@@ -286,8 +267,9 @@ export class ClientBudget {
       }
       if (this.#slicer.meter.spend(1 / 2)) yield;
     }
-    if (stalled.length > 0 && this.#countedBytes >= this.limitBytes * pressureShare) yield* this.#evictStalled(stalled);
-    this.#reservations.wake();
+    const isNeeded = this.#exceeds(this.waitingCount > 0 ? levels.shared : levels.full);
+    if (isNeeded) yield* this.#evictStalled(stalled);
+    yield* this.#reservations.endCheck();
   }
 
   #sample(holder: Holder): void {
@@ -295,31 +277,29 @@ export class ClientBudget {
     if (account === undefined) return;
     this.#charge(holder, account);
     if (account.sizeBytes === 0 && !this.#reservations.has(holder)) this.#accounts.delete(holder);
-    account.progressBytes += this.#reservations.sample(holder, holder.takeProgress(), this.#idleMs(holder) >= stallMs);
-    if (account.progressBytes < progressBytesMin) account.idleChecks++;
+    account.progressBytes += this.#reservations.sample(holder, holder.takeProgress());
+    if (account.progressBytes < reserveBytes) account.idleChecks++;
     else account.progressBytes = account.idleChecks = 0;
   }
 
   *#evictStalled(stalled: readonly Holder[]): Steps<void> {
     let stalledBytes = stalled.reduce((sum, holder) => sum + this.#sizeOf(holder), 0);
-    const isSpared = (holder: Holder): boolean =>
-      (holder.isUnary === true || holder.path === undefined || this.#reservations.has(holder)) &&
-      this.#idleMs(holder) < callStallMs;
-    const rounds = [
-      { holders: stalled.filter((holder) => !isSpared(holder)), share: evictedToShare },
-      { holders: stalled.filter(isSpared), share: fullShare },
-    ];
-    for (const { holders, share } of rounds) {
-      const queue = this.#ranked(holders);
-      for (let holder = queue.take(); holder !== undefined && this.#exceeds(share); holder = queue.take()) {
-        const helps =
-          stalledBytes > this.limitBytes * harmlessShare ||
-          (!isSpared(holder) && this.#reservations.isContended(holder));
-        stalledBytes -= this.#sizeOf(holder);
-        if (helps) this.evict(holder, "memory");
-        if (this.#slicer.meter.spend(evictionUnits)) yield;
-      }
+    const harmlessBytes = this.limitBytes * (this.waitingCount > 0 ? levels.guaranteed : levels.step);
+    const isCritical = this.#exceeds(levels.critical + this.#reservations.recoveringBytes / this.limitBytes);
+    const queue = this.#ranked(stalled.filter((holder) => this.#mayEvict(holder, isCritical)));
+    for (let holder = queue.take(); holder !== undefined && this.#exceeds(levels.shared); holder = queue.take()) {
+      if (stalledBytes < harmlessBytes) return;
+      if (!this.#mayEvict(holder, isCritical && this.#exceeds(levels.full))) continue;
+      stalledBytes -= this.#sizeOf(holder);
+      this.evict(holder, "memory");
+      if (this.#slicer.meter.spend(holderUnits)) yield;
     }
+  }
+
+  #mayEvict(stalled: Holder, isCritical: boolean): boolean {
+    const canResume = stalled.isUnary !== true && stalled.path !== undefined && !this.#reservations.has(stalled);
+    if (canResume || this.#idleMs(stalled) >= callStallMs) return true;
+    return isCritical && !this.#reservations.isGranted(stalled) && !isReserved(this.#sizeOf(stalled));
   }
 
   /** Evicts no more than the growth that caused the call, so it needs no slices. */
@@ -349,17 +329,17 @@ export class ClientBudget {
    * The order of eviction: stalled holders first; within them and within the rest, streams, connections, then small holders;
    * then by weight, the largest and the newest, so that under overload the older responses complete.
    *
-   * Until a stream stalls, its weight is that of its whole connection, so that a burst evicts its own streams. Each idle
-   * check doubles the weight. A single one is weak evidence, because the holder may have started just before it.
+   * Until a stream stalls, its weight is that of its whole connection, so that a burst evicts its own streams.
    */
   #rankOf(holder: Holder): number | undefined {
     const account = this.#accounts.get(holder);
     if (account === undefined || holder === this.#exempt?.holder) return undefined;
     const bytes = this.#sizeOf(holder);
-    const checksUntilStalled = Math.max(0, stallMs - this.#idleMs(holder)) / checkPeriodMs;
-    const group = (checksUntilStalled > 0 ? 3 : 0) + (isReserved(bytes) ? 2 : Number(holder.path === undefined));
-    const weight = checksUntilStalled > 0 ? Math.min(account.total.bytes, 2 ** 31) : bytes;
-    return (group * 64 + checksUntilStalled + Math.clz32(weight)) * 33 + Math.clz32(bytes);
+    const isActive = this.#idleMs(holder) < stallMs;
+    const kind = isReserved(bytes) ? 2 : Number(holder.path === undefined);
+    const weight = isActive ? Math.min(account.total.bytes, 2 ** 31) : bytes;
+    // One byte for each key: `clz32` is at most 32, and falls as its argument grows.
+    return (Number(isActive) << 24) | (kind << 16) | (Math.clz32(weight) << 8) | Math.clz32(bytes);
   }
 }
 

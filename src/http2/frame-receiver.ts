@@ -292,7 +292,6 @@ export class FrameReceiver implements FrameSink {
     if (id !== 0) throw protocolError("SETTINGS on a stream");
     if ((flags & Flag.ack) !== 0) {
       if (end !== start) throw sizeError("SETTINGS acknowledgement with a payload");
-      this.#session.windows.unacknowledged--;
       return;
     }
     const session = this.#session;

@@ -1,10 +1,29 @@
-/** What the client budget charges, and the level up to which it admits more. */
+/** What the client budget charges, and the values that its parts share. */
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import type { Share } from "../platform/slicer.ts";
 
-/** Above this share of the budget, messages wait and stalled holders are evicted. */
-export const pressureShare: number = 3 / 4;
+/** Shares of the client budget. */
+export const levels = {
+  /** Each queue may hold this much at any level. Stalled holders that have less together block nothing. */
+  guaranteed: 1 / 32,
+  /** The most that the recent grants of a queue may hold. */
+  step: 1 / 8,
+  /** Watch backlogs are limited above it. */
+  half: 1 / 2,
+  /** A connection that holds more than a step waits from here, and eviction stops here. */
+  shared: 5 / 8,
+  /** Messages wait, and stalled holders are evicted. */
+  full: 3 / 4,
+  /** Watchers without a backlog wait too. */
+  critical: 7 / 8,
+} as const;
+
+export const checkPeriodMs = 100;
+/** A holder is stalled when its client has moved less than {@link reserveBytes} in this time. */
+export const stallMs = 1000;
+/** The work of resuming or ending one holder. */
+export const holderUnits = 16;
 
 /** A message up to this size never waits for other connections, and a holder of no more is evicted last. */
 export const reserveBytes: number = 16 * 1024;
@@ -28,14 +47,14 @@ export interface Holder {
   takeProgress(): number;
   /** For how long {@link takeProgress} can report nothing although the client reads steadily. Default 0. */
   readonly progressDelayMs?: number;
-  /** Its connection accepts no data, for any stream. */
-  readonly waitsForConnection?: boolean;
-  /** Asks its client for a sign of life. */
+  /** Sends a PING if its client has been quiet. */
   probe?(): void;
   /** Its client has sent nothing since a {@link probe}. */
   readonly isSilent?: boolean;
   /** Releases its memory and ends with an error that clients retry. */
   terminate(): void;
+  /** Like {@link terminate}, and tells the client that the request has not run. */
+  refuse?(): void;
 }
 
 /** Whether this much memory is available to every stream at any time. */

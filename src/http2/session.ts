@@ -15,16 +15,17 @@ import type { Connection, NetworkError } from "../platform/network.ts";
 import { assert } from "../base/assert.ts";
 import { emptyBytes } from "../base/bytes.ts";
 import { slicerOf } from "../platform/slicer.ts";
-import { type ClientBudget, stallMs } from "./client-budget.ts";
+import type { ClientBudget } from "./client-budget.ts";
 import { ConnectionHolder } from "./connection-holder.ts";
 import { ConnectionError, ErrorCode } from "./error-code.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { FrameReceiver } from "./frame-receiver.ts";
 import { FrameWriter } from "./frame-writer.ts";
+import { stallMs } from "./holder.ts";
 import { Input } from "./input.ts";
 import type { Http2Limits } from "./limits.ts";
+import type { Direction } from "./memory-queue.ts";
 import { RequestWindows } from "./request-windows.ts";
-import type { Direction } from "./reservations.ts";
 import { SendScheduler } from "./send-scheduler.ts";
 import type { SessionOptions, SessionOwner } from "./session-owner.ts";
 import { SessionStreams } from "./session-streams.ts";
@@ -112,15 +113,10 @@ export class Http2Session extends FrameWriter {
     return this.#receiver.holdsWindow;
   }
 
-  /** The peer has acknowledged the windows of its streams, or is still sending. */
-  get isResponsive(): boolean {
-    return this.windows.unacknowledged <= 0 || this.#clock.monotonic() - this.lastReceivedMs < stallMs / 2;
-  }
-
   /** Sends a PING to a peer that has been quiet, unless one is outstanding. */
   probe(): void {
     const nowMs = this.#clock.monotonic();
-    if (this.closing || this.isSilent || nowMs - this.lastReceivedMs < stallMs / 2) return;
+    if (this.closing || this.isSilent || nowMs - this.lastReceivedMs < stallMs / 5) return;
     this.#probedMs = nowMs;
     this.ping(0);
   }

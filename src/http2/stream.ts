@@ -86,7 +86,7 @@ export abstract class Http2Stream implements Holder {
     this.progressBytes = 0;
     if (this.queuedBytes === 0) return this.waitsForServer ? Infinity : progressBytes;
     if (this.sendWindow < usefulWindowBytes) return progressBytes;
-    return this.waitsForConnection ? connectionBytes : Infinity;
+    return session.output.blocked || session.sendWindow < usefulWindowBytes ? connectionBytes : Infinity;
   }
 
   probe(): void {
@@ -97,19 +97,23 @@ export abstract class Http2Stream implements Holder {
     return this.session.isSilent;
   }
 
-  get waitsForConnection(): boolean {
-    return this.session.output.blocked || this.session.sendWindow < usefulWindowBytes;
-  }
-
   /** With nothing queued: whether the client has sent all that it can. */
   protected get waitsForServer(): boolean {
-    return this.receivedEnd || this.session.holdsWindow || (this.isWithheld && this.session.isResponsive);
+    return this.receivedEnd || this.session.holdsWindow || this.isWithheld;
   }
 
   terminate(): void {
+    this.#reset(ErrorCode.internalError);
+  }
+
+  refuse(): void {
+    this.#reset(ErrorCode.refusedStream);
+  }
+
+  #reset(code: ErrorCode): void {
     if (this.closed) return;
-    this.session.resetStream(this, ErrorCode.internalError);
-    this.onAborted("aborted", ErrorCode.internalError);
+    this.session.resetStream(this, code);
+    this.onAborted("aborted", code);
   }
 
   /** A header block on the open stream: response headers (client) or trailers. `list` is valid until this returns. */

@@ -1,6 +1,6 @@
 /** A gRPC client with a given speed, distance and pause, connected directly or through an HTTP/2 proxy. */
 import type { ServiceMember } from "../support/service-member.ts";
-import { frameBytes, Link, type Stream } from "./link.ts";
+import { frameBytes, Link, Stream } from "./link.ts";
 import type { Request } from "./requests.ts";
 
 export const tickMs = 20;
@@ -43,7 +43,7 @@ export class ModelClient {
 
   start(request: Request): Call {
     const link = this.links[this.#started++ % this.links.length];
-    const call = { request, link, stream: link.open(request.path), offeredBytes: 0, readBytes: 0 };
+    const call = { request, link, stream: new Stream(), offeredBytes: 0, readBytes: 0 };
     this.#calls.push(call);
     this.#sending.calls.add(call);
     this.#reading.calls.add(call);
@@ -72,7 +72,7 @@ export class ModelClient {
       freeBytes -= call.offeredBytes - call.stream.sentBytes;
     }
     this.#sending.serve(bytes, false, (call) => {
-      const size = Math.min(call.request.body.length - call.offeredBytes, frameBytes, freeBytes);
+      const size = Math.min(call.request.body.length - call.offeredBytes, 4 * frameBytes, freeBytes);
       call.offeredBytes += size;
       freeBytes -= size - send(call, call.offeredBytes);
       return size;
@@ -81,6 +81,7 @@ export class ModelClient {
 }
 
 function send({ link, stream, request }: Call, end?: number): number {
+  if (end !== 0) link.open(stream, request.path);
   return link.send(stream, request.body, end, !request.staysOpen);
 }
 

@@ -10,21 +10,32 @@ export const evictionBytesMin = (3 / 8) * budgetBytes;
 /** For a call that waits only for its own transfer. */
 export const immediateMs = 200;
 /** For a call that waits while the budget has room. */
-export const promptMs = 2000;
-/** For a small call behind the deadlocked requests of its proxy. */
-export const recoveryMs = 4000;
+const promptMs = 2000;
 
 export const neverResumes = ({ kind }: Group): boolean => kind === "frozen" || kind === "abandoning";
 const isStopped = ({ kind }: Group): boolean => kind === "frozen" || kind === "paused";
 const totalBytes = (plan: readonly Group[]): number => plan.reduce((sum, group) => sum + bytesOf(group), 0);
 
 /** Its proxy delivers none of a client's requests until the member accepts all of them. */
-export const needsAllAtOnce = ({ kind, operation, callsEach }: Group): boolean =>
+const needsAllAtOnce = ({ kind, operation, callsEach }: Group): boolean =>
   kind === "proxied" && operation === "put" && callsEach > 1;
 
 export function mayFail(plan: readonly Group[], group: Group): boolean {
   if (needsAllAtOnce(group)) return totalBytes(plan) > 1.2 * budgetBytes;
   return neverResumes(group) || (group.kind === "paused" && group.operation === "watch");
+}
+
+/** While there is room, a queue grants an eighth of the budget every 0.2 s. Distant clients could complete more. */
+export function withRoomMs(plan: readonly Group[]): number {
+  return promptMs + (200 * totalBytes(plan.filter(({ kind }) => kind === "distant"))) / (budgetBytes / 8);
+}
+
+/** Behind a proxy, a renewal follows its client's large requests, which wait for those of other clients. */
+export function renewalMs(plan: readonly Group[], group: Group): number {
+  if (group.kind !== "proxied" || group.operation !== "put") return promptMs;
+  // Only evictions end an overload that is spread over several connections.
+  if (mayFail(plan, group) && group.conduct.proxy?.connections !== 1) return Infinity;
+  return plan.some((other) => other !== group && ["put", "txn"].includes(other.operation)) ? Infinity : 5000;
 }
 
 /** The longest that a call of another client may take, whatever the budget holds. */

@@ -9,12 +9,12 @@ import type { ServiceMember } from "../support/service-member.ts";
 
 export const frameBytes = 16_384;
 
-export interface Stream {
-  readonly id: number;
-  sentBytes: number;
-  grantedBytes: number;
-  receivedBytes: number;
-  outcome?: "ok" | "refused" | "failed";
+export class Stream {
+  id = 0;
+  sentBytes = 0;
+  grantedBytes = 0;
+  receivedBytes = 0;
+  outcome: "ok" | "refused" | "failed" | undefined;
 }
 
 export class Link {
@@ -38,14 +38,15 @@ export class Link {
     this.grant(0, 0x7000_0000);
   }
 
-  open(path: string): Stream {
-    const stream = { id: 2 * this.#streams.size + 1, sentBytes: 0, grantedBytes: 0, receivedBytes: 0 };
+  /** Sends the request headers, unless it has. */
+  open(stream: Stream, path: string): void {
+    if (stream.id > 0) return;
+    stream.id = 2 * this.#streams.size + 1;
     this.#streams.set(stream.id, stream);
     const fields = requestFields(path);
     const block = new Uint8Array(this.#encoder.sizeBound(fields));
     const size = this.#encoder.encode(fields, block, 0);
     this.#near.write(frame(FrameType.headers, Flag.endHeaders, stream.id, block.subarray(0, size)));
-    return stream;
   }
 
   /** Sends the next frame of `body`, no further than `end`. @returns its size, or 0. */

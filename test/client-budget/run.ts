@@ -29,7 +29,7 @@ class Run {
   readonly #plan: readonly Group[];
   readonly #groups: Map<Group, ModelClient[]>;
   readonly #bystander: ModelClient;
-  readonly #pending = new Map<Call, Expectation & { tookMs: number; roomMs: number }>();
+  readonly #pending = new Map<Call, Expectation & { client: ModelClient; tookMs: number; roomMs: number }>();
   readonly #violations = new Set<string>();
 
   constructor(running: ServiceMember, plan: readonly Group[]) {
@@ -85,31 +85,33 @@ class Run {
   }
 
   #probe(): void {
-    const { bystanderMs, immediateMs, promptMs, recoveryMs } = guarantees;
+    const { bystanderMs, immediateMs, renewalMs } = guarantees;
+    const withRoomMs = guarantees.withRoomMs(this.#plan);
     const isWaiting = new Set(Array.from(this.#pending.values(), ({ name }) => name));
     for (const operation of ["put", "get", "watch"] as const) {
       for (const size of ["small", "medium", "large"] as const) {
         const name = `the bystander's ${size} ${operation}`;
-        const limits = { withinMs: bystanderMs(this.#plan, operation, size), withRoomMs: promptMs };
+        const limits = { withinMs: bystanderMs(this.#plan, operation, size), withRoomMs };
         if (!isWaiting.has(name)) this.#start(this.#bystander, requestOf(operation, size), { name, ...limits });
       }
     }
     const name = "the bystander's stream";
-    const limits = { withinMs: bystanderMs(this.#plan, "stream", "large"), withRoomMs: promptMs };
+    const limits = { withinMs: bystanderMs(this.#plan, "stream", "large"), withRoomMs };
     if (!isWaiting.has(name)) this.#start(this.#bystander, requestOf("stream", "large"), { name, ...limits });
     this.#start(this.#bystander, renewal, { name: "the bystander's renewal", withinMs: immediateMs });
-    for (const [{ kind, conduct }, [client]] of this.#groups) {
+    for (const [group, [client]] of this.#groups) {
+      const { kind, conduct } = group;
       // A sequential library sends the renewal after its earlier requests.
       if (conduct.pause !== undefined || (conduct.isSequential && kind !== "proxied")) continue;
       this.#start(client, renewal, {
         name: `a ${kind} client's renewal`,
-        withinMs: kind === "proxied" ? recoveryMs : promptMs,
+        withinMs: renewalMs(this.#plan, group),
       });
     }
   }
 
   #start(client: ModelClient, request: Request, expectation: Expectation): void {
-    this.#pending.set(client.start(request), { ...expectation, tookMs: 0, roomMs: 0 });
+    this.#pending.set(client.start(request), { ...expectation, client, tookMs: 0, roomMs: 0 });
   }
 
   #checkCalls(): void {
@@ -119,6 +121,7 @@ class Run {
       const { outcome, receivedBytes } = call.stream;
       if (outcome !== undefined) {
         this.#pending.delete(call);
+        if (outcome === "refused" && mayFail) this.#pending.set(pending.client.start(call.request), pending);
         if (outcome !== "ok" && !mayFail) this.#violations.add(`eviction: ${name} ${outcome}`);
         if (outcome === "ok" && receivedBytes < call.request.responseBytes)
           this.#violations.add(`progress: ${name} is truncated`);

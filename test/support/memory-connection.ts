@@ -119,6 +119,8 @@ export class MemoryConnection implements Connection {
     if (this.#full && this.#waitingBytes === 0) {
       this.#full = false;
       this.#handlers?.drained();
+    } else if (this.#waitingBytes === 0) {
+      this.#handlers?.emptied?.();
     }
   }
 

@@ -48,6 +48,14 @@ const bursts: Record<string, (client: GrpcClient) => Promise<boolean>> = {
   },
 };
 
+/** On a new connection, which responds to PING as HTTP/2 requires. */
+async function durationOfGets(running: ServiceMember, length: number): Promise<number> {
+  const { client } = running.connect();
+  const startMs = running.platform.clock.monotonic();
+  expect(await running.run(Promise.all(Array.from({ length }, () => bursts["gets"](client))))).not.toContain(false);
+  return running.platform.clock.monotonic() - startMs;
+}
+
 test.each(Object.keys(bursts).flatMap((kind) => [1, count].map((connections) => ({ kind, connections }))))(
   "$kind on $connections connections wait for memory, and small calls on those connections do not",
   async ({ kind, connections }) => {
@@ -86,7 +94,7 @@ test("clients that read slowly are not evicted, however long they fill the budge
 test.each<[string, (client: StalledClient) => void]>([
   ["never read their responses", (client) => client.open(methods.range, { key })],
   ["send part of a request", (client) => client.open(methods.put, { key, value }, 0.5)],
-])("clients that %s are evicted for those that wait behind them", async (_name, stall) => {
+])("clients that %s delay the large calls of another client by less than two seconds", async (_name, stall) => {
   const running = await start();
   for (let n = 0; n < 60; n++) stall(new StalledClient(running, 100));
   await sleep(running, 10);
@@ -95,9 +103,6 @@ test.each<[string, (client: StalledClient) => void]>([
   const { client } = running.connect();
   expect(await running.run(Promise.all([bursts["gets"](client), bursts["puts"](client)]))).toEqual([true, true]);
   expect(clock.monotonic() - startedMs).toBeLessThan(2000);
-  await sleep(running, 90_000);
-  expect(running.server.budget.evictions.memory).toBeGreaterThan(0);
-  expect(running.server.budget.waitingCount).toBe(0);
 });
 
 test("a cancelled call releases its place in the queue and the view of its response", async () => {
@@ -109,7 +114,7 @@ test("a cancelled call releases its place in the queue and the view of its respo
   for (let n = 0; n < 30; n++) client.open(methods.put, { key, value }, 0.01);
   await sleep(running, 200);
   const { budget } = running.server;
-  expect(budget.waitingCount).toBeGreaterThan(60);
+  expect(budget.waitingCount).toBeGreaterThan(45);
   client.far.destroy();
   await sleep(running, 300);
   expect([budget.waitingCount, budget.bytes, running.member.backend.openReaders]).toEqual([0, 0, 0]);
@@ -118,10 +123,8 @@ test("a cancelled call releases its place in the queue and the view of its respo
 test("paused readers that fit in the budget delay another client by less than a second", async () => {
   const running = await start();
   for (let n = 0; n < 22; n++) new StalledClient(running, 100).open(methods.range, { key });
-  const healthy = new StalledClient(running, MiB);
-  healthy.open(methods.range, { key });
-  await sleep(running, 700);
-  expect([healthy.status(1), running.server.budget.evictions.memory]).toEqual([Code.OK, 0]);
+  expect(await durationOfGets(running, 1)).toBeLessThan(700);
+  expect(running.server.budget.evictions.memory).toBe(0);
 });
 
 test("streams that their application reads slowly do not block the lists of their connection", async () => {
@@ -173,10 +176,7 @@ test.each([0, 3000, 12_000, 20_000])(
     const running = await start();
     for (let n = 0; n < 300; n++) new StalledClient(running, 100).open(methods.range, { key });
     await sleep(running, ms);
-    const healthy = new StalledClient(running, MiB);
-    const ids = [healthy.open(methods.range, { key }), healthy.open(methods.range, { key })];
-    await sleep(running, 2000);
-    expect(ids.map((id) => healthy.status(id))).toEqual([Code.OK, Code.OK]);
+    expect(await durationOfGets(running, 2)).toBeLessThan(2000);
   },
 );
 

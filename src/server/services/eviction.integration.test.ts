@@ -327,6 +327,8 @@ test("the waiting reads of a frozen connection do not replace its evicted respon
   expect(running.server.sentBytes).toBeLessThan(4 * MiB);
   const survivor = clients.findIndex(({ far }) => !far.destroyed);
   clients[survivor].far.flow();
+  // Any frame will do as the response to a PING.
+  clients[survivor].grant(0, 1);
   await sleep(running, 500);
   expect(clients[survivor].status(ids[survivor][99])).toBe(Code.OK);
 });

@@ -1,0 +1,91 @@
+/** The reservations of one kind of message: what they hold, and which of the waiting ones is next. */
+import { type Holder, levels, reserveBytes } from "./holder.ts";
+
+export type Direction = "request" | "response";
+
+export interface Memory {
+  readonly limitBytes: number;
+  usedBytes(): number;
+}
+
+/** One connection's part of a queue. */
+export class Flow {
+  grantedBytes = 0;
+  /** Received for its granted requests. */
+  progressBytes = 0;
+  readonly waiters = new Set<Reservation>();
+}
+
+export interface Reservation {
+  readonly holder: Holder;
+  readonly queue: MemoryQueue;
+  readonly flow: Flow;
+  readonly firstBytes: number;
+  bytes: number;
+  /** Undefined once it is granted. */
+  granted: (() => void) | undefined;
+  /** The request that stays in memory, and in its queue, while this response waits. */
+  request?: Reservation | undefined;
+  /** The grant is recent while this is positive. */
+  recentMs: number;
+  progressSeen: number;
+}
+
+export class MemoryQueue {
+  /** The flows with waiters, in the order of service. */
+  readonly waiting = new Set<Flow>();
+  readonly direction: Direction;
+  readonly messageBytesMax: number;
+  grantedBytes = 0;
+  #recentBytes = 0;
+  readonly #flows = new WeakMap<object, Flow>();
+  readonly #memory: Memory;
+
+  constructor(memory: Memory, direction: Direction, messageBytesMax = Infinity) {
+    this.#memory = memory;
+    this.direction = direction;
+    this.messageBytesMax = messageBytesMax;
+  }
+
+  flowOf(holder: Holder): Flow {
+    const connection = holder.session ?? holder;
+    let flow = this.#flows.get(connection);
+    if (flow === undefined) this.#flows.set(connection, (flow = new Flow()));
+    return flow;
+  }
+
+  /** Its clients are slow to use their grants, so the waiting ones may have stopped too. */
+  get isSlow(): boolean {
+    return this.grantedBytes - this.#recentBytes >= this.#memory.limitBytes * levels.guaranteed;
+  }
+
+  /** @param flowBytes - what the connection holds in this queue. */
+  hasRoom(flowBytes: number): boolean {
+    const { limitBytes } = this.#memory;
+    if (this.messageBytesMax === reserveBytes && flowBytes < reserveBytes) return true;
+    if (this.grantedBytes < limitBytes * levels.guaranteed) return true;
+    if (this.#recentBytes >= limitBytes * levels.step) return false;
+    const level = flowBytes < limitBytes * levels.step ? levels.full : levels.shared;
+    return this.#memory.usedBytes() < limitBytes * level;
+  }
+
+  /** Adds a granted reservation to the totals, or removes it. */
+  count({ flow, bytes, recentMs }: Reservation, sign: 1 | -1): void {
+    this.grantedBytes += sign * bytes;
+    flow.grantedBytes += sign * bytes;
+    if (recentMs > 0) this.#recentBytes += sign * bytes;
+  }
+
+  /** The waiter that may be granted now, round-robin by connection. */
+  next(): Reservation | undefined {
+    if (!this.hasRoom(0)) return undefined;
+    for (const flow of this.waiting) {
+      const [first] = flow.waiters;
+      if ((this.isSlow && first.holder.isSilent === true) || !this.hasRoom(flow.grantedBytes)) continue;
+      this.waiting.delete(flow);
+      this.waiting.add(flow);
+      return first;
+    }
+    return undefined;
+  }
+}

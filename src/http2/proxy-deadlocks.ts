@@ -1,0 +1,102 @@
+/**
+ * In HAProxy and Caddy, the streams of a client share one buffer. Once waiting requests have filled it, nothing else of that
+ * client arrives, so its granted requests never release their memory. The waiting ones must then be admitted or refused.
+ */
+import type { Steps, WorkMeter } from "../base/steps.ts";
+import { checkPeriodMs, type Holder, holderUnits, levels, stallMs } from "./holder.ts";
+import type { Flow, Memory, MemoryQueue, Reservation } from "./memory-queue.ts";
+
+export interface RequestMemory extends Memory {
+  readonly ceilingBytes: number;
+  refuse(holder: Holder): void;
+}
+
+interface Sample {
+  readonly holder: Holder;
+  /** For how long the connection has responded to probes, but sent nothing of the flow's granted requests. */
+  blockedMs: number;
+}
+
+export class ProxyDeadlocks {
+  readonly #queues: readonly MemoryQueue[];
+  readonly #memory: RequestMemory;
+  /** The flows that were blocked, each with one of its streams. A proxy reveals further requests only as it is unblocked. */
+  readonly #recovering = new Map<Flow, Holder>();
+  /** Those of them whose requests do not fit. A retry would block the proxy again. */
+  readonly #refusing = new Set<Flow>();
+  /** Recovering flows hold most requests. Their proxy may spread the streams of one client over several connections. */
+  #admitsAll = false;
+  #samples = new Map<Flow, Sample>();
+  #previous = new Map<Flow, Sample>();
+  #withoutAdmissionMs = 0;
+
+  constructor(requestQueues: readonly MemoryQueue[], memory: RequestMemory) {
+    this.#queues = requestQueues;
+    this.#memory = memory;
+  }
+
+  /** These grants may exceed the budget, which is no reason to evict other clients sooner. */
+  get recoveringBytes(): number {
+    return sumOf([...this.#recovering.keys()]);
+  }
+
+  /** A waiter to grant although its queue has no room. Takes whole connections, because a part of each would unblock none. */
+  next(queue: MemoryQueue): Reservation | undefined {
+    const { limitBytes, ceilingBytes } = this.#memory;
+    if (queue.direction === "response" || this.#memory.usedBytes() >= (limitBytes + ceilingBytes) / 2) return undefined;
+    const flows = this.#admitsAll
+      ? queue.waiting
+      : Array.from(this.#recovering.values(), (holder) => queue.flowOf(holder));
+    for (const { waiters } of flows) {
+      const [first] = waiters;
+      if (first === undefined) continue;
+      this.#withoutAdmissionMs = 0;
+      return first;
+    }
+    return undefined;
+  }
+
+  onWaiting({ flow, holder }: Reservation): void {
+    if (this.#refusing.has(flow)) this.#memory.refuse(holder);
+  }
+
+  onReleased({ flow }: Reservation): void {
+    this.#recovering.delete(flow);
+    this.#refusing.delete(flow);
+  }
+
+  /** Call for each granted request at each check, before {@link endCheck}. */
+  sample({ flow, holder }: Reservation, progressBytes: number): void {
+    if (progressBytes > 0) return void this.#samples.set(flow, { holder, blockedMs: 0 });
+    if (this.#samples.has(flow)) return;
+    const blockedMs = (this.#previous.get(flow)?.blockedMs ?? 0) + (holder.isSilent === false ? checkPeriodMs : 0);
+    this.#samples.set(flow, { holder, blockedMs });
+    holder.probe?.();
+  }
+
+  *endCheck(meter: WorkMeter): Steps<void> {
+    const blocked = [...this.#samples].filter(
+      ([flow, { blockedMs }]) => blockedMs >= stallMs / 2 && flow.grantedBytes > 0,
+    );
+    [this.#previous, this.#samples] = [this.#samples, new Map()];
+    for (const [flow, { holder }] of blocked) this.#recovering.set(flow, holder);
+    const mostBytes = Math.max(sumOf(this.#queues) / 2, this.#memory.limitBytes * levels.guaranteed);
+    this.#admitsAll = this.recoveringBytes >= mostBytes;
+    const flows = blocked.flatMap(([, { holder }]) => this.#queues.map((queue) => queue.flowOf(holder)));
+    this.#withoutAdmissionMs = flows.some(({ waiters }) => waiters.size > 0)
+      ? this.#withoutAdmissionMs + checkPeriodMs
+      : 0;
+    if (this.#withoutAdmissionMs < 2 * stallMs) return;
+    for (const [flow] of blocked) this.#refusing.add(flow);
+    for (const { waiters } of flows) {
+      for (const { holder } of waiters) {
+        this.#memory.refuse(holder);
+        if (meter.spend(holderUnits)) yield;
+      }
+    }
+  }
+}
+
+function sumOf(parts: readonly { readonly grantedBytes: number }[]): number {
+  return parts.reduce((sum, { grantedBytes }) => sum + grantedBytes, 0);
+}
