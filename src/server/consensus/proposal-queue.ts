@@ -1,9 +1,10 @@
 /** The proposals that wait to be passed to Raft, oldest first, and their total size. */
+import { reserveBytes } from "../../http2/holder.ts";
 
 /** The memory of a queued proposal and its call, besides the entry. */
 const OVERHEAD_BYTES = 1024;
 /** The request of a larger entry has reserved its memory in the client budget. The rest is for the header. */
-const SMALL_ENTRY_BYTES_MAX = 17 * 1024;
+const SMALL_ENTRY_BYTES_MAX = reserveBytes + 1024;
 
 export class ProposalQueue<Proposal extends { readonly entry: Uint8Array; readonly startedMs: number }> {
   #proposals: Proposal[] = [];
@@ -27,8 +28,9 @@ export class ProposalQueue<Proposal extends { readonly entry: Uint8Array; readon
     return this.#smallBytes;
   }
 
-  get memoryBytes(): number {
-    return this.#bytes + this.#proposals.length * OVERHEAD_BYTES;
+  /** Large entries count half, so that all fit when their requests exceed the client budget to end a proxy's deadlock. */
+  get chargedBytes(): number {
+    return (this.#bytes + this.#smallBytes) / 2 + this.#proposals.length * OVERHEAD_BYTES;
   }
 
   push(proposal: Proposal): void {

@@ -157,7 +157,7 @@ export class Proposals {
   ): void {
     const sequence = this.#options.ids.next();
     const entry = this.#encode(sequence, kind, request, caller);
-    if (this.#queue.memoryBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
+    if (this.#queue.chargedBytes + entry.length > this.#options.queuedBytesMax) throw new EtcdError("tooManyRequests");
     this.#queue.push(this.#add(sequence, kind, entry, callback, nowMs, owner));
   }
 
