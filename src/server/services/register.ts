@@ -61,7 +61,7 @@ export interface ServiceOptions {
 /** Registers every method of the etcd API, and quorate's extensions, and connects the watch hub to the store. */
 export function registerServices(server: GrpcServer, member: Member, options: ServiceOptions = {}): Services {
   const hub = createWatchHub(member);
-  const statistics = new MemberStatistics(member, () => hub.watcherCount, options.process);
+  const statistics = new MemberStatistics(member, server.budget, () => hub.watcherCount, options.process);
   const context = new ServiceContext(member, statistics, server.budget, options.streamTracer);
   member.lifecycle.onCongested = (isCongested) => server.holdWindows(isCongested);
   member.store.writeResponseBytesMax = () => (server.budget.isAmple ? Infinity : reserveBytes);

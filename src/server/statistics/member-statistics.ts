@@ -6,7 +6,7 @@ import { slicerOf } from "../../platform/slicer.ts";
 import type { CertificateFile, LeaderChange, Stall } from "../../wire/gen/quoratepb/statistics.ts";
 import type { Member } from "../contract/member.ts";
 import { intervalMs } from "./load-window.ts";
-import { historyIntervalMs, MetricHistory, type ProcessUsage } from "./metric-history.ts";
+import { type BudgetCounts, historyIntervalMs, MetricHistory, type ProcessUsage } from "./metric-history.ts";
 import { Recent } from "./recent.ts";
 import { RequestStatistics } from "./request-statistics.ts";
 import { WatchLag } from "./watch-lag.ts";
@@ -42,13 +42,19 @@ export class MemberStatistics {
   #leaderId: bigint;
   #term: number;
 
-  constructor(member: Member, watcherCount: () => number, process?: ProcessSources) {
+  constructor(member: Member, budget: BudgetCounts, watcherCount: () => number, process?: ProcessSources) {
     this.#member = member;
     this.process = process;
     this.run = member.platform.clock.now();
     this.requests = new RequestStatistics(member);
     this.watchLag = new WatchLag(member, this.requests);
-    this.history = new MetricHistory({ member, requests: this.requests, watcherCount, processUsage: process?.usage });
+    this.history = new MetricHistory({
+      budget,
+      member,
+      requests: this.requests,
+      watcherCount,
+      processUsage: process?.usage,
+    });
     this.#leaderId = member.raft.leaderId;
     this.#term = member.raft.term;
     member.onLeadershipChange(() => this.#noteLeader());

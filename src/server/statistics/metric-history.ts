@@ -25,7 +25,14 @@ export interface ProcessUsage {
   readonly residentBytes: number;
 }
 
+/** The counters of the client budget. */
+export interface BudgetCounts {
+  readonly waitingCount: number;
+  readonly evictions: Readonly<Record<string, number>>;
+}
+
 export interface HistorySources {
+  readonly budget: BudgetCounts;
   readonly member: Member;
   readonly requests: RequestStatistics;
   readonly watcherCount: () => number;
@@ -37,6 +44,7 @@ interface Counters {
   readonly reads: number;
   readonly writes: number;
   readonly errors: number;
+  readonly evictions: number;
   readonly receivedBytes: number;
   readonly sentBytes: number;
   readonly latencyMs: Distribution;
@@ -71,13 +79,14 @@ export class MetricHistory {
   }
 
   #read(): Counters {
-    const { member, requests, processUsage } = this.#sources;
+    const { budget, member, requests, processUsage } = this.#sources;
     const { errors, receivedBytes, sentBytes } = requests.total;
     return {
       monotonicMs: member.platform.clock.monotonic(),
       reads: requests.reads,
       writes: requests.writes,
       errors,
+      evictions: Object.values(budget.evictions).reduce((sum, count) => sum + count, 0),
       receivedBytes,
       sentBytes,
       latencyMs: snapshotOf(requests.latencyMs),
@@ -87,7 +96,7 @@ export class MetricHistory {
   }
 
   #pointUntil(now: Counters): HistoryPoint {
-    const { member, watcherCount } = this.#sources;
+    const { budget, member, watcherCount } = this.#sources;
     const last = this.#last;
     const latency = observedSince(now.latencyMs, last.latencyMs);
     const fsyncs = observedSince(now.fsyncSeconds, last.fsyncSeconds);
@@ -112,6 +121,8 @@ export class MetricHistory {
       dbBytesInUse: member.backend.sizeInUse,
       keys: member.store.keyCount,
       watchers: watcherCount(),
+      memoryWaiters: budget.waitingCount,
+      evictions: now.evictions - last.evictions,
     };
   }
 }

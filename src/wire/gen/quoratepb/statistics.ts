@@ -186,6 +186,9 @@ export interface HistoryPoint {
   dbBytesInUse: number;
   keys: number;
   watchers: number;
+  /** Calls that wait for memory at the end of the interval. Release 0.5.0 sends neither this field nor the next. */
+  memoryWaiters?: number | undefined;
+  evictions?: number | undefined;
 }
 
 export interface LeaderChange {
@@ -2175,6 +2178,8 @@ function createBaseHistoryPoint(): HistoryPoint {
     dbBytesInUse: 0,
     keys: 0,
     watchers: 0,
+    memoryWaiters: undefined,
+    evictions: undefined,
   };
 }
 
@@ -2239,6 +2244,12 @@ export const HistoryPoint: MessageFns<HistoryPoint> = {
     }
     if (message.watchers !== 0) {
       writer.uint32(161).double(message.watchers);
+    }
+    if (message.memoryWaiters !== undefined) {
+      writer.uint32(169).double(message.memoryWaiters);
+    }
+    if (message.evictions !== undefined) {
+      writer.uint32(177).double(message.evictions);
     }
     return writer;
   },
@@ -2416,6 +2427,22 @@ export const HistoryPoint: MessageFns<HistoryPoint> = {
             message.watchers = reader.double();
             continue;
           }
+          case 21: {
+            if (tag !== 169) {
+              break;
+            }
+
+            message.memoryWaiters = reader.double();
+            continue;
+          }
+          case 22: {
+            if (tag !== 177) {
+              break;
+            }
+
+            message.evictions = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2450,6 +2477,8 @@ export const HistoryPoint: MessageFns<HistoryPoint> = {
       dbBytesInUse: isSet(object.db_bytes_in_use) ? globalThis.Number(object.db_bytes_in_use) : 0,
       keys: isSet(object.keys) ? globalThis.Number(object.keys) : 0,
       watchers: isSet(object.watchers) ? globalThis.Number(object.watchers) : 0,
+      memoryWaiters: isSet(object.memory_waiters) ? globalThis.Number(object.memory_waiters) : undefined,
+      evictions: isSet(object.evictions) ? globalThis.Number(object.evictions) : undefined,
     };
   },
 
@@ -2515,6 +2544,12 @@ export const HistoryPoint: MessageFns<HistoryPoint> = {
     if (message.watchers !== 0) {
       obj.watchers = floatToJson(message.watchers);
     }
+    if (message.memoryWaiters !== undefined) {
+      obj.memory_waiters = floatToJson(message.memoryWaiters);
+    }
+    if (message.evictions !== undefined) {
+      obj.evictions = floatToJson(message.evictions);
+    }
     return obj;
   },
 
@@ -2543,6 +2578,8 @@ export const HistoryPoint: MessageFns<HistoryPoint> = {
     message.dbBytesInUse = object.dbBytesInUse ?? 0;
     message.keys = object.keys ?? 0;
     message.watchers = object.watchers ?? 0;
+    message.memoryWaiters = object.memoryWaiters ?? undefined;
+    message.evictions = object.evictions ?? undefined;
     return message;
   },
 };
