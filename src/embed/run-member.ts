@@ -133,7 +133,7 @@ async function runOnce(options: RunOptions): Promise<RunningMember | undefined> 
   };
   const grpc = grpcServerOf(settings, platform, {
     onHandled,
-    onSent: (call, tookMs) => statistics?.requests.onSent(call, tookMs),
+    onSent: (call, code, tookMs) => statistics?.requests.onSent(call, code, tookMs),
   });
   teardown.add(() => servers.destroy());
   teardown.add(() => grpc.close());

@@ -8,6 +8,7 @@ import type { Holder } from "../http2/holder.ts";
 import type { Address } from "../platform/address.ts";
 import type { TlsIdentity } from "../platform/network.ts";
 import type { MessageType } from "../wire/message-type.ts";
+import type { MemoryWait } from "./memory-wait.ts";
 import type { SharedMessage } from "./shared-message.ts";
 
 /** How a request reached the member. */
@@ -192,6 +193,8 @@ export type BidiHandler = (call: StreamCall) => void;
 export interface HandledCall extends MeteredCall, CallProgress {
   /** Part of the response is still queued. The {@link SentListener} is called when it has been sent or dropped. */
   readonly isSending: boolean;
+  /** Undefined unless the response had to wait for memory. */
+  readonly memoryWait: MemoryWait | undefined;
   /** The listener's address; undefined for an in-process call. */
   readonly local: Address | undefined;
   /** First value of a request header; see {@link UnaryCall}. */
@@ -213,8 +216,11 @@ export interface HandledCall extends MeteredCall, CallProgress {
  */
 export type HandledListener = (call: HandledCall, code: number, tookMs: number, message: string) => void;
 
-/** @param tookMs - time since the request headers arrived. */
-export type SentListener = (call: HandledCall, tookMs: number) => void;
+/**
+ * @param code - the final status. It is an error if the response was dropped, even though the call had succeeded.
+ * @param tookMs - time since the request headers arrived.
+ */
+export type SentListener = (call: HandledCall, code: number, tookMs: number) => void;
 
 /** Whether a request keeps its reservation until its response. A lock or a campaign may wait indefinitely, and must not. */
 export function keepsReservation({ service, type }: MethodStats): boolean {

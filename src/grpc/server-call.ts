@@ -13,6 +13,7 @@ import { gzip } from "../platform/gzip.ts";
 import { Code } from "../wire/errors.ts";
 import type { CallObserver, HandledCall, MethodStats } from "./calls.ts";
 import type { Deadline } from "./deadline-queue.ts";
+import { MemoryWait } from "./memory-wait.ts";
 import { type MessageReader, prefixSize, writePrefix } from "./message-reader.ts";
 import { type ReceivingCall, receiveData, receiveHalfClose, receiveMessage } from "./request-messages.ts";
 import type { ServerConnection } from "./server-connection.ts";
@@ -47,6 +48,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
   totalReceivedBytes = 0;
   totalSentBytes = 0;
   isSending = false;
+  memoryWait: MemoryWait | undefined = undefined;
   profile: unknown = undefined;
   request: unknown = undefined;
   response: unknown = undefined;
@@ -107,7 +109,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
   }
 
   reserve(bytes: number, granted: () => void): boolean {
-    return this.session.reserve(this, "response", bytes, granted);
+    return MemoryWait.note(this, this.session.reserve(this, "response", bytes, granted), this.connection.clock);
   }
 
   unreserve(): void {
@@ -326,7 +328,7 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
     this.connection.deadlines.remove(this);
     this.reader = undefined;
     this.method.handled[code] = (this.method.handled[code] ?? 0) + 1;
-    if (this.isSending) this.connection.onSent?.(this, this.connection.clock.monotonic() - this.#startedMs);
+    if (this.isSending) this.connection.onSent?.(this, code, this.connection.clock.monotonic() - this.#startedMs);
     if (wasInterrupted) this.onInterrupted();
     this.onEnded();
   }

@@ -97,7 +97,8 @@ export class HttpRoutes {
       this.client.setRoutes(routes);
       return;
     }
-    const gateway = { grpc, clock: member.platform.clock };
+    const { requests } = served.services.statistics;
+    const gateway = { grpc, clock: member.platform.clock, onSent: requests.onSent.bind(requests) };
     this.client.setRoutes({
       ...routes,
       prefixes: [["/v3/", gatewayHandler(gateway)], ...this.#prefixes],

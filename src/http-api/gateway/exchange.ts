@@ -5,9 +5,10 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
-import type { ChunkReader } from "../../grpc/calls.ts";
+import type { ChunkReader, SentListener } from "../../grpc/calls.ts";
 import { type CallOrigin, keepsReservation } from "../../grpc/calls.ts";
 import type { GrpcServer, LocalRequest } from "../../grpc/server.ts";
+import { evictedMessage } from "../../grpc/status.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Address } from "../../platform/address.ts";
 import { JobQueue, type Pausable } from "../../platform/job-queue.ts";
@@ -22,7 +23,7 @@ import { jsonToMessage } from "./json-decode.ts";
 import { messageToJsonText } from "./json-encode.ts";
 import { JsonValueError } from "./json-reader.ts";
 import { JsonSplitter, JsonSyntaxError } from "./json-splitter.ts";
-import { LocalStreamCall, LocalUnaryCall, type LocalCallContext } from "./local-call.ts";
+import { cancelled, LocalStreamCall, LocalUnaryCall, type LocalCallContext } from "./local-call.ts";
 import { readMetadata, readTimeout } from "./metadata.ts";
 import { type Envelope, jsonSliceBytes, ResponseWriter } from "./response-writer.ts";
 import { gatewayRoutes } from "./routes.ts";
@@ -39,11 +40,15 @@ const chunkBytes = 64 * 1024;
 const unaryEnvelope: Envelope = ["", ""];
 const streamEnvelope: Envelope = ['{"result":', "}\n"];
 
+const evicted: Status = { code: Code.Unavailable, message: evictedMessage };
+
 const successHeaders = { "Content-Type": "application/json", "Grpc-Metadata-Content-Type": "application/grpc" };
 
 export interface GatewayContext {
   readonly grpc: GrpcServer;
   readonly clock: Clock;
+  /** Follows `grpc.onHandled` for a call with a large response. */
+  readonly onSent?: SentListener | undefined;
 }
 
 export interface GatewayRequest {
@@ -79,7 +84,7 @@ export interface GatewayOutput {
 }
 
 type Call =
-  | { readonly kind: "unary"; start(message: Uint8Array): LocalUnaryCall }
+  | { readonly kind: "unary"; readonly context: LocalCallContext; start(message: Uint8Array): LocalUnaryCall }
   | { readonly kind: "serverStream"; start(message: Uint8Array): LocalStreamCall }
   | { readonly kind: "bidi"; readonly call: LocalStreamCall };
 
@@ -113,7 +118,7 @@ export class GatewayExchange implements LocalRequest {
   #source: ResponseSource | undefined;
   readonly #reservation: BodyReservation | undefined;
 
-  constructor({ grpc, clock }: GatewayContext, request: GatewayRequest, output: GatewayOutput) {
+  constructor({ grpc, clock, onSent }: GatewayContext, request: GatewayRequest, output: GatewayOutput) {
     const slicer = slicerOf(clock);
     this.#grpc = grpc;
     this.#output = output;
@@ -126,7 +131,7 @@ export class GatewayExchange implements LocalRequest {
         this.#reservation?.isDone === false || (this.#running !== undefined && this.#call?.kind !== "bidi"),
       unencodedBytes: () => this.#writer.queuedBytes,
       unsentBytes: () => output.bufferedBytes,
-      abort: () => this.#abort(),
+      abort: () => this.#abort(evicted),
     }));
     this.#meter = slicer.meter;
     this.#decoding = new JobQueue(slicer, "JSON decoding", request.body);
@@ -167,12 +172,14 @@ export class GatewayExchange implements LocalRequest {
     this.#responseType = messageType(responseName);
     const context: LocalCallContext = {
       server: grpc,
+      onSent,
       clock,
       stats: route.stats,
       metadata,
       remote,
       origin,
       timeoutMs,
+      arrivedMs: undefined,
       holder,
     };
     switch (route.type) {
@@ -182,8 +189,10 @@ export class GatewayExchange implements LocalRequest {
           first(request.headers["content-length"]),
           grpc.maxReceiveBytes * jsonPerMessageByte,
         );
+        if (this.#reservation?.isDone === false) context.arrivedMs = clock.monotonic();
         this.#call = {
           kind: "unary",
+          context,
           start: (message) => {
             const call = new LocalUnaryCall(context, {
               responded: (response) => this.#respond(response),
@@ -246,12 +255,22 @@ export class GatewayExchange implements LocalRequest {
 
   /** The response is complete, or the client disconnected. */
   onDisconnect(): void {
+    this.#end(cancelled);
+  }
+
+  #end(status: Status): void {
+    const isDropped = status === evicted || this.#writer.isInMessage;
+    // A request that the budget has kept from reaching its handler counts as a call too.
+    if (this.#call?.kind === "unary" && !this.#isDone && (isDropped || this.#reservation?.isDone === false)) {
+      this.#running ??= new LocalUnaryCall(this.#call.context);
+    }
     this.#holder.close();
     this.#isDone = true;
     this.#stopReading();
     this.#writer.close();
     this.#releaseSource();
-    this.#running?.cancel();
+    this.#running?.cancel(status);
+    this.#running?.finishSending(isDropped ? status.code : Code.OK);
     this.#grpc.removeLocal(this);
   }
 
@@ -428,8 +447,8 @@ export class GatewayExchange implements LocalRequest {
     this.#source = undefined;
   }
 
-  #abort(): void {
-    this.onDisconnect();
+  #abort(status: Status = cancelled): void {
+    this.#end(status);
     this.#output.abort();
   }
 

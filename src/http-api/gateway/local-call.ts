@@ -10,9 +10,11 @@ import type {
   ChunkReader,
   HandledCall,
   MethodStats,
+  SentListener,
   StreamCall,
   UnaryCall,
 } from "../../grpc/calls.ts";
+import { MemoryWait } from "../../grpc/memory-wait.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { SharedMessage } from "../../grpc/shared-message.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
@@ -24,9 +26,11 @@ import { jsonSliceBytes } from "./response-writer.ts";
 import type { Status } from "./status.ts";
 
 const deadlineExceeded: Status = { code: Code.DeadlineExceeded, message: "context deadline exceeded" };
+export const cancelled: Status = { code: Code.Canceled, message: "context canceled" };
 
 export interface LocalCallContext {
   readonly server: GrpcServer;
+  readonly onSent: SentListener | undefined;
   readonly clock: Clock;
   readonly stats: MethodStats;
   readonly metadata: Metadata;
@@ -35,6 +39,8 @@ export interface LocalCallContext {
   readonly holder: ExchangeHolder;
   /** 0 = no deadline. */
   readonly timeoutMs: number;
+  /** When the request headers arrived, if the body then had to wait for memory. */
+  arrivedMs: number | undefined;
 }
 
 abstract class LocalCall implements HandledCall {
@@ -49,7 +55,8 @@ abstract class LocalCall implements HandledCall {
   receivedMessages = 0;
   totalReceivedBytes = 0;
   totalSentBytes = 0;
-  readonly isSending = false;
+  isSending = false;
+  memoryWait: MemoryWait | undefined = undefined;
   readonly connection = undefined;
   profile: unknown = undefined;
   request: unknown = undefined;
@@ -71,8 +78,9 @@ abstract class LocalCall implements HandledCall {
     this.method = stats;
     this.path = stats.path;
     this.remote = context.remote;
-    this.#startedMs = clock.monotonic();
-    this.deadline = timeoutMs === 0 ? undefined : this.#startedMs + timeoutMs;
+    const nowMs = clock.monotonic();
+    this.#startedMs = context.arrivedMs ?? nowMs;
+    this.deadline = timeoutMs === 0 ? undefined : nowMs + timeoutMs;
     if (timeoutMs > 0) this.#timer = clock.setTimer(() => this.cancel(deadlineExceeded), timeoutMs);
     stats.started++;
   }
@@ -90,7 +98,9 @@ abstract class LocalCall implements HandledCall {
   }
 
   reserve(bytes: number, granted: () => void): boolean {
-    return !this.isSettled && this.holder.reserve("response", bytes, granted);
+    return (
+      !this.isSettled && MemoryWait.note(this, this.holder.reserve("response", bytes, granted), this.context.clock)
+    );
   }
 
   unreserve(): void {
@@ -110,11 +120,19 @@ abstract class LocalCall implements HandledCall {
     this.settle({ code, message });
   }
 
-  /** Ends the call before its handler does. By default, the client has disconnected. */
-  cancel(status: Status = { code: Code.Canceled, message: "context canceled" }): void {
+  /** Ends the call before its handler does. */
+  cancel(status: Status): void {
     if (this.isSettled) return;
     this.cancelled = true;
     this.settle(status);
+  }
+
+  /** The response has been sent or dropped. @param code - the final status of a call that had succeeded. */
+  finishSending(code: number): void {
+    if (!this.isSending) return;
+    this.isSending = false;
+    this.method.handled[code]++;
+    this.context.onSent?.(this, code, this.context.clock.monotonic() - this.#startedMs);
   }
 
   protected settle(status: Status): void {
@@ -123,7 +141,8 @@ abstract class LocalCall implements HandledCall {
     this.#timer?.cancel();
     if (status.code !== Code.OK) this.unreserve();
     const { handled, handlingSeconds } = this.method;
-    handled[status.code] = (handled[status.code] ?? 0) + 1;
+    this.isSending = status.code === Code.OK && this.totalSentBytes > jsonSliceBytes;
+    if (!this.isSending) handled[status.code] = (handled[status.code] ?? 0) + 1;
     const tookMs = this.context.clock.monotonic() - this.#startedMs;
     handlingSeconds?.observe(tookMs / 1000);
     this.context.server.onHandled?.(this, status.code, tookMs, status.message);
@@ -160,10 +179,11 @@ export interface UnaryOutcome {
 }
 
 export class LocalUnaryCall extends LocalCall implements UnaryCall {
-  readonly #outcome: UnaryOutcome;
+  readonly #outcome: UnaryOutcome | undefined;
   readonly #onCancel: (() => void)[] = [];
 
-  constructor(context: LocalCallContext, outcome: UnaryOutcome) {
+  /** @param outcome - absent for a call that is cancelled without being started. */
+  constructor(context: LocalCallContext, outcome?: UnaryOutcome) {
     super(context);
     this.#outcome = outcome;
   }
@@ -184,7 +204,7 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
     this.countSent(message.length);
     this.observer?.onResponse(message);
     this.settle({ code: Code.OK, message: "" });
-    this.#outcome.responded(message);
+    this.#outcome?.responded(message);
   }
 
   respondWith(size: number, write: (target: Uint8Array, offset: number) => number): void {
@@ -198,12 +218,12 @@ export class LocalUnaryCall extends LocalCall implements UnaryCall {
     if (this.isSettled) return done();
     this.countSent(size);
     this.settle({ code: Code.OK, message: "" });
-    this.#outcome.chunked(size, next, done);
+    this.#outcome?.chunked(size, next, done);
   }
 
   protected settled(status: Status): void {
     if (this.cancelled) for (const callback of this.#onCancel.splice(0)) callback();
-    if (status.code !== Code.OK) this.#outcome.failed(status);
+    if (status.code !== Code.OK) this.#outcome?.failed(status);
   }
 }
 

@@ -206,6 +206,7 @@ export class KvService {
     this.#statistics.noteKey(call, request.key);
     const callback: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
+      if ((result as PutResult).pin !== undefined) this.#statistics.noteApplied(call);
       respondPut(this.#context, call, result as PutResult);
     };
     const by = { call, callback, owner: tenants.ownerOf(call), retained: summaryOf(request) };
@@ -219,6 +220,7 @@ export class KvService {
     call.request = { ...request, key: copyBytes(request.key), rangeEnd: copyBytes(request.rangeEnd) };
     const respond: ProposalCallback = (error, result) => {
       if (error !== undefined) return this.#context.fail(call, error);
+      if ((result as DeleteRangeResult).pin !== undefined) this.#statistics.noteApplied(call);
       respondDeleteRange(this.#context, call, result as DeleteRangeResult);
     };
     const canonical = canonicalDeleteRangeRequest(bytes, request);
@@ -289,7 +291,7 @@ export class KvService {
         this.#context.attemptInSlices(call, "txn", this.#serveReadTxn(call, request, ended, serve), call.holder.share);
     };
     const isLinearizable = !isSerializable(request);
-    this.#statistics.noteReadOnlyTxn(call, isLinearizable);
+    this.#statistics.noteReadOnlyTxn(call, isLinearizable, startedMs);
     if (!isLinearizable) return serve();
     member.readIndex((error) => {
       if (error === undefined) this.#statistics.noteReadIndex(call);

@@ -35,9 +35,9 @@ export interface Row {
   readonly load: Load;
 }
 
-/** One request, one kilobyte and one millisecond count the same. */
-export function weightOf({ requests, receivedBytes, sentBytes, timeMs }: Totals): number {
-  return requests + (receivedBytes + sentBytes) * (1 / 1024) + timeMs;
+/** One request, one kilobyte and one millisecond count the same. An error may be counted after its request. */
+export function weightOf({ requests, errors, receivedBytes, sentBytes, timeMs }: Totals): number {
+  return (requests || errors) + (receivedBytes + sentBytes) * (1 / 1024) + timeMs;
 }
 
 /** The number of values per slot, in the field order of {@link Load}. */

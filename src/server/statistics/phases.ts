@@ -49,10 +49,25 @@ export function failedWritePhases(timeline: WriteTimeline, { startMs, endMs }: S
   return { ...noPhases, queueMs: submittedMs - startMs, fsyncMs, replicationMs: endMs - submittedMs - fsyncMs };
 }
 
-/** @param readyMs - when the read index was confirmed; Infinity if it never was. */
-export function readPhases(readyMs: number, { startMs, endMs }: Span): Phases {
-  const confirmedMs = clamp(readyMs, startMs, endMs);
-  return { ...noPhases, replicationMs: confirmedMs - startMs, applyMs: endMs - confirmedMs };
+/**
+ * @param admittedMs - when the handler received the request.
+ * @param readyMs - when the read index was confirmed; Infinity if it never was.
+ */
+export function readPhases(admittedMs: number, readyMs: number, { startMs, endMs }: Span): Phases {
+  const beganMs = clamp(admittedMs, startMs, endMs);
+  const confirmedMs = clamp(readyMs, beganMs, endMs);
+  return {
+    ...noPhases,
+    queueMs: beganMs - startMs,
+    replicationMs: confirmedMs - beganMs,
+    applyMs: endMs - confirmedMs,
+  };
+}
+
+/** A response waits for memory after its read index or its commit, so the wait is taken from the apply phase. */
+export function withMemoryWait(phases: Phases, waitMs: number): Phases {
+  const movedMs = Math.min(waitMs, phases.applyMs);
+  return { ...phases, queueMs: phases.queueMs + movedMs, applyMs: phases.applyMs - movedMs };
 }
 
 function clamp(value: number, low: number, high: number): number {

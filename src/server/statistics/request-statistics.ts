@@ -18,12 +18,25 @@ import { Load } from "./load-table.ts";
 import { LoadWindow } from "./load-window.ts";
 import { type Operation, operationOf, rangeOperation, readOnlyTxn } from "./operations.ts";
 import { overdueMs, OverdueRequests } from "./overdue-requests.ts";
-import { type AppliedWrite, failedWritePhases, noPhases, type Phases, readPhases, writePhases } from "./phases.ts";
+import {
+  type AppliedWrite,
+  failedWritePhases,
+  noPhases,
+  type Phases,
+  readPhases,
+  type Span,
+  withMemoryWait,
+  writePhases,
+} from "./phases.ts";
 import { Recent } from "./recent.ts";
 
 const slowRequestsMax = 100;
+/** A request up to this size never waits for memory. */
+const smallRequestBytes = 1024;
 /** Failures after which a write may still be in the log. */
 const unknownOutcomes: readonly number[] = [Code.Canceled, Code.DeadlineExceeded, Code.Unavailable];
+/** The failure of a call that has been counted already. */
+const lateError: Load = Object.assign(new Load(), { errors: 1 });
 
 export interface SlowCall {
   readonly at: number;
@@ -43,6 +56,8 @@ export class CallProfile {
   client: Label | undefined = undefined;
   /** Overrides the operation of the call's method. */
   operation: Operation | undefined = undefined;
+  /** When a read reached its handler, on the monotonic clock; 0 if that was not measured. */
+  admittedMs = 0;
   /** When a read could start, on the monotonic clock: 0 if it did not wait, Infinity while it waits for the read index. */
   readyMs = 0;
   write: AppliedWrite | undefined = undefined;
@@ -93,6 +108,7 @@ export class RequestStatistics {
   noteRange(call: MeteredCall, request: RangeRequest): void {
     const profile = this.noteKey(call, request.key);
     if (call.method.type === "unary") profile.operation = rangeOperation(request, profile.prefix);
+    if (call.totalReceivedBytes > smallRequestBytes) profile.admittedMs = this.#member.platform.clock.monotonic();
     if (!request.serializable) profile.readyMs = Infinity;
   }
 
@@ -102,9 +118,10 @@ export class RequestStatistics {
     if (key !== undefined) this.noteKey(call, key);
   }
 
-  noteReadOnlyTxn(call: MeteredCall, isLinearizable: boolean): void {
+  noteReadOnlyTxn(call: MeteredCall, isLinearizable: boolean, nowMs: number): void {
     const profile = profileOf(call);
     profile.operation = readOnlyTxn;
+    profile.admittedMs = nowMs;
     if (isLinearizable) profile.readyMs = Infinity;
   }
 
@@ -147,8 +164,7 @@ export class RequestStatistics {
     const profile = call.profile as CallProfile | undefined;
     const operation = profile?.operation ?? this.#operationOf(call.method);
     const load = this.#uncounted(call, profile);
-    // Cancelling is how a client ends a watch.
-    load.errors = code === Code.OK || (code === Code.Canceled && !operation.isTimed) ? 0 : 1;
+    load.errors = isError(code, operation) ? 1 : 0;
     if (operation.isTimed) {
       load.requests = 1;
       load.timeMs = load.maxMs = tookMs;
@@ -158,19 +174,25 @@ export class RequestStatistics {
       if (tookMs >= overdueMs && isPrompt(call, operation)) this.overdue.add(this.#member.platform.clock.monotonic());
     }
     this.#add(call, operation, profile?.prefix ?? noLabel, load);
-    if (!operation.isTimed || (tookMs < this.#slowMs && !call.isSending)) return;
-    const phases = this.#phasesOf(call, operation, code, tookMs);
+    if (!call.isSending && (!operation.isTimed || tookMs < this.#slowMs)) return;
+    const phases = operation.isTimed ? this.#phasesOf(call, operation, code, tookMs) : noPhases;
     if (call.isSending) profileOf(call).unsent = { code, phases };
     else this.#addSlow(call, code, phases);
   }
 
   /** For `GrpcServerOptions.onSent`. */
-  onSent(call: HandledCall, tookMs: number): void {
-    const unsent = (call.profile as CallProfile | undefined)?.unsent;
-    if (unsent === undefined || tookMs < this.#slowMs) return;
+  onSent(call: HandledCall, code: number, tookMs: number): void {
+    const profile = call.profile as CallProfile | undefined;
+    if (profile?.unsent === undefined) return;
+    const { unsent, prefix, operation = this.#operationOf(call.method) } = profile;
+    if (isError(code, operation) && !isError(unsent.code, operation)) {
+      this.total.add(lateError);
+      this.window.add(this.clientOf(call), operation.label, prefix, lateError);
+    }
+    if (!operation.isTimed || tookMs < this.#slowMs) return;
     const { queueMs, fsyncMs, replicationMs, applyMs } = unsent.phases;
     const sendMs = Math.max(0, tookMs - queueMs - fsyncMs - replicationMs - applyMs);
-    this.#addSlow(call, unsent.code, { ...unsent.phases, sendMs });
+    this.#addSlow(call, code, { ...unsent.phases, sendMs });
   }
 
   #collect(call: StreamCall): void {
@@ -211,16 +233,22 @@ export class RequestStatistics {
   }
 
   #phasesOf(call: HandledCall, operation: Operation, code: number, tookMs: number): Phases {
-    const { writeTimeline, platform } = this.#member;
-    const endMs = platform.clock.monotonic();
-    const span = { startMs: endMs - tookMs, endMs };
-    const profile = profileOf(call);
-    if (operation.kind === "read") {
-      const phases = readPhases(profile.readyMs, span);
-      // A stream reads the store as fast as the client receives.
-      return call.method.type === "unary" ? phases : { ...phases, applyMs: 0, sendMs: phases.applyMs };
-    }
-    const write = profile.write ?? this.#applyingWrite();
+    const endMs = this.#member.platform.clock.monotonic();
+    const stages = this.#stagesOf(call, operation, code, { startMs: endMs - tookMs, endMs });
+    const phases = call.memoryWait === undefined ? stages : withMemoryWait(stages, call.memoryWait.totalMs(endMs));
+    // A stream reads the store as fast as the client receives.
+    const isStreamed = operation.kind === "read" && call.method.type !== "unary";
+    return isStreamed ? { ...phases, applyMs: 0, sendMs: phases.applyMs } : phases;
+  }
+
+  #stagesOf(call: HandledCall, operation: Operation, code: number, span: Span): Phases {
+    const { writeTimeline } = this.#member;
+    const tookMs = span.endMs - span.startMs;
+    const profile = call.profile as CallProfile | undefined;
+    // A read without a profile has not reached its handler.
+    if (operation.kind === "read") return readPhases(profile?.admittedMs ?? Infinity, profile?.readyMs ?? 0, span);
+    if (operation.kind === "write" && code !== Code.OK && !call.wasProposed) return { ...noPhases, queueMs: tookMs };
+    const write = profile?.write ?? this.#applyingWrite();
     if (write !== undefined) return writePhases(writeTimeline, write, span);
     if (operation.kind === "write" && unknownOutcomes.includes(code)) return failedWritePhases(writeTimeline, span);
     return code === Code.OK ? { ...noPhases, applyMs: tookMs } : { ...noPhases, queueMs: tookMs };
@@ -237,6 +265,11 @@ export class RequestStatistics {
     const [at, client] = [this.#member.platform.clock.now(), this.clientOf(call)];
     this.slowCalls.add({ at, client, method: operation.label, prefix, code, receivedBytes, sentBytes, phases });
   }
+}
+
+/** Cancelling is how a client ends a watch. */
+function isError(code: number, { isTimed }: Operation): boolean {
+  return code !== Code.OK && (code !== Code.Canceled || isTimed);
 }
 
 /** A compaction takes long by design, and a stream as long as its client takes to read. */

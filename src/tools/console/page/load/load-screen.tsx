@@ -135,7 +135,7 @@ function Report(report: LoadReport & { order: LoadOrder }) {
 function totalFigures({ total, seconds }: LoadReport): (readonly [string, string, string])[] {
   const figures = [
     ["Requests", `${rate(total.requests / seconds)}/s`, `${count(total.requests)} in ${duration(seconds)}`],
-    ["Errors", count(total.errors), `${percent(total.errors / (total.requests || 1))} of requests`],
+    ["Errors", count(total.errors), `${percent(total.errors / Math.max(total.requests, total.errors, 1))} of requests`],
     ["Sent", `${size(total.sentBytes / (seconds || 1))}/s`, `${size(total.sentBytes)} in total`],
     ["Received", `${size(total.receivedBytes / (seconds || 1))}/s`, `${size(total.receivedBytes)} in total`],
   ] as const;
