@@ -114,6 +114,44 @@ describe("a cluster of three", () => {
 
   afterAll(() => fleet.close());
 
+  test("reports memory waiters and recent evictions, as a warning only together with a symptom", async () => {
+    const observation = await observe(inspectorOf(["m1"]));
+    const [first, ...others] = observation.members;
+    expect(first.points.at(-1)).toMatchObject({ memoryWaiters: 0, evictions: 0 });
+    expect(first.metrics?.value("quorate_client_memory_waiters")).toBe(0);
+    const findingsWith = (waiting: number, history: Partial<HistoryPoint>[], figures = {}): Finding[] => {
+      const metrics = new Metrics(
+        `quorate_client_memory_waiters ${waiting}\nquorate_client_evictions_total{reason="memory"} 9\n`,
+      );
+      const points = history.map((point) => ({ ...first.points[0], seconds: 30, ...point }));
+      const range = { method: "Range", requests: 20, errors: 0, receivedBytes: 0, sentBytes: 0, timeMs: 0, maxMs: 0 };
+      const load = { ...observation.load, seconds: 60, methods: [{ ...range, ...figures }] };
+      const members = [{ ...first, metrics, points }, ...others];
+      return withoutCpuStarvation(diagnose({ ...observation, load, members }).findings).filter(
+        ({ check }) => check !== "stale-backup",
+      );
+    };
+    expect(findingsWith(0, [{ memoryWaiters: 5, evictions: 9 }, {}, {}])).toEqual([]);
+    expect(findingsWith(136, [{}])).toMatchObject([
+      { check: "client-budget", severity: "info", members: [first.name] },
+    ]);
+    const slow = findingsWith(0, [{ memoryWaiters: 5 }, {}], { timeMs: 60_000 });
+    expect(slow).toMatchObject([
+      { severity: "warning", summary: `Calls waited for memory on ${first.name}` },
+      { check: "high-latency" },
+    ]);
+    expectUsableSteps(slow[0]);
+    const [cause, symptom] = findingsWith(0, [{ evictions: 12 }, { evictions: 18 }], { errors: 30 });
+    expect(cause).toMatchObject({
+      severity: "warning",
+      evidence: [expect.stringContaining("30 evictions in the last")],
+    });
+    expect(symptom.summary).toMatch(/^100\s% of the Range requests failed/);
+    const ofEarlierRelease = [{ memoryWaiters: undefined, evictions: undefined }];
+    expect(findingsWith(0, ofEarlierRelease)).toEqual([]);
+    expect(findingsWith(3, ofEarlierRelease)[0].evidence[0]).toMatch(/3 waiting calls .* 9 evictions since its start/);
+  });
+
   test("accounts for every given endpoint", async () => {
     const endpoints = ["10.0.0.1:2379", "http://10.0.0.1:2379", "10.0.0.2:2379"];
     expect(problemsOf(await examine(inspectorOf([], undefined, { endpoints })))).toEqual([]);

@@ -2,6 +2,7 @@
 import { type BackupOptions, checkBackups } from "./checks/backups.ts";
 import { checkBrokenLinks } from "./checks/broken-links.ts";
 import { type CertificateOptions, checkCertificateFiles, checkCertificates } from "./checks/certificates.ts";
+import { checkClientBudget } from "./checks/client-budget.ts";
 import { checkHeavyClients, checkSlowWatchers } from "./checks/clients.ts";
 import { checkClocks } from "./checks/clocks.ts";
 import { checkCommits } from "./checks/commits.ts";
@@ -62,6 +63,7 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkCompaction,
   checkBackups,
   checkLearners,
+  checkClientBudget,
   checkHeavyClients,
   checkReadTraffic,
   checkSlowWatchers,

@@ -23,6 +23,7 @@ export const polledMetrics: readonly string[] = [
   "quorate_backup_",
   "quorate_build_info",
   "quorate_certificate_",
+  "quorate_client_",
   "quorate_memory_",
   "quorate_network_",
   "quorate_server_",

@@ -33,6 +33,7 @@ export type CheckName =
   | "learner"
   | "heavy-client"
   | "heavy-load"
+  | "client-budget"
   | "high-latency"
   | "request-errors"
   | "slow-watcher"
@@ -245,6 +246,9 @@ export interface HistoryPoint {
   readonly dbBytesInUse: number;
   readonly keys: number;
   readonly watchers: number;
+  /** Calls that wait for memory, as of `at`. */
+  readonly memoryWaiters?: number | undefined;
+  readonly evictions?: number | undefined;
 }
 
 export interface MemberHistory {

@@ -58,7 +58,7 @@ export function checkLatency(observation: Observation): Draft[] {
       summary: "Requests are slow",
       members: [],
       evidence,
-      advice: "Resolve the findings about disks, CPU, links and load first.",
+      advice: "Resolve the findings about disks, CPU, memory, links and load first.",
       steps: [
         topStep(observation, "See in which phase the slow requests spend their time.", "--by slow"),
         ...probed.map((member) => logStep(member, observation)),
@@ -82,7 +82,7 @@ export function checkErrors(observation: Observation): Draft[] {
     {
       check: "request-errors",
       severity: "warning",
-      summary: `${percent(errors / sum(failing, "requests"))} of the ${listNames(methods)} requests failed in the last ${duration(load.seconds * 1000)}`,
+      summary: `${percent(errors / Math.max(errors, sum(failing, "requests")))} of the ${listNames(methods)} requests failed in the last ${duration(load.seconds * 1000)}`,
       members: [],
       evidence: [
         ...failing.map(
@@ -92,7 +92,8 @@ export function checkErrors(observation: Observation): Draft[] {
           .slice(0, listedRowsMax)
           .map((row) => `${clientOf(row)}${row.method} ${row.prefix?.text ?? ""}: ${counted(row.errors, "error")}`),
       ],
-      advice: "The clients' logs have the error messages. Resolve any finding about quorum, space or alarms first.",
+      advice:
+        "The clients' logs have the error messages. Resolve any finding about quorum, space, alarms or evictions first.",
       steps: [topStep(observation, "See whose requests fail.", "--by requests --sort errors")],
     },
   ];
@@ -140,7 +141,7 @@ function sampledRate({ points }: ObservedMember): number {
   return last === undefined || last.reads === 0 ? 0 : (last.sentBytes - (last.snapshotBytes ?? 0)) / last.seconds;
 }
 
-function topStep(observation: Observation, action: string, flags: string): Step {
+export function topStep(observation: Observation, action: string, flags: string): Step {
   return inspect(thisMachine, action, connected(observation, `quorate top --once ${flags}`));
 }
 
