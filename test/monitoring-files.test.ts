@@ -13,6 +13,11 @@ test("each alert links to its own section of the troubleshooting page, and each 
   );
 });
 
+test.each(["held_bytes", "memory_waiters", "evictions_total"])("a panel shows quorate_client_%s", (name) => {
+  const queries = readDashboard().panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
+  expect(queries.join()).toContain(`quorate_client_${name}{`);
+});
+
 test("panels do not overlap, and every selector is limited to the chosen cluster", () => {
   const { panels } = readDashboard();
   expect(new Set(panels.map(({ id }) => id)).size).toBe(panels.length);
