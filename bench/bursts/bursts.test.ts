@@ -9,10 +9,13 @@ const distinct = (of: (each: Plan) => unknown[]): number => new Set(plans.map((e
 test("the seeds combine the dimensions", () => {
   expect(distinct(({ burst, background }) => [burst.kind, background])).toBe(burstKinds.length * 7);
   expect(distinct(({ limitMiB, members, hasTls, writer }) => [limitMiB, members, hasTls, writer])).toBe(4 * 2 * 2 * 2);
+  expect(distinct(({ burst, route }) => [burst.kind, route.proxy])).toBe(burstKinds.length * 4);
+  expect(distinct(({ route }) => [route.proxy, route.roundTripMs > 0, route.pause !== undefined])).toBe(4 * 2 * 2);
 });
 
 test("every plan can run", () => {
-  for (const { burst, members, background } of plans) {
+  for (const { burst, members, background, route } of plans) {
+    expect(background === "restart" && route.proxy !== undefined).toBe(false);
     expect(Object.values(burst).filter((value) => typeof value === "number" && !Number.isInteger(value))).toEqual([]);
     expect(burst.valueBytes * burst.putsPerTxn).toBeLessThanOrEqual(1_000_000);
     expect(members === 1 && background.endsWith("catch-up")).toBe(false);
@@ -23,10 +26,14 @@ test("the fixed seeds of CI keep the shapes that they were chosen for", () => {
   const steps = readFileSync(new URL("../../.ci/steps", import.meta.url), "utf8");
   const seeds = /bench bursts .*--seeds ([\d,]+)/.exec(steps)?.[1].split(",") ?? [];
   expect(seeds.map((seed) => describePlan(planOf(Number(seed))))).toEqual([
-    expect.stringMatching(/256 MiB.*compaction; etcd wrote live 1 MB \(100 B\), dead 450 MB/),
-    expect.stringMatching(/256 MiB.*lists of 500 x 1 kB .* connections=786/),
-    expect.stringMatching(/256 MiB.*puts of 1 MB callers=79/),
-    expect.stringMatching(/256 MiB.*TLS.*gets of 1 MB .* connections=228/),
+    expect.stringMatching(/256 MiB.*compaction; etcd wrote live 1 MB \(100 B\), dead 450 MB.*direct$/),
+    expect.stringMatching(/256 MiB.*lists of 500 x 1 kB .* connections=786.*direct$/),
+    expect.stringMatching(/256 MiB.*puts of 1 MB callers=79.*direct$/),
+    expect.stringMatching(/256 MiB.*TLS.*gets of 1 MB .* connections=228.*direct$/),
+    expect.stringMatching(/256 MiB.*puts of 1 MB callers=85 .* connections=1;.*through caddy$/),
+    expect.stringMatching(/256 MiB.*puts of 1 MB callers=78 .* connections=1;.*through haproxy$/),
+    expect.stringMatching(/256 MiB.*puts of 1 MB callers=52 .*through nginx, round trip 80 ms$/),
+    expect.stringMatching(/256 MiB.*watches of 1 MB .* watchers=36.*100 % .* pause for 3000 ms$/),
   ]);
 });
 

@@ -10,6 +10,7 @@ import type { OptionsOf } from "../scenarios.ts";
 import { atEqualPriority, type Contender, makeCertificate } from "../servers.ts";
 import { UsageError } from "../usage-error.ts";
 import { describePlan, planOf } from "./plan.ts";
+import { requireProxy } from "./proxy.ts";
 import { type Setup, startTrial, type Trial, writeDatabase } from "./trial.ts";
 import { describeOutcomes, isServed, isSuccess, type SeedResult, summarize, verdictOf } from "./verdict.ts";
 
@@ -22,6 +23,7 @@ export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
     await new Promise((resolve) => process.stdout.write(`${plans.map(describePlan).join("\n")}\n`, resolve));
     return plans;
   }
+  for (const { route } of plans) if (route.proxy !== undefined) requireProxy(route.proxy);
   const [etcd] = findContenders({ root: ".", go: options.go || undefined, contender: "etcd" });
   // Upstream has the generator's priority. quorate may raise its own, as in production, and then outpaces its clients.
   const servers = {

@@ -4,6 +4,7 @@
  */
 import { Dice } from "../../test/differential/generator/dice.ts";
 import type { Contender } from "../servers.ts";
+import { describeRoute, type Route, routeOf } from "./route.ts";
 
 export const burstKinds = ["puts", "transactions", "gets", "lists", "watches", "leases", "logins"] as const;
 const backgrounds = ["nothing", "compaction", "defragmentation", "snapshot", "restart"] as const;
@@ -46,6 +47,7 @@ export interface Plan {
   readonly backlog: Series;
   readonly background: (typeof backgrounds)[number] | (typeof catchUps)[number];
   readonly burst: Burst;
+  readonly route: Route;
   /** The members write the burst's keys again before it, so the keys are adjacent in the database and cached. */
   readonly isWarm: boolean;
 }
@@ -58,6 +60,11 @@ const [storedPutsMax, backlogPutsMax, eventsMax, listedKeysMax] = [30_000, 1_000
 const callersMax = 4_000;
 
 export function planOf(seed: number): Plan {
+  const load = loadOf(seed);
+  return { ...load, route: routeOf(seed, { ...load.burst, hasRestart: load.background === "restart" }) };
+}
+
+function loadOf(seed: number): Omit<Plan, "route"> {
   const dice = new Dice(seed);
   const limitMiB = dice.pick([256, 256, 256, 512, 1024, 1024, undefined]);
   const members = dice.pick([1, 1, 3]);
@@ -70,7 +77,7 @@ export function planOf(seed: number): Plan {
   const scale = ((limitMiB ?? 512) / 256) ** 0.75;
   const deadBytes = dice.pick(background === "compaction" ? [100, 300, 450] : [0, 20, 100]) * MB;
   const hasBacklog = background === "restart" || background.endsWith("catch-up");
-  const plan: Plan = {
+  const plan: Omit<Plan, "route"> = {
     seed,
     limitMiB,
     members,
@@ -163,6 +170,7 @@ export function describePlan(plan: Plan): string {
     `${plan.isWarm ? "warm" : "cold"} ${describeBurst(plan.burst)}`,
     `with ${plan.background}${backlog.count > 0 ? ` after ${describeSeries(backlog)}` : ""}`,
     `${plan.writer} wrote live ${describeSeries(plan.live)}, dead ${describeSeries(plan.dead)}`,
+    describeRoute(plan.route),
   ].join("; ");
 }
 

@@ -5,6 +5,7 @@ import { Generator } from "../kubernetes/generator.ts";
 import { type Contender, RunningServer, type TlsFiles } from "../servers.ts";
 import { Meter } from "./meter.ts";
 import type { Plan } from "./plan.ts";
+import { startProxy } from "./proxy.ts";
 import type { Outcome } from "./verdict.ts";
 
 export interface Setup {
@@ -62,7 +63,7 @@ export async function startTrial(setup: Setup, name: Contender["name"], database
   try {
     const cluster = await RunningCluster.start(contender, setup.folder, plan.members, listeners, source);
     return {
-      run: () => measure(setup, cluster, meter),
+      run: () => measure(setup, name, cluster, meter),
       stop: () => cluster.stop("SIGKILL").finally(() => meter.stop()),
     };
   } catch (error) {
@@ -77,13 +78,16 @@ function shortLogFlags({ backlog }: Plan): string[] {
   return [`--snapshot-count=${entries}`, `--snapshot-catchup-entries=${entries}`];
 }
 
-async function measure(setup: Setup, cluster: RunningCluster, meter: Meter): Promise<Outcome> {
+async function measure(setup: Setup, name: Contender["name"], cluster: RunningCluster, meter: Meter): Promise<Outcome> {
   const { plan } = setup;
   await cluster.findLeader();
   const last = plan.members - 1;
   const isCatchUp = plan.background.endsWith("catch-up");
   const ports = isCatchUp ? cluster.ports.slice(0, last) : cluster.ports;
-  const generator = new Generator(setup.generator, ports, setup.tls, { plan });
+  const logFile = join(setup.logs, `${plan.seed}-${name}-proxy.log`);
+  const proxy = plan.route.proxy && (await startProxy(plan.route.proxy, { ...setup, memberPorts: ports, logFile }));
+  const proxyEndpoints = proxy?.ports.map((port) => `http://127.0.0.1:${port}`);
+  const generator = new Generator(setup.generator, ports, setup.tls, { plan, proxyEndpoints });
   try {
     let restart = isCatchUp ? await cluster.stopMember(last) : undefined;
     await generator.step("backlog");
@@ -97,9 +101,11 @@ async function measure(setup: Setup, cluster: RunningCluster, meter: Meter): Pro
     const burst = Promise.all([generator.step("burst") as Promise<CallResults>, restart?.()]);
     const finished = await Promise.race([burst, meter.crash()]);
     if (finished === undefined || cluster.hasCrashed) throw new Error("a member exited; --logs keeps its server log");
+    if (proxy?.process.hasExited === true) throw new Error("the proxy exited; --logs keeps its log");
     const { peakMiB, cpuSeconds } = meter.read();
     return { ...finished[0], peakMiB, cpuSeconds: cpuSeconds - before.cpuSeconds };
   } finally {
     generator.stop();
+    await proxy?.process.kill();
   }
 }

@@ -38,7 +38,7 @@ export class Generator {
     executable: string,
     ports: readonly number[],
     tls: TlsFiles | undefined,
-    work: ObjectCounts | { plan: Plan },
+    work: ObjectCounts | { plan: Plan; proxyEndpoints?: readonly string[] | undefined },
   ) {
     const scheme = tls === undefined ? "http" : "https";
     const config = { endpoints: ports.map((port) => `${scheme}://127.0.0.1:${port}`), ...tls, ...work };

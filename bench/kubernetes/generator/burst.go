@@ -57,7 +57,14 @@ type burstResult struct {
 
 func (r *burstRun) run(ctx context.Context) burstResult {
 	b, began := r.Burst, time.Now()
-	stopBystander := r.startBystander(ctx)
+	ctx, abort := context.WithCancel(ctx)
+	defer abort()
+	stopBystander := r.startBystander(ctx, "bystander", r.bystander, abort)
+	stopNeighbor := func() time.Duration { return 0 }
+	// A proxy can make the streams of a connection wait for each other. The connections of a login burst have no user.
+	if r.Route.Proxy != "" && b.Kind != "logins" {
+		stopNeighbor = r.startBystander(ctx, "neighbor", r.clients[0], abort)
+	}
 	var others, created sync.WaitGroup
 	received, acknowledged := make([]int, b.Watchers), make([]int, b.Callers)
 	startWatchers := func() {
@@ -69,6 +76,9 @@ func (r *burstRun) run(ctx context.Context) burstResult {
 	}
 	if !b.IsReplay {
 		startWatchers()
+	}
+	if r.Route.Pause != nil {
+		r.Route.Pause.isArmed.Store(true)
 	}
 	others.Go(func() { r.failures.note(r.Background, r.maintain(ctx)) })
 	closedLoop(load{Total: b.Callers, Clients: b.Callers}, func(caller int) {
@@ -85,7 +95,10 @@ func (r *burstRun) run(ctx context.Context) burstResult {
 	_, err := r.operator.Put(ctx, endKey, "")
 	r.failures.note("last put", err)
 	others.Wait()
-	slowest := stopBystander()
+	slowest := max(stopBystander(), stopNeighbor())
+	if r.Route.Pause != nil && !r.Route.Pause.hasBegun() && len(r.failures.counts) == 0 {
+		log.Fatal("no connection paused")
+	}
 
 	// A failed write may have been applied.
 	least, most := 0, b.Callers*b.Rounds*b.PutsPerTxn

@@ -44,7 +44,8 @@ func (r *burstRun) maintain(ctx context.Context) (err error) {
 }
 
 // startBystander returns a function that stops the bystander and returns the duration of its slowest call.
-func (r *burstRun) startBystander(ctx context.Context) func() time.Duration {
+// A call that exceeds bystanderTimeout decides the verdict, so it aborts the burst.
+func (r *burstRun) startBystander(ctx context.Context, role string, client *clientv3.Client, abort func()) func() time.Duration {
 	var isStopped atomic.Bool
 	var loops sync.WaitGroup
 	slowest := make([]time.Duration, 3)
@@ -53,32 +54,33 @@ func (r *burstRun) startBystander(ctx context.Context) func() time.Duration {
 			for isLast := false; !isLast && ctx.Err() == nil; time.Sleep(bystanderPause) {
 				isLast = isStopped.Load()
 				began := time.Now()
+				timeout := time.AfterFunc(bystanderTimeout, abort)
 				err := call()
-				took := time.Since(began)
-				if slowest[index] = max(slowest[index], took); err == nil && took > bystanderTimeout {
+				slowest[index] = max(slowest[index], time.Since(began))
+				if !timeout.Stop() {
 					err = errors.New("took more than " + bystanderTimeout.String())
 				}
-				r.failures.note("bystander's "+name, err)
+				r.failures.note(role+"'s "+name, err)
 			}
 		})
 	}
 	start := func() error {
 		// After a restart, this waits for the member.
-		lease, err := r.bystander.Grant(ctx, leaseSeconds)
+		lease, err := client.Grant(ctx, leaseSeconds)
 		if err != nil {
 			return err
 		}
 		// The client's own KeepAlive would hide a broken stream.
-		renewals, err := etcdserverpb.NewLeaseClient(r.bystander.ActiveConnection()).LeaseKeepAlive(ctx, grpc.WaitForReady(true))
+		renewals, err := etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(ctx, grpc.WaitForReady(true))
 		if err != nil {
 			return err
 		}
 		repeat(0, "put", func() error {
-			_, err := r.bystander.Put(ctx, "/bystander", "value", clientv3.WithLease(lease.ID))
+			_, err := client.Put(ctx, "/"+role, "value", clientv3.WithLease(lease.ID))
 			return err
 		})
 		repeat(1, "get", func() error {
-			_, err := r.bystander.Get(ctx, "/bystander")
+			_, err := client.Get(ctx, "/"+role)
 			return err
 		})
 		repeat(2, "renewal", func() error {
@@ -92,7 +94,7 @@ func (r *burstRun) startBystander(ctx context.Context) func() time.Duration {
 		})
 		return nil
 	}
-	r.failures.note("bystander's lease", start())
+	r.failures.note(role+"'s lease", start())
 	return func() time.Duration {
 		isStopped.Store(true)
 		loops.Wait()

@@ -24,6 +24,8 @@ const (
 
 // plan mirrors Plan in ../../bursts/plan.ts.
 type plan struct {
+	Seed                uint64
+	Route               route
 	Live, Dead, Backlog series
 	IsWarm              bool
 	Background          string
@@ -45,6 +47,7 @@ type burstRun struct {
 	settings config
 	noise    string
 	// The operator and the bystander have their own connections, to the leader and to the last endpoint.
+	// The operator's connection is always direct.
 	operator, bystander *clientv3.Client
 	clients             []*clientv3.Client
 	// The revision before the burst.
@@ -136,16 +139,18 @@ func (r *burstRun) fill(ctx context.Context, live, dead series) {
 }
 
 func (r *burstRun) connect(ctx context.Context) {
-	dial := func(index int, user, password string) *clientv3.Client {
-		settings := r.settings.client(index)
+	dial := func(settings clientv3.Config, user, password string) *clientv3.Client {
 		settings.Username, settings.Password, settings.DialTimeout = user, password, stepTimeout
 		client := must(clientv3.New(settings))
 		must(client.Get(ctx, "/"))
 		return client
 	}
 	r.clients = make([]*clientv3.Client, r.Burst.Connections)
-	closedLoop(load{Total: len(r.clients), Clients: dialers}, func(index int) { r.clients[index] = dial(index, "", "") })
-	last := len(r.settings.Endpoints) - 1
+	// Distant dialers mostly wait, so the same rate of handshakes needs more dialers.
+	closedLoop(load{Total: len(r.clients), Clients: dialers + r.Route.RoundTripMs}, func(index int) {
+		r.clients[index] = dial(r.routedClient(index, true), "", "")
+	})
+	last := r.routedClient(len(r.settings.Endpoints)-1, false)
 	r.bystander = dial(last, "", "")
 	if r.Burst.Kind == "logins" {
 		addUser := func(name string) {
@@ -156,7 +161,7 @@ func (r *burstRun) connect(ctx context.Context) {
 		// Each caller has its own user, so that a server cannot reuse a password check.
 		closedLoop(load{Total: r.Burst.Callers, Clients: fillers}, func(id int) { addUser(keyOf("user", id)) })
 		must(r.bystander.AuthEnable(ctx))
-		r.operator, r.bystander = dial(0, rootUser, userPassword), dial(last, rootUser, userPassword)
+		r.operator, r.bystander = dial(r.settings.client(0), rootUser, userPassword), dial(last, rootUser, userPassword)
 	}
 	r.revision = must(r.operator.Get(ctx, "/")).Header.Revision
 }

@@ -1,0 +1,47 @@
+/** Draws what lies between a burst's clients and the members. */
+import { Dice } from "../../test/differential/generator/dice.ts";
+
+export const proxyNames = ["nginx", "haproxy", "caddy"] as const;
+export type ProxyName = (typeof proxyNames)[number];
+
+export interface Route {
+  readonly proxy: ProxyName | undefined;
+  /** Between the clients and the proxy, or the members if there is no proxy. */
+  readonly roundTripMs: number;
+  /** Every `stride`th connection stops reading and sending once, for up to `ms`. */
+  readonly pause: { readonly stride: number; readonly ms: number } | undefined;
+}
+
+interface Load {
+  readonly hasRestart: boolean;
+  readonly rounds: number;
+  readonly watchers: number;
+  readonly connections: number;
+}
+
+/** A separate random sequence keeps the route independent of the number of other draws. */
+const seedOffset = 23;
+/** Four watchers share a stream, and HAProxy allows 100 streams on a connection. The callers need some too. */
+const proxiedWatchersMax = 320;
+/** Bounds the sum of a caller's round trips, and with it the duration of a seed. */
+const delayMsMax = 2_000;
+
+export function routeOf(seed: number, { hasRestart, rounds, watchers, connections }: Load): Route {
+  const dice = new Dice(seed + seedOffset);
+  const proxy = dice.chance(0.4) ? dice.pick(proxyNames) : undefined;
+  // A proxy fails the calls to a stopped member, whereas a client waits for its connection.
+  const allowsProxy = !hasRestart && watchers / connections <= proxiedWatchersMax;
+  return {
+    proxy: allowsProxy ? proxy : undefined,
+    roundTripMs: dice.chance(0.25) ? Math.min(dice.pick([2, 20, 80]), Math.floor(delayMsMax / rounds)) : 0,
+    pause: dice.chance(0.25) ? { stride: dice.pick([1, 2, 10]), ms: dice.pick([300, 1_500, 3_000]) } : undefined,
+  };
+}
+
+export function describeRoute({ proxy, roundTripMs, pause }: Route): string {
+  return [
+    proxy === undefined ? "direct" : `through ${proxy}`,
+    ...(roundTripMs > 0 ? [`round trip ${roundTripMs} ms`] : []),
+    ...(pause === undefined ? [] : [`${100 / pause.stride} % of the connections pause for ${pause.ms} ms`]),
+  ].join(", ");
+}
