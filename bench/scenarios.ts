@@ -114,6 +114,7 @@ export const scenarios = {
       plans: flag,
       explore: flag,
       contender: oneOf("quorate"),
+      baseline,
       logs: text("a directory that keeps the server logs"),
       go,
       json,

@@ -72,3 +72,9 @@ test("the ratios omit seeds with failed calls", () => {
     "CPU, quorate / etcd: median 2.00, worst 4.00 (seed 4) of 3",
   );
 });
+
+test("a baseline has its own ratios, and its failed calls do not change the verdict", () => {
+  const results = [failed, { ...served, cpuSeconds: 2 }].map((baseline) => ({ plan, quorate: served, baseline }));
+  expect(results.map(verdictOf)).toEqual(["PASS", "PASS"]);
+  expect(summarize(results)).toContain("CPU, quorate / baseline: median 0.50, worst 0.50 (seed 1) of 1");
+});

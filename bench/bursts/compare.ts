@@ -12,7 +12,7 @@ import { UsageError } from "../usage-error.ts";
 import { describePlan, planOf } from "./plan.ts";
 import { requireProxy } from "./proxy.ts";
 import { type Setup, startTrial, type Trial, writeDatabase } from "./trial.ts";
-import { describeOutcomes, isServed, isSuccess, type SeedResult, summarize, verdictOf } from "./verdict.ts";
+import { describeOutcomes, isSuccess, type SeedResult, type ServerName, summarize, verdictOf } from "./verdict.ts";
 
 export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
   const fresh = Array.from({ length: options.fresh ?? 0 }, () => randomInt(1e6, 1e9));
@@ -30,6 +30,7 @@ export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
     quorate: withEtcdutl(quorateOf(options.root)),
     etcd: { ...withEtcdutl(etcd), ...atEqualPriority(etcd) },
   };
+  const baseline = options.baseline ? { ...servers.quorate, command: requireFile(options.baseline) } : undefined;
   const [generator, tls] = [buildGenerator(), makeCertificate(options.work)];
   if (options.logs !== undefined) mkdirSync(options.logs, { recursive: true });
   console.log(`${options.root} on Node.js ${process.version}, and ${etcd.command}`);
@@ -42,6 +43,7 @@ export async function bursts(options: OptionsOf<"bursts">): Promise<unknown> {
     const setup = {
       plan,
       servers,
+      baseline,
       generator,
       folder,
       tls: plan.hasTls ? tls : undefined,
@@ -70,19 +72,22 @@ function withEtcdutl(contender: Contender): Contender & { etcdutl: string } {
 async function runSeed(setup: Setup, { explore, contender }: OptionsOf<"bursts">): Promise<SeedResult> {
   let result: SeedResult = { plan: setup.plan };
   let stage = "writing the database";
-  const trials: Partial<Record<Contender["name"], Promise<Trial>>> = {};
+  const trials: Partial<Record<ServerName, Promise<Trial>>> = {};
   try {
     const database = await writeDatabase(setup);
-    const start = (name: Contender["name"]): Promise<Trial> => (trials[name] ??= startTrial(setup, name, database));
+    const start = (name: ServerName): Promise<Trial> => (trials[name] ??= startTrial(setup, name, database));
     // Upstream idles for seconds before its first election, so it starts early. The loop reports a failed start.
     if (!explore && contender === undefined) start("etcd").catch(() => undefined);
-    for (const name of ["quorate", "etcd"] as const) {
+    // The order of the two builds alternates, so that it does not bias their ratio.
+    const builds: ServerName[] = setup.baseline === undefined ? ["quorate"] : ["quorate", "baseline"];
+    if (setup.plan.seed % 2 === 1) builds.reverse();
+    for (const name of [...builds, "etcd"] as const) {
+      if (name === "etcd" && (contender === "quorate" || (explore && verdictOf(result) === "PASS"))) break;
       stage = name;
       const trial = await start(name);
       const outcome = await trial.run();
       await trial.stop();
       result = { ...result, [name]: outcome };
-      if (contender === name || (explore && isServed(setup.plan, outcome))) break;
     }
     return result;
   } catch (error) {

@@ -6,11 +6,12 @@ import { type Contender, RunningServer, type TlsFiles } from "../servers.ts";
 import { Meter } from "./meter.ts";
 import type { Plan } from "./plan.ts";
 import { startProxy } from "./proxy.ts";
-import type { Outcome } from "./verdict.ts";
+import type { Outcome, ServerName } from "./verdict.ts";
 
 export interface Setup {
   readonly plan: Plan;
   readonly servers: Readonly<Record<Contender["name"], Contender & { etcdutl: string }>>;
+  readonly baseline: Contender | undefined;
   readonly generator: string;
   readonly tls: TlsFiles | undefined;
   /** Holds the data directories. The caller removes it. */
@@ -44,13 +45,14 @@ export async function writeDatabase({ plan, servers, generator: executable, fold
   return join(server.folder, "data", "member", "snap", "db");
 }
 
-export async function startTrial(setup: Setup, name: Contender["name"], database: string): Promise<Trial> {
+export async function startTrial(setup: Setup, name: ServerName, database: string): Promise<Trial> {
   const { plan, servers, tls } = setup;
+  const server = name === "baseline" ? setup.baseline! : servers[name];
   const meter = new Meter();
   const contender: Contender = {
-    ...servers[name],
+    ...server,
     args: [
-      ...servers[name].args,
+      ...server.args,
       `--election-timeout=${electionTimeoutMs}`,
       ...(plan.background === "snapshot catch-up" ? shortLogFlags(plan) : []),
     ],
@@ -78,7 +80,7 @@ function shortLogFlags({ backlog }: Plan): string[] {
   return [`--snapshot-count=${entries}`, `--snapshot-catchup-entries=${entries}`];
 }
 
-async function measure(setup: Setup, name: Contender["name"], cluster: RunningCluster, meter: Meter): Promise<Outcome> {
+async function measure(setup: Setup, name: ServerName, cluster: RunningCluster, meter: Meter): Promise<Outcome> {
   const { plan } = setup;
   await cluster.findLeader();
   const last = plan.members - 1;

@@ -14,11 +14,16 @@ export interface Outcome {
   readonly bystanderSeconds: number;
 }
 
+const serverNames = ["quorate", "baseline", "etcd"] as const;
+export type ServerName = (typeof serverNames)[number];
+
 export interface SeedResult {
   readonly plan: Plan;
   readonly quorate?: Outcome;
   /** Undefined if only quorate ran. */
   readonly etcd?: Outcome;
+  /** Another build, for the ratios only. */
+  readonly baseline?: Outcome;
   /** Why the seed could not be measured. */
   readonly error?: string;
 }
@@ -27,7 +32,7 @@ export interface SeedResult {
 const verdicts = ["PASS", "FAIL", "UNSERVED", "ERROR"] as const;
 type Verdict = (typeof verdicts)[number];
 
-export function isServed({ limitMiB = Infinity }: Plan, outcome: Outcome): boolean {
+function isServed({ limitMiB = Infinity }: Plan, outcome: Outcome): boolean {
   return failedCalls(outcome) === 0 && outcome.peakMiB <= limitMiB;
 }
 
@@ -56,15 +61,15 @@ export function isSuccess(results: readonly SeedResult[]): boolean {
 }
 
 export function describeOutcomes(result: SeedResult): string[] {
-  return (["quorate", "etcd"] as const).flatMap((name) => {
+  return serverNames.flatMap((name) => {
     const outcome = result[name];
     if (outcome === undefined) return [];
     const { peakMiB, cpuSeconds, seconds, bystanderSeconds } = outcome;
     const excess = peakMiB > (result.plan.limitMiB ?? Infinity) ? " (over the limit)" : "";
     return [
-      `  ${name.padEnd(8)}${failedCalls(outcome)} failed, ${peakMiB} MiB${excess}, CPU ${cpuSeconds.toFixed(2)} s, ` +
+      `  ${name.padEnd(9)}${failedCalls(outcome)} failed, ${peakMiB} MiB${excess}, CPU ${cpuSeconds.toFixed(2)} s, ` +
         `burst ${seconds.toFixed(1)} s, slowest bystander call ${bystanderSeconds.toFixed(2)} s`,
-      ...Object.entries(outcome.failures).map(([message, count]) => `          ${count} x ${message}`),
+      ...Object.entries(outcome.failures).map(([message, count]) => `           ${count} x ${message}`),
     ];
   });
 }
@@ -75,11 +80,14 @@ export function summarize(results: readonly SeedResult[]): string[] {
     return `${seeds.length} ${verdict}${verdict === "PASS" || seeds.length === 0 ? "" : ` (${seeds.join(",")})`}`;
   });
   const worse = results.filter((result) => verdictOf(result) === "UNSERVED" && isWorse(result));
+  const others = serverNames.filter((name) => name !== "quorate" && results.some((result) => name in result));
   return [
     counts.join(", "),
     ...(worse.length > 0 ? [`unserved, and worse on quorate: ${worse.map(({ plan }) => plan.seed).join(",")}`] : []),
-    describeRatios(results, "CPU", "cpuSeconds"),
-    describeRatios(results, "memory", "peakMiB"),
+    ...others.flatMap((name) => [
+      describeRatios(results, name, "CPU", "cpuSeconds"),
+      describeRatios(results, name, "memory", "peakMiB"),
+    ]),
   ];
 }
 
@@ -91,14 +99,19 @@ function isWorse({ plan, quorate, etcd }: SeedResult): boolean {
 }
 
 /** Omits seeds with failed calls, which did less work, and unserved seeds, where upstream's garbage collector thrashes. */
-function describeRatios(results: readonly SeedResult[], title: string, figure: "cpuSeconds" | "peakMiB"): string {
-  const ratios = results.flatMap(({ plan, quorate, etcd }) =>
-    quorate && etcd && failedCalls(quorate) === 0 && isServed(plan, etcd)
-      ? [{ seed: plan.seed, ratio: quorate[figure] / etcd[figure] }]
+function describeRatios(
+  results: readonly SeedResult[],
+  name: ServerName,
+  title: string,
+  figure: "cpuSeconds" | "peakMiB",
+): string {
+  const ratios = results.flatMap(({ plan, quorate, [name]: other }) =>
+    quorate && other && failedCalls(quorate) === 0 && isServed(plan, other)
+      ? [{ seed: plan.seed, ratio: quorate[figure] / other[figure] }]
       : [],
   );
-  if (ratios.length === 0) return `${title}, quorate / etcd: no comparable seed`;
+  if (ratios.length === 0) return `${title}, quorate / ${name}: no comparable seed`;
   const worst = ratios.reduce((a, b) => (b.ratio > a.ratio ? b : a));
   const middle = median(ratios.map(({ ratio }) => ratio));
-  return `${title}, quorate / etcd: median ${middle.toFixed(2)}, worst ${worst.ratio.toFixed(2)} (seed ${worst.seed}) of ${ratios.length}`;
+  return `${title}, quorate / ${name}: median ${middle.toFixed(2)}, worst ${worst.ratio.toFixed(2)} (seed ${worst.seed}) of ${ratios.length}`;
 }
