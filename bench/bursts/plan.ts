@@ -61,7 +61,10 @@ const callersMax = 4_000;
 
 export function planOf(seed: number): Plan {
   const load = loadOf(seed);
-  return { ...load, route: routeOf(seed, { ...load.burst, hasRestart: load.background === "restart" }) };
+  return {
+    ...load,
+    route: routeOf(seed, { ...load.burst, hasTls: load.hasTls, hasRestart: load.background === "restart" }),
+  };
 }
 
 function loadOf(seed: number): Omit<Plan, "route"> {

@@ -1,7 +1,7 @@
 /** Draws what lies between a burst's clients and the members. */
 import { Dice } from "../../test/differential/generator/dice.ts";
 
-export const proxyNames = ["nginx", "haproxy", "caddy"] as const;
+const proxyNames = ["nginx", "haproxy", "caddy"] as const;
 export type ProxyName = (typeof proxyNames)[number];
 
 export interface Route {
@@ -14,6 +14,8 @@ export interface Route {
 
 interface Load {
   readonly hasRestart: boolean;
+  readonly hasTls: boolean;
+  readonly callers: number;
   readonly rounds: number;
   readonly watchers: number;
   readonly connections: number;
@@ -23,12 +25,15 @@ interface Load {
 const seedOffset = 23;
 /** Four watchers share a stream, and HAProxy allows 100 streams on a connection. The callers need some too. */
 const proxiedWatchersMax = 320;
+/** nginx makes a TLS handshake for each concurrent call. With thousands, it fails calls to upstream too. */
+const nginxHandshakesMax = 500;
 /** Bounds the sum of a caller's round trips, and with it the duration of a seed. */
 const delayMsMax = 2_000;
 
-export function routeOf(seed: number, { hasRestart, rounds, watchers, connections }: Load): Route {
+export function routeOf(seed: number, { hasRestart, hasTls, callers, rounds, watchers, connections }: Load): Route {
   const dice = new Dice(seed + seedOffset);
-  const proxy = dice.chance(0.4) ? dice.pick(proxyNames) : undefined;
+  const allowsNginx = !hasTls || callers + watchers <= nginxHandshakesMax;
+  const proxy = dice.chance(0.4) ? dice.pick(proxyNames.filter((name) => name !== "nginx" || allowsNginx)) : undefined;
   // A proxy fails the calls to a stopped member, whereas a client waits for its connection.
   const allowsProxy = !hasRestart && watchers / connections <= proxiedWatchersMax;
   return {

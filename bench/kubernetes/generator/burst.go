@@ -20,6 +20,8 @@ const (
 	// Written after the burst, so that a watcher knows when it should have all events.
 	endKey       = burstPrefix + "end"
 	leaseSeconds = 60
+	// HAProxy allows 100 streams on a connection. Further calls queue in the client, with any server.
+	proxiedStreamsMax = 95
 )
 
 var (
@@ -59,11 +61,12 @@ func (r *burstRun) run(ctx context.Context) burstResult {
 	b, began := r.Burst, time.Now()
 	ctx, abort := context.WithCancel(ctx)
 	defer abort()
-	stopBystander := r.startBystander(ctx, "bystander", r.bystander, abort)
+	stopBystander := r.startBystander(ctx, bystander{role: "bystander", client: r.bystander}, abort)
 	stopNeighbor := func() time.Duration { return 0 }
 	// A proxy can make the streams of a connection wait for each other. The connections of a login burst have no user.
 	if r.Route.Proxy != "" && b.Kind != "logins" {
-		stopNeighbor = r.startBystander(ctx, "neighbor", r.clients[0], abort)
+		streams := (b.Callers + b.Watchers/4) / b.Connections
+		stopNeighbor = r.startBystander(ctx, bystander{role: "neighbor", client: r.clients[0], onlyRenews: streams > proxiedStreamsMax}, abort)
 	}
 	var others, created sync.WaitGroup
 	received, acknowledged := make([]int, b.Watchers), make([]int, b.Callers)

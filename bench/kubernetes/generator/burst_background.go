@@ -43,9 +43,15 @@ func (r *burstRun) maintain(ctx context.Context) (err error) {
 	return err
 }
 
+type bystander struct {
+	role       string
+	client     *clientv3.Client
+	onlyRenews bool
+}
+
 // startBystander returns a function that stops the bystander and returns the duration of its slowest call.
 // A call that exceeds bystanderTimeout decides the verdict, so it aborts the burst.
-func (r *burstRun) startBystander(ctx context.Context, role string, client *clientv3.Client, abort func()) func() time.Duration {
+func (r *burstRun) startBystander(ctx context.Context, b bystander, abort func()) func() time.Duration {
 	var isStopped atomic.Bool
 	var loops sync.WaitGroup
 	slowest := make([]time.Duration, 3)
@@ -60,29 +66,31 @@ func (r *burstRun) startBystander(ctx context.Context, role string, client *clie
 				if !timeout.Stop() {
 					err = errors.New("took more than " + bystanderTimeout.String())
 				}
-				r.failures.note(role+"'s "+name, err)
+				r.failures.note(b.role+"'s "+name, err)
 			}
 		})
 	}
 	start := func() error {
 		// After a restart, this waits for the member.
-		lease, err := client.Grant(ctx, leaseSeconds)
+		lease, err := b.client.Grant(ctx, leaseSeconds)
 		if err != nil {
 			return err
 		}
 		// The client's own KeepAlive would hide a broken stream.
-		renewals, err := etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(ctx, grpc.WaitForReady(true))
+		renewals, err := etcdserverpb.NewLeaseClient(b.client.ActiveConnection()).LeaseKeepAlive(ctx, grpc.WaitForReady(true))
 		if err != nil {
 			return err
 		}
-		repeat(0, "put", func() error {
-			_, err := client.Put(ctx, "/"+role, "value", clientv3.WithLease(lease.ID))
-			return err
-		})
-		repeat(1, "get", func() error {
-			_, err := client.Get(ctx, "/"+role)
-			return err
-		})
+		if !b.onlyRenews {
+			repeat(0, "put", func() error {
+				_, err := b.client.Put(ctx, "/"+b.role, "value", clientv3.WithLease(lease.ID))
+				return err
+			})
+			repeat(1, "get", func() error {
+				_, err := b.client.Get(ctx, "/"+b.role)
+				return err
+			})
+		}
 		repeat(2, "renewal", func() error {
 			// Recv returns the cause of a failed Send.
 			_ = renewals.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease.ID)})
@@ -94,7 +102,7 @@ func (r *burstRun) startBystander(ctx context.Context, role string, client *clie
 		})
 		return nil
 	}
-	r.failures.note(role+"'s lease", start())
+	r.failures.note(b.role+"'s lease", start())
 	return func() time.Duration {
 		isStopped.Store(true)
 		loops.Wait()
