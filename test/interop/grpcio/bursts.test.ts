@@ -52,7 +52,11 @@ test.each(bursts)("grpcio writes and reads $count values of $bytes bytes at once
 });
 
 /** With 100 connections, most have no large TLS buffers. */
-test.each([...bursts.map((burst) => ({ ...burst, connections: 1 })), { count: 100, bytes: 700_000, connections: 100 }])(
+test.each([
+  ...bursts.map((burst) => ({ ...burst, connections: 1 })),
+  { count: 1000, bytes: 70_000, connections: 1 },
+  { count: 100, bytes: 700_000, connections: 100 },
+])(
   "grpc-js writes and reads $count values of $bytes bytes at once, on $connections connections",
   async ({ count, bytes, connections }) => {
     const [rootCertificate, certChain, privateKey] = files.map((file) => readFileSync(file));
