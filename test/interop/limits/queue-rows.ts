@@ -83,8 +83,6 @@ export const queueRows: readonly Row[] = [
     name: "Client budget",
     limit: 32,
     memoryLimit: smallMemoryLimit,
-    // They wait for each other, so ten times as many take minutes.
-    factors: [1.1, 2],
     upstreamError: overloaded,
     run: putSlowly,
   },
