@@ -41,9 +41,13 @@ export class BufferPool {
   take(size: number): Uint8Array {
     if (size > pooledBytesMax) return new Uint8Array(size);
     const sizeClass = this.#classOf(size);
-    let bytes = this.#pop(sizeClass);
-    while (bytes === undefined && sizeClass.surplus.length > 0) bytes = sizeClass.surplus.pop()?.deref();
-    return bytes ?? new Uint8Array(sizeClass.size);
+    return this.#pop(sizeClass) ?? popSurplus(sizeClass) ?? new Uint8Array(sizeClass.size);
+  }
+
+  /** Exactly `size` bytes of a buffer that waits for the garbage collector, if there is one. They are never released. */
+  takeSurplus(size: number): Uint8Array | undefined {
+    if (size < largeBytesMin || size > pooledBytesMax) return undefined;
+    return popSurplus(this.#classOf(size))?.subarray(0, size);
   }
 
   /** @param bytes - from {@link take}. No view of it may be used afterward. */
@@ -87,6 +91,12 @@ export class BufferPool {
     for (const each of this.#classes.values()) total += each.idle.length * each.size;
     assert(total === this.#idleBytes, "buffer pool: the account must equal the idle buffers");
   }
+}
+
+function popSurplus({ surplus }: SizeClass): Uint8Array | undefined {
+  let bytes: Uint8Array | undefined;
+  while (bytes === undefined && surplus.length > 0) bytes = surplus.pop()?.deref();
+  return bytes;
 }
 
 /** Small sizes are powers of two. Large sizes have four steps per doubling, and so waste at most a fifth. */

@@ -3,6 +3,7 @@
  * request ID on which the proposer waits. The request's bytes are embedded unchanged. Fields are in ascending order, so
  * the header (100) follows the requests numbered below 100 and precedes those from 1000 up.
  */
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { Slab } from "../../base/slab.ts";
 import { Request as OldRequest } from "../gen/etcdserverpb/etcdserver.ts";
 import * as rpc from "../gen/etcdserverpb/rpc.ts";
@@ -126,7 +127,9 @@ export function encodeRaftRequest(kind: RequestKind, request: Uint8Array, header
   const userSize = username === undefined ? 0 : 1 + sizeOfVarint(username.length) + username.length;
   const headerSize = sizeOfBigField(header.id) + userSize + sizeOfBigField(header.authRevision);
   const requestSize = sizeOfVarint(tag) + sizeOfVarint(request.length) + request.length;
-  const target = entries.allocate(requestSize + sizeOfVarint(headerTag) + sizeOfVarint(headerSize) + headerSize);
+  const size = requestSize + sizeOfVarint(headerTag) + sizeOfVarint(headerSize) + headerSize;
+  // When many large requests complete at once, each entry takes the buffer of an earlier request.
+  const target = bufferPool.takeSurplus(size) ?? entries.allocate(size);
   let at = field < 100 ? writeRequest(target, 0, tag, request) : 0;
   at = writeVarint(target, at, headerTag);
   at = writeVarint(target, at, headerSize);
