@@ -311,11 +311,13 @@ export abstract class ServerCall extends Http2Stream implements Deadline, Receiv
     this.#sendStatus(Code.Unavailable, evictedMessage, wasInterrupted);
   }
 
-  onAborted(_end: StreamEnd, _code: ErrorCode): void {
+  onAborted(end: StreamEnd, errorCode: ErrorCode): void {
     const wasInterrupted = !this.isSettled;
+    const isRefused = end === "aborted" && errorCode === ErrorCode.refusedStream;
+    const code = isRefused ? Code.Unavailable : Code.Canceled;
     this.cancelled = true;
-    if (wasInterrupted) this.#markSettled(Code.Canceled, "context canceled");
-    this.#release(Code.Canceled, wasInterrupted);
+    if (wasInterrupted) this.#markSettled(code, isRefused ? evictedMessage : "context canceled");
+    this.#release(code, wasInterrupted);
   }
 
   /**

@@ -69,7 +69,7 @@ export class ProxyDeadlocks {
   sample({ flow, holder }: Reservation, progressBytes: number): void {
     if (progressBytes > 0) return void this.#samples.set(flow, { holder, blockedMs: 0 });
     if (this.#samples.has(flow)) return;
-    const blockedMs = (this.#previous.get(flow)?.blockedMs ?? 0) + (holder.isSilent === false ? checkPeriodMs : 0);
+    const blockedMs = (this.#previous.get(flow)?.blockedMs ?? 0) + (holder.isSilent !== true ? checkPeriodMs : 0);
     this.#samples.set(flow, { holder, blockedMs });
     holder.probe?.();
   }
