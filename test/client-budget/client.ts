@@ -54,7 +54,8 @@ export class ModelClient {
     const { pause, proxy, bytesPerSecond } = this.#conduct;
     const isPaused = pause !== undefined && nowMs >= pause.fromMs && nowMs < pause.untilMs;
     for (const link of this.links) {
-      if (isPaused && pause.isProcess) link.far.stalled = true;
+      // It has stopped reading when it sends its last requests.
+      if (pause?.isProcess === true && (isPaused || nowMs + tickMs === pause.fromMs)) link.far.stalled = true;
       else link.poll(nowMs);
     }
     if (isPaused) return;
@@ -87,7 +88,7 @@ function send({ link, stream, request }: Call, end?: number): number {
 
 function read(call: Call): number {
   const { link, stream, request } = call;
-  const size = Math.min(stream.receivedBytes - call.readBytes, 2 * frameBytes);
+  const size = Math.min(stream.receivedBytes - call.readBytes, frameBytes);
   call.readBytes += size;
   if (size > 0) link.grant(stream.id, size);
   if (request.staysOpen && stream.receivedBytes >= request.responseBytes) stream.outcome = "ok";

@@ -3,10 +3,10 @@ import { budgetBytes, bytesOf, type Group } from "./plan.ts";
 import type { Operation, Size } from "./requests.ts";
 
 export const ceilingBytes = 1.5 * budgetBytes;
-/** Below this, the budget has room for a new connection. */
+/** Below this, the budget has room for every connection, and nothing is evicted. */
 export const roomBytes = (5 / 8) * budgetBytes;
-/** Nothing is evicted below this. */
-export const evictionBytesMin = (3 / 8) * budgetBytes;
+/** Above this, a paused client may lose what it holds without a grant. */
+export const criticalBytes = (7 / 8) * budgetBytes;
 /** For a call that waits only for its own transfer. */
 export const immediateMs = 200;
 /** For a call that waits while the budget has room. */
@@ -17,7 +17,7 @@ const isStopped = ({ kind }: Group): boolean => kind === "frozen" || kind === "p
 const totalBytes = (plan: readonly Group[]): number => plan.reduce((sum, group) => sum + bytesOf(group), 0);
 
 /** Its proxy delivers none of a client's requests until the member accepts all of them. */
-const needsAllAtOnce = ({ kind, operation, callsEach }: Group): boolean =>
+export const needsAllAtOnce = ({ kind, operation, callsEach }: Group): boolean =>
   kind === "proxied" && operation === "put" && callsEach > 1;
 
 export function mayFail(plan: readonly Group[], group: Group): boolean {
@@ -38,10 +38,15 @@ export function renewalMs(plan: readonly Group[], group: Group): number {
   return plan.some((other) => other !== group && ["put", "txn"].includes(other.operation)) ? Infinity : 5000;
 }
 
+/** Stalled watchers are evicted early, and responses stop below the level at which events do. */
+const leavesRoomForEvents = (group: Group): boolean =>
+  group.operation === "get" ||
+  (group.operation === "watch" && neverResumes(group) && bytesOf(group) < 1.2 * budgetBytes);
+
 /** The longest that a call of another client may take, whatever the budget holds. */
 export function bystanderMs(plan: readonly Group[], operation: Operation, size: Size): number {
   if (size === "small") return immediateMs;
-  if (operation === "watch") return plan.every((group) => group.operation === "get") ? immediateMs : Infinity;
+  if (operation === "watch") return plan.every(leavesRoomForEvents) ? promptMs + 1000 : Infinity;
   const competes = (group: Group): boolean =>
     group.operation === "txn"
       ? operation !== "stream"

@@ -49,7 +49,7 @@ function drawGroup(pick: Pick, isAlone: boolean): Group {
   });
   const conducts: Record<Kind, Partial<Conduct>> = {
     fast: {},
-    slow: { bytesPerSecond: 50_000 * callsEach, receiveWindow: 65_535 },
+    slow: { bytesPerSecond: 30_000 * callsEach, receiveWindow: 65_535 },
     distant: { roundTripMs: pick([60, 300]) },
     paused: pause(pick(isAlone ? [800, 4000, 30_000] : [800, 4000]), true),
     frozen: pause(Infinity, true),

@@ -12,8 +12,9 @@ const probeTimesMs = [100, 1000, 2500, 5000].map((ms) => firstCallMs + ms);
 interface Expectation {
   readonly name: string;
   readonly mayFail?: boolean;
+  readonly mayFailIfCritical?: boolean;
   readonly withinMs?: number;
-  /** Counts only the time during which the budget has room. */
+  /** For how long it may have no response while the budget has room. */
   readonly withRoomMs?: number;
 }
 
@@ -21,6 +22,8 @@ interface Expectation {
 export async function runSeed(seed: number): Promise<string[]> {
   const running = await ServiceMember.start({ memory: { ...memoryBudget(undefined), clientBytes: budgetBytes } });
   await fill(running);
+  // Writes would otherwise complete as fast as they arrive.
+  if (seed % 2 === 0) running.platform.disk.times.syncMs = 30;
   return new Run(running, drawPlan(seed)).execute();
 }
 
@@ -31,6 +34,7 @@ class Run {
   readonly #bystander: ModelClient;
   readonly #pending = new Map<Call, Expectation & { client: ModelClient; tookMs: number; roomMs: number }>();
   readonly #violations = new Set<string>();
+  #wasCritical = false;
 
   constructor(running: ServiceMember, plan: readonly Group[]) {
     this.#running = running;
@@ -47,7 +51,8 @@ class Run {
     const clients = [...this.#groups.values(), this.#bystander].flat();
     const sockets = clients.flatMap(({ links }) => links.map(({ far }) => far));
     budget.onEvicted = () => {
-      if (budget.bytes < guarantees.evictionBytesMin) this.#violations.add("eviction: the budget had room");
+      this.#wasCritical ||= budget.bytes >= guarantees.criticalBytes;
+      if (budget.bytes < guarantees.roomBytes) this.#violations.add("eviction: the budget had room");
     };
     for (
       let nowMs = 0;
@@ -75,6 +80,11 @@ class Run {
     const expectation = {
       name: `a ${kind} client's ${size} ${operation}`,
       mayFail: guarantees.mayFail(this.#plan, group),
+      mayFailIfCritical: kind === "paused" && !this.#plan.some(guarantees.needsAllAtOnce),
+      withRoomMs:
+        kind === "slow" && (operation === "get" || operation === "stream")
+          ? guarantees.withRoomMs(this.#plan)
+          : Infinity,
     };
     for (const client of this.#groups.get(group)!) {
       for (let count = 0; count < callsEach; count++) {
@@ -117,7 +127,8 @@ class Run {
   #checkCalls(): void {
     const hasRoom = this.#running.server.budget.bytes < guarantees.roomBytes;
     for (const [call, pending] of this.#pending) {
-      const { name, mayFail = false, withinMs = Infinity, withRoomMs = Infinity } = pending;
+      const { name, withinMs = Infinity, withRoomMs = Infinity } = pending;
+      const mayFail = pending.mayFail === true || (pending.mayFailIfCritical === true && this.#wasCritical);
       const { outcome, receivedBytes } = call.stream;
       if (outcome !== undefined) {
         this.#pending.delete(call);
@@ -128,7 +139,7 @@ class Run {
         continue;
       }
       pending.tookMs += tickMs;
-      pending.roomMs = hasRoom ? pending.roomMs + tickMs : 0;
+      pending.roomMs = hasRoom && receivedBytes === 0 ? pending.roomMs + tickMs : 0;
       if (pending.tookMs > withinMs) this.#violations.add(`progress: ${name} took over ${withinMs} ms`);
       if (pending.roomMs > withRoomMs) this.#violations.add(`progress: ${name} waited while the budget had room`);
     }

@@ -79,6 +79,34 @@ test.each([
   expect(budget.bytes).toBe(0);
 });
 
+test("slow watchers that keep the budget full leave room for a watcher without a backlog", async () => {
+  const running = await start(4 * MiB);
+  const eventDelay = await healthyWatcher(running);
+  const { client } = running.connect();
+  const slow = new StalledClient(running, 100);
+  const ids = Array.from({ length: 20 }, (_, n) => slow.open(methods.watch, watchOf(`k${n}`)));
+  running.platform.clock.setTicker(() => ids.forEach((id) => slow.grant(id, 10_000)), 100);
+  for (let n = 0; n < 100; n++) await running.run(put(client, `k${n % 20}`, Buffer.alloc(100_000)));
+  for (let event = 0; event < 3; event++) {
+    await sleep(running, 700);
+    expect(await eventDelay(30_000)).toBeLessThan(1000);
+  }
+  expect(running.server.budget.evictions.memory).toBe(0);
+});
+
+test("unread watches in four fifths of the budget slow a watcher of large values for only a second", async () => {
+  const running = await start(4 * MiB);
+  const eventDelay = await healthyWatcher(running);
+  const { client } = running.connect();
+  const stalled = new StalledClient(running, 100);
+  for (let n = 0; n < 33; n++) {
+    stalled.open(methods.watch, watchOf(`k${n}`));
+    await running.run(put(client, `k${n}`, Buffer.alloc(100_000)));
+  }
+  await sleep(running, 1500);
+  for (let event = 0; event < 3; event++) expect(await eventDelay(300_000)).toBeLessThan(50);
+});
+
 test("a connection that reads nothing is closed, after its streams, when its socket buffer is needed", async () => {
   const running = await start(2 * MiB);
   const { client } = running.connect();

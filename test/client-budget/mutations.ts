@@ -1,0 +1,50 @@
+/** Rules of the client budget, each with an edit of the source that removes it, and a seed that then fails. */
+export interface Mutation {
+  readonly rule: string;
+  readonly file: string;
+  readonly from: string;
+  readonly to: string;
+  readonly seed: number;
+}
+
+type Row = [rule: string, seed: number, from: string, to: string];
+
+const rowsByFile: Record<string, Row[]> = {
+  "http2/memory-queue.ts": [
+    ["small responses pass", 19493, "flowBytes < reserveBytes", "false"],
+    ["guaranteed share", 38, "this.grantedBytes < limitBytes * levels.guaranteed", "false"],
+    ["grants in steps", 0, "this.#recentBytes >= limitBytes * levels.step", "false"],
+    ["connection level", 428, "levels.shared", "levels.full"],
+    ["full level", 38, "this.#memory.usedBytes() < limitBytes * level", "true"],
+    ["silent connections wait", 75, "first.holder.isSilent === true", "false"],
+    ["round-robin", 621, "this.waiting.delete(flow);", ""],
+  ],
+  "http2/reservations.ts": [
+    ["queue of medium requests", 207, "[mediumBytesMax, Infinity]", "[Infinity]"],
+    ["queue of medium responses", 1203, "reserveBytes, mediumBytesMax,", "reserveBytes,"],
+    ["queue of streams", 1047, "isUnary !== true", "false"],
+    ["slow grants leave the step", 136, ": stallMs / 2", ": checkPeriodMs"],
+    ["shared request progress", 463345, "flow.progressBytes - progressSeen", "progressBytes"],
+  ],
+  "http2/proxy-deadlocks.ts": [
+    ["deadlock recovery", 317, "this.#recovering.set(flow, holder)", "{}"],
+    ["recovery across connections", 1154, "this.recoveringBytes >= mostBytes", "false"],
+    ["refusal", 94, "this.#withoutAdmissionMs < 2 * stallMs", "true"],
+    ["a pause is no deadlock", 418, "holder.isSilent !== true", "true"],
+  ],
+  "http2/client-budget.ts": [
+    ["eviction of calls", 162, "this.#idleMs(stalled) >= callStallMs", "false"],
+    ["longer timeout for calls", 162, "callStallMs = 10_000", "callStallMs = 0"],
+    ["early eviction at the critical level", 3843, "return isCritical &&", "return false &&"],
+    ["recovery is not critical", 151, "this.#reservations.recoveringBytes", "0"],
+  ],
+  "http2/request-windows.ts": [
+    ["window while requests wait", 1022, "Math.min(waitingWindowBytes, this.#fullBytes)", "this.#bytes"],
+    ["window by connections", 126, "2 ** Math.floor(Math.log2(bytes))", "65_536"],
+  ],
+  "server/services/range-stream.ts": [["reservation per message", 40, "if (message !== undefined)", "if (false)"]],
+};
+
+export const mutations: Mutation[] = Object.entries(rowsByFile).flatMap(([file, rows]) =>
+  rows.map(([rule, seed, from, to]) => ({ rule, file, from, to, seed })),
+);
