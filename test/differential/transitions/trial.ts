@@ -243,7 +243,9 @@ export class Trial {
     );
     const releasedAt = performance.now();
     await Promise.all(this.#cells.map((cell) => release(cluster.second.client, cell)));
-    await awaitEnds(finite, performance.now() + overdueMs);
+    // On a starting member, the deadline of a JSON stream begins only when the member serves.
+    const expiring = this.#cells.filter((cell) => cell.limit === "deadline");
+    await awaitEnds([...finite, ...expiring], performance.now() + overdueMs);
     if (this.#state.keepsLeader === true) await this.#requireTerm(this.#marks.term);
     await this.#observe([healedAt, servedAt, releasedAt]);
   }
