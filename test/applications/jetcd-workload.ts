@@ -4,6 +4,7 @@ import { createPrivateKey } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { setTimeout as pause } from "node:timers/promises";
 import { expect, onTestFinished } from "vitest";
 import { methods } from "../../src/client/methods.ts";
 import { bytes, get } from "../support/client.ts";
@@ -15,6 +16,9 @@ import { saveOnFailure } from "./failure-logs.ts";
 import { toolFolder } from "./install-programs.ts";
 
 const polling = { pauseMs: 100, limitMs: applicationTimeoutMs };
+
+/** A lease without renewals is gone after this time: `TTL_SECONDS` of `Workload.java`, an election timeout, and a margin. */
+const leaseExpiryMs = 35_000;
 
 interface Result {
   readonly type:
@@ -84,7 +88,8 @@ export class JetcdWorkload {
 
   /** Waits until everything works through every member, stops the writers, and checks all results. */
   async finish(): Promise<void> {
-    await Promise.all([this.progress(), this.#next("renewed", "registration")]);
+    // A new leader restarts every TTL, so only a whole TTL after the last fault shows that the renewals take effect.
+    await Promise.all([this.progress(), this.#next("renewed", "registration"), pause(leaseExpiryMs)]);
     this.#child.stdin.write("\n");
     await this.#next("stopped", "writers");
     expect(this.#select("violation")).toEqual([]);
