@@ -12,7 +12,10 @@ export interface Observation {
   readonly responses: string;
   /** The call's keys and leases after the cluster has healed. */
   readonly left: string;
-  /** The milliseconds from each step of the scenario to the end of the call, or 0 if it ended earlier. Empty if it is open. */
+  /**
+   * The milliseconds to the end of the call from each step: the call is sent, the fault ends, the members and the proxy serve, and
+   * the waiters are released. If the call ended earlier, the first value is 0 and the others are negative. Empty if it is open.
+   */
   readonly times: readonly number[];
 }
 

@@ -45,6 +45,9 @@ function areEquallyComplete(upstream: Observation, ours: Observation): boolean {
 
 const isEarlier = (upstream: Observation, ours: Observation): boolean => ours.times[0] < upstream.times[0] + 1000;
 
+const endsWhenServiceResumes = ({ times: [, sinceHealed, sinceServed] }: Observation): boolean =>
+  sinceHealed > 0 && Math.abs(sinceServed) < 1000;
+
 const position = /raft_term:\w+,revision:\w+/g;
 const reads = /^(range|range-require-leader|txn-read|leader|observe|member-list-linearizable|readyz)$/;
 const healing = /heals$|^killed|^starting|^stopping/;
@@ -85,6 +88,14 @@ export const variations: readonly Rule[] = [
   { states: /^killed-leader/, when: differOnlyIn("responses", /revision:(initial|current)/g), aspects: ["responses"] },
   // The proxy's last attempt to connect may have reached the dying process.
   { states: /^starting/, when: differOnlyIn("end", /connection error: desc = .*/g), aspects: ["end"] },
+  // The proxy reconnects after a random backoff. Its queued calls then race with the read by which the test detects that it serves.
+  {
+    states: /^starting|^stopping/,
+    transports: ["proxy"],
+    limits: ["none"],
+    when: (upstream, ours) => endsWhenServiceResumes(upstream) && endsWhenServiceResumes(ours),
+    aspects: ["time"],
+  },
   // The proxy gives up a rejected keepalive after a few seconds, which may precede the client's cancellation.
   { states: /^learner/, calls: /^standing-keep-alive/, upstream: /^Canceled/, ours: /^cancelled/, aspects: ["end"] },
   // The member finds the request and the end of its connection together.

@@ -280,7 +280,8 @@ export class Trial {
         end: exchange?.end ?? "open",
         responses: responses.map((response) => textOfResponse(response, fixture)).join(" "),
         left: name === "compact" ? `oldest revision: ${history.end}` : leftBehind(fixture, kvs, new Set(leases)),
-        times: endedAt === undefined ? [] : [sentAt, ...steps].map((step) => Math.max(0, Math.round(endedAt - step))),
+        times:
+          endedAt === undefined ? [] : [Math.min(sentAt, endedAt), ...steps].map((step) => Math.round(endedAt - step)),
       });
     }
   }
