@@ -37,11 +37,8 @@ const differOnlyIn =
 const cutOff =
   /^(connection lost|RST_STREAM 0|Canceled: grpc:|Internal: server closed|Unknown: unexpected HTTP|Unavailable: (error reading|closing transport|etcdserver: server stopped))/;
 
-/** Both calls have a complete HTTP response, or neither has. */
-function areEquallyComplete(upstream: Observation, ours: Observation): boolean {
-  const isComplete = ({ end }: Observation): boolean => end.includes("(HTTP") && !end.includes("truncated");
-  return isComplete(upstream) === isComplete(ours);
-}
+/** The call has a complete HTTP response. */
+const isComplete = ({ end }: Observation): boolean => end.includes("(HTTP") && !end.includes("truncated");
 
 const isEarlier = (upstream: Observation, ours: Observation): boolean => ours.times[0] < upstream.times[0] + 1000;
 
@@ -203,7 +200,18 @@ export const intended: readonly Intended[] = [
     states: /^stopping/,
     upstream: cutOff,
     ours: cutOff,
-    when: (upstream, ours) => areEquallyComplete(upstream, ours) && isEarlier(upstream, ours),
+    when: (upstream, ours) => isComplete(upstream) === isComplete(ours) && isEarlier(upstream, ours),
+    aspects: ["end", "time"],
+    isRace: true,
+  },
+  // Upstream may close the client's connection before its gateway has written the error. quorate must complete the response.
+  {
+    row: "Calls that are open at shutdown",
+    states: /^stopping/,
+    transports: ["json"],
+    upstream: /^connection lost|truncated body/,
+    ours: cutOff,
+    when: (upstream, ours) => isComplete(ours) && isEarlier(upstream, ours),
     aspects: ["end", "time"],
     isRace: true,
   },
