@@ -81,6 +81,14 @@ export const variations: readonly Rule[] = [
   { states: /^partitioned.*heals/, calls: /^standing-(lock|campaign)/, limits: ["cancel"], aspects: ["left"] },
   // The member gives up its leader after a random timeout, and a periodic timer then ends the stream.
   { states: /^unaware/, calls: /(watch|keep-alive)-require-leader/, upstream: /no leader/, aspects: ["time"] },
+  // That timer races with the request timeout of a forwarded renewal.
+  {
+    states: /^unaware-follower/,
+    calls: /^keep-alive-require-leader/,
+    limits: ["none"],
+    when: differOnlyIn("end", /no leader|request timed out/g),
+    aspects: ["end"],
+  },
   // Reads race with the writes that follow the election.
   { states: /^killed-leader/, when: differOnlyIn("responses", /revision:(initial|current)/g), aspects: ["responses"] },
   // The proxy's last attempt to connect may have reached the dying process.
