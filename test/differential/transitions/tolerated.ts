@@ -89,6 +89,13 @@ export const variations: readonly Rule[] = [
     when: differOnlyIn("end", /no leader|request timed out/g),
     aspects: ["end"],
   },
+  // A timeout names the leader's failure only if the probed member wins the election.
+  {
+    states: /^killed-leader/,
+    limits: ["none"],
+    when: differOnlyIn("end", /, possibly due to previous leader failure/g),
+    aspects: ["end"],
+  },
   // Reads race with the writes that follow the election.
   { states: /^killed-leader/, when: differOnlyIn("responses", /revision:(initial|current)/g), aspects: ["responses"] },
   // The proxy's last attempt to connect may have reached the dying process.
