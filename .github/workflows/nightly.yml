@@ -23,7 +23,7 @@ jobs:
         steps:
           - differential-full
           - differential-transitions
-          - bursts-full
+          - bursts-full client-budget
           - upstream-full
           - simulator-full mutations-full
           - interop-full upgrade-full upgrade-earlier upgrade-oldest

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { put, ServiceMember } from "../../../test/support/service-member.ts";
 import { StalledClient } from "../../../test/support/stalled-client.ts";
 import { runToCompletion } from "../../base/steps.ts";
-import { type Method, methods } from "../../client/methods.ts";
+import { methods } from "../../client/methods.ts";
 import type { SentListener } from "../../grpc/calls.ts";
 import { GrpcServer } from "../../grpc/server.ts";
 import { GatewayExchange } from "../../http-api/gateway/exchange.ts";
@@ -61,7 +61,7 @@ async function start(transport: string, isFull = false) {
       const fields = JSON.parse(JSON.stringify(json), (_, value: unknown) =>
         typeof value === "string" ? Buffer.from(value, "base64") : value,
       ) as object;
-      client.open(methods[name] as Method<unknown, unknown>, fields);
+      client.open(methods[name], fields);
       return () => client.far.destroy();
     }
     const body = Buffer.from(JSON.stringify(json));
