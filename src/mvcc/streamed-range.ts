@@ -31,6 +31,8 @@ export class StreamedRange implements SlowReader {
   isTruncated = false;
   /** Number of pairs not yet returned. */
   remaining = 0;
+  /** The size of the pair before which {@link next} last stopped because it was too large, or 0. */
+  oversizedBytes = 0;
   readonly #core: Core;
   /** Fills `#found`; undefined once it is complete. */
   #scan: Steps<number> | undefined;
@@ -78,16 +80,21 @@ export class StreamedRange implements SlowReader {
    * @param visit - the pair is a view of stored bytes, to be used before this returns.
    * @throws {EtcdError} `compacted`: too many pairs remained to retain them across a compaction.
    */
-  *next(pairsMax: number, bytesMax: number, visit: (pair: Uint8Array) => void): Waits<void> {
+  *next(pairsMax: number, bytesMax: number, visit: (pair: Uint8Array) => void, pairBytesMax = Infinity): Waits<void> {
+    this.oversizedBytes = 0;
     const leftAfter = this.remaining - Math.min(pairsMax, this.remaining);
     let bytes = 0;
-    const needsMore = (): boolean => this.remaining > leftAfter && bytes < bytesMax;
+    const needsMore = (): boolean => this.remaining > leftAfter && bytes < bytesMax && this.oversizedBytes === 0;
     const read = (at: number): boolean => {
       const rows = this.#view ?? this.#core.rows;
       const { main, sub, slot } = this.#found;
       const pair = this.#keysOnly
         ? pairWithoutValue(this.#core, rows, slot[at], main[at], sub[at])
         : this.#core.row(rows, slot[at], main[at], sub[at], "transient");
+      if (pair.length > pairBytesMax) {
+        this.oversizedBytes = pair.length;
+        return false;
+      }
       bytes += pair.length;
       this.#next++;
       this.remaining--;

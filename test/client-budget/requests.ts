@@ -52,7 +52,10 @@ export function requestOf(operation: Operation, size: Size): Request {
 export async function fill(running: ServiceMember): Promise<void> {
   const { client, far } = running.connect();
   const listed = Array.from({ length: sizes.large / sizes.small }, (_, n) => [`${n}`, sizes.small] as const);
-  const puts = [...Object.entries(sizes), ...listed].map(([key, bytes]) => put(client, key, Buffer.alloc(bytes)));
+  // A stream must not take its first values as the size of all.
+  const puts = [...Object.entries(sizes), ...listed, ["9", sizes.large] as const].map(([key, bytes]) =>
+    put(client, key, Buffer.alloc(bytes)),
+  );
   await running.run(Promise.all([...puts, call(client, methods.leaseGrant, { ID: lease, TTL: 3600n })]));
   far.destroy();
 }

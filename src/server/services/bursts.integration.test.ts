@@ -139,6 +139,19 @@ test("streams that their application reads slowly do not block the lists of thei
   expect([client.status(id), client.status(streams[0])]).toEqual([Code.OK, undefined]);
 });
 
+test.each([1, count])("streams of small and then large values on %i connections wait to grow", async (connections) => {
+  const running = await start();
+  const clients = Array.from({ length: connections }, () => new StalledClient(running));
+  await running.run(put(running.connect().client, "l/last", Buffer.alloc(MiB)));
+  const streams = Array.from({ length: 40 }, (_, n) => {
+    const client = clients[n % connections];
+    return { client, id: client.open(methods.rangeStream, list) };
+  });
+  running.platform.clock.setTicker(() => streams.forEach(({ client, id }) => client.grant(id, 50_000)), 100);
+  await sleep(running, 10_000);
+  expect(new Set(streams.map(({ client, id }) => client.status(id)))).toEqual(new Set([Code.OK]));
+});
+
 test("incomplete small requests are charged for what has arrived", async () => {
   const running = await start();
   const client = new StalledClient(running);

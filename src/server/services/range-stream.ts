@@ -27,7 +27,7 @@ import { checkRange } from "./txn-check.ts";
 const firstPairs = 10;
 /** A message is complete once it reaches this size. */
 const messageBytes = 64 * 1024;
-/** Reserved for the first message, because the sizes of the pairs are not known. Later messages resize it without waiting. */
+/** Reserved for the first message, because the sizes of the pairs are not known. */
 const assumedBytes = 512 * 1024;
 
 /** @throws {EtcdError} */
@@ -73,9 +73,11 @@ class Sender {
   readonly #call: StreamCall;
   readonly #caller: Caller;
   readonly #range: StreamedRange;
-  readonly #message = new RangeMessage();
+  #message = new RangeMessage();
   readonly #add = (pair: Uint8Array): void => this.#message.add(pair);
   #pairsMax = firstPairs;
+  /** Shrinks to the size of the last message. A larger pair waits for a new reservation. */
+  #reservedBytes = assumedBytes;
   #isComplete = false;
   /** The message that is waiting for rows. */
   #reading: Waits<Uint8Array | undefined> | undefined;
@@ -103,8 +105,14 @@ class Sender {
       if (this.#isComplete) this.#end();
       else message = this.#continueReading();
     });
-    if (message !== undefined) this.#call.reserve(Math.max(message.length, messageBytes), () => undefined);
+    if (message !== undefined) this.#reserve(Math.min(Math.max(message.length, messageBytes), this.#reservedBytes));
     return message;
+  }
+
+  #reserve(bytes: number): boolean {
+    if (bytes > this.#reservedBytes) this.#call.unreserve();
+    this.#reservedBytes = bytes;
+    return this.#call.reserve(bytes, () => this.send());
   }
 
   #continueReading(): Uint8Array | undefined {
@@ -126,8 +134,13 @@ class Sender {
     const range = this.#range;
     const { remaining } = range;
     const { hasDeferred } = this.#message;
+    if (!hasDeferred && range.oversizedBytes > this.#reservedBytes) {
+      // The buffer is not charged during the wait.
+      this.#message = new RangeMessage();
+      if (!this.#reserve(Math.max(range.oversizedBytes, assumedBytes))) return undefined;
+    }
     this.#message.begin();
-    if (!hasDeferred) yield* range.next(this.#pairsMax, messageBytes, this.#add);
+    if (!hasDeferred) yield* range.next(this.#pairsMax, messageBytes, this.#add, this.#reservedBytes);
     if (!hasDeferred && range.remaining === remaining && remaining > 0) {
       this.#context.member.platform.clock.nextIteration(() => this.send());
       return undefined;
