@@ -11,7 +11,7 @@ export const levels = {
   step: 1 / 8,
   /** Watch backlogs are limited above it. */
   half: 1 / 2,
-  /** A connection that holds more than a step waits from here, and eviction stops here. */
+  /** A connection that has a grant in a queue waits from here, and eviction stops here. */
   shared: 5 / 8,
   /** Messages wait, and stalled holders are evicted. */
   full: 3 / 4,

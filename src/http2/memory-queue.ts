@@ -65,7 +65,7 @@ export class MemoryQueue {
     if (this.messageBytesMax === reserveBytes && flowBytes < reserveBytes) return true;
     if (this.grantedBytes < limitBytes * levels.guaranteed) return true;
     if (this.#recentBytes >= limitBytes * levels.step) return false;
-    const level = flowBytes < limitBytes * levels.step ? levels.full : levels.shared;
+    const level = flowBytes === 0 ? levels.full : levels.shared;
     return this.#memory.usedBytes() < limitBytes * level;
   }
 

@@ -52,9 +52,9 @@ export function bystanderMs(plan: readonly Group[], operation: Operation, size: 
       ? operation !== "stream"
       : group.operation === operation && (group.size === size || operation === "stream");
   if (!plan.some(competes)) return immediateMs;
-  // Neither stopped processes nor one connection fill the budget.
+  // Neither stopped processes nor a few connections fill the budget.
   const [group] = plan;
-  return plan.length === 1 && (isStopped(group) || (group.clients === 1 && group.kind !== "proxied"))
+  return plan.length === 1 && (isStopped(group) || (group.clients <= 3 && group.kind !== "proxied"))
     ? promptMs
     : Infinity;
 }
