@@ -3,6 +3,9 @@ import { type Holder, levels, reserveBytes } from "./holder.ts";
 
 export type Direction = "request" | "response";
 
+/** Bounds the large writes that a small one finds ahead of it in the WAL. */
+const stepBytesMax = 16 * 1024 * 1024;
+
 export interface Memory {
   readonly limitBytes: number;
   usedBytes(): number;
@@ -64,7 +67,7 @@ export class MemoryQueue {
     const { limitBytes } = this.#memory;
     if (this.messageBytesMax === reserveBytes && flowBytes < reserveBytes) return true;
     if (this.grantedBytes < limitBytes * levels.guaranteed) return true;
-    if (this.#recentBytes >= limitBytes * levels.step) return false;
+    if (this.#recentBytes >= Math.min(limitBytes * levels.step, stepBytesMax)) return false;
     const level = flowBytes === 0 ? levels.full : levels.shared;
     return this.#memory.usedBytes() < limitBytes * level;
   }

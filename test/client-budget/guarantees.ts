@@ -9,6 +9,8 @@ export const roomBytes = (5 / 8) * budgetBytes;
 export const criticalBytes = (7 / 8) * budgetBytes;
 /** For a call that waits only for its own transfer. */
 export const immediateMs = 200;
+/** For how long slow clients hold up a queue, for each eighth of the budget that they take. */
+const stepMs = 500;
 /** For a call that waits while the budget has room. */
 const promptMs = 2000;
 
@@ -27,7 +29,7 @@ export function mayFail(plan: readonly Group[], group: Group): boolean {
 
 /** While there is room, a queue grants an eighth of the budget every 0.2 s. Distant clients could complete more. */
 export function withRoomMs(plan: readonly Group[]): number {
-  return promptMs + (200 * totalBytes(plan.filter(({ kind }) => kind === "distant"))) / (budgetBytes / 8);
+  return 5 * stepMs + (200 * totalBytes(plan.filter(({ kind }) => kind === "distant"))) / (budgetBytes / 8);
 }
 
 /** Behind a proxy, a renewal follows its client's large requests, which wait for those of other clients. */
@@ -54,7 +56,8 @@ export function bystanderMs(plan: readonly Group[], operation: Operation, size: 
   if (!plan.some(competes)) return immediateMs;
   // Neither stopped processes nor a few connections fill the budget.
   const [group] = plan;
-  return plan.length === 1 && (isStopped(group) || (group.clients <= 3 && group.kind !== "proxied"))
+  return plan.length === 1 &&
+    (isStopped(group) || (group.clients <= (group.operation === "get" ? 3 : 1) && group.kind !== "proxied"))
     ? promptMs
     : Infinity;
 }

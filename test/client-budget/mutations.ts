@@ -13,7 +13,7 @@ const rowsByFile: Record<string, Row[]> = {
   "http2/memory-queue.ts": [
     ["small responses pass", 19493, "flowBytes < reserveBytes", "false"],
     ["guaranteed share", 38, "this.grantedBytes < limitBytes * levels.guaranteed", "false"],
-    ["grants in steps", 2116, "this.#recentBytes >= limitBytes * levels.step", "false"],
+    ["grants in steps", 2116, "Math.min(limitBytes * levels.step, stepBytesMax)", "Infinity"],
     ["connection level", 428, "levels.shared", "levels.full"],
     ["full level", 38, "this.#memory.usedBytes() < limitBytes * level", "true"],
     ["silent connections wait", 75, "first.holder.isSilent === true", "false"],

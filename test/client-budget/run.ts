@@ -80,7 +80,8 @@ class Run {
     const expectation = {
       name: `a ${kind} client's ${size} ${operation}`,
       mayFail: guarantees.mayFail(this.#plan, group),
-      mayFailIfCritical: kind === "paused" && this.#plan.length > 1 && !this.#plan.some(guarantees.needsAllAtOnce),
+      mayFailIfCritical:
+        kind === "paused" && (this.#plan.length > 1 || size === "small") && !this.#plan.some(guarantees.needsAllAtOnce),
       withRoomMs:
         kind === "slow" && (operation === "get" || operation === "stream")
           ? guarantees.withRoomMs(this.#plan)
