@@ -71,6 +71,24 @@ test("a leader that lacks a committed entry, or has another in its place, is a v
   ).toContain("has an entry of term 3");
 });
 
+test.each([
+  { term: 3, log: [2], missing: undefined },
+  { term: 3, log: [], missing: 1 },
+  { term: 5, log: [2], missing: 2 },
+])(
+  "a leader of term $term with log $log needs only the entries committed in earlier terms",
+  ({ term, log, missing }) => {
+    expect(
+      messages((raft) => {
+        raft.commitAdvanced(1n, { term: 2, index: 1, entryTerm: 2, matches: [2, 1, 1] });
+        raft.commitAdvanced(1n, { term: 4, index: 3, entryTerm: 4, matches: [3, 1, 3] });
+        raft.committed(1n, [entry(1, 2), entry(2, 2), entry(3, 4)], 0);
+        raft.elected(2n, term, logOf(...log));
+      }),
+    ).toEqual(missing === undefined ? [] : [expect.stringContaining(`leader completeness: entry ${missing} `)]);
+  },
+);
+
 test("applying a different entry at an index, skipping an index or repeating an index is a violation", () => {
   expect(
     messages((raft) => {

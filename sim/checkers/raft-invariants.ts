@@ -53,6 +53,8 @@ export class RaftInvariants {
   readonly #votes = new Map<string, bigint>();
   readonly #entries = new Map<number, Map<number, { digest: number; previousTerm: number | undefined }>>();
   readonly #committed = new Map<number, { term: number; digest: number; by: bigint }>();
+  /** The highest index that the leader of each term has committed. */
+  readonly #commitIndexes = new Map<number, number>();
   readonly #configurations = new Map<number, { readonly text: string; readonly by: bigint }>();
   readonly #requestIndexes = new Map<string, number>();
   readonly #restartsMs = new Map<bigint, number>();
@@ -79,6 +81,8 @@ export class RaftInvariants {
       if (committed === undefined || committed.term >= term) continue;
       const own = log.term(index);
       if (own === committed.term) continue;
+      // Delayed votes can elect a leader after the leader of a later term has committed older entries.
+      if ((this.#commitTermOf(index) ?? committed.term) > term) continue;
       const has = own === undefined ? "does not have it" : `has an entry of term ${own} there`;
       this.#report(
         "leader completeness",
@@ -151,6 +155,7 @@ export class RaftInvariants {
    * @param matches - the match index of each voter.
    */
   commitAdvanced(id: bigint, { term, index, entryTerm, matches }: ObservedCommit): void {
+    this.#commitIndexes.set(term, index);
     if (entryTerm !== term) {
       const own = `${hex(id)}, leader of term ${term},`;
       this.#report("commit rule", `${own} commits entry ${index} of term ${entryTerm ?? "unknown"} by counting`);
@@ -186,6 +191,12 @@ export class RaftInvariants {
     }
     const election = `${hex(leader)} was elected in term ${nextTerm}`;
     this.#report("leader lease", `${hex(id)} holds a leader lease of term ${term}, but ${election}`);
+  }
+
+  /** The earliest term whose leader has committed this index. */
+  #commitTermOf(index: number): number | undefined {
+    const terms = [...this.#commitIndexes].filter(([, highest]) => highest >= index).map(([term]) => term);
+    return terms.length === 0 ? undefined : Math.min(...terms);
   }
 
   #checkAppliedOnce(request: string, index: number): void {
