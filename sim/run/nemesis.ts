@@ -6,6 +6,7 @@ import { loseVolume } from "./lost-volume.ts";
 import { exceedQuota } from "./over-quota.ts";
 import { restartProxy } from "./proxy-restart.ts";
 import { sliceApplies } from "./sliced-apply.ts";
+import { slowSyncs } from "./slow-disk.ts";
 import { DiskError } from "../../src/platform/disk.ts";
 import { FileInode } from "../../src/platform/virtual/drive.ts";
 import { FRAME_SIZE, isEndMark, parseRecord, readFrame } from "../../src/storage/wal/record.ts";
@@ -148,9 +149,7 @@ export class Nemesis {
       case "slowDisk": {
         const times = machine.platform?.disk.times;
         if (times === undefined) return;
-        const before = times.syncMs;
-        times.syncMs = fault.syncMs;
-        return this.#revertAfter(fault.forMs, () => (times.syncMs = before));
+        return this.#revertAfter(fault.forMs, slowSyncs(times, fault.syncMs));
       }
       case "badReads":
         return this.#revertAfter(fault.forMs, disturbReads(machine, fault));
