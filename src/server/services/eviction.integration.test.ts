@@ -234,6 +234,17 @@ test.each(everyNth(4, pinningRequests))(
   },
 );
 
+test("stalled views are charged once for the write buffer that they share", async () => {
+  const running = await start(512 * MiB);
+  await running.run(put(running.connect().client, "k", Buffer.alloc(MiB)));
+  const stalled = new StalledClient(running, 100);
+  for (let n = 0; n < 8; n++) stalled.open(methods.range, all);
+  await sleep(running, 500);
+  const beforeBytes = running.server.budget.bytes;
+  await sleep(running, 2000);
+  expect(Math.round((running.server.budget.bytes - beforeBytes) / MiB)).toBe(1);
+});
+
 test("fast writes evict a view even before its client counts as stalled", async () => {
   const running = await start(512 * MiB, 9_000_000);
   const { client } = running.connect();

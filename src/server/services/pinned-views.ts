@@ -42,6 +42,8 @@ interface Baseline {
   readonly sizeInUse: number;
   /** The view keeps these write buffers in memory after they are committed. */
   readonly bufferedBytes: number;
+  /** Identifies those buffers. */
+  readonly commits: number;
   /** Lowered when pages that were pending for another reason are released. */
   pendingBytes: number;
 }
@@ -105,8 +107,8 @@ export class PinnedViews {
   }
 
   #baseline(): Baseline {
-    const { file, size, sizeInUse, bufferedBytes } = this.#member.backend;
-    return { file, size, sizeInUse, bufferedBytes, pendingBytes: this.#pendingBytes };
+    const { file, size, sizeInUse, bufferedBytes, commits } = this.#member.backend;
+    return { file, size, sizeInUse, bufferedBytes, commits, pendingBytes: this.#pendingBytes };
   }
 
   #heldBytes({ baseline }: Entry): number {
@@ -127,10 +129,11 @@ export class PinnedViews {
     }
     this.#checkedCommits = this.#member.backend.commits;
     this.#checkedBufferedBytes = this.#member.backend.bufferedBytes;
+    const chargedByCommit = new Map<number, number>();
     for (const entry of this.#entries) {
       if (!entry.reader.isPinned) entry.baseline = this.#baseline();
       else if (this.#isHarmful(entry)) this.#evict(entry);
-      else this.#chargeMemory(entry);
+      else this.#chargeMemory(entry, chargedByCommit);
     }
   }
 
@@ -157,13 +160,15 @@ export class PinnedViews {
     return (spaceCounters.volumeFreeBytes ?? 0) < neededBytes;
   }
 
-  /** Concurrent views share their write buffers and the cache of a replaced file, so only a stalled view is charged for them. */
-  #chargeMemory(entry: Entry): void {
+  /** Concurrent views share their write buffers and the cache of a replaced file, so these are charged once, to a stalled view. */
+  #chargeMemory(entry: Entry, chargedByCommit: Map<number, number>): void {
     const { backend, config } = this.#member;
     const cacheBytes =
       entry.baseline.file === backend.file ? 0 : Math.min(config.memory.pageCacheBytes, entry.baseline.size);
     const sharedBytes = this.#stalledMs(entry) >= stallMs ? entry.baseline.bufferedBytes + cacheBytes : 0;
-    const change = sharedBytes + (entry.reader.pinnedBytes ?? 0) - entry.chargedBytes;
+    const othersBytes = chargedByCommit.get(entry.baseline.commits) ?? 0;
+    chargedByCommit.set(entry.baseline.commits, Math.max(sharedBytes, othersBytes));
+    const change = Math.max(sharedBytes - othersBytes, 0) + (entry.reader.pinnedBytes ?? 0) - entry.chargedBytes;
     entry.chargedBytes += change;
     entry.call.hold(change);
   }
