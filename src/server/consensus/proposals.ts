@@ -101,7 +101,7 @@ export class Proposals {
   /** Total size of the proposals that take capacity. */
   #pendingBytes = 0;
   #appliedTerm = 0;
-  /** The sequences of the last proposals from the queue that were passed to Raft, and that were applied. */
+  /** The sequences of the newest proposals from the queue that were passed to Raft, and that were applied. */
   #lastSubmitted = -1;
   #lastApplied = -1;
   /** When a proposal was last submitted or applied. */
@@ -384,7 +384,8 @@ export class Proposals {
     const sequence = this.#options.ids.sequenceOfId(id);
     const pending = this.#pending.get(sequence);
     if (pending === undefined || (pending.entry !== entry && !equalBytes(pending.entry, entry))) return -1;
-    if (pending.isRepeatable) this.#lastApplied = sequence;
+    // Forwarded proposals may arrive out of order.
+    if (pending.isRepeatable && sequence > this.#lastApplied) this.#lastApplied = sequence;
     // It may be settled much later: NOSPACE is raised first.
     pending.isRepeatable = false;
     // Another member's identical entry.

@@ -91,3 +91,20 @@ test("a committed proposal is not repeated while applying lags behind an electio
   await served.cluster.run(put);
   expect(await timesApplied(served)).toBe(1);
 });
+
+test("a lost proposal is not repeated after a later one, even if an earlier one was applied last", async () => {
+  const served = await startServedCluster();
+  const { cluster, follower, other } = served;
+  const deliverFirst = delayProposal();
+  const first = follower.send(methods.put, { key: Buffer.from("other") });
+  await cluster.scheduler.runFor(10);
+  delayProposal();
+  const lost = outcomeOf(follower.send(methods.put, { key }));
+  await cluster.scheduler.runFor(10);
+  await follower.call(methods.put, { key });
+  deliverFirst();
+  await cluster.run(first);
+  await transfer(served, other);
+  await cluster.run(lost);
+  expect(await timesApplied(served)).toBe(1);
+});
