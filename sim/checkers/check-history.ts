@@ -6,13 +6,14 @@ import { checkLinearizability, searchStepsMax } from "./linearizability.ts";
 import { collectObservations, noObservations, type Revisions } from "./observations.ts";
 import { checkStaleReads } from "./stale-reads.ts";
 import { checkWatches } from "./watch.ts";
-import { checkWriteOrder } from "./write-order.ts";
+import { checkWriteOrder, type HasOvertaken } from "./write-order.ts";
 
 export interface HistoryRules {
   /** If omitted, leases are not checked. */
   readonly leases?: LeaseRules | undefined;
   /** The events that the members applied. They only guide the search: an order must still explain every response. */
   readonly hints?: Revisions | undefined;
+  readonly hasOvertaken?: HasOvertaken | undefined;
   readonly searchSteps?: number | undefined;
 }
 
@@ -45,7 +46,7 @@ export function checkHistory({ operations, watches }: History, rules: HistoryRul
       ...checkWatches(watches, linearization),
       ...checkStaleReads(operations, linearization),
       ...(rules.leases === undefined ? [] : checkLeases(operations, watches, linearization, rules.leases)),
-      ...checkWriteOrder(operations, linearization),
+      ...checkWriteOrder(operations, linearization, rules.hasOvertaken),
     ],
     isUndecided: false,
   };

@@ -25,3 +25,10 @@ test("other concurrent puts may take effect in any order", () => {
 test("a put with an unknown outcome must not take effect after a later one", () => {
   expect(checkersOf(put("1", 1), put("2", 1, 2), put("3", 2, 4))).toEqual(["write order"]);
 });
+
+test("only the pair that was seen to change places is exempt", () => {
+  const rules = { hasOvertaken: (later: string, earlier: string) => later === "2" && earlier === "1" };
+  const check = (...operations: Operation[]) => checkHistory({ operations, watches: [] }, rules).violations;
+  expect(check(put("1", 1, 3), put("2", 1, 2), put("3", 1, 4))).toEqual([]);
+  expect(check(put("1", 1, 4), put("2", 1, 2), put("3", 1, 3))).toMatchObject([{ checker: "write order" }]);
+});

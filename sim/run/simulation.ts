@@ -22,6 +22,7 @@ import { repeatRequestIds, resetClockAtBoot } from "../world/colliding-ids.ts";
 import type { Machine } from "../world/machine.ts";
 import { observeCompactions } from "../world/observe-compactions.ts";
 import { observeLeaderLeases } from "../world/observe-leader-leases.ts";
+import { OvertakingObserver } from "../world/observe-overtaking.ts";
 import { ProposalObserver } from "../world/observe-proposals.ts";
 import { observeRaft } from "../world/observe-raft.ts";
 import { observeRevisions } from "../world/observe-revisions.ts";
@@ -79,6 +80,7 @@ class Simulation {
   readonly #finalChecks: FinalChecks;
   readonly #raft: RaftInvariants;
   readonly #revisions = new Map<number, readonly WatchEvent[]>();
+  readonly #overtaking = new OvertakingObserver();
   readonly #waiters: Waiter[] = [];
   readonly #overQuota = new OverQuotaApplies();
   #isUndecided = false;
@@ -139,6 +141,7 @@ class Simulation {
       observeRevisions(this.#revisions),
       observeCompactions(operations, now),
       proposals.observe(),
+      ...(this.#plan.pipeliners === undefined ? [] : this.#overtaking.observe()),
       observeWaitQueues({ operations, waiters: this.#waiters, proposals, now }),
       this.#overQuota.observe(now),
       this.#collideIds(),
@@ -179,6 +182,7 @@ class Simulation {
     const { violations, isUndecided, undecided } = checkHistory(recording, {
       leases: { clockDrift, quietSince: state.quietSinceMs, slackMs: leaseSlackMs },
       hints: this.#revisions,
+      hasOvertaken: (later, earlier) => this.#overtaking.hasOvertaken(later, earlier),
     });
     this.#isUndecided = isUndecided;
     if (undecided !== undefined)
