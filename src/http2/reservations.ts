@@ -3,7 +3,7 @@ import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
 import type { Slicer } from "../platform/slicer.ts";
 import { checkPeriodMs, type Holder, holderUnits, reserveBytes, stallMs } from "./holder.ts";
-import { type Direction, MemoryQueue, type Reservation } from "./memory-queue.ts";
+import { type Direction, Flow, MemoryQueue, type Reservation } from "./memory-queue.ts";
 import { ProxyDeadlocks, type RequestMemory } from "./proxy-deadlocks.ts";
 
 const mediumBytesMax = 128 * 1024;
@@ -22,6 +22,8 @@ export class Reservations {
   readonly #largeStreams: MemoryQueue;
   readonly #deadlocks: ProxyDeadlocks;
   readonly #byHolder = new Map<Holder, Reservation>();
+  /** Each waits as a flow of its own, because its application may read no other stream until it ends. */
+  readonly #startedStreams = new WeakSet<Holder>();
   #isWaking = false;
 
   constructor(slicer: Slicer, memory: ReservedMemory) {
@@ -55,7 +57,7 @@ export class Reservations {
     if (earlier !== undefined && covers(earlier, direction, bytes)) return this.#resize(earlier, bytes);
     this.release(holder);
     const queue = this.#queueFor(holder, direction, bytes);
-    const flow = queue.flowOf(holder);
+    const flow = this.#startedStreams.has(holder) ? new Flow() : queue.flowOf(holder);
     const reservation: Reservation = {
       holder,
       queue,
@@ -91,6 +93,7 @@ export class Reservations {
     this.#byHolder.delete(holder);
     if (reservation.granted !== undefined) return this.#stopWaiting(reservation);
     reservation.queue.count(reservation, -1);
+    if (reservation.queue === this.#largeStreams) this.#startedStreams.add(holder);
     this.#deadlocks.onReleased(reservation);
     this.wake();
   }

@@ -152,6 +152,19 @@ test.each([1, count])("streams of small and then large values on %i connections 
   expect(new Set(streams.map(({ client, id }) => client.status(id)))).toEqual(new Set([Code.OK]));
 });
 
+test("a stream that grows passes the streams of its connection that have not started", async () => {
+  const running = await start();
+  await running.run(put(running.connect().client, "l/last", value));
+  const client = new StalledClient(running);
+  running.platform.clock.setTicker(() => client.grant(0, 1), 50);
+  const [first] = Array.from({ length: 300 }, () => client.open(methods.rangeStream, list));
+  await sleep(running, 5000);
+  expect(running.server.budget.waitingCount).toBeGreaterThan(0);
+  client.grant(first, MiB);
+  await sleep(running, 500);
+  expect(client.status(first)).toBe(Code.OK);
+});
+
 test("incomplete small requests are charged for what has arrived", async () => {
   const running = await start();
   const client = new StalledClient(running);

@@ -160,7 +160,7 @@ export class PinnedViews {
     return (spaceCounters.volumeFreeBytes ?? 0) < neededBytes;
   }
 
-  /** Concurrent views share their write buffers and the cache of a replaced file, so these are charged once, to a stalled view. */
+  /** Views of one commit share their write buffers and the cache of a replaced file, so one stalled view is charged for them. */
   #chargeMemory(entry: Entry, chargedByCommit: Map<number, number>): void {
     const { backend, config } = this.#member;
     const cacheBytes =
