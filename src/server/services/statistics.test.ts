@@ -61,7 +61,7 @@ async function start(transport: string, isFull = false) {
       const fields = JSON.parse(JSON.stringify(json), (_, value: unknown) =>
         typeof value === "string" ? Buffer.from(value, "base64") : value,
       ) as object;
-      client.open(methods[name], fields);
+      client.open<unknown, unknown>(methods[name], fields);
       return () => client.far.destroy();
     }
     const body = Buffer.from(JSON.stringify(json));
