@@ -43,14 +43,17 @@ export class ProxyDeadlocks {
   /** A waiter to grant although its queue has no room. Takes whole connections, because a part of each would unblock none. */
   next(queue: MemoryQueue): Reservation | undefined {
     const { limitBytes, ceilingBytes } = this.#memory;
-    if (queue.direction === "response" || this.#memory.usedBytes() >= (limitBytes + ceilingBytes) / 2) return undefined;
+    if (queue.direction === "response") return undefined;
+    const slackUsed = (this.#memory.usedBytes() - limitBytes) / (ceilingBytes - limitBytes);
     const flows = this.#admitsAll
       ? queue.waiting
       : Array.from(this.#recovering.values(), (holder) => queue.flowOf(holder));
-    for (const { waiters } of flows) {
+    for (const { waiters, grantedBytes } of flows) {
       const [first] = waiters;
       if (first === undefined) continue;
-      this.#withoutAdmissionMs = 0;
+      // A client that has stopped sending looks the same, so some room remains for connections without a grant.
+      if (slackUsed >= (grantedBytes === 0 ? 3 / 4 : 1 / 2)) continue;
+      if (grantedBytes > 0) this.#withoutAdmissionMs = 0;
       return first;
     }
     return undefined;
@@ -75,8 +78,9 @@ export class ProxyDeadlocks {
   }
 
   *endCheck(meter: WorkMeter): Steps<void> {
+    // Without waiters of its own, it may just be slow: one frame can take almost as long as a stall.
     const blocked = [...this.#samples].filter(
-      ([flow, { blockedMs }]) => blockedMs >= stallMs / 2 && flow.grantedBytes > 0,
+      ([flow, { blockedMs }]) => blockedMs >= (flow.waiters.size > 0 ? stallMs / 2 : stallMs) && flow.grantedBytes > 0,
     );
     [this.#previous, this.#samples] = [this.#samples, new Map()];
     for (const [flow, { holder }] of blocked) this.#recovering.set(flow, holder);

@@ -29,8 +29,9 @@ const rowsByFile: Record<string, Row[]> = {
   "http2/proxy-deadlocks.ts": [
     ["deadlock recovery", 317, "this.#recovering.set(flow, holder)", "{}"],
     ["recovery across connections", 1154, "this.recoveringBytes >= mostBytes", "false"],
+    ["room during a recovery", 50084, "grantedBytes === 0", "false"],
     ["refusal", 94, "this.#withoutAdmissionMs < 2 * stallMs", "true"],
-    ["a pause is no deadlock", 418, "holder.isSilent !== true", "true"],
+    ["a pause is no deadlock", 1258, "holder.isSilent !== true", "true"],
   ],
   "http2/client-budget.ts": [
     ["eviction of calls", 162, "this.#idleMs(stalled) >= callStallMs", "false"],
