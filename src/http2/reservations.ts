@@ -120,9 +120,8 @@ export class Reservations {
       return isSilent ? 0 : progressBytes;
     }
     const waitsForServer = progressBytes === Infinity;
-    // A request without progress may be in a socket that the busy server has not read yet.
-    const isBusy =
-      waitsForServer || (queue.direction === "request" && flow.progressBytes + progressBytes === progressSeen);
+    // Without progress, the message may be in a socket that a busy process has not read yet.
+    const isBusy = waitsForServer || flow.progressBytes + progressBytes === progressSeen;
     queue.count(reservation, -1);
     reservation.recentMs -= isBusy ? checkPeriodMs : stallMs / 2;
     queue.count(reservation, 1);
