@@ -15,6 +15,8 @@ export const levels = {
   shared: 5 / 8,
   /** Messages wait, and stalled holders are evicted. */
   full: 3 / 4,
+  /** Responses that hold their request wait too. */
+  releasing: 13 / 16,
   /** Watchers without a backlog wait too. */
   critical: 7 / 8,
 } as const;

@@ -40,6 +40,8 @@ export class MemoryQueue {
   readonly direction: Direction;
   readonly messageBytesMax: number;
   grantedBytes = 0;
+  /** The number of its waiting responses that hold a request. */
+  heldRequests = 0;
   #recentBytes = 0;
   readonly #flows = new WeakMap<object, Flow>();
   readonly #memory: Memory;
@@ -68,8 +70,9 @@ export class MemoryQueue {
     if (this.messageBytesMax === reserveBytes && flowBytes < reserveBytes) return true;
     if (this.grantedBytes < limitBytes * levels.guaranteed) return true;
     if (this.#recentBytes >= Math.min(limitBytes * levels.step, stepBytesMax)) return false;
-    const level = flowBytes === 0 ? levels.full : levels.shared;
-    return this.#memory.usedBytes() < limitBytes * level;
+    // Only a response releases its request, so it has room that further requests cannot take.
+    const firstLevel = this.heldRequests > 0 ? levels.releasing : levels.full;
+    return this.#memory.usedBytes() < limitBytes * (flowBytes === 0 ? firstLevel : levels.shared);
   }
 
   /** Adds a granted reservation to the totals, or removes it. */

@@ -80,6 +80,7 @@ export class Reservations {
     if (earlier?.queue.direction === "request") {
       reservation.request = earlier;
       earlier.queue.grantedBytes += earlier.firstBytes;
+      queue.heldRequests++;
     }
     if (earlier !== undefined) this.#memory.charge(holder, reservation.request?.firstBytes ?? 0);
     this.#deadlocks.onWaiting(reservation);
@@ -120,8 +121,10 @@ export class Reservations {
       return isSilent ? 0 : progressBytes;
     }
     const waitsForServer = progressBytes === Infinity;
-    // Without progress, the message may be in a socket that a busy process has not read yet.
-    const isBusy = waitsForServer || flow.progressBytes + progressBytes === progressSeen;
+    // Without progress, the message may be in a socket that a busy process has not read yet. A smaller response almost
+    // fits into its first window, so a slow client shows no progress either.
+    const showsProgress = queue.direction === "request" || reservation.bytes > mediumBytesMax;
+    const isBusy = waitsForServer || (showsProgress && flow.progressBytes + progressBytes === progressSeen);
     queue.count(reservation, -1);
     reservation.recentMs -= isBusy ? checkPeriodMs : stallMs / 2;
     queue.count(reservation, 1);
@@ -165,7 +168,10 @@ export class Reservations {
 
   #stopWaiting(waiter: Reservation): void {
     const { flow, queue, request } = waiter;
-    if (request !== undefined) request.queue.grantedBytes -= request.firstBytes;
+    if (request !== undefined) {
+      request.queue.grantedBytes -= request.firstBytes;
+      queue.heldRequests--;
+    }
     flow.waiters.delete(waiter);
     if (flow.waiters.size === 0) queue.waiting.delete(flow);
     this.waitingCount--;

@@ -15,7 +15,8 @@ const rowsByFile: Record<string, Row[]> = {
     ["guaranteed share", 38, "this.grantedBytes < limitBytes * levels.guaranteed", "false"],
     ["grants in steps", 2116, "Math.min(limitBytes * levels.step, stepBytesMax)", "Infinity"],
     ["connection level", 428, "levels.shared", "levels.full"],
-    ["full level", 38, "this.#memory.usedBytes() < limitBytes * level", "true"],
+    ["full level", 38, "this.#memory.usedBytes() < limitBytes", "0 < limitBytes"],
+    ["responses pass further requests", 1189, "levels.releasing", "levels.full"],
     ["silent connections wait", 75, "first.holder.isSilent === true", "false"],
     ["round-robin", 621, "this.waiting.delete(flow);", ""],
   ],
@@ -24,6 +25,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["queue of medium responses", 1203, "reserveBytes, mediumBytesMax,", "reserveBytes,"],
     ["queue of streams", 1047, "isUnary !== true", "false"],
     ["slow grants leave the step", 136, ": stallMs / 2", ": checkPeriodMs"],
+    ["medium responses leave the step", 7319, "reservation.bytes > mediumBytesMax", "true"],
     ["shared request progress", 463345, "flow.progressBytes - progressSeen", "progressBytes"],
   ],
   "http2/proxy-deadlocks.ts": [
@@ -35,7 +37,7 @@ const rowsByFile: Record<string, Row[]> = {
   ],
   "http2/client-budget.ts": [
     ["eviction of calls", 162, "this.#idleMs(stalled) >= callStallMs", "false"],
-    ["longer timeout for calls", 162, "callStallMs = 10_000", "callStallMs = 0"],
+    ["longer timeout for calls", 38, "callStallMs = 10_000", "callStallMs = 0"],
     ["early eviction at the critical level", 3843, "return isCritical &&", "return false &&"],
     ["recovery is not critical", 151, "this.#reservations.recoveringBytes", "0"],
   ],
