@@ -64,6 +64,8 @@ export class ProxyDeadlocks {
   }
 
   onReleased({ flow }: Reservation): void {
+    // A request that arrives and completes between two checks is in no sample.
+    this.#previous.delete(flow);
     this.#recovering.delete(flow);
     this.#refusing.delete(flow);
   }

@@ -33,6 +33,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["recovery across connections", 1154, "this.recoveringBytes >= mostBytes", "false"],
     ["room during a recovery", 50084, "grantedBytes === 0", "false"],
     ["refusal", 94, "this.#withoutAdmissionMs < 2 * stallMs", "true"],
+    ["a completed request is progress", 7035, "this.#previous.delete(flow);", ""],
     ["a pause is no deadlock", 1258, "holder.isSilent !== true", "true"],
   ],
   "http2/client-budget.ts": [
