@@ -17,6 +17,20 @@ export class Flow {
   /** Received for its granted requests. */
   progressBytes = 0;
   readonly waiters = new Set<Reservation>();
+  #started: Flow | undefined;
+  #isLimited = true;
+
+  /** For streams after their first message. An application may read no other stream until one ends, so they ignore the other grants. */
+  get started(): Flow {
+    this.#started ??= new Flow();
+    this.#started.#isLimited = false;
+    return this.#started;
+  }
+
+  /** The grants that count against its waiters. */
+  get limitedBytes(): number {
+    return this.#isLimited ? this.grantedBytes : 0;
+  }
 }
 
 export interface Reservation {
@@ -87,7 +101,7 @@ export class MemoryQueue {
     if (!this.hasRoom(0)) return undefined;
     for (const flow of this.waiting) {
       const [first] = flow.waiters;
-      if ((this.isSlow && first.holder.isSilent === true) || !this.hasRoom(flow.grantedBytes)) continue;
+      if ((this.isSlow && first.holder.isSilent === true) || !this.hasRoom(flow.limitedBytes)) continue;
       this.waiting.delete(flow);
       this.waiting.add(flow);
       return first;

@@ -52,7 +52,7 @@ export class ProxyDeadlocks {
       const [first] = waiters;
       if (first === undefined) continue;
       // A client that has stopped sending looks the same, so some room remains for connections without a grant.
-      if (slackUsed >= (grantedBytes === 0 ? 3 / 4 : 1 / 2)) continue;
+      if (slackUsed >= (grantedBytes === 0 ? 5 / 8 : 1 / 2)) continue;
       if (grantedBytes > 0) this.#withoutAdmissionMs = 0;
       return first;
     }

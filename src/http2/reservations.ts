@@ -3,7 +3,7 @@ import { assert } from "../base/assert.ts";
 import type { Steps } from "../base/steps.ts";
 import type { Slicer } from "../platform/slicer.ts";
 import { checkPeriodMs, type Holder, holderUnits, reserveBytes, stallMs } from "./holder.ts";
-import { type Direction, Flow, MemoryQueue, type Reservation } from "./memory-queue.ts";
+import { type Direction, MemoryQueue, type Reservation } from "./memory-queue.ts";
 import { ProxyDeadlocks, type RequestMemory } from "./proxy-deadlocks.ts";
 
 const mediumBytesMax = 128 * 1024;
@@ -22,7 +22,7 @@ export class Reservations {
   readonly #largeStreams: MemoryQueue;
   readonly #deadlocks: ProxyDeadlocks;
   readonly #byHolder = new Map<Holder, Reservation>();
-  /** Each waits as a flow of its own, because its application may read no other stream until it ends. */
+  /** See {@link Flow.started}. */
   readonly #startedStreams = new WeakSet<Holder>();
   #isWaking = false;
 
@@ -57,7 +57,7 @@ export class Reservations {
     if (earlier !== undefined && covers(earlier, direction, bytes)) return this.#resize(earlier, bytes);
     this.release(holder);
     const queue = this.#queueFor(holder, direction, bytes);
-    const flow = this.#startedStreams.has(holder) ? new Flow() : queue.flowOf(holder);
+    const flow = this.#startedStreams.has(holder) ? queue.flowOf(holder).started : queue.flowOf(holder);
     const reservation: Reservation = {
       holder,
       queue,
@@ -70,7 +70,7 @@ export class Reservations {
     };
     this.#byHolder.set(holder, reservation);
     const wouldOvertake = flow.waiters.size > 0 || (this.#isWaking && queue.waiting.size > 0);
-    if (!wouldOvertake && queue.hasRoom(flow.grantedBytes)) {
+    if (!wouldOvertake && queue.hasRoom(flow.limitedBytes)) {
       this.#grant(reservation);
       return true;
     }

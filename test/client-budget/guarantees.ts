@@ -27,10 +27,24 @@ export function mayFail(plan: readonly Group[], group: Group): boolean {
   return neverResumes(group) || (group.kind === "paused" && group.operation === "watch");
 }
 
-/** While there is room, a queue grants an eighth of the budget every 0.2 s. Distant clients could complete more. */
+/** While there is room, a queue grants an eighth of the budget every 0.2 s, to one connection after the other. */
+const turnsMs = (groups: readonly Group[]): number => (200 * totalBytes(groups)) / (budgetBytes / 8);
+
+/** Once these clients run, each call takes a tick per window, as over a distance. */
+const readsInRoundTrips = ({ kind, operation, size, clients, conduct }: Group): boolean =>
+  (kind === "fast" || (kind === "paused" && conduct.pause!.untilMs < 10_000)) &&
+  operation !== "put" &&
+  size === "large" &&
+  clients > 3 &&
+  conduct.receiveWindow === 65_535;
+
 export function withRoomMs(plan: readonly Group[]): number {
-  return 5 * stepMs + (200 * totalBytes(plan.filter(({ kind }) => kind === "distant"))) / (budgetBytes / 8);
+  return 5 * stepMs + turnsMs(plan.filter((group) => group.kind === "distant" || readsInRoundTrips(group)));
 }
+
+/** The response needs no grant, or has left it for a socket buffer. */
+export const holdsWithoutGrant = ({ operation, size, conduct }: Group): boolean =>
+  size === "small" || (size === "medium" && operation !== "put" && conduct.receiveWindow > 65_535);
 
 /** Behind a proxy, a renewal follows its client's large requests, which wait for those of other clients. */
 export function renewalMs(plan: readonly Group[], group: Group): number {
@@ -58,6 +72,6 @@ export function bystanderMs(plan: readonly Group[], operation: Operation, size: 
   const [group] = plan;
   return plan.length === 1 &&
     (isStopped(group) || (group.clients <= (group.operation === "get" ? 3 : 1) && group.kind !== "proxied"))
-    ? promptMs
+    ? promptMs + turnsMs(plan.filter(readsInRoundTrips))
     : Infinity;
 }

@@ -18,6 +18,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["full level", 38, "this.#memory.usedBytes() < limitBytes", "0 < limitBytes"],
     ["responses pass further requests", 1189, "levels.releasing", "levels.full"],
     ["silent connections wait", 75, "first.holder.isSilent === true", "false"],
+    ["started streams share a turn", 8251, "this.#started ??=", "this.#started ="],
     ["round-robin", 621, "this.waiting.delete(flow);", ""],
   ],
   "http2/reservations.ts": [
@@ -32,6 +33,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["deadlock recovery", 317, "this.#recovering.set(flow, holder)", "{}"],
     ["recovery across connections", 1154, "this.recoveringBytes >= mostBytes", "false"],
     ["room during a recovery", 50084, "grantedBytes === 0", "false"],
+    ["room for responses during a recovery", 8074, "5 / 8", "3 / 4"],
     ["refusal", 94, "this.#withoutAdmissionMs < 2 * stallMs", "true"],
     ["a completed request is progress", 7035, "this.#previous.delete(flow);", ""],
     ["a pause is no deadlock", 1258, "holder.isSilent !== true", "true"],

@@ -81,7 +81,9 @@ class Run {
       name: `a ${kind} client's ${size} ${operation}`,
       mayFail: guarantees.mayFail(this.#plan, group),
       mayFailIfCritical:
-        kind === "paused" && (this.#plan.length > 1 || size === "small") && !this.#plan.some(guarantees.needsAllAtOnce),
+        kind === "paused" &&
+        (this.#plan.length > 1 || guarantees.holdsWithoutGrant(group)) &&
+        !this.#plan.some(guarantees.needsAllAtOnce),
       withRoomMs:
         kind === "slow" && (operation === "get" || operation === "stream")
           ? guarantees.withRoomMs(this.#plan)
