@@ -47,6 +47,8 @@ export interface PeerParts {
 export interface PeerLink {
   /** A stream that the peer dialed is open. */
   readonly hasInbound: boolean;
+  /** The peer has dialed this process at some time. */
+  readonly hadInbound: boolean;
   /** A stream that this member dialed is open. */
   readonly hasOutbound: boolean;
   readonly receivedBytes: number;
@@ -77,6 +79,7 @@ export class Peer {
   readonly #logLimiter: RateLimitedLogger;
   #prober: Prober;
   /** A failure was not reported, so the next stream that this member opens is. */
+  #hadInbound = false;
   #hasUnreportedFailure = false;
   /** Never set behind a proxy that removes the header, where a redial would not help. */
   #hasForgottenUrls = false;
@@ -118,6 +121,7 @@ export class Peer {
   get link(): PeerLink {
     return {
       hasInbound: this.#writers.append.isAttached || this.#writers.message.isAttached,
+      hadInbound: this.#hadInbound,
       hasOutbound: this.#readers.some((reader) => reader.isEstablished),
       receivedBytes: this.#parts.counters.receivedBytes,
       isReceivingSnapshot: this.#parts.counters.snapshotsReceiving > 0,
@@ -167,6 +171,7 @@ export class Peer {
 
   /** The writer to which an incoming stream request is attached: see {@link StreamWriter.attach}. */
   writer(kind: StreamKind): StreamWriter {
+    this.#hadInbound = true;
     return this.#writers[kind];
   }
 

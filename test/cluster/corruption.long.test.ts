@@ -9,7 +9,6 @@ import { PasteShell } from "../diagnosis/paste.ts";
 import { doctor, expectFindings } from "../diagnosis/support.ts";
 import { bytes, get, put, withClient } from "../support/client.ts";
 import { type ClusterMember, eventually, TestCluster } from "../support/cluster.ts";
-import { waitForInitialComparison } from "../support/initial-comparison.ts";
 import { program, ServerProcess } from "../support/process.ts";
 
 let cluster: TestCluster;
@@ -17,10 +16,7 @@ afterEach(async () => {
   await cluster.close();
 });
 
-async function bootstrap(flags: readonly string[] = []): Promise<void> {
-  cluster = await TestCluster.bootstrap([undefined, undefined, undefined], flags);
-  await waitForInitialComparison();
-}
+const threeMembers = [undefined, undefined, undefined];
 
 /** Overwrites the newest value in the database. */
 async function corrupt(member: ClusterMember): Promise<void> {
@@ -51,7 +47,7 @@ async function alarms(member: ClusterMember): Promise<{ memberID: bigint; alarm:
 }
 
 test("a member with different data fails the initial corruption check and does not start", async () => {
-  await bootstrap(["--experimental-initial-corrupt-check=true"]);
+  cluster = await TestCluster.bootstrap(threeMembers, ["--experimental-initial-corrupt-check=true"]);
   const leader = await cluster.leader();
   const changed = cluster.running(leader);
   await withClient(leader.endpoint, (client) => put(client, "k", "v"));
@@ -73,7 +69,7 @@ test("a member with different data fails the initial corruption check and does n
 });
 
 test("the leader raises the alarm only once a member has different data, and for that member", async () => {
-  await bootstrap([
+  cluster = await TestCluster.bootstrap(threeMembers, [
     "--corrupt-check-time=300ms",
     "--feature-gates=CompactHashCheck=true",
     "--compact-hash-check-time=300ms",
@@ -109,7 +105,7 @@ test("the leader raises the alarm only once a member has different data, and for
 });
 
 test("with --quorate-repair a running member with different data downloads its peers' data without exiting", async () => {
-  await bootstrap(["--corrupt-check-time=300ms", "--quorate-repair"]);
+  cluster = await TestCluster.bootstrap(threeMembers, ["--corrupt-check-time=300ms", "--quorate-repair"]);
   const leader = await cluster.leader();
   const changed = cluster.running(leader);
   await withClient(leader.endpoint, (client) => put(client, "k", "v"));
@@ -132,7 +128,7 @@ test("with --quorate-repair a running member with different data downloads its p
 });
 
 test("doctor reports no inconsistency during writes and compactions, and then reports the member with different data", async () => {
-  await bootstrap();
+  cluster = await TestCluster.bootstrap(threeMembers);
   const [first, , changed] = cluster.members;
   const load = { isRunning: true };
   const writing = withClient(first.endpoint, async (client) => {
@@ -158,7 +154,7 @@ test("doctor reports no inconsistency during writes and compactions, and then re
 });
 
 test("after a tie, the corrupt leader repairs itself once the third member returns, and writes resume", async () => {
-  await bootstrap(["--quorate-repair"]);
+  cluster = await TestCluster.bootstrap(threeMembers, ["--quorate-repair"]);
   const [changed, intact, absent] = cluster.members;
   await withClient(absent.endpoint, (client) => put(client, "k", "v"));
   await cluster.hashes();

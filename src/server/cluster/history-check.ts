@@ -20,7 +20,7 @@ import { UsedIdCheck } from "./used-id-check.ts";
 
 const RETRY_MS_MAX = 60_000;
 /** A peer that can dial this member does so within this time. */
-export const DIAL_BACK_MS = 3_000;
+const DIAL_BACK_MS = 3_000;
 const UNDECIDED = Symbol("undecided");
 
 export interface HistoryCheckParts extends StateComparisonParts {
@@ -258,8 +258,9 @@ export class HistoryCheck {
     if (history === undefined) return void this.#compareLater(peer, false);
     if (base.lifecycle.isStopping) return;
     base.lifecycle.after(DIAL_BACK_MS, () => {
+      // A link is also one-way while the peer restarts, but that peer has dialed before.
       const link = linkOf(peerId);
-      const isOneWay = link !== undefined && link.hasOutbound && !link.hasInbound;
+      const isOneWay = link !== undefined && link.hasOutbound && !link.hadInbound;
       if (isOneWay && !this.#pending.has(peerId)) void this.#compareLater(peer, false);
     });
   }

@@ -3,7 +3,6 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { commandsOf, execute } from "../../backup/procedure.ts";
-import { waitForInitialComparison } from "../../support/initial-comparison.ts";
 import { exitCode, expectCluster, healthy, logged, seedKeys } from "../checks.ts";
 import type { Machine } from "../machine.ts";
 import { retry } from "../member-api.ts";
@@ -40,7 +39,6 @@ export const incidents: Runbook[] = [
     async run([m1, m2, m3]) {
       const [diagnose, check] = commandsOf("corruption.md", "Repair");
       await bootstrap(m1, m2, m3);
-      await waitForInitialComparison();
       await m2.stop();
       corruptSeedValue(join(m2.dataDir, "member/snap/db"));
       await start(m2);

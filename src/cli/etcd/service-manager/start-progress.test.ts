@@ -6,6 +6,7 @@ function starting() {
   const files = { bytes: 0 };
   const link = {
     hasInbound: true,
+    hadInbound: true,
     hasOutbound: true,
     isReceivingSnapshot: false,
     snapshotReceiveFailures: 0,
