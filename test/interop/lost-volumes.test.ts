@@ -216,6 +216,19 @@ for (const release of releasesOr("3.6")) {
       await expectSurvivorsData();
     });
 
+    test("an upstream survivor without a Raft snapshot is isolated, or else doctor reports its data", async () => {
+      use("qqu");
+      await bootstrapTwice(2, 9);
+      const survivor = await launch(2);
+      const hasJoined = (): boolean => survivor.log().includes("ready to serve client requests");
+      await eventually("doctor reports the survivor", async () => {
+        const { findings } = await doctor(endpoint(0));
+        return findings.some(({ check }) => check === (hasJoined() ? "inconsistent-data" : "different-history"));
+      });
+      expect(hasJoined() && release !== "3.5").toBe(false);
+      await write("later", 1, [1]);
+    });
+
     test("doctor is silent on upstream members under load, and reports those restored from different snapshots", async () => {
       use("uuu");
       await start(...all);
