@@ -208,7 +208,9 @@ test("a copy whose hash differs from the member's is discarded", async () => {
 test("a disputed backup replaces no older one, but one that a majority confirms does", async () => {
   const keepOne = job({ retention: { count: 1, ageMs: 0 } });
   await takeBackup(keepOne);
-  vi.spyOn(member.integrity, "compare").mockResolvedValueOnce("disputed").mockResolvedValueOnce("confirmed");
+  vi.spyOn(member.integrity, "compare")
+    .mockResolvedValueOnce({ outcome: "disputed", isCompared: true })
+    .mockResolvedValueOnce({ outcome: "confirmed", isCompared: true });
   const disputed = await takeBackup(keepOne);
   expect(disputed.removed).toEqual([]);
   expect((await takeBackup(keepOne)).removed).toHaveLength(2);

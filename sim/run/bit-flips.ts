@@ -4,6 +4,7 @@
  */
 import { describeDisks } from "../../src/cli/quorate/recover/report.ts";
 import { methods } from "../../src/client/methods.ts";
+import { formatId } from "../../src/membership/member.ts";
 import { SeededRandom, VirtualClock, VirtualDisk } from "../../src/platform/virtual/index.ts";
 import { flipBit } from "../../test/support/flip-bit.ts";
 import { get } from "../../test/support/member.ts";
@@ -70,9 +71,13 @@ class BitFlipRun {
     this.#corrupt(victim, incident);
     void victim.boot();
     await scheduler.runFor(3_000);
-    // The operator responds to rejected snapshots.
+    // The operator moves a corrupt leader whose snapshot is rejected, as `doctor` advises. An intact leader needs no operator.
     await this.#until(() => victim.isServing || hasLogged(victim, snapshotRejected));
-    if (hasLogged(victim, snapshotRejected) && corrupt.member?.raft.isLeader === true && intact.member !== undefined) {
+    const rejections = victim.log.lines().filter((line) => line.includes(snapshotRejected));
+    const corruptId = formatId(corrupt.member?.memberId ?? 0n);
+    if (rejections.some((line) => !new RegExp(`sender-id\\W+${corruptId}`).test(line)))
+      this.#violations.push(`${victim.name} rejected the snapshot of an intact leader`);
+    if (rejections.length > 0 && corrupt.member?.raft.isLeader === true && intact.member !== undefined) {
       await scheduler.run(corrupt.member.moveLeader(intact.member.memberId));
     }
     await this.#boot([victim]);

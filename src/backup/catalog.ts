@@ -36,6 +36,10 @@ export interface BackupMetadata {
   readonly sequence?: number;
   /** No ReadIndex preceded the snapshot, so it may lack writes that were committed before it was taken. */
   readonly unconfirmed?: true;
+  /** No peer hashed its data at this revision; see uncompared-backups.ts. */
+  readonly uncompared?: true;
+  /** With `uncompared`: the revision of the compaction whose cached hashes were compared instead. */
+  readonly comparedRevision?: number;
   /** The members' hashes differed, and no majority has confirmed the source since. */
   readonly disputed?: true;
   /** The revision of the first backup of the dispute, if this one continues it. */

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import type { KeyValueHash } from "../mvcc/hash.ts";
 import { formatTimestamp } from "../platform/node/stderr-logger.ts";
 import { tryRemoveAsync } from "../platform/try-remove.ts";
+import type { CopyCoverage } from "../server/contract/member.ts";
 import type { VerifyOutput } from "./backup-tool.ts";
 import { type BackupMetadata, backupName, isDisputed, removeStaleTempFiles } from "./catalog.ts";
 import type { FileDigest } from "./encrypt.ts";
@@ -24,8 +25,14 @@ export interface SnapshotCopy {
   readonly digest: () => Promise<FileDigest>;
 }
 
-/** No hash has a majority: a peer has another one, the comparison could not finish, or no peer provided one. */
-export type InconclusiveComparison = "disputed" | "interrupted" | "uncompared";
+export interface PeerVerdict extends CopyCoverage {
+  /** A peer has another hash, and no hash has a majority. */
+  readonly isDisputed: boolean;
+  /** The comparison had no result, so an earlier dispute continues. */
+  readonly isInconclusive: boolean;
+  /** The CORRUPT alarm continues a dispute, so the age of a cached hash does not. */
+  readonly reliesOnAlarm?: boolean;
+}
 
 /** A member in this process, or one that a client reaches. */
 export interface SnapshotSource<Copy extends SnapshotCopy> {
@@ -42,9 +49,7 @@ export interface SnapshotSource<Copy extends SnapshotCopy> {
    */
   readonly toleratesCompaction?: boolean;
   /** @throws {Error} if a majority has another hash. */
-  compareWithPeers(hash: KeyValueHash): Promise<InconclusiveComparison | void>;
-  /** The revision up to which that comparison went. A cached hash precedes the copy. */
-  comparedRevision?(): number | undefined;
+  compareWithPeers(hash: KeyValueHash): Promise<PeerVerdict>;
   describe(): Promise<Pick<BackupMetadata, "clusterId" | "endpoint" | "peerUrls">>;
   encrypt(files: { readonly source: string; readonly target: string }): Promise<FileDigest>;
 }
@@ -96,10 +101,10 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
   try {
     const namesAtStart = await listDestination(host, job);
     const { taken, hash, wasCompared } = await takeVerified(host, source, part, scratch);
-    const comparison = await source.compareWithPeers(hash);
-    const isInconclusive = comparison !== undefined || job.isUnconfirmed === true;
-    const keepsAll = comparison === "disputed" || (comparison === "interrupted" && !wasCompared);
-    const retention = keepsAll ? { count: 0, ageMs: 0 } : job.retention;
+    const verdict = await source.compareWithPeers(hash);
+    const { comparedRevision } = verdict;
+    const isInconclusive = verdict.isDisputed || verdict.isInconclusive || job.isUnconfirmed === true;
+    const retention = verdict.isDisputed ? { count: 0, ageMs: 0 } : job.retention;
     job.onVerified?.();
     const { clusterId, ...member } = await source.describe();
     const isEncrypted = recipients.length > 0;
@@ -116,16 +121,20 @@ export async function saveSnapshot<Copy extends SnapshotCopy>(
       verifiedAt,
       ...member,
       ...(job.isUnconfirmed === true && { unconfirmed: true }),
-      ...((comparison === "disputed" || (isInconclusive && job.followsDispute === true)) && { disputed: true }),
+      ...(!verdict.isCompared && { uncompared: true, ...(comparedRevision !== undefined && { comparedRevision }) }),
+      ...((verdict.isDisputed || (isInconclusive && job.followsDispute === true)) && { disputed: true }),
     };
     const published = await publish(
       host,
-      { ...job, retention, isInconclusive, namesAtStart, comparedRevision: source.comparedRevision?.() },
+      { ...job, retention, isInconclusive, namesAtStart, ...(verdict.reliesOnAlarm !== true && { comparedRevision }) },
       isEncrypted ? encrypted : part,
       facts,
     );
-    if (keepsAll || isDisputed(published))
-      log.warn("the peers did not confirm the backup", { name: published.name, comparison });
+    if (isDisputed(published))
+      log.warn("the peers did not confirm the backup", {
+        name: published.name,
+        comparison: verdict.isDisputed ? "disputed" : "uncompared",
+      });
     return { taken, wasCompared, isDisputed: isDisputed(published), ...published };
   } finally {
     for (const path of tempFiles) await tryRemoveAsync(disk, path, log, { recursive: true });

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../test/support/fixture.ts";
 import { parseCron } from "../base/cron.ts";
 import { createNodePlatform, createStderrLogger } from "../platform/node/index.ts";
+import { SeededRandom } from "../platform/virtual/random.ts";
 import { inCreationOrder } from "./backup-order.ts";
 import { backupName, type BackupMetadata, listBackups, parseBackupName, type Retention } from "./catalog.ts";
 import { LastBackup } from "./last-backup.ts";
@@ -93,6 +94,30 @@ describe.each(["directory", "bucket"])("in a %s", (kind) => {
     expect(await takeAll([1, 2, 3, 4], last(2))).toEqual([3, 4]);
     expect(readdirSync(directory)).toHaveLength(7);
     expect(await takeAll([5], { count: 5, ageMs: 3_600_000 })).toEqual([5]);
+  });
+
+  test.each([1, 2, 3, 4, 5, 6])("the newest compared backup stays, and at most one more: seed %i", async (seed) => {
+    const random = new SeededRandom(seed);
+    const count = 1 + random.below(3);
+    const taken = new Map<number, { revision: number; compactRevision: number }>();
+    let [revision, compactRevision, newestCompared] = [100, -1, 1];
+    for (const day of days(1, 25)) {
+      revision += random.below(3);
+      // Like Kubernetes, it may compact at a revision before the last backup.
+      if (random.below(3) === 0) compactRevision = Math.max(compactRevision, revision - random.below(4));
+      const [isScanned, isCached] = [random.below(8) === 0, compactRevision > 0 && random.below(4) > 0];
+      const isConfirmed = (earlier: number): boolean =>
+        taken.get(earlier)!.revision <= compactRevision && taken.get(earlier)!.compactRevision < compactRevision;
+      newestCompared = isScanned ? day : Math.max(newestCompared, ...(isCached ? kept().filter(isConfirmed) : []));
+      const coverage = isScanned
+        ? {}
+        : ({ uncompared: true, ...(isCached && { comparedRevision: compactRevision }) } as const);
+      await take(day, last(count), revision, "data", { compactRevision, ...coverage });
+      taken.set(day, { revision, compactRevision });
+      expect(kept()).toContain(newestCompared);
+      expect(kept().length).toBeLessThanOrEqual(isScanned ? count : count + 2);
+    }
+    expect(kept()[0]).toBeGreaterThan(5);
   });
 
   test("a clock that jumps eight days costs no more of the window than a day that passes", async () => {

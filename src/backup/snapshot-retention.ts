@@ -21,6 +21,7 @@ import {
 } from "./catalog.ts";
 import { listSnapshots } from "./repository/snapshots.ts";
 import { MissingObjectError, type ObjectInfo, type ObjectStore } from "./store/object-store.ts";
+import { keptUntilCompared } from "./uncompared-backups.ts";
 
 export interface RetentionJob {
   /** The backup that was just stored. */
@@ -154,8 +155,11 @@ async function selectExpired(
     0,
     backups.findIndex(({ name }) => name === newest.name),
   );
+  // A backup from before a revision drop stays anyway, and holds another history.
+  const retained = retainedBy(job);
+  const exempt = [...retained, ...keptUntilCompared(backups.filter(({ name }) => !retained.includes(name)))];
   return [...backups.filter(isEarlier), ...before.filter(isSuperseded), ...expired].filter(
-    ({ name }) => !retainedBy(job).includes(name),
+    ({ name }) => !exempt.includes(name),
   );
 }
 

@@ -22,7 +22,7 @@ import type { BackupTool, VerifyOutput } from "./backup-tool.ts";
 import { MemoryLimitError } from "./child-memory.ts";
 import { createEncrypter, digestFile, encryptFile, type FileDigest } from "./encrypt.ts";
 import {
-  type InconclusiveComparison,
+  type PeerVerdict,
   type SavedBackup,
   saveSnapshot,
   type SnapshotCopy,
@@ -173,20 +173,18 @@ async function encryptWithoutChild(
 }
 
 /** Detects corruption in pages that the member has not cached. The backup is kept unless a majority has a different hash. */
-async function compareWithPeers(member: Member, hash: KeyValueHash): Promise<InconclusiveComparison | void> {
+async function compareWithPeers(member: Member, hash: KeyValueHash): Promise<PeerVerdict> {
   const { integrity } = member;
-  const outcome = await integrity.compare(hash);
-  if (outcome === "undisputed" || outcome === "uncompared") {
-    // The peer that differs may be unreachable now.
-    if (isSuspected(member)) return "disputed";
-    return outcome === "uncompared" ? outcome : undefined;
-  }
+  const { outcome, ...coverage } = { ...(await integrity.compare(hash)), reliesOnAlarm: true };
+  // The peer that differs may be unreachable now.
+  if (outcome === "undisputed" || outcome === "uncompared")
+    return { ...coverage, isDisputed: isSuspected(member), isInconclusive: outcome === "uncompared" };
   await integrity.check();
-  if (outcome === "disputed") return outcome;
   if (outcome === "outvoted")
     throw new Error(
       `HashKV of the restored copy at revision ${hash.revision} differs from that of a majority of the members`,
     );
+  return { ...coverage, isDisputed: outcome === "disputed", isInconclusive: false };
 }
 
 /** Whether a CORRUPT alarm names this member, or the whole cluster. */

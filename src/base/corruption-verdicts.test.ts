@@ -9,25 +9,26 @@ const table = [
   // copies, member, snapshot, source, row
   ["A", "local", "confirmed", "A", "confirmed"],
   ["AA", "local", "confirmed", "A", "confirmed"],
-  ["AB", "none", "disputed", undefined, "tied"],
+  ["AB", "none", "tied", undefined, "tied"],
   ["A!", "none", "confirmed", "A", "confirmed"],
   ["AAB", "local", "confirmed", "A", "confirmed"],
-  ["aAB", "none", "confirmed", "A", "confirmed"],
+  ["aAB", "none", "tied", undefined, "confirmed"],
+  ["aB-", "none", "tied", undefined, "tied"],
   ["aAA", "local", "confirmed", "A", "confirmed"],
-  ["ABB", "peers", "disputed", "B", "outvoted"],
-  ["ABC", "none", "disputed", undefined, "outvoted"],
-  ["AB-", "none", "disputed", undefined, "tied"],
+  ["ABB", "peers", "rejected", "B", "outvoted"],
+  ["ABC", "none", "rejected", undefined, "outvoted"],
+  ["AB-", "none", "tied", undefined, "tied"],
   ["A--", "none", "unknown", "A", "confirmed"],
   ["A!-", "none", "unknown", "A", "confirmed"],
   ["A!!", "none", "confirmed", "A", "confirmed"],
-  ["AABB", "none", "disputed", undefined, "tied"],
-  ["AABC", "none", "disputed", undefined, "tied"],
-  ["ABB-", "none", "disputed", "B", "outvoted"],
+  ["AABB", "none", "tied", undefined, "tied"],
+  ["AABC", "none", "tied", undefined, "tied"],
+  ["ABB-", "none", "rejected", "B", "outvoted"],
   ["AAB--", "none", "confirmed", "A", "confirmed"],
-  ["ABB--", "none", "disputed", "B", "outvoted"],
+  ["ABB--", "none", "rejected", "B", "outvoted"],
   ["AAABB", "local", "confirmed", "A", "confirmed"],
-  ["AABBB", "peers", "disputed", "B", "outvoted"],
-  ["ABBCC", "none", "disputed", undefined, "outvoted"],
+  ["AABBB", "peers", "rejected", "B", "outvoted"],
+  ["ABBCC", "none", "rejected", undefined, "outvoted"],
 ] as const;
 
 test.each(table)("%s: member %s, snapshot %s, source %s, row %s", (copies, ...expected) => {
@@ -35,12 +36,22 @@ test.each(table)("%s: member %s, snapshot %s, source %s, row %s", (copies, ...ex
   const count = (character: string): number => others.split(character).length - 1;
   const [agreeing, differing] = [count("A"), count("B") + count("C")];
   const responses = copies.toUpperCase().replaceAll("-", "").split("");
-  const source = sourceVerdict(responses.map((hash) => (hash === "!" ? undefined : hash.charCodeAt(0))));
+  const source = sourceVerdict(
+    [...new Set(responses)]
+      .filter((hash) => hash !== "!")
+      .map((hash) => ({ hash, independent: copies.split(hash).length - 1 })),
+  );
   const isVerified = copies.startsWith("A");
   expect([
     memberVerdict({ members: copies.length, isVerified, agreeing, differing: [count("B"), count("C")] }),
-    snapshotVerdict({ witnesses: others.length, agreeing, differing, declining: count("!") }),
-    source === undefined ? undefined : String.fromCharCode(source),
+    snapshotVerdict({
+      witnesses: others.length,
+      agreeing,
+      differing,
+      declining: count("!"),
+      isSenderCopy: !isVerified,
+    }),
+    source?.hash,
     rowVerdict({ agreeing: 1 + agreeing, differing }),
   ]).toEqual(expected);
 });

@@ -5,15 +5,17 @@
  *     verdict    decides                         counted                     why
  *     member     whether a member's database     itself and all voters,      it starts the overwrite unattended, and
  *                is overwritten                  also unreachable ones       waiting costs nothing
- *     snapshot   whether a follower installs     the sender and the          quorum may depend on the follower, so a
- *                a received database             witnesses that respond      missing response must not block it
+ *     snapshot   whether a follower installs     the sender, the witnesses   quorum may depend on the follower, so a
+ *                a received database             that respond, its own rows  missing response must not block it
  *     source     whose data a new member may     the voters that respond     it runs because a member is missing, and
- *                copy                            with a hash                 overwrites nothing
+ *                copy, and whom `doctor` names   with a hash                 overwrites nothing
  *     row        which downloaded database       the origins of the copies   two copies may be corrupt in different
  *                repair or recovery uses         that cover the row          rows, so whole files have no majority
  *
- * A majority identifies corruption only within one history. Callers rule out a second cluster first.
+ * An unverified copy is no second vote for its source. A majority identifies corruption only within one history.
+ * Callers rule out a second cluster first.
  */
+import { assert } from "./assert.ts";
 import { quorumSize } from "./quorum.ts";
 
 export interface MemberVotes {
@@ -29,28 +31,45 @@ export interface MemberVotes {
 
 /** The side whose data a majority of all members holds. */
 export function memberVerdict({ members, isVerified, agreeing, differing }: MemberVotes): "local" | "peers" | "none" {
+  assert(differing.reduce((sum, size) => sum + size, agreeing) < members, "each member votes once");
   if (isMajority(agreeing + Number(isVerified), members)) return "local";
   return differing.some((size) => isMajority(size, members)) ? "peers" : "none";
 }
 
-export interface SnapshotVotes {
+export interface SnapshotEvidence {
   /** Members other than the sender and the receiver. */
   readonly witnesses: number;
   readonly agreeing: number;
   readonly differing: number;
   /** Witnesses that report their own data as corrupt or unverified. */
   readonly declining: number;
+  /** The sender's database is itself unverified, and may come from an agreeing witness. */
+  readonly isSenderCopy?: boolean;
+  /** The receiver's own rows differ from the copy. */
+  readonly isContradicted?: boolean;
+  /** The receiver's own rows equal the copy and differ from the differing witnesses. Equal rows alone prove nothing about newer ones. */
+  readonly isSupported?: boolean;
+  /** The receiver is a voter and reaches no witness, so the quorum may depend on it. */
+  readonly mayBeNeeded?: boolean;
 }
 
-export type SnapshotVerdict = "confirmed" | "disputed" | "unknown";
+/** A `tied` or `unknown` copy is installed, but stays unverified. */
+export type SnapshotVerdict = "confirmed" | "unknown" | "tied" | "rejected";
 
 /**
- * The copy counts as its sender's vote. That vote alone confirms it only if no witness can ever vote; the receiver then
- * checks the copy against its own database.
+ * The copy counts as its sender's vote. That vote alone confirms it only if no witness can ever vote. A copy that the receiver's rows
+ * contradict needs a majority. Any other copy replaces no different value, so only a majority against it keeps the receiver out.
  */
-export function snapshotVerdict({ witnesses, agreeing, differing, declining }: SnapshotVotes): SnapshotVerdict {
-  if (!isMajority(1 + agreeing, 1 + agreeing + differing)) return "disputed";
-  return agreeing > 0 || declining === witnesses ? "confirmed" : "unknown";
+export function snapshotVerdict(evidence: SnapshotEvidence): SnapshotVerdict {
+  const { witnesses, agreeing, differing, declining } = evidence;
+  const { isSenderCopy = false, isContradicted = false, isSupported = false, mayBeNeeded = false } = evidence;
+  assert(agreeing + differing + declining <= (mayBeNeeded ? 0 : witnesses), "each reachable witness votes once");
+  assert(!isContradicted || !isSupported, "the receiver votes once");
+  const inFavor = votesOf({ independent: agreeing + Number(!isSenderCopy) }) + Number(isSupported);
+  const against = differing + Number(isContradicted);
+  if (against === 0) return agreeing > 0 || declining === witnesses ? "confirmed" : "unknown";
+  if (inFavor > against) return "confirmed";
+  return inFavor === against && (!isContradicted || mayBeNeeded) ? "tied" : "rejected";
 }
 
 /**
@@ -61,13 +80,21 @@ export function sufficientWitnesses(witnesses: number): number {
   return Math.max(2, Math.ceil(witnesses / 2));
 }
 
-/**
- * @param hashes - one per responding voter; undefined if it reports its file as corrupt.
- * @returns the right hash; undefined without a majority.
- */
-export function sourceVerdict(hashes: readonly (number | undefined)[]): number | undefined {
-  const readable = hashes.filter((hash) => hash !== undefined);
-  return readable.find((hash) => isMajority(readable.filter((other) => other === hash).length, readable.length));
+/** Members with one hash. */
+export interface Side {
+  /** Those that are no unverified copies. */
+  readonly independent: number;
+}
+
+/** @returns the side with the right data; undefined without a majority. */
+export function sourceVerdict<Each extends Side>(sides: readonly Each[]): Each | undefined {
+  const counted = sides.reduce((sum, side) => sum + votesOf(side), 0);
+  return sides.find((side) => isMajority(votesOf(side), counted));
+}
+
+/** Copies whose source is absent cast its vote. */
+function votesOf({ independent }: Side): number {
+  return Math.max(1, independent);
 }
 
 export interface RowVotes {

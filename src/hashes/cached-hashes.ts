@@ -11,7 +11,7 @@ import type { Clock } from "../platform/clock.ts";
 import { sleep } from "../platform/sleep.ts";
 import type { ClientTarget } from "./client-target.ts";
 import type { HashCollector, HashResponse } from "./collector.ts";
-import { comparableGroups, type HashGroup } from "./hash-groups.ts";
+import { Comparison } from "./comparison.ts";
 
 const POLL_MS = 1_000;
 const POLLS_MAX = 3;
@@ -30,11 +30,11 @@ interface Compactions {
   readonly hasReceivedSnapshot: boolean;
 }
 
-/** @returns the groups of the latest compaction, followed by those of the one before if a member lacks the latest. */
+/** @returns the comparison of the latest compaction, followed by that of the one before if a member lacks the latest. */
 export async function compareCachedHashes(
   collector: HashCollector,
   members: readonly ClientTarget[],
-): Promise<HashGroup[]> {
+): Promise<Comparison[]> {
   const kinds = await Promise.all(members.map((member) => member.isUpstream().catch(() => undefined)));
   const upstream = members.filter((_, at) => kinds[at] === true);
   const others = members.filter((_, at) => kinds[at] === false);
@@ -54,14 +54,14 @@ export async function compareCachedHashes(
     revision === 0
       ? []
       : await collectCached(collector, [...withLatest.map(({ member }) => member), ...others], revision);
-  const groups = comparableGroups(latest, { revision, isCached: true });
-  if (latest.length === members.length || upstream.length === 0) return groups;
+  const found = new Comparison(revision, latest, true);
+  if (latest.length === members.length || upstream.length === 0) return [found];
   const previous = latest.at(0)?.hash?.compactRevision ?? (await previousOfKubernetes(upstream[0])) ?? 0;
-  if (previous <= 0) return groups;
+  if (previous <= 0) return [found];
   const isPast = await Promise.all(members.map((member) => member.isCompacted(previous)));
   const withPrevious = members.filter((_, at) => isPast[at] && kinds[at] !== undefined);
   const earlier = await collectCached(collector, withPrevious, previous);
-  return [...groups, ...comparableGroups(earlier, { revision: previous, isCached: true })];
+  return [found, new Comparison(previous, earlier, true)];
 }
 
 /** The API server writes the revision to the key before each compaction, so the key has the previous one at that revision. */

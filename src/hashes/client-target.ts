@@ -59,10 +59,10 @@ export class ClientTarget implements HashTarget {
   }
 
   /** Whether its database is a copy that no second member has confirmed. Upstream members do not report it. */
-  async isUnverified(): Promise<boolean> {
+  async isUnverified({ includesDeferred = true } = {}): Promise<boolean> {
     const metrics = await this.#statistics();
-    const gauges = ["quorate_server_database_unverified", "quorate_server_database_verification_deferred"];
-    return gauges.some((name) => metrics?.value(name) === 1);
+    const isDeferred = metrics?.value("quorate_server_database_verification_deferred") === 1;
+    return metrics?.value("quorate_server_database_unverified") === 1 || (includesDeferred && isDeferred);
   }
 
   async hashKv(revision: number): Promise<RevisionHash> {

@@ -50,6 +50,8 @@ export interface HashRequest<Target> {
 
 export interface HashResponse<Target = HashTarget> {
   readonly target: Target;
+  /** The requested revision. */
+  readonly revision: number;
   readonly hash: RevisionHash | undefined;
   /** Why there is no hash. */
   readonly error?: unknown;
@@ -115,12 +117,16 @@ export class HashCollector {
         return this.#send(target, revision);
       });
       const isCached = bypassesCache && hash.compactRevision < revision;
-      if (!isCached || hash.currentRevision !== revision) return { target, hash };
+      if (!isCached || hash.currentRevision !== revision) return { target, revision, hash };
       const present = await this.#send(target, PRESENT);
       // Before 3.6, only the header reports the hashed revision.
-      return { target, hash: (present.hashRevision || present.currentRevision) === revision ? present : hash };
+      return {
+        target,
+        revision,
+        hash: (present.hashRevision || present.currentRevision) === revision ? present : hash,
+      };
     } catch (error) {
-      return { target, hash: undefined, error };
+      return { target, revision, hash: undefined, error };
     }
   }
 

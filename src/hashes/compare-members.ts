@@ -2,85 +2,92 @@
 import { sleep } from "../platform/sleep.ts";
 import { compareCachedHashes } from "./cached-hashes.ts";
 import type { ClientTarget } from "./client-target.ts";
-import { type HashCollector, type HashResponse, hasReason, isCostlyToScan, ScanOmitted } from "./collector.ts";
-import { comparableGroups, differs, type HashGroup } from "./hash-groups.ts";
+import { type HashCollector, isCostlyToScan } from "./collector.ts";
+import { Comparison } from "./comparison.ts";
 
 /** A concurrent compaction makes hashes incomparable. */
 const ATTEMPTS_MAX = 5;
 const COSTLY_ATTEMPTS_MAX = 2;
 const PAUSE_MS = 500;
 
-export interface MemberComparison {
-  /** Newest first. */
-  readonly groups: readonly HashGroup[];
-  /** The outcome of the last request for a hash of the current data. */
-  readonly responses: readonly HashResponse<ClientTarget>[];
+export interface ComparisonPolicy {
+  /** Without it, large upstream members are compared by their cached hashes. */
+  readonly mayScan: boolean;
+  /** A failed request is repeated too. */
+  readonly needsAll?: boolean;
 }
 
-/** Never rejects. @param mayScan - without it, large upstream members are compared by their cached hashes. */
+/**
+ * Never rejects. A member that has stopped responding is left out.
+ *
+ * @returns the comparison of the current data, followed by those of cached hashes if it omitted a member.
+ */
 export async function compareMembers(
   collector: HashCollector,
-  members: readonly ClientTarget[],
-  mayScan: boolean,
-): Promise<MemberComparison> {
-  const isCostly = await Promise.all(members.map(isCostlyToScan));
-  const omitted = members.filter((_, at) => isCostly[at] && !mayScan);
-  const scanned = members.filter((member) => !omitted.includes(member));
-  const attemptsMax = mayScan && isCostly.includes(true) ? COSTLY_ATTEMPTS_MAX : ATTEMPTS_MAX;
-  const current = await compareCurrent(collector, scanned, attemptsMax);
-  if (omitted.length === 0 || members.length < 2) return current;
-  const unscanned = scanned.length < 2 ? members : omitted;
-  return {
-    groups: [...current.groups, ...(await compareCachedHashes(collector, members))],
-    responses: [
-      ...current.responses,
-      ...unscanned.map((target) => ({ target, hash: undefined, error: new ScanOmitted() })),
-    ],
-  };
+  targets: readonly ClientTarget[],
+  policy: ComparisonPolicy,
+): Promise<Comparison[]> {
+  // Behind a load balancer, two URLs may lead to one member.
+  const members = [...new Map(targets.map((target) => [target.id, target])).values()];
+  if (members.length < 2) return [new Comparison(0, [])];
+  const current = await compareCurrent(collector, members, policy);
+  return [current, ...(current.absent("omitted").length > 0 ? await compareCachedHashes(collector, members) : [])];
 }
 
 async function compareCurrent(
   collector: HashCollector,
   members: readonly ClientTarget[],
-  attemptsMax: number,
-): Promise<MemberComparison> {
-  if (members.length < 2) return { groups: [], responses: [] };
-  let suspect: HashGroup | undefined;
+  { mayScan, needsAll = false }: ComparisonPolicy,
+): Promise<Comparison> {
+  const isCostly = await Promise.all(members.map(isCostlyToScan));
+  const costly = members.filter((_, at) => isCostly[at]);
+  const attemptsMax = mayScan && costly.length > 0 ? COSTLY_ATTEMPTS_MAX : ATTEMPTS_MAX;
+  // The hash of a single member is of no use.
+  const asked = mayScan || members.length - costly.length > 1 ? members : costly;
+  let suspect: Comparison | undefined;
   for (let attempt = 1; ; attempt++) {
-    const { revision, bypassesCache } = await commonRevision(members);
-    const responses = await collector.collect(members, { revision, bypassesCache, mayScan: true });
-    const groups = comparableGroups(responses, { revision, isCached: false });
-    const differing = groups.find(differs);
-    if (differing ? isProven(differing, suspect) : !wasInterrupted(responses)) return { groups, responses };
-    if (attempt === attemptsMax) return { groups: groups.filter((group) => !differs(group)), responses };
-    suspect = differing ?? suspect;
+    const positions = await positionsOf(asked);
+    const request = { ...(await commonRevision(positions)), mayScan };
+    const responses = await collector.collect([...positions.keys()], request);
+    const found = new Comparison(request.revision, responses);
+    const isUnproven = found.differs && !isProven(found, suspect);
+    const isIncomplete = found.absent("compacted", "lagging", ...(needsAll ? (["failed"] as const) : [])).length > 0;
+    if (!isUnproven && (!isIncomplete || attempt === attemptsMax)) return found;
+    if (attempt === attemptsMax) return withoutHashes(found);
+    if (found.differs) suspect = found;
     await sleep(collector.clock, PAUSE_MS);
   }
 }
 
+/** The current revision of each member that responds. */
+async function positionsOf(members: readonly ClientTarget[]): Promise<Map<ClientTarget, number>> {
+  const statuses = await Promise.all(members.map((member) => member.status().catch(() => undefined)));
+  return new Map(statuses.flatMap((status, at) => (status ? [[members[at], Number(status.header?.revision)]] : [])));
+}
+
 /** The lowest current revision that is not compacted. A member that lags further cannot be compared. */
-async function commonRevision(members: readonly ClientTarget[]): Promise<{ revision: number; bypassesCache: boolean }> {
-  const positionOf = (member: ClientTarget) =>
-    member.status().then(
-      ({ header }) => [{ member, revision: Number(header?.revision) }],
-      () => [],
-    );
-  const positions = (await Promise.all(members.map(positionOf))).flat().sort((a, b) => a.revision - b.revision);
-  const newest = positions.at(-1);
-  for (const { revision } of positions) {
-    if (!(await newest!.member.isCompacted(revision - 1))) return { revision, bypassesCache: false };
-    if (!(await newest!.member.isCompacted(revision))) return { revision, bypassesCache: true };
+async function commonRevision(
+  positions: ReadonlyMap<ClientTarget, number>,
+): Promise<{ revision: number; bypassesCache: boolean }> {
+  const ascending = [...positions].sort(([, a], [, b]) => a - b);
+  const [newest, newestRevision = 1] = ascending.at(-1) ?? [];
+  for (const [, revision] of ascending) {
+    if (!(await newest!.isCompacted(revision - 1))) return { revision, bypassesCache: false };
+    if (!(await newest!.isCompacted(revision))) return { revision, bypassesCache: true };
   }
-  return { revision: newest?.revision ?? 1, bypassesCache: true };
+  return { revision: newestRevision, bypassesCache: true };
 }
 
 /** Without live keys, upstream's hash of one revision changes while a compaction runs. A real difference is found again. */
-function isProven(group: HashGroup, earlier: HashGroup | undefined): boolean {
-  const hashesOf = ({ responses }: HashGroup): string => responses.map(({ hash }) => hash.hash).join();
-  return earlier !== undefined && (earlier.revision !== group.revision || hashesOf(earlier) === hashesOf(group));
+function isProven(found: Comparison, earlier: Comparison | undefined): boolean {
+  if (earlier === undefined) return false;
+  return (
+    earlier.revision !== found.revision || [...earlier.hashes].every(([id, hash]) => found.hashes.get(id) === hash)
+  );
 }
 
-function wasInterrupted(responses: readonly HashResponse[]): boolean {
-  const compactRevisions = new Set(responses.flatMap(({ hash }) => hash?.compactRevision ?? []));
-  return compactRevisions.size > 1 || responses.some(({ error }) => hasReason(error, "compacted"));
+function withoutHashes(unproven: Comparison): Comparison {
+  for (const id of unproven.hashes.keys()) unproven.missing.set(id, { reason: "compacted" });
+  unproven.hashes.clear();
+  return unproven;
 }

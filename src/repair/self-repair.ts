@@ -11,7 +11,7 @@ import { assert, InvariantError } from "../base/assert.ts";
 import { CorruptionError } from "../base/corruption.ts";
 import { asError, messageOf } from "../base/errors.ts";
 import { hasReason } from "../hashes/collector.ts";
-import { REPAIR_PROBE_REVISION } from "../hashes/tally.ts";
+import { REPAIR_PROBE_REVISION } from "../hashes/declined.ts";
 import { type ClusterMember, formatId, isPublished } from "../membership/member.ts";
 import { replaceCommand } from "../membership/member-commands.ts";
 import { parseUrlsMap } from "../membership/peer-urls.ts";

@@ -1,18 +1,12 @@
 /** Compares the data of the voters over their client ports, before a new member copies the leader's. */
+import { InvariantError } from "../base/assert.ts";
 import { sourceVerdict } from "../base/corruption-verdicts.ts";
 import { messageOf } from "../base/errors.ts";
-import { ClientError } from "../client/client-error.ts";
 import { ClientTarget } from "../hashes/client-target.ts";
-import { HashCollector, isCostlyToScan, ScanOmitted } from "../hashes/collector.ts";
-import { compareMembers, type MemberComparison } from "../hashes/compare-members.ts";
-import { differs, hashIn } from "../hashes/hash-groups.ts";
-import { sleep } from "../platform/sleep.ts";
-import { Code } from "../wire/errors.ts";
+import { HashCollector, isCostlyToScan } from "../hashes/collector.ts";
+import { compareMembers } from "../hashes/compare-members.ts";
+import { type Comparison, decisive } from "../hashes/comparison.ts";
 import { type ClusterAccess, inspectCluster, type MemberReport, readHttp, withClient } from "./cluster-health.ts";
-
-/** A voter may stop or lag during the comparison. */
-const attemptsMax = 3;
-const retryMs = 1_000;
 
 /** The sources of a repair differ, and none has a majority. */
 export class DisagreementError extends Error {
@@ -44,72 +38,67 @@ export interface SourceCheck {
  * @throws {Error} when the hashes cannot be obtained.
  */
 export async function findCorruptVoters(access: ClusterAccess, check: SourceCheck): Promise<readonly bigint[]> {
-  const collector = new HashCollector(access.clock);
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await compareVoters(access, collector, check);
-    } catch (cause) {
-      if (cause instanceof DisagreementError) throw cause;
-      if (attempt === attemptsMax) throw new Error(`cannot compare the members' data: ${messageOf(cause)}`, { cause });
-    }
-    await sleep(access.clock, retryMs);
+  try {
+    return await compareVoters(access, check);
+  } catch (cause) {
+    if (cause instanceof DisagreementError || cause instanceof InvariantError) throw cause;
+    throw new Error(`cannot compare the members' data: ${messageOf(cause)}`, { cause });
   }
 }
 
-async function compareVoters(
-  access: ClusterAccess,
-  collector: HashCollector,
-  { verdict, print }: SourceCheck,
-): Promise<readonly bigint[]> {
+async function compareVoters(access: ClusterAccess, { verdict, print }: SourceCheck): Promise<readonly bigint[]> {
+  const collector = new HashCollector(access.clock);
   const reports = (await inspectCluster(access)).members.filter(({ isUp, isLearner }) => isUp && !isLearner);
   if (reports.length < 2) return [];
   const voters = reports.map((report) => targetOf(access, report));
   const scan = async (): Promise<bigint[]> => {
     if ((await Promise.all(voters.map(isCostlyToScan))).includes(true))
       print?.("Comparing the voters one at a time. An upstream member applies no write while it hashes its database.");
-    return outvoted(voters, await compareMembers(collector, voters, true));
+    const [current] = await compareMembers(collector, voters, { mayScan: true, needsAll: true });
+    return outvoted(voters, current);
   };
   if (verdict === "current" || voters.some(({ hasCorruptAlarm }) => hasCorruptAlarm)) return scan();
-  const found = await compareMembers(collector, voters, false);
-  if (!found.responses.some(({ error }) => error instanceof ScanOmitted)) return outvoted(voters, found);
-  const cached = found.groups.find(({ responses }) => responses.length === voters.length);
-  const isSuspect =
-    found.groups.some((group) => group !== cached && differs(group)) ||
-    found.responses.some(({ error }) => isUnreadable(error));
-  if (cached !== undefined && !isSuspect) {
-    print?.(`Compared the voters up to revision ${cached.revision}, by the hashes of their compactions.`);
-    return outvoted(voters, { groups: [cached], responses: cached.responses });
+  const [current, ...cached] = await compareMembers(collector, voters, { mayScan: false, needsAll: true });
+  if (cached.length === 0) return outvoted(voters, current);
+  if (current.absent("corrupt").length > 0) return scan();
+  const found = decisive([current, ...cached]);
+  if (found.hashes.size === voters.length) {
+    print?.(`Compared the voters up to revision ${found.revision}, by the hashes of their compactions.`);
+    return outvoted(voters, found);
   }
-  if (verdict === "optional" && !isSuspect) {
+  if (verdict === "optional" && !found.differs) {
     print?.("The voters were not compared, because some have no cached hash. See `quorate doctor --scan-upstream`.");
     return [];
   }
   return scan();
 }
 
-async function outvoted(voters: readonly ClientTarget[], { groups, responses }: MemberComparison): Promise<bigint[]> {
-  const readable = responses.filter(({ error }) => !isUnreadable(error));
-  const failure = readable.find(({ hash }) => hash === undefined);
-  if (failure !== undefined) throw failure.error;
-  if (readable.length === 1) return voters.filter((voter) => voter !== readable[0].target).map(({ id }) => id);
-  if (readable.length === 0) throw new DisagreementError("no database is readable");
-  const group = groups.find((each) => each.responses.length === readable.length);
-  if (group === undefined) throw new Error("their compact revisions differ");
-  const hashes = voters.map((voter) => hashIn(group, voter)?.hash);
-  const isCopy = await Promise.all(voters.map((voter) => voter.isUnverified()));
-  // An unverified copy would repeat the vote of its source. It counts only if no independent data is readable.
-  const independent = hashes.filter((hash, at) => hash !== undefined && !isCopy[at]);
-  const majority = sourceVerdict(independent.length > 0 ? independent : hashes);
-  if (majority !== undefined) return voters.filter((_, at) => hashes[at] !== majority).map(({ id }) => id);
-  const list = voters.map(
-    ({ name }, at) => `${name} ${hashes[at] ?? "unreadable"}${isCopy[at] ? " (unverified copy)" : ""}`,
+async function outvoted(voters: readonly ClientTarget[], found: Comparison): Promise<bigint[]> {
+  const failure = [...found.missing.values()].find(({ reason }) => reason !== "corrupt");
+  if (failure !== undefined) throw failure.error ?? new Error("their compact revisions differ");
+  const unreadable = found.absent("corrupt");
+  if (unreadable.length > 0 && found.hashes.size === 0) throw new DisagreementError("no database is readable");
+  if (!found.differs) return unreadable;
+  const compared = voters.filter(({ id }) => found.hashes.has(id));
+  const isCopy = await Promise.all(compared.map((voter) => voter.isUnverified()));
+  const independentOf = (ids: bigint[]): number =>
+    compared.filter(({ id }, at) => ids.includes(id) && !isCopy[at]).length;
+  const majority = sourceVerdict(found.sides.map((ids) => ({ ids, independent: independentOf(ids) })));
+  if (majority !== undefined) return [...found.against(majority.ids[0]).differing.flat(), ...unreadable];
+  const list = compared.map(
+    ({ id, name }, at) => `${name} ${found.hashes.get(id)}${isCopy[at] ? " (unverified copy)" : ""}`,
   );
-  throw new DisagreementError(`HashKV at revision ${group.revision}: ${list.join(", ")}`);
+  throw new DisagreementError(`HashKV at revision ${found.revision}: ${list.join(", ")}`);
 }
 
-/** Whether the member reports that its file is corrupt. */
-function isUnreadable(error: unknown): boolean {
-  return error instanceof ClientError && error.code === Code.DataLoss;
+/** Whether the member reports an unverified database whose verification is not merely deferred. */
+export async function hasUnconfirmedCopy(access: ClusterAccess, member: MemberReport): Promise<boolean> {
+  return (
+    member.status !== undefined &&
+    targetOf(access, member)
+      .isUnverified({ includesDeferred: false })
+      .catch(() => false)
+  );
 }
 
 function targetOf(access: ClusterAccess, voter: MemberReport): ClientTarget {

@@ -17,7 +17,8 @@ afterEach(async () => {
 });
 
 const retention = { count: 1, ageMs: 0 };
-const disputeNext = () => vi.spyOn(scenario.member.integrity, "compare").mockResolvedValueOnce("disputed");
+const disputeNext = () =>
+  vi.spyOn(scenario.member.integrity, "compare").mockResolvedValueOnce({ outcome: "disputed", isCompared: true });
 const marks = async (): Promise<boolean[]> => (await scenario.bases()).map(({ isDisputed }) => isDisputed === true);
 
 /** The repository is encrypted, so that no replay by the member finds the corruption. @returns the identity flag. */
@@ -41,7 +42,7 @@ async function uploadCorruptBase(): Promise<string> {
 test("the base before a dispute is kept and restored until a comparison ends the dispute", async () => {
   const identity = await uploadCorruptBase();
   const { alarms, integrity } = scenario.member;
-  vi.spyOn(integrity, "compare").mockResolvedValue("uncompared");
+  vi.spyOn(integrity, "compare").mockResolvedValue({ outcome: "uncompared", isCompared: false });
   await scenario.takeBase();
   vi.restoreAllMocks();
   vi.spyOn(alarms, "list").mockReturnValue([{ memberId: 0n, alarm: AlarmType.Corrupt }]);

@@ -136,9 +136,9 @@ test("Hash reads the file, and an on-demand check needs no peer", async () => {
 test("the hash of a backup is compared with the peers", async () => {
   await start();
   const compare = (name: string) =>
-    fleet.run(
-      member(name).integrity.compare({ ...hashKv(member(name), 0), revision: member(name).store.currentRevision }),
-    );
+    fleet
+      .run(member(name).integrity.compare({ ...hashKv(member(name), 0), revision: member(name).store.currentRevision }))
+      .then(({ outcome }) => outcome);
   expect(await compare("m2")).toBe("undisputed");
   flip("m2");
   expect([await compare("m2"), await compare("m3")]).toEqual(["outvoted", "confirmed"]);
@@ -208,11 +208,13 @@ test.each(fullOr([2, 3], [3]))(
     };
     const replacement = { old: undefined, name: "m4", peerUrls: [fleet.machine("m4").peerUrl] };
     const added = fleet.run(replaceMember({ access: fleet.access("m2"), replacement, print, waitTimeoutMs: 45_000 }));
-    if (size === 2) await expect(added).rejects.toThrow("m4 cannot accept a snapshot: the voters' data differs");
+    if (size === 2) await expect(added).rejects.toThrow("m4 cannot verify a snapshot: the voters' data differs");
     else expect(await added.then(() => get(member("m4"), "pay"))).toBe(value);
     expect(fleet.machine("m1").hasLogged("down or unreachable")).toBe(false);
-    expect(fleet.machine("m1").hasLogged("the follower rejected the last snapshot")).toBe(true);
-    expect(fleet.machine("m4").hasLogged("this member rejected the leader's snapshot")).toBe(true);
+    // In a tie the learner installs the snapshot, but is not promoted.
+    expect([member("m4").raft.isLearner, member("m4").integrity.isVerified]).toEqual([size === 2, size > 2]);
+    expect(fleet.machine("m1").hasLogged("the follower rejected the last snapshot")).toBe(size > 2);
+    expect(fleet.machine("m4").hasLogged("this member rejected the leader's snapshot")).toBe(size > 2);
   },
 );
 
@@ -425,7 +427,10 @@ test("a dispute does not end because the peers stop providing hashes", async () 
   expect(removed).not.toContain(intact.name);
   fleet.kill("m2");
   const own = { ...hashKv(member("m1"), 0), revision: member("m1").store.currentRevision };
-  expect(await fleet.run(member("m1").integrity.compare(own))).toBe("uncompared");
+  expect(await fleet.run(member("m1").integrity.compare(own))).toMatchObject({
+    outcome: "uncompared",
+    isCompared: false,
+  });
 });
 
 test("an unverified copy does not outvote the intact member when a member is added", async () => {

@@ -89,6 +89,8 @@ for (const release of releasesOr("3.7")) {
         expect(comparedRevision).toBeUndefined();
         expect(limitations.filter((line) => /not compared.*--scan-upstream/.test(line))).toHaveLength(2);
         expect((await backUp()).stdout).toMatch(/Not compared with its peers.*\n.*--scan-upstream/);
+        // The first one stays until a backup is compared.
+        expect((await backUp()).stdout).not.toContain("Removed ");
         expect((await backUp()).stdout).toContain("Removed ");
         expect([await metric(learner, unverified), await metric(learner, deferred)]).toEqual([0, 1]);
       });

@@ -193,6 +193,16 @@ function registerRaftMetrics(registry: MetricsRegistry, member: Member): void {
     () => Number(member.integrity.isVerificationDeferred),
   );
   registry.gauge(
+    "quorate_server_snapshot_conflict",
+    "1 if the member's own rows contradicted the last snapshot that it received. The label verified is false if those rows were an unverified copy.",
+    () => {
+      const { senderId, wasVerified } = member.integrity.snapshotConflict ?? {};
+      return senderId === undefined
+        ? []
+        : [{ value: 1, labels: { From: formatId(senderId), verified: `${wasVerified}` } }];
+    },
+  );
+  registry.gauge(
     "quorate_server_disk_wait_seconds",
     "For how long no pending WAL write has completed, or the database has blocked a full apply backlog; otherwise 0.",
     () => member.counters.diskWaitMs / 1000,

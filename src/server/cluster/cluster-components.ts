@@ -165,6 +165,7 @@ export class ClusterComponents {
     this.integrity = new MemberIntegrity({
       ...checkParts,
       isVerificationDeferred: () => database.isDeferred,
+      snapshotConflict: () => verifier.conflict,
       isolatedMemberIds: () => this.history.isolated.runningIds,
       proposeAlarm: (request) => consensus.propose("alarm", request, () => undefined, noCall),
     });

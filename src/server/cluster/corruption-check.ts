@@ -9,8 +9,9 @@ import { AlarmType } from "../../alarm/alarm-store.ts";
 import { CorruptionError } from "../../base/corruption.ts";
 import { formatDuration } from "../../base/duration.ts";
 import { PRESENT } from "../../hashes/collector.ts";
+import type { Comparison } from "../../hashes/comparison.ts";
+import { isDeclined } from "../../hashes/declined.ts";
 import type { PeerTarget } from "../../hashes/peer-target.ts";
-import { isDeclined, type Tally, tally } from "../../hashes/tally.ts";
 import { type ClusterMember, formatId } from "../../membership/member.ts";
 import type { Membership } from "../../membership/membership.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
@@ -54,12 +55,6 @@ interface Mismatch {
   readonly id: bigint;
   readonly message: string;
   readonly fields: Record<string, unknown>;
-}
-
-/** The members grouped by their hash for one compaction. The local member comes first. */
-interface CompactionVote {
-  readonly members: ReadonlyMap<number, readonly bigint[]>;
-  readonly peersCompared: number;
 }
 
 interface Parts extends CorruptionCheckParts {
@@ -112,18 +107,18 @@ export class CorruptionCheck {
         "remote-peer-hash": hash.hash,
       });
     }
-    const comparison = tally(own, peers);
+    const comparison = this.#parts.hashes.compare(own, peers);
     const majority = majorityOf(this.#parts, comparison);
-    if (comparison.differing.length === 0) {
+    if (!comparison.differs) {
       log.info("initial corruption checking passed; no corruption", local);
-      if (comparison.agreeing.length === peers.length) return "unanimous";
+      if (comparison.missing.size === 0) return "unanimous";
       return majority === "local" ? "confirmed" : "undecided";
     }
     if (majority !== "local") {
       const isOutvoted = majority === "peers" && (await this.#parts.sharesHistory?.()) !== false;
       throw new DifferentDataError(`${formatId(memberId)} found data inconsistency with peers`, isOutvoted);
     }
-    const ids = comparison.differing.flat().map(formatId);
+    const ids = comparison.against(memberId).differing.flat().map(formatId);
     log.error("a majority confirms the data of this member; other members are corrupt", {
       ...local,
       "corrupt-member-ids": ids,
@@ -187,7 +182,7 @@ export class CorruptionCheck {
     await checks.readIndex();
     const after = await hashKv(this.#parts, PRESENT);
     const mismatches = [...this.#mismatchOfLeader(before, after)];
-    const majority = majorityOf(this.#parts, tally(before, peers));
+    const majority = majorityOf(this.#parts, this.#parts.hashes.compare(before, peers));
     if (majority === "peers") {
       const fields = { "leader-revision": before.revision, "leader-hash": before.hash };
       mismatches.push({
@@ -251,17 +246,17 @@ export class CorruptionCheck {
     if (peers.length === 0) return false;
     let vote = this.#vote(own, peers);
     // A peer that has not compacted yet computed its hash by slightly different rules.
-    if (vote.members.size > 1) vote = this.#vote(own, await this.#hashesOfCompacted(own.revision));
-    if (vote.members.size > 1) {
-      this.#reportMinority(checks, own, vote.members);
+    if (vote.differs) vote = this.#vote(own, await this.#hashesOfCompacted(own.revision));
+    if (vote.differs) {
+      this.#reportMinority(checks, own, vote);
       return true;
     }
     const fields = {
-      "number-of-peers-checked": vote.peersCompared,
+      "number-of-peers-checked": vote.hashes.size - 1,
       revision: own.revision,
       compactRevision: own.compactRevision,
     };
-    if (vote.peersCompared < peers.length) {
+    if (vote.missing.size > 0) {
       log.warn("skipped revision in compaction hash check; was not able to check all peers", {
         ...fields,
         "number-of-peers": peers.length,
@@ -273,29 +268,22 @@ export class CorruptionCheck {
     return true;
   }
 
-  /** Hashes are comparable only if they have the same revision and the same compact revision. */
-  #vote(own: KeyValueHash, peers: readonly PeerHash[]): CompactionVote {
-    const members = new Map<number, bigint[]>([[own.hash, [this.#parts.memberId]]]);
-    let peersCompared = 0;
-    for (const { target, hash } of peers) {
-      const { id } = target;
-      if (hash?.compactRevision !== own.compactRevision) {
-        const reason =
-          hash === undefined
-            ? "no response"
-            : `the peer's CompactRevision ${hash.compactRevision} doesn't match leader's CompactRevision ${own.compactRevision}`;
-        this.#parts.log.warn("Skipped peer's hash", {
-          "number-of-peers": peers.length,
-          "leader-id": formatId(this.#parts.memberId),
-          "peer-id": formatId(id),
-          reason,
-        });
-        continue;
-      }
-      peersCompared++;
-      members.set(hash.hash, [...(members.get(hash.hash) ?? []), id]);
+  /** Logs the peers that have no comparable hash. */
+  #vote(own: KeyValueHash, peers: readonly PeerHash[]): Comparison {
+    const vote = this.#parts.hashes.compare(own, peers, true);
+    for (const { target, hash } of peers.filter((peer) => vote.missing.has(peer.target.id))) {
+      const reason =
+        hash === undefined
+          ? "no response"
+          : `the peer's CompactRevision ${hash.compactRevision} doesn't match leader's CompactRevision ${own.compactRevision}`;
+      this.#parts.log.warn("Skipped peer's hash", {
+        "number-of-peers": peers.length,
+        "leader-id": formatId(this.#parts.memberId),
+        "peer-id": formatId(target.id),
+        reason,
+      });
     }
-    return { members, peersCompared };
+    return vote;
   }
 
   /** The hashes at `revision`, only from the peers that had compacted to that revision before the request. */
@@ -309,10 +297,10 @@ export class CorruptionCheck {
   }
 
   /** Reports the members that differ from a majority. Without a majority, the alarm is raised for the whole cluster. */
-  #reportMinority(checks: LeaderChecks, own: KeyValueHash, members: ReadonlyMap<number, readonly bigint[]>): void {
-    const [local, ...differing] = members.values();
+  #reportMinority(checks: LeaderChecks, own: KeyValueHash, vote: Comparison): void {
+    const [local, ...differing] = vote.sides;
     const [largest] = differing.toSorted((a, b) => b.length - a.length);
-    const majority = majorityOf(this.#parts, { agreeing: local.slice(1), differing });
+    const majority = majorityOf(this.#parts, vote);
     const majorityIds = { local, peers: largest, none: undefined }[majority];
     const leader = {
       "leader-id": formatId(this.#parts.memberId),
@@ -325,12 +313,12 @@ export class CorruptionCheck {
       this.#parts.log.error(`${message}, so intentionally set the memberID as 0`, leader);
       raiseAlarm(checks, 0n);
     }
-    for (const [hash, ids] of members) {
+    for (const ids of [local, ...differing]) {
       if (ids === majorityIds) continue;
       if (majorityIds !== undefined) for (const id of ids) raiseAlarm(checks, id);
       this.#parts.log.error("Detected compaction hash mismatch", {
         ...leader,
-        "peer-hash": hash,
+        "peer-hash": vote.hashes.get(ids[0]),
         "peer-ids": ids.map(formatId).join(","),
         "quorum-exist": majorityIds !== undefined,
       });
@@ -365,12 +353,11 @@ export function targetsOf(parts: CorruptionCheckParts): PeerTarget[] {
 }
 
 /** Which side's data a majority holds, among the voters and this member. */
-export function majorityOf(
-  parts: CorruptionCheckParts,
-  { agreeing, differing }: Pick<Tally, "agreeing" | "differing">,
-): "local" | "peers" | "none" {
+export function majorityOf(parts: CorruptionCheckParts, found: Comparison): "local" | "peers" | "none" {
+  const { agreeing, differing } = found.against(parts.memberId);
   return memberVerdict({
-    members: peersOf(parts).length + 1,
+    // A peer may have been removed since it responded.
+    members: Math.max(peersOf(parts).length + 1, found.hashes.size),
     isVerified: parts.isVerified(),
     agreeing: agreeing.length,
     differing: differing.map((ids) => ids.length),

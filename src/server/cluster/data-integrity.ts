@@ -1,15 +1,16 @@
 /** Corruption checks on demand. Unlike the periodic checks they run on any member. */
 import { CorruptionError } from "../../base/corruption.ts";
 import { PRESENT } from "../../hashes/collector.ts";
-import { decisiveTally, type Tally, tally } from "../../hashes/tally.ts";
+import { type Comparison, decisive } from "../../hashes/comparison.ts";
 import { formatId } from "../../membership/member.ts";
 import type { KeyValueHash } from "../../mvcc/hash.ts";
-import type { DataIntegrity } from "../contract/member.ts";
+import type { CopyOutcome, DataIntegrity, SnapshotConflict } from "../contract/member.ts";
 import { type CorruptionCheckParts, majorityOf, raiseAlarm, targetsOf } from "./corruption-check.ts";
 import { hashKv, type LocalHash } from "./peer-hashes.ts";
 
 export interface IntegrityParts extends CorruptionCheckParts {
   readonly isVerificationDeferred: () => boolean;
+  readonly snapshotConflict: () => SnapshotConflict | undefined;
   readonly isolatedMemberIds: () => readonly bigint[];
   readonly proposeAlarm: (request: Uint8Array) => void;
 }
@@ -31,22 +32,35 @@ export class MemberIntegrity implements DataIntegrity {
     return this.#parts.isVerificationDeferred();
   }
 
+  get snapshotConflict(): SnapshotConflict | undefined {
+    return this.#parts.snapshotConflict();
+  }
+
   get isolatedMemberIds(): readonly bigint[] {
     return this.#parts.isolatedMemberIds();
   }
 
   async compare(hash: KeyValueHash): ReturnType<DataIntegrity["compare"]> {
     const comparison = await this.#compare({ ...hash, keyCount: this.#parts.store.keyCount });
-    const { revision, agreeing, differing, omitted } = comparison;
+    const hasPeer = comparison.hashes.size > 1;
+    return {
+      outcome: this.#outcomeOf(comparison),
+      comparedRevision: hasPeer ? comparison.revision : undefined,
+      isCompared: hasPeer ? !comparison.isCached : comparison.missing.size === 0,
+    };
+  }
+
+  #outcomeOf(comparison: Comparison): CopyOutcome {
     const { log } = this.#parts;
-    if (agreeing.length + differing.length > 0) {
+    const { revision } = comparison;
+    if (comparison.hashes.size > 1) {
       log.info("compared the backup with the peers", { "up-to-revision": revision });
-    } else if (omitted.length > 0) {
+    } else if (comparison.absent("omitted").length > 0) {
       // This may last forever, so it does not continue a dispute. The CORRUPT alarm does.
       const advice = "backups are compared after two compactions; to compare now, run `quorate doctor --scan-upstream`";
       log.info("the backup was not compared, because a scan would block the writes of upstream members", { advice });
     } else if (majorityOf(this.#parts, comparison) === "none") return "uncompared";
-    if (differing.length === 0) return "undisputed";
+    if (!comparison.differs) return "undisputed";
     return ({ local: "confirmed", none: "disputed", peers: "outvoted" } as const)[majorityOf(this.#parts, comparison)];
   }
 
@@ -71,32 +85,36 @@ export class MemberIntegrity implements DataIntegrity {
     const [file, cache] = await Promise.all([hashKv(parts, PRESENT, "file"), hashKv(parts, PRESENT, "cache")]);
     if (file.hash !== cache.hash) return [parts.memberId];
     const comparison = await this.#compare(file);
-    if (comparison.differing.length === 0) return [];
-    return { local: comparison.differing.flat(), peers: [parts.memberId], none: [0n] }[majorityOf(parts, comparison)];
+    if (!comparison.differs) return [];
+    const { differing } = comparison.against(parts.memberId);
+    return { local: differing.flat(), peers: [parts.memberId], none: [0n] }[majorityOf(parts, comparison)];
   }
 
   /**
    * Large upstream members scan only to decide a difference. The alarm stops all writes, so it must not depend on a cached hash,
    * which also covers values that no longer exist.
    */
-  async #compare(hash: LocalHash): Promise<Tally> {
+  async #compare(hash: LocalHash): Promise<Comparison> {
     const parts = this.#parts;
     const { hashes, membership, memberId } = parts;
     const peers = targetsOf(parts);
-    const scanned = tally(hash, await hashes.counterparts(peers, hash, { mayScan: false }));
-    if (scanned.omitted.length === 0) return scanned;
-    if (scanned.differing.length > 0 && majorityOf(parts, scanned) !== "none") return scanned;
+    const scan = async (mayScan: boolean): Promise<Comparison> =>
+      hashes.compare(hash, await hashes.counterparts(peers, hash, { mayScan }));
+    const scanned = await scan(false);
+    if (scanned.absent("omitted").length === 0) return scanned;
+    if (scanned.differs && majorityOf(parts, scanned) !== "none") return scanned;
     const cached = await hashes.compareCached(peers);
-    const found = decisiveTally(scanned, cached?.revision === this.#outdatedRevision ? undefined : cached);
-    const isVoter = membership.members().some(({ id, isLearner }) => id === memberId && !isLearner);
-    if (found.differing.length === 0 || !isVoter) return found;
-    const decided = tally(hash, await hashes.counterparts(peers, hash, { mayScan: true }));
-    const differing = found.differing.flat();
-    if (found === cached && differing.every((id) => decided.agreeing.includes(id))) {
+    const found =
+      cached === undefined || cached.revision === this.#outdatedRevision ? scanned : decisive([scanned, cached]);
+    if (!found.differs) return scanned.hashes.size > 1 ? scanned : found;
+    if (!membership.members().some(({ id, isLearner }) => id === memberId && !isLearner)) return found;
+    const decided = await scan(true);
+    const differing = found.against(memberId).differing.flat();
+    if (found.isCached && differing.every((id) => decided.against(memberId).agreeing.includes(id))) {
       this.#outdatedRevision = found.revision;
       const fields = { revision: found.revision, "differing-peer-ids": differing.map(formatId) };
       parts.log.warn("the members differed in values that were compacted since; check their disks", fields);
     }
-    return decided.agreeing.length + decided.differing.length > 0 ? decided : scanned;
+    return decided.hashes.size > 1 ? decided : scanned;
   }
 }

@@ -1,10 +1,10 @@
 /** Hashes this member's store, and compares a hash with those of its peers. */
 import { sufficientWitnesses } from "../../base/corruption-verdicts.ts";
 import { HashCollector, type HashRequest, type HashResponse, hasReason, ScanOmitted } from "../../hashes/collector.ts";
+import { Comparison } from "../../hashes/comparison.ts";
 import { type PeerTarget, peerTarget, type PeerTargetOptions } from "../../hashes/peer-target.ts";
-import { type ReferenceHash, type Tally, tally } from "../../hashes/tally.ts";
 import { type ClusterMember, formatId } from "../../membership/member.ts";
-import type { HashSource } from "../../mvcc/hash.ts";
+import type { HashSource, KeyValueHash } from "../../mvcc/hash.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { RevisionHash } from "../../peer/handlers.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -20,7 +20,7 @@ export interface PeerHashesParts extends Omit<PeerTargetOptions, "databaseBytes"
   readonly leaderId: () => bigint;
 }
 
-export type LocalHash = Required<ReferenceHash>;
+export type LocalHash = KeyValueHash & { readonly keyCount: number };
 export type PeerHash = HashResponse<PeerTarget>;
 
 /** Hashes this member's store, in slices. @throws {EtcdError} `compacted`, `futureRevision`. @throws {CorruptionError} */
@@ -71,6 +71,11 @@ export class PeerHashes {
     return responses;
   }
 
+  /** `local` stands for this member. */
+  compare(local: KeyValueHash | LocalHash, responses: readonly PeerHash[], isCached = false): Comparison {
+    return new Comparison({ ...local, id: this.#parts.memberId }, responses, isCached);
+  }
+
   /** The hashes that are comparable with `local`, which comes from a scan. */
   counterparts(
     peers: readonly PeerTarget[],
@@ -90,12 +95,12 @@ export class PeerHashes {
     copy: LocalHash,
     mayScan: boolean,
     earlier: readonly PeerHash[] = [],
-  ): Promise<Tally> {
-    const tallyWith = (responses: readonly PeerHash[]): Tally => tally(copy, [...earlier, ...responses]);
+  ): Promise<Comparison> {
+    const compareWith = (responses: readonly PeerHash[]): Comparison => this.compare(copy, [...earlier, ...responses]);
     const isEnough = (responses: readonly PeerHash[]): boolean =>
-      tallyWith(responses).agreeing.length >= sufficientWitnesses(witnesses.length);
+      compareWith(responses).against(this.#parts.memberId).agreeing.length >= sufficientWitnesses(witnesses.length);
     const remaining = witnesses.filter((witness) => !earlier.some(({ target }) => target === witness));
-    return tallyWith(await this.counterparts(remaining, copy, { mayScan, isEnough }));
+    return compareWith(await this.counterparts(remaining, copy, { mayScan, isEnough }));
   }
 
   /** Sends the requests that {@link confirm} would send whatever the copy's hash is, while it is computed. Never rejects. */
@@ -121,12 +126,12 @@ export class PeerHashes {
    *
    * @returns undefined if this member has no such hash.
    */
-  async compareCached(peers: readonly PeerTarget[]): Promise<Tally | undefined> {
+  async compareCached(peers: readonly PeerTarget[]): Promise<Comparison | undefined> {
     const { compactionHashes, compactRevision } = this.#parts.store;
     const own = compactionHashes.findLast(({ revision }) => revision < compactRevision);
     if (own === undefined) return undefined;
     const reads = await Promise.allSettled(peers.map((peer) => peer.catchUp()));
     const caughtUp = peers.filter((_, at) => reads[at].status === "fulfilled");
-    return tally(own, await this.#collector.collect(caughtUp, { revision: own.revision, mayScan: true }));
+    return this.compare(own, await this.#collector.collect(caughtUp, { revision: own.revision, mayScan: true }), true);
   }
 }

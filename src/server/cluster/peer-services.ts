@@ -3,7 +3,7 @@ import { CorruptionError } from "../../base/corruption.ts";
 import { promised } from "../../base/promised.ts";
 import { anonymous } from "../../auth/caller.ts";
 import { bareToken } from "../../auth/tokens.ts";
-import { declined, REPAIR_PROBE_REVISION } from "../../hashes/tally.ts";
+import { declined, REPAIR_PROBE_REVISION } from "../../hashes/declined.ts";
 import { formatVersion } from "../../membership/version.ts";
 import type { PeerServices, RevisionHash } from "../../peer/handlers.ts";
 import { notRenewed } from "../../peer/renewal-batch.ts";

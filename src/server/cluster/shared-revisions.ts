@@ -2,6 +2,7 @@
  * Compares the local database with a newer one. Within one history a revision never changes, so each row up to the local
  * revision must be equal in both, unless one side has compacted it. Unlike HashKV, this works across compactions.
  */
+import { updateCrc32c } from "../../base/crc32c.ts";
 import type { Steps, WorkMeter } from "../../base/steps.ts";
 import { reading } from "../../base/waits.ts";
 import type { BackendReader, RowPosition } from "../../storage/backend/bucket.ts";
@@ -36,33 +37,75 @@ export function* compareSharedRevisions(
     yield;
   }
   const found = { hasEqual: false, differing: new Set<number>() };
-  function* compare(source: BackendReader, other: BackendReader, first: number): Steps<void> {
-    const compacted = compactRevisionOf(other);
-    for (let next: RowPosition | undefined = { main: first, sub: 0 }; next !== undefined && next.main < end; yield) {
-      const from: RowPosition = next;
-      next = undefined;
-      yield* scanRows(
-        () => source,
-        { from, to: { main: end, sub: 0 } },
-        (main, sub, isTombstone, value) => {
-          const counterpart = other.getRow(main, sub, isTombstone, "last");
-          if (counterpart !== undefined && Buffer.compare(counterpart, value) === 0) found.hasEqual = true;
-          else if (counterpart !== undefined || main > compacted) {
-            if (found.differing.size < REVISIONS_OF_ANOTHER_HISTORY) found.differing.add(main);
-          }
-          if (meter.spendBytes(value.length)) next = { main, sub: sub + 1 };
-          return next === undefined;
-        },
-      );
-    }
+  const [ours, theirs] = [local, newer].map((reader) => new RowCursor(reader, start, end, meter));
+  for (;;) {
+    if (ours.needsRows) yield* ours.fill();
+    if (theirs.needsRows) yield* theirs.fill();
+    const [own, other] = [ours.current, theirs.current];
+    const main = Math.min(own.main, other.main);
+    if (main === end) return found;
+    const order = own.main - other.main || own.sub - other.sub;
+    const isEqual = order === 0 && own.checksum === other.checksum;
+    const isCompacted = order !== 0 && main <= (order < 0 ? theirs : ours).compactRevision;
+    if (isEqual) found.hasEqual = true;
+    else if (!isCompacted && found.differing.size < REVISIONS_OF_ANOTHER_HISTORY) found.differing.add(main);
+    if (order <= 0) ours.advance();
+    if (order >= 0) theirs.advance();
   }
-  yield* compare(newer, local, start);
-  // Finds the rows that the newer database lacks.
-  yield* compare(local, newer, Math.max(start, compactRevisionOf(newer) + 1));
-  return found;
 }
 
-function compactRevisionOf(reader: BackendReader): number {
+interface Row extends RowPosition {
+  readonly checksum: number;
+}
+
+/** Reads rows in batches, so that both files are read ahead. After the last row, `current` is at the revision `end`. */
+class RowCursor {
+  readonly compactRevision: number;
+  readonly #reader: BackendReader;
+  readonly #meter: WorkMeter;
+  readonly #end: Row;
+  #next: RowPosition | undefined;
+  /** In descending order. */
+  readonly #batch: Row[] = [];
+
+  constructor(reader: BackendReader, start: number, end: number, meter: WorkMeter) {
+    this.compactRevision = compactRevisionOf(reader);
+    this.#reader = reader;
+    this.#meter = meter;
+    this.#next = { main: start, sub: 0 };
+    this.#end = { main: end, sub: 0, checksum: 0 };
+  }
+
+  get needsRows(): boolean {
+    return this.#batch.length === 0 && this.#next !== undefined;
+  }
+
+  get current(): Row {
+    return this.#batch.at(-1) ?? this.#end;
+  }
+
+  advance(): void {
+    this.#batch.pop();
+  }
+
+  *fill(): Steps<void> {
+    const scan = { from: this.#next!, to: this.#end, mode: "transient" } as const;
+    this.#next = undefined;
+    yield* scanRows(
+      () => this.#reader,
+      scan,
+      (main, sub, isTombstone, value) => {
+        this.#batch.push({ main, sub, checksum: updateCrc32c(Number(isTombstone), value) });
+        if (this.#meter.spendBytes(value.length)) this.#next = { main, sub: sub + 1 };
+        return this.#next === undefined;
+      },
+    );
+    this.#batch.reverse();
+    yield;
+  }
+}
+
+export function compactRevisionOf(reader: BackendReader): number {
   return Math.max(readScheduledCompact(reader) ?? 0, readFinishedCompact(reader) ?? 0);
 }
 

@@ -4,7 +4,7 @@
  * On a peer, `/downgrade/enabled` performs that read.
  */
 import { PRESENT, ScanOmitted } from "../../hashes/collector.ts";
-import { isDeclined } from "../../hashes/tally.ts";
+import { isDeclined } from "../../hashes/declined.ts";
 import { type ClusterMember, isPublished } from "../../membership/member.ts";
 import type { PeerClient } from "../../peer/client.ts";
 import type { RevisionHash } from "../../peer/handlers.ts";

@@ -7,20 +7,20 @@
  */
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { Backoff } from "../../base/backoff.ts";
+import { snapshotVerdict } from "../../base/corruption-verdicts.ts";
 import { isCostlyToScan, PRESENT } from "../../hashes/collector.ts";
-import type { PeerTarget } from "../../hashes/peer-target.ts";
-import type { Tally } from "../../hashes/tally.ts";
+import { Comparison } from "../../hashes/comparison.ts";
 import { formatId } from "../../membership/member.ts";
 import { markers as markerKinds, type UnverifiedSnapshot } from "../../storage/member/file-kinds.ts";
 import { MemberFiles } from "../../storage/member/member-files.ts";
 import { hashKv } from "./peer-hashes.ts";
 import {
   awaitsPromotion,
+  evidenceOf,
+  findWitnesses,
   mismatchFields,
-  reachableWitnesses,
-  verdictOf,
+  type Witnesses,
   type WitnessParts,
-  witnessesOf,
 } from "./snapshot-witnesses.ts";
 
 const POLL_MS = 1_000;
@@ -38,6 +38,8 @@ interface Verification extends UnverifiedSnapshot {
   scanAtMs: number;
   /** A peer wants to repair itself from this database. */
   isRequested?: boolean;
+  /** It has contradicted the local rows, which justifies one scan of the witnesses. */
+  needsScan?: boolean;
   /** A change of this text makes a deferred attempt due. */
   inputs: string;
   state: "unconfirmed" | "deferred" | "disputed";
@@ -71,11 +73,17 @@ export class UnverifiedDatabase {
   }
 
   /** Call before the snapshot is installed. */
-  async mark(marker: UnverifiedSnapshot, revision: number, isDeferred: boolean): Promise<void> {
+  async mark(
+    marker: UnverifiedSnapshot,
+    revision: number,
+    state: Verification["state"] | "contradicted",
+  ): Promise<void> {
     await this.#files.add(markerKinds.unverified, marker);
     this.#markers.push(marker);
     const verification = this.#begin(marker, revision);
-    if (isDeferred) return this.#defer(verification);
+    if (state === "deferred") return this.#defer(verification);
+    verification.needsScan = state === "contradicted";
+    verification.state = state === "contradicted" ? "disputed" : state;
     this.#parts.base.log.warn(
       "no second member can confirm the snapshot; excluded from corruption checks until one does",
       {
@@ -120,7 +128,7 @@ export class UnverifiedDatabase {
   }
 
   async #verify(verification: Verification): Promise<void> {
-    const { log, lifecycle } = this.#parts.base;
+    const { log, lifecycle, bootstrapped } = this.#parts.base;
     const found = await this.#attempt(verification).catch((error: unknown) => {
       log.warn("failed to verify the installed snapshot", { error });
     });
@@ -128,7 +136,7 @@ export class UnverifiedDatabase {
     this.#current = undefined;
     log.info("verified the installed snapshot", {
       revision: found.revision,
-      "agreeing-peer-ids": found.agreeing.map(formatId),
+      "agreeing-peer-ids": found.against(bootstrapped.memberId).agreeing.map(formatId),
     });
     try {
       for (const marker of this.#markers.splice(0)) await this.#files.remove(markerKinds.unverified, marker);
@@ -138,22 +146,27 @@ export class UnverifiedDatabase {
   }
 
   /** @returns the confirmation. No peer agrees in it if none can ever vote. */
-  async #attempt(verification: Verification): Promise<Pick<Tally, "revision" | "agreeing"> | undefined> {
+  async #attempt(verification: Verification): Promise<Comparison | undefined> {
     const { base, state } = this.#parts;
     if (!this.#isDue(verification)) return undefined;
-    const witnesses = witnessesOf(this.#parts, state.membership.members(), verification.senderId);
-    if (witnesses.length === 0) return { revision: state.store.currentRevision, agreeing: [] };
-    const reachable = await reachableWitnesses(this.#parts, witnesses, state.backend.size);
-    if (reachable.length === 0 || base.lifecycle.isStopping) return undefined;
+    const witnesses = await findWitnesses(
+      this.#parts,
+      state.membership.members(),
+      verification.senderId,
+      state.backend.size,
+    );
+    if (witnesses.count === 0) return new Comparison(state.store.currentRevision, []);
+    if (witnesses.reachable.length === 0 || base.lifecycle.isStopping) return undefined;
     // Probes are cheap; only comparisons back off.
-    const found = await this.#compare(verification, reachable).finally(() => {
+    const found = await this.#compare(verification, witnesses).finally(() => {
       verification.retryAtMs = this.#nowMs + verification.retries.nextMs();
     });
     if (found === undefined) return undefined;
-    const verdict = verdictOf(found, witnesses.length);
-    if (verdict === "disputed") verification.state = verdict;
-    if (found.differing.length > 0) {
-      const fields = mismatchFields(verification.senderId, found);
+    const verdict = snapshotVerdict(await evidenceOf(this.#parts, witnesses, found));
+    if (found.differs) {
+      verification.needsScan = false;
+      if (verdict !== "confirmed") verification.state = "disputed";
+      const fields = mismatchFields(this.#parts, verification.senderId, found);
       base.log.error("the installed snapshot differs from the data of other members", fields);
     }
     return verdict === "confirmed" && found.revision >= verification.revision ? found : undefined;
@@ -169,14 +182,15 @@ export class UnverifiedDatabase {
     return hasNewInputs || this.#nowMs >= verification.retryAtMs;
   }
 
-  async #compare(verification: Verification, witnesses: readonly PeerTarget[]): Promise<Tally | undefined> {
+  async #compare(verification: Verification, { reachable: witnesses }: Witnesses): Promise<Comparison | undefined> {
     const { base, state, hashes } = this.#parts;
     const isCostly = await Promise.all(witnesses.map(isCostlyToScan));
     const mayScan = this.#mayScan(verification);
     if (isCostly.includes(true)) {
       const cached = await hashes.compareCached(witnesses);
-      const isCovered = cached !== undefined && cached.revision >= verification.revision && cached.agreeing.length > 0;
-      if (isCovered || (cached !== undefined && verdictOf(cached, witnesses.length) === "disputed")) return cached;
+      const isCovered = cached !== undefined && cached.revision >= verification.revision && cached.hashes.size > 1;
+      const { agreeing = [], differing = [] } = cached?.against(base.bootstrapped.memberId) ?? {};
+      if (isCovered || differing.flat().length > agreeing.length) return cached;
       if (mayScan) verification.scanAtMs = this.#nowMs + verification.scans.nextMs();
       else this.#defer(verification);
       if (!mayScan && !isCostly.includes(false)) return cached;
@@ -189,11 +203,11 @@ export class UnverifiedDatabase {
   }
 
   /** Whether a promotion, a repair or a configured corruption check needs the verdict. */
-  #mayScan({ startedMs, scanAtMs, isRequested }: Verification): boolean {
+  #mayScan({ startedMs, scanAtMs, isRequested, needsScan }: Verification): boolean {
     const { base, state } = this.#parts;
     const { corruptCheckTimeMs } = base.config;
     if (this.#nowMs < scanAtMs) return false;
-    if (isRequested === true) return true;
+    if (isRequested === true || needsScan === true) return true;
     if (state.membership.member(base.bootstrapped.memberId)?.isLearner !== false)
       return awaitsPromotion(this.#parts, state.membership.members());
     const isCheckDue = corruptCheckTimeMs > 0 && this.#nowMs >= startedMs + corruptCheckTimeMs;

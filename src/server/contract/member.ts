@@ -336,18 +336,37 @@ export interface Member {
 /** All voters have this member's data, a majority has it, a majority has other data, or no data has a majority. */
 export type Standing = "unanimous" | "confirmed" | "outvoted" | "undecided";
 
+/**
+ * If any peer differs, a majority has the hash of the copy (`confirmed`), another one (`outvoted`), or none (`disputed`).
+ * `uncompared`: every request to a peer failed.
+ */
+export type CopyOutcome = "uncompared" | "undisputed" | "confirmed" | "disputed" | "outvoted";
+
+/** How far a copy of a member's data was compared with the peers. */
+export interface CopyCoverage {
+  /** A peer has hashed its data at the revision of the copy, or there is no peer. */
+  readonly isCompared: boolean;
+  /** The revision up to which the member was compared with a peer. A cached hash precedes the copy. */
+  readonly comparedRevision?: number | undefined;
+}
+
+/** The rows of this member contradicted the last snapshot that it received. */
+export interface SnapshotConflict {
+  readonly senderId: bigint;
+  /** Those rows were no unverified copy. */
+  readonly wasVerified: boolean;
+}
+
 export interface DataIntegrity {
   /** False while the database comes from a snapshot that no second member has confirmed. */
   readonly isVerified: boolean;
   /** The database is unverified only because its witnesses are large upstream members, which have not cached a hash yet. */
   readonly isVerificationDeferred: boolean;
+  readonly snapshotConflict: SnapshotConflict | undefined;
   /** Running peers with which this member exchanges no Raft messages, because their history differs. */
   readonly isolatedMemberIds: readonly bigint[];
-  /**
-   * Compares the hash of a copy of this member's data with the reachable peers. If any differs, a majority has this hash
-   * (`confirmed`), another one (`outvoted`), or none (`disputed`). `uncompared`: every request to a peer failed.
-   */
-  compare(hash: KeyValueHash): Promise<"uncompared" | "undisputed" | "confirmed" | "disputed" | "outvoted">;
+  /** Compares the hash of a copy of this member's data with the reachable peers. */
+  compare(hash: KeyValueHash): Promise<CopyCoverage & { readonly outcome: CopyOutcome }>;
   /** Runs a corruption check now, and raises the CORRUPT alarm if it fails. */
   check(): Promise<void>;
 }

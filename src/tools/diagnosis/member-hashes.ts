@@ -1,8 +1,8 @@
 /** Compares the hashes of the voters and learners, and describes how far each was compared. */
 import { ClientTarget } from "../../hashes/client-target.ts";
 import { HashCollector, hasReason, ScanOmitted } from "../../hashes/collector.ts";
-import { compareMembers, type MemberComparison } from "../../hashes/compare-members.ts";
-import { differs, type HashGroup, hashIn } from "../../hashes/hash-groups.ts";
+import { compareMembers } from "../../hashes/compare-members.ts";
+import { type Comparison, decisive } from "../../hashes/comparison.ts";
 import { formatId } from "../../membership/member.ts";
 import { databaseScanMs } from "../../peer/limits.ts";
 import { sleep } from "../../platform/sleep.ts";
@@ -15,6 +15,7 @@ const catchUp = { pauseMs: 500, pausesMax: 6 };
 const scanAdvice = "`quorate doctor --scan-upstream`, which blocks the writes of each upstream member in turn";
 
 export interface MemberHash {
+  readonly id: string;
   readonly name: string;
   readonly revision: number;
   readonly hash: number;
@@ -52,30 +53,34 @@ export async function compareHashes(
     members.filter(({ isLearner }) => isLearner).map((member) => prepareLearner(connections, member, voters.at(0))),
   );
   const caughtUp = candidates.flatMap((learner) => ("target" in learner && learner.isCaughtUp ? learner.target : []));
-  const comparison = await compareMembers(collector, [...voters, ...caughtUp], mayScan);
-  const groups = comparison.groups.map((group) => restrictedTo(group, voters));
-  const differing = groups.find(differs);
-  const complete = groups.find(({ responses }) => responses.length === voters.length);
+  const comparisons = await compareMembers(collector, [...voters, ...caughtUp], { mayScan });
+  const ofVoters = decisive(comparisons.map((found) => found.among(voters)));
+  const isComplete = voters.length > 0 && ofVoters.hashes.size === voters.length;
   const judge = async (learner: (typeof candidates)[number]): Promise<Outcome> => {
     if ("reason" in learner) return { outcome: "unknown", reason: learner.reason };
-    if (differing !== undefined) return { outcome: "unknown", reason: "the voters' hashes differ" };
+    if (ofVoters.differs) return { outcome: "unknown", reason: "the voters' hashes differ" };
     // A lagging learner would lower the revision at which the voters are compared.
     const pair = [voters.find(({ isLeader }) => !isLeader) ?? voters[0], learner.target];
-    const found = learner.isCaughtUp ? comparison : await compareMembers(collector, pair, mayScan);
+    const found = learner.isCaughtUp ? comparisons : await compareMembers(collector, pair, { mayScan });
     return outcomeOf(learner.target, voters, found);
   };
   const learners = await Promise.all(
     candidates.map(async (one) => ({ id: one.id, name: one.name, ...(await judge(one)) })),
   );
-  const limitations = [voters.length > 1 ? limitationOf(voters, groups, comparison) : [], omissionOf(members) ?? []];
+  const limitations = [
+    voters.length > 1 ? limitationOf(voters, ofVoters, comparisons[0]) : [],
+    omissionOf(members) ?? [],
+  ];
   return {
-    differing: learners.find((learner) => learner.outcome === "different")?.hashes ?? hashesOf(differing),
+    differing:
+      learners.find((learner) => learner.outcome === "different")?.hashes ??
+      (ofVoters.differs ? hashesOf(ofVoters, voters) : []),
     matching: [
-      ...(complete !== undefined && differing === undefined ? voters.map(({ id }) => formatId(id)) : []),
+      ...(isComplete && !ofVoters.differs ? voters.map(({ id }) => formatId(id)) : []),
       ...learners.filter(({ outcome }) => outcome === "equal").map(({ id }) => id),
     ],
     learners,
-    comparedRevision: voters.length > 1 ? complete?.revision : undefined,
+    comparedRevision: voters.length > 1 && isComplete ? ofVoters.revision : undefined,
     limitation: limitations.flat().join(" ") || undefined,
   };
 }
@@ -122,46 +127,32 @@ async function prepareLearner(
 function outcomeOf(
   learner: ClientTarget,
   voters: readonly ClientTarget[],
-  { groups, responses }: MemberComparison,
+  comparisons: readonly Comparison[],
 ): Outcome {
-  for (const group of groups) {
-    const voter = voters.find((each) => hashIn(group, each) !== undefined);
-    if (voter === undefined || hashIn(group, learner) === undefined) continue;
-    const pair = restrictedTo(group, [voter, learner]);
-    return differs(pair)
-      ? { outcome: "different", hashes: hashesOf(pair) }
-      : { outcome: "equal", revision: pair.revision };
+  for (const found of comparisons) {
+    const voter = voters.find(({ id }) => found.hashes.has(id));
+    if (voter === undefined || !found.hashes.has(learner.id)) continue;
+    return found.among([voter, learner]).differs
+      ? { outcome: "different", hashes: hashesOf(found, [voter, learner]) }
+      : { outcome: "equal", revision: found.revision };
   }
-  const errors = responses.filter(({ error }) => error !== undefined);
-  return {
-    outcome: "unknown",
-    reason: reasonOf((errors.find(({ target }) => target === learner) ?? errors.at(0))?.error),
-  };
+  return { outcome: "unknown", reason: absenceOf([learner], comparisons[0]) };
 }
 
-/** @param groups - of voters only. */
-function limitationOf(
-  voters: readonly ClientTarget[],
-  groups: readonly HashGroup[],
-  { responses }: MemberComparison,
-): string[] {
-  const largest = groups
-    .filter((group) => group.responses.length > 1)
-    .toSorted((a, b) => b.responses.length - a.responses.length)
-    .at(0);
-  const missing = voters.filter((voter) => largest === undefined || hashIn(largest, voter) === undefined);
-  if (largest !== undefined && missing.length === 0)
-    return largest.isCached
+function limitationOf(voters: readonly ClientTarget[], found: Comparison, current: Comparison): string[] {
+  const isCompared = found.hashes.size > 1;
+  const missing = voters.filter(({ id }) => !isCompared || !found.hashes.has(id));
+  if (missing.length === 0)
+    return found.isCached
       ? [
-          `Upstream members were compared by the hashes of the compaction at revision ${largest.revision}. To compare the current data, run ${scanAdvice}.`,
+          `Upstream members were compared by the hashes of the compaction at revision ${found.revision}. To compare the current data, run ${scanAdvice}.`,
         ]
       : [];
   const names = (members: readonly ClientTarget[]): string => listNames(members.map(({ name }) => name));
   const compared = names(voters.filter((voter) => !missing.includes(voter)));
-  const error = responses.find((response) => missing.includes(response.target) && response.error !== undefined)?.error;
   return [
-    ...(largest === undefined ? [] : [`The hashes of ${compared} were compared up to revision ${largest.revision}.`]),
-    `The hashes of ${names(missing)} were not compared: ${reasonOf(error)}.`,
+    ...(!isCompared ? [] : [`The hashes of ${compared} were compared up to revision ${found.revision}.`]),
+    `The hashes of ${names(missing)} were not compared: ${absenceOf(missing, current)}.`,
   ];
 }
 
@@ -174,6 +165,12 @@ function omissionOf(members: readonly SurveyedMember[]): string | undefined {
   return omitted.length < members.length ? `The hashes of ${names} were not compared: no response.` : undefined;
 }
 
+/** Why these members, or else the members to compare them with, have no hash. */
+function absenceOf(members: readonly ClientTarget[], { missing }: Comparison): string {
+  const absence = [...members.flatMap(({ id }) => missing.get(id) ?? []), ...missing.values()].at(0);
+  return absence === undefined ? "no response" : reasonOf(absence.error);
+}
+
 function reasonOf(error: unknown): string {
   if (error instanceof ScanOmitted)
     return `a cached hash needs a compaction since the member started, and /metrics on its client URL. To compare now, run ${scanAdvice}`;
@@ -182,12 +179,9 @@ function reasonOf(error: unknown): string {
   return isDenied(error) ? "this needs root" : printableError(error);
 }
 
-function restrictedTo(group: HashGroup, members: readonly ClientTarget[]): HashGroup {
-  return { ...group, responses: group.responses.filter(({ target }) => members.includes(target)) };
-}
-
-function hashesOf(group: HashGroup | undefined): MemberHash[] {
-  return (
-    group?.responses.map(({ target, hash }) => ({ name: target.name, revision: group.revision, hash: hash.hash })) ?? []
-  );
+function hashesOf({ hashes, revision }: Comparison, members: readonly ClientTarget[]): MemberHash[] {
+  return members.flatMap(({ id, name }) => {
+    const hash = hashes.get(id);
+    return hash === undefined ? [] : { id: formatId(id), name, revision, hash };
+  });
 }

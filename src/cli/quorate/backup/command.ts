@@ -31,8 +31,8 @@ export const backupCommand: Command = {
       summary: "Saves a snapshot of one member, restores a copy and compares the copy with the member",
       description:
         "The file gets its final name only after the HashKV of the restored copy has matched the member's, and has been " +
-        "compared with its peers'. Older backups are removed only then. If compactions prevent both comparisons, or a " +
-        "peer's hash differs and none has a majority, the backup is saved without applying the retention limits. " +
+        "compared with its peers'. Older backups are removed only then. If a peer's hash differs and none has a majority, " +
+        "the retention limits are not applied. A backup that was not compared with a peer never replaces the newest one that was. " +
         "Upstream etcd members above 32 MiB are compared only by the hashes of their compactions.",
       example: "quorate backup save --endpoints https://10.0.0.1:2379 --dir /var/backups/etcd --keep 24",
       exitCodes: { 1: "No verified backup was saved." },
@@ -129,10 +129,12 @@ function verificationLines({
     ? "and the file has the member's checksum"
     : "but compactions prevented a comparison with the member";
   const lines = [
-    `Verified: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${wasCompared ? "matching the member" : otherwise}`,
+    `${wasCompared || facts.uncompared !== true ? "Verified" : "Restorable"}: a restored copy has HashKV ${facts.hash} at revision ${facts.revision}, ${wasCompared ? "matching the member" : otherwise}`,
   ];
   if (comparedRevision !== undefined) lines.push(`Compared with its peers up to revision ${comparedRevision}`);
   else if (omitsPeers) lines.push("Not compared with its peers: no hash of a compaction is available");
+  if (facts.uncompared === true)
+    lines.push("No peer has confirmed the data of this backup, so up to two older backups stay beyond --keep");
   if (omitsSource || omitsPeers)
     lines.push(
       "To compare the current data, add --scan-upstream, which blocks the writes of each upstream member in turn",

@@ -1,13 +1,13 @@
 /** The source of `backup save` hashes the file that it sent, so only its peers can reveal corruption on its disk. */
-import type { InconclusiveComparison, SnapshotCopy } from "../../../backup/snapshot-pipeline.ts";
+import type { PeerVerdict, SnapshotCopy } from "../../../backup/snapshot-pipeline.ts";
 import { memberVerdict, sufficientWitnesses } from "../../../base/corruption-verdicts.ts";
 import { methods } from "../../../client/methods.ts";
 import type { Client } from "../../../client/tools/client.ts";
 import { compareCachedHashes } from "../../../hashes/cached-hashes.ts";
 import { ClientTarget } from "../../../hashes/client-target.ts";
-import { HashCollector, type HashResponse, hasReason, PRESENT, ScanOmitted } from "../../../hashes/collector.ts";
-import { differs, hashIn } from "../../../hashes/hash-groups.ts";
-import { decisiveTally, type Tally, tally } from "../../../hashes/tally.ts";
+import { HashCollector, hasReason, ScanOmitted } from "../../../hashes/collector.ts";
+import { compareMembers } from "../../../hashes/compare-members.ts";
+import { Comparison, decisive } from "../../../hashes/comparison.ts";
 import type { KeyValueHash } from "../../../mvcc/hash.ts";
 import type { RestoreHost } from "../../../offline/restore/restore.ts";
 import type { Logger } from "../../../platform/logger.ts";
@@ -28,23 +28,15 @@ export interface RemoteMember {
 /** How far a backup was compared. */
 export interface Coverage {
   /** The revision up to which the source was compared with a peer. */
-  comparedRevision?: number;
+  comparedRevision?: number | undefined;
   /** The source is a large upstream member, which did not hash its current data. */
   omitsSource?: boolean;
   /** The same for a peer. */
   omitsPeers?: boolean;
 }
 
-interface Outcome {
-  /** The revision at which a majority has another hash. */
-  readonly corruptAt?: number;
-  /** A compaction ended the comparison before any hash had a majority. */
-  readonly isInterrupted?: boolean;
-  /** A peer has another hash, and no hash has a majority. */
-  readonly isDisputed?: boolean;
-}
-
 interface Peers {
+  readonly source: ClientTarget;
   readonly reachable: readonly ClientTarget[];
   readonly count: number;
 }
@@ -71,7 +63,7 @@ export class BackupComparison {
     this.#mayScan ||= source.hasCorruptAlarm;
     const request = { revision, bypassesCache: compactRevision === revision, mayScan: this.#mayScan };
     const [{ hash, error }] = await this.#collector.collect([source], request);
-    if (hash !== undefined) return { ...hash, revision: revision || hash.hashRevision || hash.currentRevision };
+    if (hash !== undefined) return { ...hash, revision };
     if (hasReason(error, "compacted")) return undefined;
     if (!(error instanceof ScanOmitted)) throw error;
     this.coverage.omitsSource = true;
@@ -79,98 +71,79 @@ export class BackupComparison {
   }
 
   /** Unreachable peers are skipped. @throws {Error} if a majority has another hash. */
-  async withPeers(copy: KeyValueHash): Promise<InconclusiveComparison | void> {
+  async withPeers(copy: KeyValueHash): Promise<PeerVerdict> {
     const clients: Client[] = [];
     try {
-      const peers = await this.#connectPeers(clients);
-      const first = await this.#compare(peers, copy);
-      const last = first.isInterrupted ? await this.#compareAgain(peers) : first;
-      if (last.corruptAt !== undefined)
-        throw new Error(
-          `${this.#source.endpoint} is corrupt: its HashKV at revision ${last.corruptAt} differs from that of a majority; back up another member, and ${advice}`,
-        );
-      // The second comparison cannot clear the copy: the compaction may have removed the corrupt value from the source.
-      if (first.isDisputed || last.isDisputed) return "disputed";
-      const isUncompared = peers.count > 0 && this.coverage.comparedRevision === undefined;
-      if (!last.isInterrupted) return isUncompared ? "uncompared" : undefined;
-      this.#log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
-      return "interrupted";
+      return await this.#compare(await this.#connectPeers(clients), copy);
     } finally {
       for (const client of clients) client.close();
     }
   }
 
-  /** The copy equals its source, which can still be compared after a compaction. */
-  async #compareAgain(peers: Peers): Promise<Outcome> {
-    const own = await this.hashSource({ revision: PRESENT, compactRevision: -1 }).catch((error: unknown) =>
-      this.#log.warn("cannot hash the source of the backup again", { error }),
-    );
-    if (own === undefined) return { isInterrupted: true };
-    if (own === "omitted") {
-      const cached = await this.#compareCached(peers);
-      return cached === undefined ? {} : this.#judge(peers, cached);
+  async #compare(peers: Peers, copy: KeyValueHash): Promise<PeerVerdict> {
+    const { source, reachable, count } = peers;
+    const members = [source, ...reachable];
+    const isVerified = !(await source.isUnverified().catch(() => false));
+    const verdictOf = (found: Comparison): ReturnType<typeof memberVerdict> => {
+      const { agreeing, differing } = found.against(source.id);
+      const sizes = differing.map(({ length }) => length);
+      return memberVerdict({ members: count + 1, isVerified, agreeing: agreeing.length, differing: sizes });
+    };
+    const hasPeer = ({ hashes }: Comparison): boolean => hashes.has(source.id) && hashes.size > 1;
+    const scanned = await this.#compareCopy(peers, copy);
+    this.coverage.omitsPeers = scanned.absent("omitted").length > 0;
+    const cached = this.coverage.omitsPeers ? await compareCachedHashes(this.#collector, members) : [];
+    const first = decisive([scanned, ...cached.filter(hasPeer)]);
+    // The copy equals its source, which can still be compared after a compaction. That cannot clear the copy, because the
+    // compaction may have removed the corrupt value from the source.
+    const isInterrupted = scanned.absent("compacted").length > 0 && verdictOf(first) === "none";
+    const later = isInterrupted ? await compareMembers(this.#collector, members, { mayScan: this.#mayScan }) : [];
+    const results = [first, ...later].filter(hasPeer);
+    for (const found of results.filter(({ differs }) => differs)) {
+      if (verdictOf(found) === "peers")
+        throw new Error(
+          `${this.#source.endpoint} is corrupt: its HashKV at revision ${found.revision} differs from that of a majority; back up another member, and ${advice}`,
+        );
+      this.#log.warn("the members' data differs", { revision: found.revision, advice });
     }
-    const outcome = await this.#compare(peers, own);
-    if (outcome.corruptAt === undefined) return outcome;
-    // Without live keys, upstream's hash changes with the progress of a compaction.
-    const later = await this.hashSource(own);
-    const hasChanged = later !== "omitted" && later?.compactRevision === own.compactRevision && later.hash !== own.hash;
-    return hasChanged ? { isInterrupted: true } : outcome;
+    if (isInterrupted && results.length === 0)
+      this.#log.warn("a compaction prevented the comparison of the backup with the peers", { revision: copy.revision });
+    const current = [scanned, ...later].find((found) => hasPeer(found) && !found.isCached);
+    this.coverage.comparedRevision = (current ?? results.at(-1))?.revision;
+    return {
+      isDisputed: results.some((found) => found.differs && verdictOf(found) === "none"),
+      isInconclusive: isInterrupted ? !later.some(hasPeer) : count > 0 && results.length === 0,
+      isCompared: count === 0 || current !== undefined,
+      comparedRevision: this.coverage.comparedRevision,
+    };
   }
 
-  async #compare(peers: Peers, own: KeyValueHash): Promise<Outcome> {
-    const isCompacted = ({ hash, error }: HashResponse): boolean =>
-      hash === undefined ? hasReason(error, "compacted") : hash.compactRevision > own.compactRevision;
-    const responses = await this.#collector.collect(peers.reachable, {
+  /** Asks the peers in turn, until enough of them agree or a compaction has passed the copy. */
+  async #compareCopy({ source, reachable, count }: Peers, copy: KeyValueHash): Promise<Comparison> {
+    const own = { ...copy, id: source.id };
+    const isEnough = (found: Comparison): boolean =>
+      found.absent("compacted").length > 0 || found.against(source.id).agreeing.length >= sufficientWitnesses(count);
+    const responses = await this.#collector.collect(reachable, {
       revision: own.revision,
       bypassesCache: own.compactRevision === own.revision,
       mayScan: this.#mayScan,
-      isEnough: (received) =>
-        received.some(isCompacted) || tally(own, received).agreeing.length >= sufficientWitnesses(peers.count),
+      isEnough: (received) => isEnough(new Comparison(own, received)),
     });
-    for (const response of responses) {
-      const { target, hash, error = "its compact revision differs" } = response;
-      if (hash?.compactRevision === own.compactRevision || isCompacted(response) || error instanceof ScanOmitted)
-        continue;
-      this.#log.warn("cannot compare the backup with a peer", { peer: target.name, error });
-    }
-    const scanned = tally(own, responses);
-    this.coverage.omitsPeers = scanned.omitted.length > 0;
-    const found = decisiveTally(scanned, this.coverage.omitsPeers ? await this.#compareCached(peers) : undefined);
-    return this.#judge(peers, found, responses.some(isCompacted));
-  }
-
-  /** Of two compactions, prefers the one that shows a difference, and then the one for which more peers have a hash. */
-  async #compareCached({ reachable }: Peers): Promise<Tally | undefined> {
-    const source = await this.#sourceTarget();
-    const group = (await compareCachedHashes(this.#collector, [source, ...reachable]))
-      .filter((each) => hashIn(each, source) !== undefined)
-      .toSorted((a, b) => Number(differs(b)) - Number(differs(a)) || b.responses.length - a.responses.length)
-      .at(0);
-    if (group === undefined) return undefined;
-    const others = group.responses.filter(({ target }) => target !== source);
-    return tally({ ...hashIn(group, source)!, revision: group.revision }, others);
-  }
-
-  #judge(peers: Peers, { revision, agreeing, differing }: Tally, isInterrupted = false): Outcome {
-    if (agreeing.length + differing.length > 0) this.coverage.comparedRevision = revision;
-    const verdict = memberVerdict({
-      agreeing: agreeing.length,
-      differing: differing.map(({ length }) => length),
-      members: peers.count + 1,
-      isVerified: true,
-    });
-    if (verdict === "peers") return { corruptAt: revision };
-    if (differing.length > 0) this.#log.warn("the members' data differs", { revision, advice });
-    return verdict === "local" ? {} : { isInterrupted, isDisputed: differing.length > 0 };
+    const found = new Comparison(own, responses);
+    const failed = found.absent("lagging", "corrupt", "failed");
+    for (const { target, error = "its compact revision differs" } of responses)
+      if (failed.includes(target.id))
+        this.#log.warn("cannot compare the backup with a peer", { peer: target.name, error });
+    return found;
   }
 
   /** @param clients - collects the clients, which the caller closes. */
   async #connectPeers(clients: Client[]): Promise<Peers> {
     const { client, connect, timeoutMs } = this.#source;
-    const { header, members } = await client.call(methods.memberList, {}, { timeoutMs });
+    const source = await this.#sourceTarget();
+    const { members } = await client.call(methods.memberList, {}, { timeoutMs });
     const peers = members.filter(
-      ({ ID, isLearner, clientURLs }) => ID !== header?.memberId && !isLearner && clientURLs.length > 0,
+      ({ ID, isLearner, clientURLs }) => ID !== source.id && !isLearner && clientURLs.length > 0,
     );
     const open = async ({ ID, name, clientURLs }: Member): Promise<ClientTarget[]> => {
       try {
@@ -185,7 +158,7 @@ export class BackupComparison {
         return [];
       }
     };
-    return { reachable: (await Promise.all(peers.map(open))).flat(), count: peers.length };
+    return { source, reachable: (await Promise.all(peers.map(open))).flat(), count: peers.length };
   }
 
   #sourceTarget(): Promise<ClientTarget> {

@@ -72,7 +72,6 @@ function remoteSource(
       return { copy, original, digest: () => digestFile(host.disk, part) };
     },
     compareWithPeers: (hash) => comparison.withPeers(hash),
-    comparedRevision: () => comparison.coverage.comparedRevision,
     async describe() {
       const { header, members } = await client.call(methods.memberList, {}, { timeoutMs });
       return {

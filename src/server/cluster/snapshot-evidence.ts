@@ -1,0 +1,98 @@
+/** Gathers the evidence on a received database, from the local rows and the witnesses, until `snapshotVerdict` needs no more. */
+import { type SnapshotVerdict, snapshotVerdict } from "../../base/corruption-verdicts.ts";
+import { isCostlyToScan, PRESENT } from "../../hashes/collector.ts";
+import { Comparison } from "../../hashes/comparison.ts";
+import type { PeerTarget } from "../../hashes/peer-target.ts";
+import { Membership } from "../../membership/membership.ts";
+import { hashBackend, hashedRevisions } from "../../mvcc/hash-backend.ts";
+import { slicerOf } from "../../platform/slicer.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { hashKv } from "./peer-hashes.ts";
+import { compactRevisionOf, type SharedRevisions } from "./shared-revisions.ts";
+import { awaitsPromotion, evidenceOf, findWitnesses, isLearnerAmong, type WitnessParts } from "./snapshot-witnesses.ts";
+
+export interface ReceivedCopy {
+  readonly copy: Backend;
+  readonly senderId: bigint;
+  /** Whether the local database is independent of its peers. */
+  readonly isLocalVerified: boolean;
+  /** The sender of an earlier snapshot that the present local rows contradicted, and that the witnesses did not confirm. */
+  readonly suspectId: bigint | undefined;
+  /** Reads both databases. */
+  readonly compareRows: () => Promise<SharedRevisions>;
+}
+
+export interface Judgement {
+  readonly verdict: SnapshotVerdict;
+  readonly found: Comparison;
+  /** Undefined if the verdict did not need them. */
+  readonly rows?: SharedRevisions;
+}
+
+export async function judgeCopy(parts: WitnessParts, received: ReceivedCopy): Promise<Judgement> {
+  const { copy, senderId, suspectId } = received;
+  const { config, bootstrapped } = parts.base;
+  const members = Membership.open(copy, Infinity).members();
+  const witnesses = await findWitnesses(parts, members, senderId, copy.size);
+  const { reachable } = witnesses;
+  const first = await askWitnesses(parts, copy, reachable, awaitsPromotion(parts, members));
+  const firstEvidence = await evidenceOf(parts, witnesses, first);
+  // The local rows could not change this verdict. An upstream witness, however, may be an unverified copy of the sender.
+  if (snapshotVerdict({ ...firstEvidence, isContradicted: true }) === "confirmed") {
+    const agreeing = reachable.filter(({ id }) => first.against(bootstrapped.memberId).agreeing.includes(id));
+    const areUpstream = await Promise.all(agreeing.map((witness) => witness.isUpstream()));
+    if (areUpstream.includes(false)) return { verdict: "confirmed", found: first };
+  }
+  const rows = await received.compareRows();
+  // A repair that has found a corrupt peer must not install that peer's data again.
+  const isContradicted = rows.differing.size > 0 || config.corruptPeerIds?.includes(senderId) === true;
+  const local = { isContradicted, mayBeNeeded: reachable.length === 0 && !isLearnerAmong(parts, members) };
+  // A difference justifies the scan of large upstream witnesses, but not again for each snapshot of the same leader.
+  const hasDifference = isContradicted || first.differs || suspectId !== undefined;
+  const isUndecided =
+    first.absent("omitted").length > 0 && snapshotVerdict({ ...firstEvidence, ...local }) !== "confirmed";
+  const needsScan = hasDifference && isUndecided && suspectId !== senderId;
+  const found = needsScan ? await askWitnesses(parts, copy, reachable, true) : first;
+  const evidence = { ...(needsScan ? await evidenceOf(parts, witnesses, found) : firstEvidence), ...local };
+  const verdict = snapshotVerdict(evidence);
+  if (verdict !== "tied" || isContradicted || !rows.hasEqual || !received.isLocalVerified)
+    return { verdict, found, rows };
+  const dissenters = reachable.filter(({ id }) => found.against(bootstrapped.memberId).differing.flat().includes(id));
+  const isSupported = await contradictsAll(parts, received, dissenters);
+  return { verdict: snapshotVerdict({ ...evidence, isSupported }), found, rows };
+}
+
+/** The copy is hashed only if a witness may be asked. */
+async function askWitnesses(
+  { base, hashes }: WitnessParts,
+  copy: Backend,
+  witnesses: readonly PeerTarget[],
+  mayScan: boolean,
+): Promise<Comparison> {
+  const { clock, random } = base.platform;
+  const slicer = slicerOf(clock);
+  const revisions = await slicer.run("snapshot verification", hashedRevisions(copy));
+  const { revision } = revisions;
+  if ((await Promise.all(witnesses.map(isCostlyToScan))).every((isCostly) => isCostly && !mayScan))
+    return new Comparison(revision, await hashes.collect(witnesses, { revision, mayScan }));
+  const seed = { low: random.uint32(), high: random.uint32() };
+  const [responses, hash] = await Promise.all([
+    hashes.askEarly(witnesses, revisions, mayScan),
+    slicer.run("snapshot verification", hashBackend(copy, slicer.meter, seed)),
+  ]);
+  return hashes.confirm(witnesses, hash, mayScan, responses);
+}
+
+/** Whether the local database differs from each of these witnesses. Their hashes show that only until the next compaction. */
+async function contradictsAll(
+  { base, state, hashes }: WitnessParts,
+  { copy, suspectId }: ReceivedCopy,
+  witnesses: readonly PeerTarget[],
+): Promise<boolean> {
+  const others = witnesses.filter(({ id }) => id !== suspectId);
+  if (others.length === 0) return true;
+  if (compactRevisionOf(copy) > Math.max(0, state.store.compactRevision)) return false;
+  const own = await hashKv({ store: state.store, clock: base.platform.clock }, PRESENT);
+  const found = await hashes.confirm(others, own, true);
+  return found.against(base.bootstrapped.memberId).differing.flat().length === others.length;
+}
