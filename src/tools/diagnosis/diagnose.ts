@@ -7,6 +7,7 @@ import { checkHeavyClients, checkSlowWatchers } from "./checks/clients.ts";
 import { checkClocks } from "./checks/clocks.ts";
 import { checkCommits } from "./checks/commits.ts";
 import { checkConsistency, checkDuplicates, checkHistories, type ConsistencyOptions } from "./checks/consistency.ts";
+import { checkRejections, describeCopy, isUnverifiedCopy, isUpstream } from "./checks/copies.ts";
 import { checkCpu } from "./checks/cpu.ts";
 import { checkAuditLog } from "./checks/audit-log.ts";
 import { checkDisks } from "./checks/disks.ts";
@@ -49,6 +50,7 @@ const checks: readonly ((observation: Observation, options: CheckOptions) => Dra
   checkCpu,
   checkBrokenLinks,
   checkLinks,
+  checkRejections,
   checkLag,
   checkElections,
   checkClocks,
@@ -86,8 +88,20 @@ export function diagnose(observation: Observation, options: CheckOptions = {}): 
     members: observation.members.map((member) => summarize(member, observation)),
     findings: findings.sort((one, other) => ranks[one.severity] - ranks[other.severity]),
     comparedRevision: options.consistency?.comparedRevision,
-    limitations: [...limitationsOf(observation), ...settingsLimitations(observation), ...uncomparedHashes(options)],
+    limitations: [
+      ...limitationsOf(observation),
+      ...settingsLimitations(observation),
+      ...uncomparedHashes(options),
+      ...unverifiedCopies(observation),
+    ],
   };
+}
+
+/** Upstream members are named only when hashes differ, because they never become verified. */
+function unverifiedCopies({ members }: Observation): string[] {
+  return members
+    .filter((member) => !isUpstream(member) && isUnverifiedCopy(member))
+    .map((member) => `${describeCopy(member)}.`);
 }
 
 function uncomparedHashes({ consistency }: ConsistencyOptions): string[] {

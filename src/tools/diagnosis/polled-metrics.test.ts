@@ -4,7 +4,11 @@ import { expect, test } from "vitest";
 import { polledMetrics } from "./polled-metrics.ts";
 
 /** Read only from `/metrics`, for members without statistics. */
-const scrapedOnly = ["etcd_disk_wal_fsync_duration_seconds", "etcd_network_peer_round_trip_time_seconds"];
+const scrapedOnly = [
+  "etcd_snap_db_save_total_duration_seconds",
+  "etcd_disk_wal_fsync_duration_seconds",
+  "etcd_network_peer_round_trip_time_seconds",
+];
 const scrapers = ["diagnosis/scraper.ts", "diagnosis/observed-events.ts"];
 
 test("a poll requests every metric that the checks and the console read", () => {

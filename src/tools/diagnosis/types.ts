@@ -8,6 +8,7 @@ export type Severity = "critical" | "warning" | "info";
 export type CheckName =
   | "quorum"
   | "inconsistent-data"
+  | "snapshot-conflict"
   | "different-history"
   | "second-cluster"
   | "unreachable-member"
@@ -30,6 +31,8 @@ export type CheckName =
   | "expiring-certificate"
   | "certificate-files"
   | "stale-backup"
+  | "revision-drop"
+  | "uncompared-backup"
   | "learner"
   | "heavy-client"
   | "heavy-load"

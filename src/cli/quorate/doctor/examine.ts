@@ -2,7 +2,9 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { listBackups } from "../../../backup/catalog.ts";
+import { inCreationOrder } from "../../../backup/backup-order.ts";
+import { listBackups, retainedBy } from "../../../backup/catalog.ts";
+import { keptUntilCompared } from "../../../backup/uncompared-backups.ts";
 import type { BackupDirectory } from "../../../tools/diagnosis/checks/backups.ts";
 import type { CertificateUse } from "../../../tools/diagnosis/checks/certificates.ts";
 import type { Inspector, WindowOption } from "../../../tools/diagnosis/inspector.ts";
@@ -24,14 +26,19 @@ export async function observeTwice(inspector: Inspector, options: WindowOption):
 
 /** @param clusterId - hexadecimal; undefined accepts a backup of any cluster. */
 export function readBackupDirectory(disk: Disk, path: string, clusterId: string | undefined): BackupDirectory {
-  const newest = listBackups(disk, path).findLast(
-    (backup) =>
-      backup.facts !== undefined &&
-      backup.facts.unconfirmed !== true &&
-      backup.facts.disputed !== true &&
-      (clusterId === undefined || backup.clusterId === clusterId),
+  const backups = listBackups(disk, path).filter((backup) => clusterId === undefined || backup.clusterId === clusterId);
+  const newest = backups.findLast(
+    ({ facts }) => facts !== undefined && facts.unconfirmed !== true && facts.disputed !== true,
   );
-  return { path, newest: newest?.facts && { name: newest.name, createdAt: Date.parse(newest.facts.createdAt) } };
+  const retained = backups.flatMap(retainedBy);
+  const series = backups.filter((backup) => backup.clusterId === newest?.clusterId && !retained.includes(backup.name));
+  const kept = newest?.facts?.uncompared === true ? keptUntilCompared(inCreationOrder(series)) : [];
+  return {
+    path,
+    newest: newest?.facts && { name: newest.name, createdAt: Date.parse(newest.facts.createdAt) },
+    beforeDrop: backups.map(({ name }) => name).filter((name) => retained.includes(name)),
+    untilCompared: kept.filter((name) => name !== newest?.name),
+  };
 }
 
 /** The certificates that kubeadm issues for etcd, by their use. */

@@ -2,9 +2,9 @@
 import { printableText } from "../../../base/printable-text.ts";
 import { isRunning, nowOf, type Observation, type ObservedMember, startedAtOf } from "../observation.ts";
 import { connected } from "../shell.ts";
-import { counted, duration, listNames, utcTime } from "../text.ts";
+import { counted, duration, listNames, shellWord, utcTime } from "../text.ts";
 import type { Step } from "../types.ts";
-import { backupSteps, change, type Draft, thisMachine } from "./remedies.ts";
+import { backupSteps, change, type Draft, inspect, statusStep, thisMachine } from "./remedies.ts";
 
 export const defaultBackupAgeMs = 86_400_000;
 const uploadLagMaxSeconds = 60;
@@ -15,6 +15,10 @@ export interface BackupDirectory {
   readonly path: string;
   /** The newest verified backup of this cluster. */
   readonly newest: { readonly name: string; readonly createdAt: number } | undefined;
+  /** The backups that the retention keeps because a later one has a lower revision. */
+  readonly beforeDrop?: readonly string[];
+  /** The older backups that it keeps because the newest one was not compared with a peer. */
+  readonly untilCompared?: readonly string[];
 }
 
 export interface BackupOptions {
@@ -67,6 +71,7 @@ export function checkBackups(observation: Observation, options: BackupOptions): 
     ...checkContinuous(continuous, observation, maxBackupAgeMs),
     ...scheduled.flatMap((member) => checkScheduled(member, observation, maxBackupAgeMs)),
     ...(backupDirectory === undefined ? [] : checkDirectory(backupDirectory, observation, maxBackupAgeMs)),
+    ...(backupDirectory === undefined ? [] : checkRetained(backupDirectory, observation)),
   ];
 }
 
@@ -152,6 +157,35 @@ function checkDirectory({ path, newest }: BackupDirectory, observation: Observat
       steps: backupSteps(observation, path),
     },
   ];
+}
+
+function checkRetained(
+  { path, beforeDrop = [], untilCompared = [] }: BackupDirectory,
+  observation: Observation,
+): Draft[] {
+  const directory = printableText(path);
+  const list = inspect(thisMachine, "List the backups.", `quorate backup list --dir ${shellWord(path)}`);
+  const drop: Draft = {
+    check: "revision-drop",
+    severity: "warning",
+    summary: `The cluster's revision has dropped between the backups in ${directory}`,
+    members: [],
+    evidence: beforeDrop.map((name) => `${printableText(name)} is the last backup from before a drop`),
+    advice:
+      "If the cluster has lost its data, restore that backup. After a deliberate restore, move it away or delete it.",
+    steps: [list, statusStep(observation, "Check the members' sizes and indexes.")],
+  };
+  const uncompared: Draft = {
+    check: "uncompared-backup",
+    severity: "info",
+    summary: `The newest backup in ${directory} was not compared with a peer`,
+    members: [],
+    evidence: untilCompared.map((name) => `${printableText(name)} stays until a later backup is compared`),
+    advice:
+      "The peers must be reachable. Large upstream members need a compaction, or `quorate backup save --scan-upstream`.",
+    steps: [list],
+  };
+  return [drop, uncompared].filter(({ evidence }) => evidence.length > 0);
 }
 
 function gauge({ metrics }: ObservedMember, name: string): number | undefined {

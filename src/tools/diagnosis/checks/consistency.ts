@@ -5,7 +5,9 @@ import { nameOf, type Observation, type ObservedMember, positionOf } from "../ob
 import { listNames } from "../text.ts";
 import { connected } from "../shell.ts";
 import type { Step } from "../types.ts";
-import { change, type Draft, downloadSteps, inspect, logStep, statusStep, thisMachine } from "./remedies.ts";
+import { checkConflicts } from "./copies.ts";
+import { remedyFor } from "./corrupt-members.ts";
+import { change, type Draft, downloadSteps, inspect, logStep, statusStep, thisMachine, byRisk } from "./remedies.ts";
 
 export interface ConsistencyOptions {
   /** Undefined if the members were not compared. */
@@ -113,7 +115,7 @@ export function checkConsistency(observation: Observation, { consistency }: Cons
   const lacking = newest === undefined || behind.length === 0 ? [] : [newest, ...behind];
   const diverged = lacking.length > 0 ? [] : divergedRevisions(observation);
   const involved = [...differing, ...lacking, ...diverged];
-  if (involved.length === 0) return [];
+  if (involved.length === 0) return checkConflicts(observation);
   const evidence = [
     ...behind.map(
       (one) =>
@@ -141,13 +143,19 @@ export function checkConsistency(observation: Observation, { consistency }: Cons
   const members = [...new Set(involved.map(({ name }) => name))].sort();
   const revision = Math.min(...involved.map((one) => one.revision));
   const hashes = connected(observation, `etcdctl endpoint hashkv --cluster --rev ${revision}`);
+  const difference = { ...finding, summary: `The data of ${listNames(members)} is not the same`, members };
+  const steps = keepHistorySteps(observation, inspect(thisMachine, "Compare the hashes.", hashes));
+  // Corruption of a value changes no revision.
+  const mayBeCorruption =
+    involved.length === differing.length && checkHistories(observation, { consistency }).length === 0;
+  if (!mayBeCorruption) return [{ ...difference, advice: keepHistoryAdvice, steps }];
+  const remedy = remedyFor(differing, observation);
   return [
     {
-      ...finding,
-      summary: `The data of ${listNames(members)} is not the same`,
-      members,
-      advice: keepHistoryAdvice,
-      steps: keepHistorySteps(observation, inspect(thisMachine, "Compare the hashes.", hashes)),
+      ...difference,
+      evidence: [...evidence, ...remedy.evidence],
+      advice: `${remedy.advice} The majority is not necessarily right after a restore or a loss of volumes; \`quorate recover\` can keep any one data directory.`,
+      steps: byRisk([...steps, ...remedy.steps]),
     },
   ];
 }

@@ -5,6 +5,7 @@ import { asTable, connected } from "../shell.ts";
 import { duration, printableError } from "../text.ts";
 import type { Step } from "../types.ts";
 import type { ConsistencyOptions } from "./consistency.ts";
+import { snapshotBackoffMs } from "./copies.ts";
 import { isLagging } from "./members.ts";
 import { change, type Draft, logStep, startStep, statusStep, thisMachine } from "./remedies.ts";
 
@@ -23,12 +24,12 @@ function describe(
   comparison: LearnerComparison | undefined,
 ): Pick<Draft, "severity" | "summary" | "evidence" | "advice" | "steps"> {
   const { id, name, status, error } = member;
-  const backoffSeconds = member.metrics?.value("quorate_network_snapshot_backoff_seconds") ?? 0;
-  if (backoffSeconds > 0) {
+  const backoffMs = snapshotBackoffMs(member);
+  if (backoffMs > 0) {
     return {
       severity: "warning",
       summary: `The learner ${name} rejects the leader's snapshot`,
-      evidence: [`it accepts the next transfer ${duration(backoffSeconds * 1000)} after the last`],
+      evidence: [`it accepts the next transfer ${duration(backoffMs)} after the last`],
       advice:
         "Its server log has the cause, such as a full disk or a leader whose data differs from the other voters'.",
       steps: [logStep(member, observation), removalStep(id, observation)],

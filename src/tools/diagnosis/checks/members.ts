@@ -3,6 +3,7 @@ import { printableText } from "../../../base/printable-text.ts";
 import { commitIndexOf, type Observation, type ObservedMember } from "../observation.ts";
 import { counted, duration, listNames } from "../text.ts";
 import { connected } from "../shell.ts";
+import { snapshotBackoffMs } from "./copies.ts";
 import { change, type Draft, logStep, replaceStep, restartStep, statusStep, thisMachine } from "./remedies.ts";
 
 /** A member that lags by more cannot be relied on while another one is down. */
@@ -11,7 +12,7 @@ export const lagEntriesMax = 1000;
 export function checkLag(observation: Observation): Draft[] {
   const { members, earlier } = observation;
   return members
-    .filter((member) => !member.isLearner && isLagging(member, observation))
+    .filter((member) => !member.isLearner && snapshotBackoffMs(member) === 0 && isLagging(member, observation))
     .map((member) => {
       const { raftAppliedIndex, raftIndex } = member.status!;
       const commitIndex = commitIndexOf(members);

@@ -9,6 +9,7 @@ import { connected } from "../shell.ts";
 import { isOtherCluster, isTimeout } from "../survey.ts";
 import type { Step } from "../types.ts";
 import {
+  byRisk,
   change,
   type Draft,
   hostOf,
@@ -20,8 +21,6 @@ import {
   thisMachine,
   withProcessId,
 } from "./remedies.ts";
-
-const risks = ["none", "low", "disruptive", "destructive"] as const;
 
 export function hasQuorum({ members }: Observation): boolean {
   const voters = members.filter(({ isLearner }) => !isLearner);
@@ -151,7 +150,7 @@ function reviveSteps(members: readonly ObservedMember[], observation: Observatio
     );
     return [log, resume, restartStep(member, observation, "if it still does not respond"), ...lost];
   });
-  return risks.flatMap((risk) => steps.filter((step) => step.risk === risk));
+  return byRisk(steps);
 }
 
 export function checkReachability(observation: Observation): Draft[] {

@@ -45,6 +45,12 @@ export function change(
   return { action, risk, consequence, host, commands: commands.filter((command) => command !== undefined) };
 }
 
+/** From the least destructive step on. */
+export function byRisk(steps: readonly Step[]): Step[] {
+  const risks = ["none", "low", "disruptive", "destructive"] as const;
+  return risks.flatMap((risk) => steps.filter((step) => step.risk === risk));
+}
+
 export function statusStep(observation: Observation, action: string): Step {
   return inspect(thisMachine, action, connected(observation, asTable("etcdctl endpoint status --cluster")));
 }
@@ -215,7 +221,8 @@ export function finish(drafts: readonly Draft[], observation: Observation): Find
       steps = [statusStep(observation, "Compare its revision with the voters'.")];
     }
     // While the members' data differs, any of them may hold the only right copy.
-    if (differs) steps = steps.filter(({ risk }) => risk !== "destructive");
+    if (differs && (check !== "inconsistent-data" || isolated.size > 0))
+      steps = steps.filter(({ risk }) => risk !== "destructive");
     // Such a member would lead worse than a slow one.
     steps = steps.filter(({ action }) => ![...unfit].map(transferAction).includes(action));
     // Such a member would not start again.

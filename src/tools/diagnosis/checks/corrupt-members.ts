@@ -1,0 +1,121 @@
+/** Which members to repair when the hashes differ. The steps that discard data have no command that a whole pasted remedy would run. */
+import { sourceVerdict } from "../../../base/corruption-verdicts.ts";
+import { quorumSize } from "../../../base/quorum.ts";
+import type { MemberHash } from "../member-hashes.ts";
+import { isLeader, type Observation, type ObservedMember } from "../observation.ts";
+import { connected } from "../shell.ts";
+import { controlsOf, supervisorOf } from "../supervisor.ts";
+import { listNames, shellWord } from "../text.ts";
+import type { Step } from "../types.ts";
+import { conflictsOf, describeConflict, describeCopy, isUnverifiedCopy, isUpstream, scanStep } from "./copies.ts";
+import { change, type Draft, hostOf, moveLeaderSteps, replaceStep, thisMachine } from "./remedies.ts";
+
+type Remedy = Pick<Draft, "evidence" | "advice" | "steps">;
+
+export function remedyFor(hashes: readonly MemberHash[], observation: Observation): Remedy {
+  const hashOf = ({ id }: ObservedMember): number | undefined => hashes.find((one) => one.id === id)?.hash;
+  const compared = observation.members.filter((member) => hashOf(member) !== undefined);
+  const voting = compared.filter((member) => !isUnverifiedCopy(member));
+  const groups = [...new Set(compared.map(hashOf))].map((hash) => compared.filter((member) => hashOf(member) === hash));
+  const conflicts = conflictsOf(observation).filter(({ isOpen }) => isOpen);
+  // Rows that contradict one of two sides are a vote for the other.
+  const testimonies = conflicts.filter(
+    ({ receiver, isIndependent }) => groups.length === 2 && isIndependent && !voting.includes(receiver),
+  );
+  const othersOf = (members: readonly ObservedMember[]): ObservedMember[] =>
+    compared.filter((member) => !members.includes(member));
+  const sides = groups.map((members) => {
+    const own = members.filter((member) => voting.includes(member)).length;
+    const more = testimonies.filter(({ senderId }) => othersOf(members).some(({ id }) => id === senderId)).length;
+    return { members, own, independent: own + more };
+  });
+  const evidence = [
+    ...compared.filter(isUnverifiedCopy).map(describeCopy),
+    ...conflicts.map((conflict) => describeConflict(conflict, observation)),
+  ];
+  const majority = sourceVerdict(sides);
+  const omitted = observation.members.filter(
+    (member) => isUpstream(member) && !member.isLearner && !compared.includes(member),
+  );
+  if (majority === undefined && omitted.length > 0)
+    return {
+      evidence,
+      advice: `The data of ${namesOf(omitted)} was not compared, and may decide.`,
+      steps: [scanStep(observation)],
+    };
+  if (majority === undefined) {
+    return {
+      evidence,
+      advice:
+        "No independent majority shows which data is right. Start any member that is down. Otherwise compare the values as in " +
+        "docs/operations/corruption.md#no-majority, and follow the steps for one side only.",
+      steps: groups.flatMap((members) => stepsInTie(members, othersOf(members), observation)),
+    };
+  }
+  const corrupt = othersOf(majority.members);
+  const unfit = observation.members.filter((member) => !majority.members.includes(member) || !voting.includes(member));
+  const canRepair = majority.own >= quorumSize(observation.members.filter(({ isLearner }) => !isLearner).length);
+  const condition = conditionFor(majority.members);
+  return {
+    evidence,
+    advice: `The majority contradicts ${namesOf(corrupt)}: that data is probably corrupt.`,
+    steps: [
+      ...corrupt.flatMap((member) => moveLeaderSteps(member, observation, unfit)),
+      ...corrupt.map((member) =>
+        (canRepair && !isUpstream(member) ? repairStep : readdStep)(member, observation, condition),
+      ),
+    ],
+  };
+}
+
+function stepsInTie(
+  right: readonly ObservedMember[],
+  wrong: readonly ObservedMember[],
+  observation: Observation,
+): Step[] {
+  const condition = conditionFor(right);
+  const unfit = observation.members.filter((member) => !right.includes(member));
+  const transfers = wrong.filter(isLeader).flatMap((leader) => moveLeaderSteps(leader, observation, unfit));
+  return [
+    ...transfers.map(({ commands, consequence }) =>
+      change("low", thisMachine, `Only ${condition}, transfer leadership with \`${commands[0]}\`.`, consequence),
+    ),
+    ...wrong.map((member) => readdStep(member, observation, condition)),
+  ];
+}
+
+function conditionFor(right: readonly ObservedMember[]): string {
+  return `if the data of ${namesOf(right)} is right`;
+}
+
+function repairStep(member: ObservedMember, observation: Observation, condition: string): Step {
+  const { configuration } = controlsOf(supervisorOf(member, observation));
+  const action = `Only ${condition}, and once the other members serve: restart ${member.name} with \`--feature-gates=InitialCorruptCheck=true\` in ${configuration}.`;
+  return change(
+    "disruptive",
+    hostOf(member),
+    action,
+    "It installs a verified copy from its peers, and keeps its old file.",
+  );
+}
+
+/** Uses etcdctl, because `quorate member replace` refuses without a majority. */
+function readdStep(member: ObservedMember, observation: Observation, condition: string): Step {
+  const { id, name, peerUrls, isLearner } = member;
+  if (supervisorOf(member, observation).kind === "chart") return replaceStep(member, observation, condition);
+  const endpoint = observation.members.find(
+    (other) => other !== member && !other.isLearner && other.status !== undefined,
+  )?.endpoint;
+  const flags = `--peer-urls=${shellWord(peerUrls.join(","))}${isLearner ? " --learner" : ""}`;
+  const [remove, add] = [`remove ${id}`, `add ${/^\w[\w.-]*$/.test(name) ? name : "NAME"} ${flags}`].map((command) =>
+    connected(observation, `etcdctl member ${command}`, endpoint),
+  );
+  const action =
+    `Only ${condition}, and once the other members serve: run \`${remove}\`, stop ${name} and move its data directory away, ` +
+    `run \`${add}\`, and start ${name} with the settings that this prints.`;
+  return change("destructive", hostOf(member), action, "It joins as a new member, and copies the leader's data.");
+}
+
+function namesOf(members: readonly ObservedMember[]): string {
+  return listNames(members.map(({ name }) => name));
+}
