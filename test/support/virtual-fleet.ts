@@ -109,10 +109,14 @@ export class VirtualFleet {
     this.machine(name).drive = new VirtualDrive({ seed: ++this.#boots + 100 });
   }
 
+  /** An operator's machine, with an empty drive. */
+  outside(): VirtualPlatform {
+    return this.#platform("10.0.1.1", new VirtualDrive({ seed: 1 }), []);
+  }
+
   /** Client access to these members from an operator's machine. */
   access(...names: readonly string[]): ClusterAccess {
-    const outside = this.#platform("10.0.1.1", new VirtualDrive({ seed: 1 }), []);
-    const { network, clock, random, log } = outside;
+    const { network, clock, random, log } = this.outside();
     return {
       clock,
       endpoints: names.map((name) => this.machine(name).clientUrl),
