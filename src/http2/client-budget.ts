@@ -299,7 +299,8 @@ export class ClientBudget {
   #mayEvict(stalled: Holder, isCritical: boolean): boolean {
     const canResume = stalled.isUnary !== true && stalled.path !== undefined && !this.#reservations.has(stalled);
     if (canResume || this.#idleMs(stalled) >= callStallMs) return true;
-    return isCritical && !this.#reservations.isGranted(stalled) && !isReserved(this.#sizeOf(stalled));
+    // A waiting request holds the smallest window and its headers.
+    return isCritical && !this.#reservations.isGranted(stalled) && this.#sizeOf(stalled) > 2 * reserveBytes;
   }
 
   /** Evicts no more than the growth that caused the call, so it needs no slices. */

@@ -42,6 +42,7 @@ const rowsByFile: Record<string, Row[]> = {
     ["eviction of calls", 162, "this.#idleMs(stalled) >= callStallMs", "false"],
     ["longer timeout for calls", 38, "callStallMs = 10_000", "callStallMs = 0"],
     ["early eviction at the critical level", 3843, "return isCritical &&", "return false &&"],
+    ["one window is not evicted early", 9263, "2 * reserveBytes", "reserveBytes"],
     ["recovery is not critical", 151, "this.#reservations.recoveringBytes", "0"],
   ],
   "http2/request-windows.ts": [
