@@ -77,11 +77,13 @@ export function quarantineMember(
   const moveFiles = (directory: string, name: string, ending = ""): void => {
     if (!disk.exists(directory)) return;
     const names = filesIn(disk, directory, ending);
-    if (names.length > 0) linkFiles(disk, directory, newTarget(directory, name), ending);
+    if (names.length === 0) return disk.syncDirectorySync(directory);
+    const target = newTarget(directory, name);
+    linkFiles(disk, directory, target, ending);
     const isMarker = (file: string): boolean => file.startsWith("removed-");
     for (const group of [names.filter((file) => !isMarker(file)), names.filter(isMarker)]) {
       for (const file of group) {
-        assert(disk.exists(join(targets[0], file)), "a file must be in the quarantine before it is unlinked");
+        assert(disk.exists(join(target, file)), "a file must be in the quarantine before it is unlinked");
         if (disk.exists(join(directory, file))) disk.remove(join(directory, file));
       }
       disk.syncDirectorySync(directory);

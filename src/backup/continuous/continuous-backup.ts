@@ -5,6 +5,7 @@
 import { promised } from "../../base/promised.ts";
 import type { PeerServer } from "../../peer/server.ts";
 import type { Clock, Timer } from "../../platform/clock.ts";
+import { orTimeout } from "../../platform/or-timeout.ts";
 import { tryRemoveAsync } from "../../platform/try-remove.ts";
 import type { BackupProblem, ContinuousBackupCounters, TakenBase } from "../../server/contract/backup-counters.ts";
 import type { Member } from "../../server/contract/member.ts";
@@ -289,8 +290,7 @@ export class ContinuousBackup implements ContinuousBackupCounters {
 
   /** @returns false if `work` takes longer than `limitMs`. */
   async #within(limitMs: number, work: Promise<unknown>): Promise<boolean> {
-    let timer: Timer | undefined;
-    const late = new Promise<boolean>((resolve) => (timer = this.#clock.setTimer(() => resolve(false), limitMs)));
-    return Promise.race([work.then(() => true), late]).finally(() => timer?.cancel());
+    const finished = work.then(() => true);
+    return orTimeout(this.#clock, finished, limitMs, () => false);
   }
 }

@@ -12,7 +12,9 @@ import { promises as dns } from "node:dns";
 import { domainToASCII } from "node:url";
 import { ipVersion, parseIp } from "../../base/ip.ts";
 import { NetworkError } from "../network.ts";
+import { orTimeout } from "../or-timeout.ts";
 import type { Resolver, ServiceRecord } from "../resolver.ts";
+import { NodeClock } from "./clock.ts";
 import { HostsFile } from "./hosts-file.ts";
 import { NameServers, notFoundCodes } from "./name-servers.ts";
 import { parsedFile } from "./parsed-file.ts";
@@ -213,11 +215,9 @@ async function bothFamilies(resolver: dns.Resolver, name: string): Promise<reado
 /** @param timeoutMs - 0 = no limit. */
 async function withTimeout<T>(lookup: Promise<T>, timeoutMs: number, name: string): Promise<T> {
   if (timeoutMs === 0) return lookup;
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(failure("ETIMEOUT", name)), timeoutMs);
+  return orTimeout(new NodeClock(), lookup, timeoutMs, () => {
+    throw failure("ETIMEOUT", name);
   });
-  return Promise.race([lookup, late]).finally(() => clearTimeout(timer));
 }
 
 /** Falls back to `cached` if the lookup exceeds `remainingMs` or fails with any error but "no such host". */
@@ -226,15 +226,11 @@ async function resultOrCached(
   cached: readonly string[],
   remainingMs: number,
 ): Promise<readonly string[]> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<readonly string[]>((resolve) => {
-    timer = setTimeout(() => resolve(cached), remainingMs);
-  });
   const result = lookup.catch((error: unknown) => {
     if (error instanceof NetworkError && error.code === "ENOTFOUND") throw error;
     return cached;
   });
-  return Promise.race([result, late]).finally(() => clearTimeout(timer));
+  return orTimeout(new NodeClock(), result, remainingMs, () => cached);
 }
 
 function cacheSet<T>(values: Map<string, T>, name: string, value: T): void {

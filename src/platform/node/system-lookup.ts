@@ -4,6 +4,8 @@
  * I/O needs. So one name is looked up at a time, and concurrent callers get an empty result.
  */
 import { lookup } from "node:dns/promises";
+import { orTimeout } from "../or-timeout.ts";
+import { NodeClock } from "./clock.ts";
 import { parsedFile } from "./parsed-file.ts";
 import type { ReloadedFiles } from "./reloaded-files.ts";
 
@@ -40,11 +42,7 @@ export class SystemLookup {
       .finally(() => {
         this.#isBusy = false;
       });
-    let timer: NodeJS.Timeout | undefined;
-    const timeout = new Promise<readonly string[]>((resolve) => {
-      timer = setTimeout(() => resolve([]), lookupTimeoutMs);
-    });
-    return Promise.race([result, timeout]).finally(() => clearTimeout(timer));
+    return orTimeout(new NodeClock(), result, lookupTimeoutMs, () => []);
   }
 }
 

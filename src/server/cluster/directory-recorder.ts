@@ -2,6 +2,7 @@
  * Records the directory ID of an admitted peer, as soon as the Raft logs prove that the peer has started in this history. Until
  * its publication a peer may still be restored again, so its directory is not final.
  */
+import { backoffMs } from "../../base/backoff.ts";
 import { formatId, isPublished } from "../../membership/member.ts";
 import type { MemberContext } from "../consensus/member-context.ts";
 import type { DirectoryIdentity } from "./directory-identity.ts";
@@ -30,28 +31,29 @@ export class DirectoryRecorder {
   admitted(peerId: bigint, report: PeerReport): void {
     if (this.#running.has(peerId) || !this.#isUnrecorded(peerId, report)) return;
     this.#running.add(peerId);
-    this.#schedule(peerId, this.#parts.base.config.heartbeatIntervalMs);
+    this.#schedule(peerId, 0);
   }
 
   #isUnrecorded(peerId: bigint, { history }: PeerReport): boolean {
     return history !== undefined && !this.#parts.identity.hasRecorded(peerId, history);
   }
 
-  #schedule(peerId: bigint, delayMs: number): void {
-    const { lifecycle } = this.#parts.base;
-    if (!lifecycle.isStopping) lifecycle.after(delayMs, () => void this.#attempt(peerId, delayMs));
+  #schedule(peerId: bigint, failures: number): void {
+    const { lifecycle, config } = this.#parts.base;
+    const delayMs = backoffMs({ first: config.heartbeatIntervalMs, max: RETRY_MS_MAX }, failures);
+    if (!lifecycle.isStopping) lifecycle.after(delayMs, () => void this.#attempt(peerId, failures));
   }
 
-  async #attempt(peerId: bigint, delayMs: number): Promise<void> {
+  async #attempt(peerId: bigint, failures: number): Promise<void> {
     const { base, isAdmitted } = this.#parts;
     if (!isAdmitted(peerId)) return void this.#running.delete(peerId);
-    if (!isPublished(base.bootstrapped.membership.member(peerId))) return this.#schedule(peerId, delayMs);
+    if (!isPublished(base.bootstrapped.membership.member(peerId))) return this.#schedule(peerId, failures);
     const isDone = await this.#record(peerId).catch((error: unknown) => {
       base.log.warn("failed to record the data directory of a peer", { "remote-peer-id": formatId(peerId), error });
       return false;
     });
     if (isDone) this.#running.delete(peerId);
-    else this.#schedule(peerId, Math.min(2 * delayMs, RETRY_MS_MAX));
+    else this.#schedule(peerId, failures + 1);
   }
 
   /** @returns false if it must be repeated. */
