@@ -10,11 +10,11 @@ export function diagnosisText({ findings, members, limitations, comparedRevision
   const compared =
     comparedRevision === undefined ? [] : [`Compared the voters' hashes up to revision ${comparedRevision}.`];
   const notes = [...compared, ...limitations];
-  const header = ["MEMBER", "ENDPOINT", "ROLE", "VERSION", "LAG", "DB SIZE", "IN USE"];
+  const header = ["MEMBER", "ENDPOINT", "ROLE", "PROGRAM", "VERSION", "LAG", "DB SIZE", "IN USE"];
   return [
     `${verdict(findings)}\n`,
-    ...findings.map(findingText),
-    columns([header, ...members.map(memberRow)], 4),
+    ...findings.map((finding, at) => findingText(finding, findings.slice(0, at))),
+    columns([header, ...members.map(memberRow)], 5),
     ...(notes.length === 0 ? [] : [notes.map((line) => `${line}\n`).join("")]),
   ].join("\n");
 }
@@ -30,8 +30,14 @@ function verdict(findings: readonly Finding[]): string {
   return `${parts.filter((part) => part !== "").join(" and ")}.`;
 }
 
-function findingText({ check, severity, summary, evidence, advice, steps }: Finding): string {
-  const details = [...evidence.map((line) => `- ${line}`), advice, ...steps.flatMap(stepLines)];
+function findingText(
+  { check, severity, summary, evidence, advice, steps }: Finding,
+  earlier: readonly Finding[],
+): string {
+  const same = earlier.find((other) => JSON.stringify(other.steps) === JSON.stringify(steps));
+  const remedy =
+    same === undefined || steps.length === 0 ? steps.flatMap(stepLines) : [`Follow the steps under "${same.summary}".`];
+  const details = [...evidence.map((line) => `- ${line}`), advice, ...remedy];
   const indented = details.map((line) => `${" ".repeat(labelWidth)}${line}\n`).join("");
   return `${severity.toUpperCase().padEnd(labelWidth)}${summary} [${check}]\n${indented}`;
 }
@@ -44,5 +50,6 @@ function stepLines({ action, risk, consequence, host, commands }: Step, index: n
 function memberRow(member: MemberSummary): string[] {
   const { name, endpoint = "-", role, isReachable, version = unknown, lagEntries, dbBytes, dbBytesInUse } = member;
   const sizes = [dbBytes, dbBytesInUse].map((bytes) => (bytes === undefined ? unknown : size(bytes)));
-  return [name, endpoint, isReachable ? role : "unreachable", version, `${lagEntries ?? unknown}`, ...sizes];
+  const program = `${member.product ?? unknown} ${member.quorateVersion ?? ""}`.trimEnd();
+  return [name, endpoint, isReachable ? role : "unreachable", program, version, `${lagEntries ?? unknown}`, ...sizes];
 }
