@@ -1,4 +1,4 @@
-/** Divides one memory limit among a member's caches, buffers and heap. See docs/operations/memory.md. */
+/** Divides one memory limit among a member's caches, buffers and heap. See docs/reference/memory-budget.md. */
 const MiB = 1 << 20;
 /** The runtime, the compiled code and the threads of an idle member. */
 const runtimeBytes = 64 * MiB;

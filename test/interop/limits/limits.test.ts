@@ -1,6 +1,13 @@
 /**
  * Runs a well-behaved client just above each limit and at ten times it, on quorate and on upstream etcd. Either the result is
  * upstream's, or it is the error that docs/reference/limits.md names. `QUORATE_SAMPLE=1` selects the quick rows.
+ *
+ * There is no row for these limits: client certificates; the time for a TLS handshake, the first byte, the preface or
+ * HTTP/1.1 headers; the bytes of requests before the member is ready; unacknowledged pings; control frames beyond 16
+ * per frame; stream errors; unread headers and acknowledgements; CONTINUATION frames; the proxy's own connections and
+ * budget; eviction for database pages or a replaced file; committed entries that are not applied; forwarded
+ * proposals; database size; responses of 2 GiB; keys left in a RangeStream; keys of a lease; the number of peer URLs;
+ * a wait at the proxy without a deadline; and 1,000 levels of JSON messages.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
