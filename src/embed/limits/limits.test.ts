@@ -26,6 +26,7 @@ test("the fingerprint depends only on the limits", () => {
   const of = (...quotas: string[]) => parse(`quotas: [${quotas.map((each) => `{${each}}`).join(",")}]`).fingerprint;
   const [a, b] = ["prefix: a, bytes: 1Mi", "prefix: b, keys: 1"];
   expect(of(a, b)).toBe(of(`${b}, name: x`, "bytes: 1024KiB, prefix: a"));
+  expect(of(`${a}, mode: REPORT`)).toBe(of(`${a}, mode: report`));
   const others = ["mode: report", "each-child: true", "keys: 1", "history: 1MB"].map((more) => of(`${a}, ${more}`));
   expect(new Set([of(), of(a), of(a, b), ...others]).size).toBe(7);
 });

@@ -69,7 +69,8 @@ function ruleOf(node: YamlNode, position: number): QuotaRule {
     text === "unlimited" ? Infinity : parseSize(text),
   );
   const isPerChild = field("each-child", "true or false", parseBoolean) ?? false;
-  const isEnforced = field("mode", "enforce or report", (text) => choice(text, "enforce", "report")) ?? true;
+  const isEnforced =
+    field("mode", "enforce or report", (text) => choice(text.toLowerCase(), "enforce", "report")) ?? true;
   const name = field("name", "up to 63 letters, digits and . _ -", (text) => /^[\w.-]{1,63}$/.exec(text)?.[0]);
   if (prefix === undefined) fail(node, "the quota has no prefix");
   checkSpelling(entries.get("prefix") as YamlScalar);
