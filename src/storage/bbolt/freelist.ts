@@ -5,16 +5,14 @@
  * see it. It stays *pending* until no open reader is in that interval, and at least until F is durable: a
  * crash during F must find the state before F intact.
  *
- * Free pages are bits; a run is allocated at the lowest position where it fits. bbolt offers "array" (same policy) and
+ * A run is allocated at the lowest position where it fits. bbolt offers "array" (same policy) and
  * "hashmap" (random placement); the file is equally valid with any of them, and low positions keep sequential scans
- * sequential. `#hints` make the search for small runs amortised constant.
+ * sequential.
  *
  * See etcd-io/bbolt internal/freelist.
  */
 import { assert } from "../../base/assert.ts";
-
-/** Run lengths up to this have their own hint; longer runs share the last hint. */
-const hintMax = 16;
+import { FreePages } from "./free-pages.ts";
 
 interface Pending {
   readonly txid: number;
@@ -26,8 +24,8 @@ interface Pending {
 }
 
 export class Freelist {
-  /** One bit per page: may be allocated. */
-  #free = new Uint32Array(64);
+  /** The pages that may be allocated. */
+  readonly #free = new FreePages();
   /** One bit per page: free or pending. */
   #released = new Uint32Array(64);
   /** Number of tracked pages: the high water mark. */
@@ -35,8 +33,6 @@ export class Freelist {
   #freeCount = 0;
   #pendingCount = 0;
   #pending: Pending[] = [];
-  /** Invariant: no free run of `n` pages starts before `#hints[n]`. */
-  readonly #hints: number[] = Array.from({ length: hintMax + 1 }, () => 0);
   /** Transactions of the open readers; a small, unsorted multiset. */
   readonly #readers: number[] = [];
   /** Number of readers closed so far. Pending entries need to be rechecked only when it changes. */
@@ -61,7 +57,7 @@ export class Freelist {
   addFree(id: number): boolean {
     this.grow(id + 1);
     if (this.isReleased(id)) return false;
-    setBit(this.#free, id);
+    this.#free.add(id);
     setBit(this.#released, id);
     this.#freeCount++;
     return true;
@@ -98,11 +94,10 @@ export class Freelist {
   allocate(count: number, txid: number, end = Infinity): number {
     const start = this.#lowestRun(count);
     if (start === 0 || start + count > end) return 0;
-    if (count <= hintMax) this.#hints[count] = start + count;
     assert(start > 1, "freelist: a meta page must not be allocated");
     for (let id = start; id < start + count; id++) {
-      assert(hasBit(this.#free, id), "freelist: a page in use must not be allocated");
-      clearBit(this.#free, id);
+      assert(this.#free.has(id), "freelist: a page in use must not be allocated");
+      this.#free.delete(id);
       clearBit(this.#released, id);
     }
     this.#freeCount -= count;
@@ -151,11 +146,10 @@ export class Freelist {
     this.grow(id + count);
     for (let page = id; page < id + count; page++) {
       assert(!hasBit(this.#released, page), "freelist: a page must not be given back twice");
-      setBit(this.#free, page);
+      this.#free.add(page);
       setBit(this.#released, page);
     }
     this.#freeCount += count;
-    this.#lowerHints(id);
     this.#writtenBy.delete(id);
   }
 
@@ -168,8 +162,8 @@ export class Freelist {
       this.#pending.pop();
     }
     for (let id = limit; id < this.#limit; id++) {
-      if (hasBit(this.#free, id)) this.#freeCount--;
-      clearBit(this.#free, id);
+      if (this.#free.has(id)) this.#freeCount--;
+      this.#free.delete(id);
       clearBit(this.#released, id);
     }
     this.#limit = Math.min(this.#limit, limit);
@@ -177,11 +171,7 @@ export class Freelist {
 
   /** End of the pages that are in use or that a reader may still see. All later pages are free. */
   get usedEnd(): number {
-    let end = this.#limit;
-    while (end > 0 && hasBit(this.#free, end - 1)) {
-      end -= (end & 31) === 0 && this.#free[(end >>> 5) - 1] === 0xffff_ffff ? 32 : 1;
-    }
-    return end;
+    return this.#free.runStart(this.#limit);
   }
 
   /** Pages in use from `from` on. */
@@ -211,8 +201,8 @@ export class Freelist {
   /** Drops the free pages from `end` on, which are about to be truncated from the file. */
   truncate(end: number): void {
     for (let id = end; id < this.#limit; id++) {
-      assert(hasBit(this.#free, id), "freelist: only free pages can be truncated");
-      clearBit(this.#free, id);
+      assert(this.#free.has(id), "freelist: only free pages can be truncated");
+      this.#free.delete(id);
       clearBit(this.#released, id);
     }
     this.#freeCount -= this.#limit - end;
@@ -230,12 +220,10 @@ export class Freelist {
   grow(limit: number): void {
     if (limit <= this.#limit) return;
     this.#limit = limit;
+    this.#free.grow(limit);
     const words = (limit + 31) >>> 5;
-    if (words <= this.#free.length) return;
-    const size = Math.max(words, this.#free.length * 2);
-    const free = new Uint32Array(size);
-    free.set(this.#free);
-    this.#free = free;
+    if (words <= this.#released.length) return;
+    const size = Math.max(words, this.#released.length * 2);
     const released = new Uint32Array(size);
     released.set(this.#released);
     this.#released = released;
@@ -252,52 +240,18 @@ export class Freelist {
         writtenBy.push(from);
         continue;
       }
-      setBit(this.#free, id);
+      this.#free.add(id);
       this.#freeCount++;
       this.#pendingCount--;
-      this.#lowerHints(id);
     }
     entry.ids = ids;
     entry.writtenBy = writtenBy;
     entry.examined = this.#closings;
   }
 
-  /** A run that contains `id` starts at most its length minus one before it. */
-  #lowerHints(id: number): void {
-    const hints = this.#hints;
-    for (let length = 1; length < hintMax; length++) {
-      const start = id - length + 1;
-      if (start < hints[length]) hints[length] = start < 0 ? 0 : start;
-    }
-    // Runs of any greater length share the last hint, so nothing is known about where they start.
-    hints[hintMax] = 0;
-  }
-
   #lowestRun(count: number): number {
     assert(count > 0, "freelist: an empty run");
-    if (count > this.#freeCount) return 0;
-    const hint = Math.min(count, hintMax);
-    const start = this.#findRun(this.#hints[hint], count);
-    if (count <= hintMax) this.#hints[hint] = start === 0 ? this.#limit : start;
-    return start;
-  }
-
-  #findRun(from: number, count: number): number {
-    const free = this.#free;
-    let run = 0;
-    let id = from;
-    while (id < this.#limit) {
-      const word = free[id >>> 5];
-      if ((id & 31) === 0 && (word === 0 || (word === 0xffff_ffff && run + 32 < count))) {
-        run = word === 0 ? 0 : run + 32;
-        id += 32;
-        continue;
-      }
-      run = (word & (1 << (id & 31))) === 0 ? 0 : run + 1;
-      id++;
-      if (run === count) return id - count;
-    }
-    return 0;
+    return this.#free.lowestRun(count) ?? 0;
   }
 }
 
