@@ -1,4 +1,5 @@
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
+import { SeededRandom } from "../platform/virtual/random.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 
 let nowMs: number;
@@ -61,4 +62,40 @@ test("an unknown token yields the log index to wait for", () => {
   for (const malformed of ["", "abc", "abc.", "abc.x", "abc.1.2", "abc.-1", `abc.${"9".repeat(16)}`]) {
     expect(tokens.awaitedIndex(malformed)).toBe(0);
   }
+});
+
+test.each([1, 2, 3])("tokens expire as in a model that checks each of them (seed %i)", (seed) => {
+  const random = new SeededRandom(seed);
+  let model: { token: string; username: string; usedMs: number }[] = [];
+  for (let step = 0; step < 3000; step++) {
+    nowMs += 10 * random.below(10 * seed);
+    const [action, index, username] = [random.below(100), random.below(12), `u${random.below(3)}`];
+    if (action === 0) {
+      tokens.invalidateAll();
+      model = [];
+    } else if (action < 5) {
+      tokens.invalidateUser(username);
+      model = model.filter((each) => each.username !== username);
+    } else if (action < 50) {
+      const token = assign(username, index);
+      model = [...model.filter((each) => each.token !== token), { token, username, usedMs: nowMs }];
+    }
+    const oldestMs = nowMs - 1000;
+    model = model.filter(({ usedMs }) => usedMs > oldestMs);
+    const token = `x.${random.below(12)}`;
+    const used = model.find((each) => each.token === token);
+    if (used !== undefined) used.usedMs = nowMs;
+    expect(tokens.identify(token, 1)?.username).toBe(used?.username);
+    expect(tokens.count).toBe(model.length);
+  }
+});
+
+test("using a token leaves no deleted Map entry for later lookups to step over", () => {
+  const live = Array.from({ length: 100 }, (_, index) => assign("u", index));
+  const spy = vi.spyOn(Map.prototype, "delete");
+  const callers = live.map((token) => tokens.identify(token, 1));
+  const deletions = spy.mock.calls.length;
+  spy.mockRestore();
+  expect(callers).not.toContain(undefined);
+  expect(deletions).toBe(0);
 });

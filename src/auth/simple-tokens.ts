@@ -3,8 +3,9 @@
  * Authenticate entry. Every member applies that entry and keeps the token in memory. A token expires one TTL after its
  * last use and does not survive a restart.
  *
- * Every use moves a token to the end of the map, so the oldest come first and expiry needs no timer: each lookup or
- * addition removes expired tokens. Source: etcd server/auth/simple_token.go.
+ * Every use moves a token to the end of a linked list, so the oldest come first and expiry needs no timer: each lookup or
+ * addition removes expired tokens. A Map's own order would make a use cost time in proportion to the number of tokens,
+ * because V8 steps over deleted entries until it rehashes. Source: etcd server/auth/simple_token.go.
  */
 import type { Caller } from "./caller.ts";
 import type { TokenAssignment, Tokens } from "./tokens.ts";
@@ -24,15 +25,20 @@ export interface SimpleTokensOptions {
 }
 
 interface TokenEntry {
+  readonly token: string;
   readonly username: string;
   expiresMs: number;
+  older: TokenEntry | undefined;
+  newer: TokenEntry | undefined;
 }
 
 export class SimpleTokens implements Tokens {
   readonly #options: SimpleTokensOptions;
   readonly #ttlMs: number;
-  /** Invariant: ascending by expiry. */
   readonly #entries = new Map<string, TokenEntry>();
+  /** The ends of the list of all entries. Invariant: it is ascending by expiry. */
+  #oldest: TokenEntry | undefined;
+  #newest: TokenEntry | undefined;
 
   constructor(options: SimpleTokensOptions) {
     this.#options = options;
@@ -57,7 +63,11 @@ export class SimpleTokens implements Tokens {
     const nowMs = this.#options.now();
     this.#dropExpired(nowMs);
     const token = `${prefix}.${index}`;
-    this.#entries.set(token, { username, expiresMs: nowMs + this.#ttlMs });
+    const replaced = this.#entries.get(token);
+    if (replaced !== undefined) this.#unlink(replaced);
+    const entry = { token, username, expiresMs: nowMs + this.#ttlMs, older: undefined, newer: undefined };
+    this.#entries.set(token, entry);
+    this.#append(entry);
     return token;
   }
 
@@ -73,8 +83,8 @@ export class SimpleTokens implements Tokens {
     const entry = this.#entries.get(token);
     if (entry === undefined) return undefined;
     entry.expiresMs = nowMs + this.#ttlMs;
-    this.#entries.delete(token);
-    this.#entries.set(token, entry);
+    this.#unlink(entry);
+    this.#append(entry);
     return { username: entry.username, revision };
   }
 
@@ -84,18 +94,37 @@ export class SimpleTokens implements Tokens {
   }
 
   invalidateUser(username: string): void {
-    for (const [token, entry] of this.#entries) if (entry.username === username) this.#entries.delete(token);
+    for (const entry of this.#entries.values()) if (entry.username === username) this.#remove(entry);
   }
 
   invalidateAll(): void {
     this.#entries.clear();
+    this.#oldest = undefined;
+    this.#newest = undefined;
   }
 
   #dropExpired(nowMs: number): void {
-    for (const [token, { expiresMs }] of this.#entries) {
-      if (expiresMs > nowMs) return;
-      this.#entries.delete(token);
-    }
+    while (this.#oldest !== undefined && this.#oldest.expiresMs <= nowMs) this.#remove(this.#oldest);
+  }
+
+  #remove(entry: TokenEntry): void {
+    this.#entries.delete(entry.token);
+    this.#unlink(entry);
+  }
+
+  #unlink({ older, newer }: TokenEntry): void {
+    if (older === undefined) this.#oldest = newer;
+    else older.newer = newer;
+    if (newer === undefined) this.#newest = older;
+    else newer.older = older;
+  }
+
+  #append(entry: TokenEntry): void {
+    entry.older = this.#newest;
+    entry.newer = undefined;
+    if (this.#newest === undefined) this.#oldest = entry;
+    else this.#newest.newer = entry;
+    this.#newest = entry;
   }
 }
 
