@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { mkdtempSync, promises, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, mkdtempSync, promises, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -87,6 +87,18 @@ test("a durable write is read back, including its trailing zeros", async () => {
   expect(file.size()).toBe(5 + (1 << 20) + (512 << 10));
   await file.writeDurably({ source: new Uint8Array(2 << 20), position: 1, zeros: 3 });
   expect(file.size()).toBe(4 + (2 << 20));
+  file.close();
+});
+
+test.runIf(existsSync("/proc/self/io"))("an append into the zeros dirties only the pages near it", async () => {
+  const writtenBytes = (): number => Number(/^write_bytes: (\d+)/m.exec(readFileSync("/proc/self/io", "utf8"))?.[1]);
+  const file = disk.open(join(directory, "f"), "createNew");
+  await writeDurably(file, text("starts the thread"), 0, 0);
+  await writeDurably(file, text("head"), 0, 512 << 10);
+  const before = writtenBytes();
+  for (let at = 0; at < 32; at++) await writeDurably(file, text("record"), at << 14, 0);
+  // Some systems have pages of 64 KiB. Zeros from a single write give 170 KiB on a file system with large folios.
+  expect((writtenBytes() - before) / 32).toBeLessThan(80 << 10);
   file.close();
 });
 

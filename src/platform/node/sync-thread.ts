@@ -23,6 +23,11 @@ const STARTS_AFTER_WRITES = 64;
 /** Maximum size of a write, and of the zeros after it. */
 const BYTES_MAX = 1 << 20;
 const ZEROS_MAX = 1 << 20;
+/**
+ * Zeros are written in aligned pieces of about the size of the preceding data, and at least this size. Linux makes a page
+ * cache folio as large as the write that creates it, and counts all of it as written by the process for each later append.
+ */
+const ZEROS_PIECE_MIN = 8 << 10;
 
 /**
  * Shared memory: these control words, two 64-bit floats, then the data. In a request the first float is the position;
@@ -42,6 +47,12 @@ const zeros = new Uint8Array(${ZEROS_MAX});
 function write(descriptor, source, length, position) {
   for (let count = 0; count < length; ) count += writeSync(descriptor, source, count, length - count, position + count);
 }
+function writeZeros(descriptor, length, position, dataLength) {
+  const piece = Math.max(2 ** (31 - Math.clz32(dataLength)), ${ZEROS_PIECE_MIN});
+  for (let at = position, end = position + length; at < end; ) {
+    at += writeSync(descriptor, zeros, 0, Math.min(piece - (at % piece), end - at), at);
+  }
+}
 parentPort.postMessage(undefined);
 for (let sequence = 0; ; ) {
   // A loop, because on a busy machine the wake-up for a write can arrive after that write has completed.
@@ -53,7 +64,7 @@ for (let sequence = 0; ; ) {
     const length = words[${Word.length}];
     const started = performance.now();
     write(descriptor, bytes, length, numbers[0]);
-    if (words[${Word.zeros}] > 0) write(descriptor, zeros, words[${Word.zeros}], numbers[0] + length);
+    writeZeros(descriptor, words[${Word.zeros}], numbers[0] + length, length);
     const written = performance.now();
     fdatasyncSync(descriptor);
     numbers[0] = written - started;
