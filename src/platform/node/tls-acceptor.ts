@@ -18,11 +18,12 @@ import { slicerOf } from "../slicer.ts";
 import { checkAllowed, checkClientAddress, checkRevoked } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import { chainLengthMax, issuersOf } from "./issuers.ts";
+import { chainReader } from "./presented-chain.ts";
 import type { NodeResolver } from "./resolver.ts";
 import { TlsBuffers } from "./tls-buffers.ts";
 import { type LoadedTls, RevocationList, TlsContextSource } from "./tls-files.ts";
 import { handshakeText } from "./tls-errors.ts";
-import { presentedCertificates, type Trust, type VerifiedChain } from "./trust.ts";
+import type { Trust, VerifiedChain } from "./trust.ts";
 
 /** For the whole handshake, as in etcd. */
 const handshakeTimeoutMs = 10_000;
@@ -129,7 +130,7 @@ export class TlsAcceptor {
     let presented: readonly Uint8Array[] = [];
     let certificates: readonly Certificate[], path: readonly Certificate[];
     try {
-      if (this.#tls.requiresClientCertificate) presented = presentedCertificates(socket);
+      if (this.#tls.requiresClientCertificate) presented = chainReader.read(socket, this.#tls.log);
       ({ certificates, path } = await this.#verifyClient(handshake, presented));
       const [certificate] = certificates;
       checkAllowed(certificate, this.#tls);

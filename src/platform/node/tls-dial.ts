@@ -10,9 +10,10 @@ import { slicerOf } from "../slicer.ts";
 import { checkAllowed } from "./certificate-checks.ts";
 import { NodeClock } from "./clock.ts";
 import { networkError, timedOut } from "./network-errors.ts";
+import { chainReader } from "./presented-chain.ts";
 import { type LoadedTls, TlsContextSource } from "./tls-files.ts";
 import { alertText } from "./tls-errors.ts";
-import { presentedCertificates, parseUnverified, type Trust } from "./trust.ts";
+import { parseUnverified, type Trust } from "./trust.ts";
 
 const clock = new NodeClock();
 
@@ -112,7 +113,7 @@ function handshake(
 
 /** Verifies and returns the server's certificate. @throws {Error} if it is rejected. */
 async function verifyServer(socket: TLSSocket, tls: ClientTls, trust: Trust): Promise<Certificate> {
-  const presented = presentedCertificates(socket);
+  const presented = chainReader.read(socket, tls.log);
   if (presented.length === 0) throw new Error("tls: server presented no certificate");
   const role = { name: "server", host: tls.serverName } as const;
   const steps = tls.verifiesServer ? trust.verify(presented, role, clock.now()) : parseUnverified(presented, role);

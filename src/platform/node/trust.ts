@@ -7,7 +7,6 @@
  * while the chain is valid. Reloading the files clears the cache.
  */
 import { constants, createHash, createPublicKey, type KeyObject, verify as verifySignature } from "node:crypto";
-import type { TLSSocket } from "node:tls";
 import type { Steps } from "../../base/steps.ts";
 import { type Certificate, parseCertificate } from "../../x509/certificate.ts";
 import { CertificateError } from "../../x509/certificate-error.ts";
@@ -20,8 +19,6 @@ import { RejectedCertificateError } from "../tls.ts";
 const cacheSizeMax = 256;
 /** Go's limit, which bounds the CPU time that a client can consume. */
 const rsaBitsMax = 8192;
-/** The maximum length of a presented chain. OpenSSL's limit of 100 KiB allows a few hundred certificates. */
-const certificatesMax = 1000;
 
 /** Parsing this many takes a millisecond or two. */
 const certificatesPerStep = 16;
@@ -105,20 +102,6 @@ export class Trust {
     const [oldest] = this.#cache.keys();
     this.#cache.delete(oldest);
   }
-}
-
-/**
- * The chain that the remote end sent, in its order. Call it only once per connection: Node.js 20 to 24 removes the
- * issuers from the session when it returns them.
- */
-export function presentedCertificates(socket: TLSSocket): Uint8Array[] {
-  const presented: Uint8Array[] = [];
-  let certificate = socket.getPeerX509Certificate();
-  while (certificate !== undefined && presented.length < certificatesMax) {
-    presented.push(certificate.raw);
-    certificate = certificate.issuerCertificate;
-  }
-  return presented;
 }
 
 /** Parses an unverified server's chain and checks only its key, as Go does. @throws {RejectedCertificateError} */
