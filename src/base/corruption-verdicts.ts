@@ -49,8 +49,10 @@ export interface SnapshotEvidence {
   readonly isContradicted?: boolean;
   /** The receiver's own rows equal the copy and differ from the differing witnesses. Equal rows alone prove nothing about newer ones. */
   readonly isSupported?: boolean;
-  /** The receiver is a voter and reaches no witness, so the quorum may depend on it. */
-  readonly mayBeNeeded?: boolean;
+  /** The receiver reaches no witness, so the quorum may depend on it. */
+  readonly isAlone?: boolean;
+  /** No quorum depends on a learner, and its promotion would decide a tie. */
+  readonly isLearner?: boolean;
 }
 
 /** A `tied` or `unknown` copy is installed, but stays unverified. */
@@ -58,18 +60,24 @@ export type SnapshotVerdict = "confirmed" | "unknown" | "tied" | "rejected";
 
 /**
  * The copy counts as its sender's vote. That vote alone confirms it only if no witness can ever vote. A copy that the receiver's rows
- * contradict needs a majority. Any other copy replaces no different value, so only a majority against it keeps the receiver out.
+ * contradict needs a majority. Any other copy replaces no different value, so only a majority against it keeps a voter out.
  */
 export function snapshotVerdict(evidence: SnapshotEvidence): SnapshotVerdict {
   const { witnesses, agreeing, differing, declining } = evidence;
-  const { isSenderCopy = false, isContradicted = false, isSupported = false, mayBeNeeded = false } = evidence;
-  assert(agreeing + differing + declining <= (mayBeNeeded ? 0 : witnesses), "each reachable witness votes once");
+  const {
+    isSenderCopy = false,
+    isContradicted = false,
+    isSupported = false,
+    isAlone = false,
+    isLearner = false,
+  } = evidence;
+  assert(agreeing + differing + declining <= (isAlone ? 0 : witnesses), "each reachable witness votes once");
   assert(!isContradicted || !isSupported, "the receiver votes once");
   const inFavor = votesOf({ independent: agreeing + Number(!isSenderCopy) }) + Number(isSupported);
   const against = differing + Number(isContradicted);
   if (against === 0) return agreeing > 0 || declining === witnesses ? "confirmed" : "unknown";
   if (inFavor > against) return "confirmed";
-  return inFavor === against && (!isContradicted || mayBeNeeded) ? "tied" : "rejected";
+  return inFavor === against && !isLearner && (!isContradicted || isAlone) ? "tied" : "rejected";
 }
 
 /**

@@ -59,10 +59,16 @@ export class ClientTarget implements HashTarget {
   }
 
   /** Whether its database is a copy that no second member has confirmed. Upstream members do not report it. */
-  async isUnverified({ includesDeferred = true } = {}): Promise<boolean> {
+  async isUnverified(): Promise<boolean> {
     const metrics = await this.#statistics();
-    const isDeferred = metrics?.value("quorate_server_database_verification_deferred") === 1;
-    return metrics?.value("quorate_server_database_unverified") === 1 || (includesDeferred && isDeferred);
+    const gauges = ["quorate_server_database_unverified", "quorate_server_database_verification_deferred"];
+    return gauges.some((name) => metrics?.value(name) === 1);
+  }
+
+  /** Also true for an upstream member that has received a snapshot since its start. It never verifies one, so ask only if hashes differ. */
+  async mayBeCopy(): Promise<boolean> {
+    if (!(await this.isUpstream())) return this.isUnverified();
+    return ((await this.scrape())?.value("etcd_snap_db_save_total_duration_seconds_count") ?? 0) > 0;
   }
 
   async hashKv(revision: number): Promise<RevisionHash> {

@@ -79,8 +79,8 @@ export class Peer {
   readonly #logLimiter: RateLimitedLogger;
   #prober: Prober;
   /** A failure was not reported, so the next stream that this member opens is. */
-  #hadInbound = false;
   #hasUnreportedFailure = false;
+  #hadInbound = false;
   /** Never set behind a proxy that removes the header, where a redial would not help. */
   #hasForgottenUrls = false;
   /** The bytes received from the peer when a duplicate was last rejected. */

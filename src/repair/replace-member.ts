@@ -32,7 +32,7 @@ import {
   type Replacement,
   type Step,
 } from "./replacement.ts";
-import { DisagreementError, findCorruptVoters, hasUnconfirmedCopy, type SourceCheck } from "./source-check.ts";
+import { DisagreementError, findCorruptVoters, type SourceCheck } from "./source-check.ts";
 import { quotaFlag, type StartFlags, startInstructions } from "./start-instructions.ts";
 
 export interface ReplacementJob {
@@ -307,7 +307,7 @@ async function waitUntilStarted({ id }: MemberHealth, cluster: ClusterReport, jo
   const quotaBytes = await clusterQuota(cluster, job);
   for (const line of startInstructions(incoming, cluster.members, { ...flags, quotaBytes })) print(line);
   const reportProgress = progressReporter(job);
-  const checkLeader = leaderCheck(job, progressMs);
+  const checkLeader = leaderCheck(job);
   for (;;) {
     const current = await inspectWithRetry(access);
     const member = current.members.find((found) => found.id === id);
@@ -327,10 +327,10 @@ async function waitUntilStarted({ id }: MemberHealth, cluster: ClusterReport, jo
  * compares the voters again, at doubling intervals and after an election, and transfers leadership from a corrupt leader.
  * Without a majority it returns the state to report.
  */
-function leaderCheck(job: ReplacementJob, delayMs: number): (cluster: ClusterReport) => Promise<string | undefined> {
+function leaderCheck(job: ReplacementJob): (cluster: ClusterReport) => Promise<string | undefined> {
   const { clock } = job.access;
   const startMs = clock.monotonic();
-  let dueMs = startMs + delayMs;
+  let dueMs = startMs + progressMs;
   let leaderId: bigint | undefined;
   let state: string | undefined;
   return async (cluster) => {
@@ -345,9 +345,9 @@ function leaderCheck(job: ReplacementJob, delayMs: number): (cluster: ClusterRep
     } catch (error) {
       if (!(error instanceof ReplacementError || error instanceof UnknownOutcome)) throw error;
       if (error.cause instanceof DisagreementError)
-        state = `cannot verify a snapshot: the voters' data differs without a majority (${error.cause.difference}); run \`quorate doctor\``;
+        state = `cannot accept a snapshot: the voters' data differs without a majority (${error.cause.difference}); run \`quorate doctor\``;
     }
-    dueMs = Math.max(2 * clock.monotonic() - startMs, startMs + progressMs);
+    dueMs = 2 * clock.monotonic() - startMs;
     return state;
   };
 }
@@ -370,10 +370,6 @@ async function waitUntilCaughtUp(
   const { access, replacement } = job;
   const reportProgress = progressReporter(job);
   const progress = new LearnerProgress();
-  const checkLeader = leaderCheck(job, 0);
-  // A learner installs a snapshot on which the voters are tied. Its vote must not decide that tie.
-  const dataObstacle = async (cluster: ClusterReport, learner: MemberReport): Promise<string | undefined> =>
-    (await hasUnconfirmedCopy(access, learner)) ? checkLeader(cluster) : undefined;
   for (;;) {
     const cluster = await inspectWithRetry(access);
     const { members, leaderId } = cluster;
@@ -386,7 +382,7 @@ async function waitUntilCaughtUp(
     const now = access.clock.monotonic();
     const [own, common] =
       learner.status === undefined ? [] : await Promise.all([quotaOf(access, learner), clusterQuota(cluster, job)]);
-    const obstacle = (await quotaObstacle(learner, { own, common })) ?? (await dataObstacle(cluster, learner));
+    const obstacle = await quotaObstacle(learner, { own, common });
     if (progress.record(indexes, now) && obstacle === undefined && (await isDone())) {
       const warning = quotaWarning(own, common);
       if (warning !== undefined) job.print(`Warning for ${replacement.name}: ${warning}.`);

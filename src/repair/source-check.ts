@@ -80,7 +80,7 @@ async function outvoted(voters: readonly ClientTarget[], found: Comparison): Pro
   if (unreadable.length > 0 && found.hashes.size === 0) throw new DisagreementError("no database is readable");
   if (!found.differs) return unreadable;
   const compared = voters.filter(({ id }) => found.hashes.has(id));
-  const isCopy = await Promise.all(compared.map((voter) => voter.isUnverified()));
+  const isCopy = await Promise.all(compared.map((voter) => voter.mayBeCopy()));
   const independentOf = (ids: bigint[]): number =>
     compared.filter(({ id }, at) => ids.includes(id) && !isCopy[at]).length;
   const majority = sourceVerdict(found.sides.map((ids) => ({ ids, independent: independentOf(ids) })));
@@ -89,16 +89,6 @@ async function outvoted(voters: readonly ClientTarget[], found: Comparison): Pro
     ({ id, name }, at) => `${name} ${found.hashes.get(id)}${isCopy[at] ? " (unverified copy)" : ""}`,
   );
   throw new DisagreementError(`HashKV at revision ${found.revision}: ${list.join(", ")}`);
-}
-
-/** Whether the member reports an unverified database whose verification is not merely deferred. */
-export async function hasUnconfirmedCopy(access: ClusterAccess, member: MemberReport): Promise<boolean> {
-  return (
-    member.status !== undefined &&
-    targetOf(access, member)
-      .isUnverified({ includesDeferred: false })
-      .catch(() => false)
-  );
 }
 
 function targetOf(access: ClusterAccess, voter: MemberReport): ClientTarget {

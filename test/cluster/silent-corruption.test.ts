@@ -208,13 +208,11 @@ test.each(fullOr([2, 3], [3]))(
     };
     const replacement = { old: undefined, name: "m4", peerUrls: [fleet.machine("m4").peerUrl] };
     const added = fleet.run(replaceMember({ access: fleet.access("m2"), replacement, print, waitTimeoutMs: 45_000 }));
-    if (size === 2) await expect(added).rejects.toThrow("m4 cannot verify a snapshot: the voters' data differs");
+    if (size === 2) await expect(added).rejects.toThrow("m4 cannot accept a snapshot: the voters' data differs");
     else expect(await added.then(() => get(member("m4"), "pay"))).toBe(value);
     expect(fleet.machine("m1").hasLogged("down or unreachable")).toBe(false);
-    // In a tie the learner installs the snapshot, but is not promoted.
-    expect([member("m4").raft.isLearner, member("m4").integrity.isVerified]).toEqual([size === 2, size > 2]);
-    expect(fleet.machine("m1").hasLogged("the follower rejected the last snapshot")).toBe(size > 2);
-    expect(fleet.machine("m4").hasLogged("this member rejected the leader's snapshot")).toBe(size > 2);
+    expect(fleet.machine("m1").hasLogged("the follower rejected the last snapshot")).toBe(true);
+    expect(fleet.machine("m4").hasLogged("this member rejected the leader's snapshot")).toBe(true);
   },
 );
 

@@ -1,5 +1,15 @@
 /** Every combination of at most one corrupt member with an event. m1 leads, m2 is the follower, and m3 or a new member the receiver. */
-const events = ["snapshot", "snapshot without a witness", "new member", "repair", "backup", "doctor"] as const;
+
+/** In `beside a copy`, m2 has caught up from a snapshot while m3 was down. */
+const events = [
+  "snapshot",
+  "snapshot without a witness",
+  "snapshot beside a copy",
+  "new member",
+  "repair",
+  "backup",
+  "doctor",
+] as const;
 
 /** `switched`: only the receiver runs quorate. `mixed`: only m1 and m4 run upstream etcd. */
 const programs = ["quorate", "switched", "mixed", "upstream"] as const;
@@ -31,7 +41,7 @@ function isDistinct(cell: Cell): boolean {
   const { event, corrupt } = cell;
   if (cell.row === "new" && (event !== "snapshot" || corrupt === "nobody" || corrupt === "receiver")) return false;
   if (corrupt === "receiver" && event === "new member") return false;
-  if (event === "snapshot without a witness" && (cell.members > 3 || cell.programs === "upstream")) return false;
+  if (event.startsWith("snapshot ") && (cell.members > 3 || cell.programs === "upstream")) return false;
   // Upstream etcd does not repair itself, and quorate members are scanned at any size.
   return cell.programs === "quorate" ? cell.database === "small" : cell.programs !== "upstream" || event !== "repair";
 }

@@ -18,7 +18,7 @@ export async function examine({ deployment }: CellCluster): Promise<Diagnosis> {
 
 export async function follow(cluster: CellCluster, { advice, steps }: Finding): Promise<void> {
   const corrupt = cluster.corruptNames;
-  const isTie = advice.startsWith("No independent majority");
+  const isTie = !advice.startsWith("The majority contradicts");
   for (const step of steps) {
     const trusted: readonly string[] = /^Only if the data of (.*?) is right/.exec(step.action)?.[1].match(/m\d/g) ?? [];
     const isRight = !trusted.some((name) => corrupt.includes(name));
@@ -30,10 +30,10 @@ export async function follow(cluster: CellCluster, { advice, steps }: Finding): 
 async function perform(cluster: CellCluster, { action, commands, host }: Step): Promise<void> {
   const { deployment } = cluster;
   const [name] = host.split(" ");
-  if (action.includes("once the other members serve")) await cluster.untilServing();
+  if (action.includes("once the other members serve"))
+    await cluster.untilServing(cluster.names.filter((other) => other !== name));
   for (const command of [...Array.from(action.matchAll(/`(.*?)`/g), ([, text]) => text), ...commands]) {
     if (command.startsWith("quorate doctor --scan-upstream")) {
-      await cluster.untilServing();
       await follow(cluster, differenceIn(await deployment.doctor({ scansUpstream: true, checksBackups: false }))!);
     } else if (command.startsWith("--")) {
       await deployment.kill(name);
@@ -41,6 +41,7 @@ async function perform(cluster: CellCluster, { action, commands, host }: Step): 
     } else if (/^etcdctl (member|move-leader)/.test(command)) {
       // Members reject a membership change until they have been connected for five seconds.
       await cluster.until(command, () => deployment.paste(command));
+      if (command.includes("move-leader")) await cluster.untilServing();
       if (command.includes(" remove ")) await deployment.kill(name).then(() => deployment.wipe(name));
       if (command.includes(" add ")) cluster.launch(name, "--initial-cluster-state=existing");
     }

@@ -51,16 +51,37 @@ class CellRun {
     if (database === "large") await this.#deployment.enlarge();
     // It also commits each database.
     await cluster.compact(cluster.names);
+    if (this.#cell.event === "snapshot beside a copy") await this.#copyLeader();
     if (!this.#running.includes("m3")) await this.#deployment.kill("m3");
     if (row === "new") await cluster.putValue();
-    // In small batches, so that no running follower needs a snapshot.
-    for (let count = 0; count < writesForSnapshot; count += 5) {
-      await cluster.put("filler", "x", 5);
-      await cluster.untilServing(this.#running);
-    }
+    await this.#outrun(this.#running);
     await cluster.until("the value is in the files", () =>
       this.#running.every((name) => cluster.holds(name, rightValue)),
     );
+  }
+
+  /** Writes until a stopped member needs a snapshot, in batches so small that no running member does. */
+  async #outrun(running: readonly string[]): Promise<void> {
+    for (let count = 0; count < writesForSnapshot; count += 5) {
+      await this.#cluster.put("filler", "x", 5);
+      await this.#cluster.untilServing(running);
+    }
+  }
+
+  async #copyLeader(): Promise<void> {
+    await this.#deployment.kill("m2");
+    await this.#outrun(["m1", "m3"]);
+    await this.#deployment.kill("m3");
+    this.#cluster.launch("m2");
+    await this.#cluster.untilServing(["m2"]);
+    // A leader retains its Raft log for the receiver of a snapshot.
+    await this.#restart("m1");
+  }
+
+  async #restart(name: string): Promise<void> {
+    await this.#deployment.kill(name);
+    this.#cluster.launch(name);
+    await this.#cluster.untilServing([name]);
   }
 
   async event(): Promise<void> {
@@ -106,13 +127,15 @@ class CellRun {
     }
     if (event === "repair") cluster.overwrite(receiver, Buffer.alloc(8192, 1), 0);
     cluster.launch(receiver, "--initial-cluster-state=existing");
-    // Only a corrupt leader may keep a member out.
+    // Only a corrupt leader may keep an intact member out.
+    const mayReject = corrupt === "leader" || (corrupt === "receiver" && event === "snapshot beside a copy");
     await cluster.until(`${receiver} serves`, async () => {
-      this.#isRejecting = corrupt === "leader" && (await cluster.metric(receiver, backoff)) > 0;
+      this.#isRejecting = mayReject && (await cluster.metric(receiver, backoff)) > 0;
       return this.#isRejecting || cluster.read(receiver);
     });
     const received = await cluster.metric(receiver, "etcd_snap_db_save_total_duration_seconds_count");
     expect(event === "repair" || this.#isRejecting || received > 0, "the receiver needed a snapshot").toBe(true);
+    if (this.#isRejecting && corrupt === "receiver") return;
     if (runsUpstream(this.#cell, receiver) || !cluster.holds(receiver, wrongValue)) return;
     expect(event === "new member" || row === "new", "the receiver had the row, and now has a wrong one").toBe(true);
     expect(await this.#isUnverified(receiver), "a wrong copy is unverified").toBe(true);
@@ -124,6 +147,8 @@ class CellRun {
     await this.#deployment.kill("m2");
     cluster.launch("m3");
     await cluster.untilServing(["m1", "m3"]);
+    // Nothing may depend on the receiver's memory.
+    await this.#restart("m3");
     expect(await this.#isUnverified("m3")).toBe(true);
     const place = this.#deployment.snapDir("m3");
     const kept = place.disk.list(place.path).filter((name) => name.endsWith(".replaced"));
@@ -160,6 +185,12 @@ class CellRun {
     expect(await this.scans()).toEqual(scansBefore);
   }
 
+  /** The corrupt leader and its copy outvote neither an intact source nor its backup. */
+  async #expectBackupStays(): Promise<void> {
+    expect(await this.#deployment.backUp("m2")).toBeUndefined();
+    await this.#backUp();
+  }
+
   async expectRemedy(): Promise<void> {
     const [cluster, receiver] = [this.#cluster, this.#receiver];
     const diagnosis = await examine(cluster);
@@ -173,6 +204,7 @@ class CellRun {
     const isWrongCopy = cluster.holds(receiver, wrongValue) && this.#cell.corrupt !== "receiver";
     if (isWrongCopy || (await this.#isUnverified(receiver)))
       expect(text).toContain(`${receiver} holds an unverified copy`);
+    if (isWrongCopy) await this.#expectBackupStays();
     await follow(cluster, difference);
     await cluster.untilServing();
     expect(cluster.corruptNames, text).toEqual([]);

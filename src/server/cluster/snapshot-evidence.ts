@@ -46,7 +46,7 @@ export async function judgeCopy(parts: WitnessParts, received: ReceivedCopy): Pr
   const rows = await received.compareRows();
   // A repair that has found a corrupt peer must not install that peer's data again.
   const isContradicted = rows.differing.size > 0 || config.corruptPeerIds?.includes(senderId) === true;
-  const local = { isContradicted, mayBeNeeded: reachable.length === 0 && !isLearnerAmong(parts, members) };
+  const local = { isContradicted, isAlone: reachable.length === 0, isLearner: isLearnerAmong(parts, members) };
   // A difference justifies the scan of large upstream witnesses, but not again for each snapshot of the same leader.
   const hasDifference = isContradicted || first.differs || suspectId !== undefined;
   const isUndecided =
@@ -55,8 +55,9 @@ export async function judgeCopy(parts: WitnessParts, received: ReceivedCopy): Pr
   const found = needsScan ? await askWitnesses(parts, copy, reachable, true) : first;
   const evidence = { ...(needsScan ? await evidenceOf(parts, witnesses, found) : firstEvidence), ...local };
   const verdict = snapshotVerdict(evidence);
-  if (verdict !== "tied" || isContradicted || !rows.hasEqual || !received.isLocalVerified)
+  if (verdict === "confirmed" || !found.differs || isContradicted || !rows.hasEqual || !received.isLocalVerified)
     return { verdict, found, rows };
+  if (snapshotVerdict({ ...evidence, isSupported: true }) !== "confirmed") return { verdict, found, rows };
   const dissenters = reachable.filter(({ id }) => found.against(bootstrapped.memberId).differing.flat().includes(id));
   const isSupported = await contradictsAll(parts, received, dissenters);
   return { verdict: snapshotVerdict({ ...evidence, isSupported }), found, rows };

@@ -42,6 +42,7 @@ export class SnapshotVerifier {
 
   constructor(parts: SnapshotVerifierParts) {
     this.#parts = parts;
+    this.conflict = parts.database.storedConflict();
   }
 
   /** @throws {Error} when the database at `path` must not be installed. */
@@ -70,7 +71,9 @@ export class SnapshotVerifier {
       const isContradicted = newest.differing.size > 0 || (judgement.rows?.differing.size ?? 0) > 0;
       this.conflict = isContradicted ? { senderId, wasVerified: this.#parts.database.isVerified } : undefined;
       if (judgement.verdict !== "rejected") {
-        if (isContradicted) this.#keepLocalFile(senderId, "error", "contradicts the local database");
+        // With the snapshot's index, the file shows after a restart that the unverified copy was contradicted.
+        const name = judgement.verdict === "tied" ? index : undefined;
+        if (isContradicted) this.#keepLocalFile(senderId, "error", "contradicts the local database", name);
         else if (isDoubtful) this.#keepLocalFile(senderId, "warn", "may belong to another history");
       }
     } finally {
@@ -101,7 +104,10 @@ export class SnapshotVerifier {
     if (verdict === "rejected") {
       if (found.hashes.size > 1 && rows?.differing.size !== 0) this.#suspect = { id: senderId, index };
       const other = found.differs ? "the data of other members" : "the local database and that no witness can confirm";
-      base.log.error(`rejected a snapshot that differs from ${other}`, fields);
+      base.log.error(`rejected a snapshot that differs from ${other}`, {
+        ...fields,
+        "differing-revisions": [...(rows?.differing ?? [])],
+      });
     } else if (found.differs && verdict === "confirmed") {
       base.log.error("accepted a snapshot that differs from the data of a minority", fields);
     } else if (found.differs) {
@@ -176,10 +182,15 @@ export class SnapshotVerifier {
   }
 
   /** One differing revision may be corruption on either side, or all that another history has written. */
-  #keepLocalFile(senderId: bigint, level: "warn" | "error", reason: string): void {
+  #keepLocalFile(
+    senderId: bigint,
+    level: "warn" | "error",
+    reason: string,
+    index = this.#parts.state.consistentIndex.index,
+  ): void {
     const { platform, log, bootstrapped } = this.#parts.base;
     const path = join(bootstrapped.dirs.snapDir, "db");
-    const quarantinePath = `${path}.${this.#parts.state.consistentIndex.index}.replaced`;
+    const quarantinePath = this.#parts.database.replacedPath(index);
     const fields = { "remote-snapshot-sender-id": formatId(senderId), "set-aside": quarantinePath };
     try {
       // The installation syncs the directory.

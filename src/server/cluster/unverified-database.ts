@@ -5,6 +5,7 @@
  * If the witnesses are large upstream members, the verification is *deferred* until their compactions have cached a hash that
  * covers the snapshot. That is no fault, and may last forever. They scan only if something waits for the verdict.
  */
+import { join } from "node:path";
 import { AlarmType } from "../../alarm/alarm-store.ts";
 import { Backoff } from "../../base/backoff.ts";
 import { snapshotVerdict } from "../../base/corruption-verdicts.ts";
@@ -13,6 +14,7 @@ import { Comparison } from "../../hashes/comparison.ts";
 import { formatId } from "../../membership/member.ts";
 import { markers as markerKinds, type UnverifiedSnapshot } from "../../storage/member/file-kinds.ts";
 import { MemberFiles } from "../../storage/member/member-files.ts";
+import type { SnapshotConflict } from "../contract/member.ts";
 import { hashKv } from "./peer-hashes.ts";
 import {
   awaitsPromotion,
@@ -39,11 +41,14 @@ interface Verification extends UnverifiedSnapshot {
   /** A peer wants to repair itself from this database. */
   isRequested?: boolean;
   /** It has contradicted the local rows, which justifies one scan of the witnesses. */
-  needsScan?: boolean;
+  needsScan: boolean;
   /** A change of this text makes a deferred attempt due. */
   inputs: string;
   state: "unconfirmed" | "deferred" | "disputed";
 }
+
+/** `disputed` by a witness, or `contradicted` by the rows that it has replaced. */
+type InitialState = "unconfirmed" | "disputed" | "contradicted";
 
 export class UnverifiedDatabase {
   readonly #parts: WitnessParts;
@@ -69,21 +74,27 @@ export class UnverifiedDatabase {
   /** Resumes the verification of a snapshot that was installed before the restart. */
   start(): void {
     const newest = this.#markers.at(-1);
-    if (newest !== undefined) this.#begin(newest, this.#parts.state.store.currentRevision);
+    const state = this.storedConflict() === undefined ? "unconfirmed" : "contradicted";
+    if (newest !== undefined) this.#begin(newest, this.#parts.state.store.currentRevision, state);
+  }
+
+  /** Where a database is kept that a snapshot replaces. */
+  replacedPath(index: number): string {
+    return join(this.#parts.base.bootstrapped.dirs.snapDir, `db.${index}.replaced`);
+  }
+
+  /** Whether the unverified snapshot has replaced rows that contradict it. Call at startup. */
+  storedConflict(): SnapshotConflict | undefined {
+    const at = this.#markers.findIndex(({ index }) => this.#parts.base.platform.disk.exists(this.replacedPath(index)));
+    return at < 0 ? undefined : { senderId: this.#markers[at].senderId, wasVerified: at === 0 };
   }
 
   /** Call before the snapshot is installed. */
-  async mark(
-    marker: UnverifiedSnapshot,
-    revision: number,
-    state: Verification["state"] | "contradicted",
-  ): Promise<void> {
+  async mark(marker: UnverifiedSnapshot, revision: number, state: InitialState | "deferred"): Promise<void> {
     await this.#files.add(markerKinds.unverified, marker);
     this.#markers.push(marker);
-    const verification = this.#begin(marker, revision);
+    const verification = this.#begin(marker, revision, state === "deferred" ? "unconfirmed" : state);
     if (state === "deferred") return this.#defer(verification);
-    verification.needsScan = state === "contradicted";
-    verification.state = state === "contradicted" ? "disputed" : state;
     this.#parts.base.log.warn(
       "no second member can confirm the snapshot; excluded from corruption checks until one does",
       {
@@ -101,7 +112,7 @@ export class UnverifiedDatabase {
     await this.#verify(verification).finally(() => (verification.isRequested = false));
   }
 
-  #begin(marker: UnverifiedSnapshot, revision: number): Verification {
+  #begin(marker: UnverifiedSnapshot, revision: number, state: InitialState): Verification {
     this.#current = {
       ...marker,
       revision,
@@ -111,7 +122,8 @@ export class UnverifiedDatabase {
       retryAtMs: 0,
       scanAtMs: 0,
       inputs: "",
-      state: "unconfirmed",
+      needsScan: state === "contradicted",
+      state: state === "contradicted" ? "disputed" : state,
     };
     this.#schedule(this.#current);
     return this.#current;
@@ -207,7 +219,7 @@ export class UnverifiedDatabase {
     const { base, state } = this.#parts;
     const { corruptCheckTimeMs } = base.config;
     if (this.#nowMs < scanAtMs) return false;
-    if (isRequested === true || needsScan === true) return true;
+    if (isRequested === true || needsScan) return true;
     if (state.membership.member(base.bootstrapped.memberId)?.isLearner !== false)
       return awaitsPromotion(this.#parts, state.membership.members());
     const isCheckDue = corruptCheckTimeMs > 0 && this.#nowMs >= startedMs + corruptCheckTimeMs;

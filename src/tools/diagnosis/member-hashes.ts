@@ -37,6 +37,8 @@ export interface HashFindings {
   readonly learners: readonly LearnerComparison[];
   /** The revision up to which all responding voters were compared. */
   readonly comparedRevision: number | undefined;
+  /** Large upstream members did not hash their current data. */
+  readonly omitsScans?: boolean;
   /** Why the current data of some voters was not compared. */
   readonly limitation: string | undefined;
 }
@@ -80,6 +82,7 @@ export async function compareHashes(
       ...learners.filter(({ outcome }) => outcome === "equal").map(({ id }) => id),
     ],
     learners,
+    omitsScans: comparisons[0].absent("omitted").length > 0,
     comparedRevision: voters.length > 1 && isComplete ? ofVoters.revision : undefined,
     limitation: limitations.flat().join(" ") || undefined,
   };

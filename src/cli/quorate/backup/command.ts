@@ -133,11 +133,11 @@ function verificationLines({
   ];
   if (comparedRevision !== undefined) lines.push(`Compared with its peers up to revision ${comparedRevision}`);
   else if (omitsPeers) lines.push("Not compared with its peers: no hash of a compaction is available");
-  if (facts.uncompared === true)
-    lines.push("No peer has confirmed the data of this backup, so up to two older backups stay beyond --keep");
   if (omitsSource || omitsPeers)
     lines.push(
       "To compare the current data, add --scan-upstream, which blocks the writes of each upstream member in turn",
     );
+  if (facts.uncompared === true)
+    lines.push("No peer has confirmed the data of this backup, so up to two older backups stay beyond --keep");
   return lines;
 }

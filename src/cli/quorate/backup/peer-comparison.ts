@@ -83,12 +83,6 @@ export class BackupComparison {
   async #compare(peers: Peers, copy: KeyValueHash): Promise<PeerVerdict> {
     const { source, reachable, count } = peers;
     const members = [source, ...reachable];
-    const isVerified = !(await source.isUnverified().catch(() => false));
-    const verdictOf = (found: Comparison): ReturnType<typeof memberVerdict> => {
-      const { agreeing, differing } = found.against(source.id);
-      const sizes = differing.map(({ length }) => length);
-      return memberVerdict({ members: count + 1, isVerified, agreeing: agreeing.length, differing: sizes });
-    };
     const hasPeer = ({ hashes }: Comparison): boolean => hashes.has(source.id) && hashes.size > 1;
     const scanned = await this.#compareCopy(peers, copy);
     this.coverage.omitsPeers = scanned.absent("omitted").length > 0;
@@ -96,11 +90,14 @@ export class BackupComparison {
     const first = decisive([scanned, ...cached.filter(hasPeer)]);
     // The copy equals its source, which can still be compared after a compaction. That cannot clear the copy, because the
     // compaction may have removed the corrupt value from the source.
-    const isInterrupted = scanned.absent("compacted").length > 0 && verdictOf(first) === "none";
+    const isInterrupted = scanned.absent("compacted").length > 0 && (await verdictOf(peers, first)) === "none";
     const later = isInterrupted ? await compareMembers(this.#collector, members, { mayScan: this.#mayScan }) : [];
     const results = [first, ...later].filter(hasPeer);
+    let isDisputed = false;
     for (const found of results.filter(({ differs }) => differs)) {
-      if (verdictOf(found) === "peers")
+      const verdict = await verdictOf(peers, found);
+      isDisputed ||= verdict === "none";
+      if (verdict === "peers")
         throw new Error(
           `${this.#source.endpoint} is corrupt: its HashKV at revision ${found.revision} differs from that of a majority; back up another member, and ${advice}`,
         );
@@ -111,7 +108,7 @@ export class BackupComparison {
     const current = [scanned, ...later].find((found) => hasPeer(found) && !found.isCached);
     this.coverage.comparedRevision = (current ?? results.at(-1))?.revision;
     return {
-      isDisputed: results.some((found) => found.differs && verdictOf(found) === "none"),
+      isDisputed,
       isInconclusive: isInterrupted ? !later.some(hasPeer) : count > 0 && results.length === 0,
       isCompared: count === 0 || current !== undefined,
       comparedRevision: this.coverage.comparedRevision,
@@ -176,4 +173,20 @@ export class BackupComparison {
       mayBeProxy: client === this.#source.client,
     });
   }
+}
+
+async function verdictOf(
+  { source, reachable, count }: Peers,
+  found: Comparison,
+): Promise<ReturnType<typeof memberVerdict>> {
+  const members = found.differs ? [source, ...reachable] : [];
+  const areCopies = await Promise.all(members.map((member) => member.mayBeCopy().catch(() => false)));
+  const isIndependent = (id: bigint): boolean => !members.some((member, at) => member.id === id && areCopies[at]);
+  const { agreeing, differing } = found.against(source.id);
+  return memberVerdict({
+    members: count + 1,
+    isVerified: isIndependent(source.id),
+    agreeing: agreeing.filter(isIndependent).length,
+    differing: differing.map((ids) => ids.filter(isIndependent).length),
+  });
 }

@@ -5,8 +5,7 @@ import { nameOf, type Observation, type ObservedMember, positionOf } from "../ob
 import { listNames } from "../text.ts";
 import { connected } from "../shell.ts";
 import type { Step } from "../types.ts";
-import { checkConflicts } from "./copies.ts";
-import { remedyFor } from "./corrupt-members.ts";
+import { checkConflicts, remedyFor } from "./corrupt-members.ts";
 import { change, type Draft, downloadSteps, inspect, logStep, statusStep, thisMachine, byRisk } from "./remedies.ts";
 
 export interface ConsistencyOptions {
@@ -115,7 +114,7 @@ export function checkConsistency(observation: Observation, { consistency }: Cons
   const lacking = newest === undefined || behind.length === 0 ? [] : [newest, ...behind];
   const diverged = lacking.length > 0 ? [] : divergedRevisions(observation);
   const involved = [...differing, ...lacking, ...diverged];
-  if (involved.length === 0) return checkConflicts(observation);
+  if (involved.length === 0) return checkConflicts(observation, consistency?.omitsScans !== false);
   const evidence = [
     ...behind.map(
       (one) =>

@@ -1,9 +1,7 @@
 /** What the members report about the snapshots that they received: unverified copies, conflicts with their own rows, and rejections. */
 import { nameOf, type Observation, type ObservedMember } from "../observation.ts";
-import { connected } from "../shell.ts";
 import { duration } from "../text.ts";
-import type { Step } from "../types.ts";
-import { type Draft, change, logStep, moveLeaderSteps, thisMachine } from "./remedies.ts";
+import { type Draft, logStep } from "./remedies.ts";
 
 export function isUpstream({ access }: ObservedMember): boolean {
   return access === "unsupported";
@@ -48,49 +46,6 @@ export function conflictsOf({ members }: Observation): Conflict[] {
 
 export function describeConflict({ receiver, senderId }: Conflict, observation: Observation): string {
   return `${receiver.name} had other rows than the snapshot of ${nameOf(senderId, observation)}`;
-}
-
-export function scanStep(observation: Observation): Step {
-  const consequence = "Each upstream member applies no write while it hashes its database.";
-  const command = connected(observation, "quorate doctor --scan-upstream");
-  return change(
-    "low",
-    thisMachine,
-    "Compare the current data of all members, and follow that remedy.",
-    consequence,
-    command,
-  );
-}
-
-/** For when the hashes show no difference, or were not compared. */
-export function checkConflicts(observation: Observation): Draft[] {
-  return conflictsOf(observation).map((conflict): Draft => {
-    const { receiver, senderId, isOpen } = conflict;
-    const sender = observation.members.filter(({ id }) => id === senderId);
-    const isRejecting = snapshotBackoffMs(receiver) > 0;
-    const unfit = observation.members.filter(
-      (member) => isUnverifiedCopy(member) || [receiver, ...sender].includes(member),
-    );
-    return {
-      check: isOpen ? "inconsistent-data" : "snapshot-conflict",
-      severity: isOpen ? "critical" : "info",
-      summary: describeConflict(conflict, observation),
-      members: [receiver, ...sender].map(({ name }) => name).sort(),
-      evidence: [
-        isRejecting
-          ? `${receiver.name} rejects that snapshot`
-          : "a file that the snapshot replaced is kept as member/snap/db.INDEX.replaced",
-      ],
-      advice: isOpen
-        ? "One of them is corrupt. Start any member that is down, because a third one decides. Otherwise see docs/operations/corruption.md#no-majority."
-        : "Check the disks of both. This notice ends when the receiver restarts.",
-      steps: [
-        logStep(receiver, observation),
-        ...(isRejecting ? sender.flatMap((member) => moveLeaderSteps(member, observation, unfit)) : []),
-        scanStep(observation),
-      ],
-    };
-  });
 }
 
 /** A voter that has restarted serves no status until it has caught up, so no lag shows. */

@@ -7,8 +7,15 @@ import { connected } from "../shell.ts";
 import { controlsOf, supervisorOf } from "../supervisor.ts";
 import { listNames, shellWord } from "../text.ts";
 import type { Step } from "../types.ts";
-import { conflictsOf, describeConflict, describeCopy, isUnverifiedCopy, isUpstream, scanStep } from "./copies.ts";
-import { change, type Draft, hostOf, moveLeaderSteps, replaceStep, thisMachine } from "./remedies.ts";
+import {
+  conflictsOf,
+  describeConflict,
+  describeCopy,
+  isUnverifiedCopy,
+  isUpstream,
+  snapshotBackoffMs,
+} from "./copies.ts";
+import { change, type Draft, hostOf, logStep, moveLeaderSteps, replaceStep, thisMachine } from "./remedies.ts";
 
 type Remedy = Pick<Draft, "evidence" | "advice" | "steps">;
 
@@ -66,6 +73,54 @@ export function remedyFor(hashes: readonly MemberHash[], observation: Observatio
       ),
     ],
   };
+}
+
+function scanStep(observation: Observation): Step {
+  const consequence = "Each upstream member applies no write while it hashes its database.";
+  const command = connected(observation, "quorate doctor --scan-upstream");
+  return change(
+    "low",
+    thisMachine,
+    "Compare the current data of all members, and follow that remedy.",
+    consequence,
+    command,
+  );
+}
+
+/** For when the hashes show no difference, or were not compared. */
+export function checkConflicts(observation: Observation, omitsScans: boolean): Draft[] {
+  return conflictsOf(observation).map((conflict): Draft => {
+    const { receiver, senderId, isOpen } = conflict;
+    const sender = observation.members.filter(({ id }) => id === senderId);
+    const isRejecting = snapshotBackoffMs(receiver) > 0;
+    const unfit = observation.members.filter(
+      (member) => isUnverifiedCopy(member) || [receiver, ...sender].includes(member),
+    );
+    // If the serving members are equal, another leader would send the same rows.
+    const unblock = (member: ObservedMember): Step[] =>
+      omitsScans
+        ? moveLeaderSteps(member, observation, unfit)
+        : [readdStep(receiver, observation, conditionFor([member]))];
+    return {
+      check: isOpen ? "inconsistent-data" : "snapshot-conflict",
+      severity: isOpen ? "critical" : "info",
+      summary: describeConflict(conflict, observation),
+      members: [receiver, ...sender].map(({ name }) => name).sort(),
+      evidence: [
+        isRejecting
+          ? `${receiver.name} rejects that snapshot`
+          : "a file that the snapshot replaced is kept as member/snap/db.INDEX.replaced",
+      ],
+      advice: isOpen
+        ? "One of them is corrupt. Start any member that is down, because a third one decides. Otherwise see docs/operations/corruption.md#a-rejected-snapshot."
+        : "Check the disks of both. This notice ends when the receiver restarts.",
+      steps: [
+        logStep(receiver, observation),
+        ...(isRejecting ? sender.flatMap(unblock) : []),
+        ...(omitsScans ? [scanStep(observation)] : []),
+      ],
+    };
+  });
 }
 
 function stepsInTie(
