@@ -1,11 +1,12 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import fc from "fast-check";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { fullOr } from "../../../test/support/counts.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { runToCompletion, WorkMeter } from "../../base/steps.ts";
 import { KeyIndex } from "./key-index.ts";
 import { KeyRanges } from "./key-ranges.ts";
+import { KeySlabs } from "./key-slabs.ts";
 import { RevisionList } from "./revision-list.ts";
 
 const empty = new Uint8Array(0);
@@ -326,3 +327,17 @@ function collectKeys(
     }),
   );
 }
+
+test("a compaction removes deleted keys from the order without searching for them by key", () => {
+  const index = new KeyIndex();
+  const count = 2000;
+  for (let at = 0; at < count; at++) {
+    const slot = index.put(-1, bytes(`event-${(at * 7919) % count}`), 2, at, false, 1);
+    if (at > 0) index.tombstone(slot, 3, at, 1);
+  }
+  const comparisons = vi.spyOn(KeySlabs.prototype, "commonPrefix");
+  onTestFinished(() => comparisons.mockRestore());
+  for (let slot = 0; slot < count; slot++) index.compactSlot(slot, 4);
+  expect(comparisons.mock.calls.length).toBe(0);
+  expect(index.order.chunks.map(({ slots, length }) => [...slots.subarray(0, length)])).toEqual([[0]]);
+});

@@ -458,7 +458,7 @@ export class KeyIndex {
     chunk.rows--;
     chunk.bytes -= page.words[2 * at + 1];
     this.observer?.changed(key, 0, 0, -page.words[2 * at + 1]);
-    this.order.remove(key);
+    this.order.remove(slot);
     this.#table.remove(this.#hash(key), slot);
     this.#pool.free(page.history[at]);
     this.#slabs.remove(address);

@@ -93,15 +93,14 @@ export class SortedSlots {
     return chunk;
   }
 
-  /** Removes a key that is present and not live. */
-  remove(key: Uint8Array): void {
-    const chunkIndex = this.#chunkFor(key);
-    const chunk = this.chunks[chunkIndex];
-    const position = this.#lowerBoundIn(chunk, key);
+  /** Removes a slot that is present and not live. Scanning its chunk is faster than comparing keys. */
+  remove(slot: number): void {
+    const chunk = this.chunkOf(slot);
+    const position = chunk.slots.indexOf(slot);
     chunk.slots.copyWithin(position, position + 1, chunk.length);
     chunk.length--;
     if (chunk.length === 0) {
-      this.chunks.splice(chunkIndex, 1);
+      this.chunks.splice(this.chunks.indexOf(chunk), 1);
       this.#byId[chunk.id] = undefined;
       this.#freeIds.push(chunk.id);
     } else if (position === 0) {
