@@ -24,10 +24,12 @@ const STARTS_AFTER_WRITES = 64;
 const BYTES_MAX = 1 << 20;
 const ZEROS_MAX = 1 << 20;
 /**
- * Zeros are written in aligned pieces of about the size of the preceding data, and at least this size. Linux makes a page
- * cache folio as large as the write that creates it, and counts all of it as written by the process for each later append.
+ * Linux makes a page cache folio as large as the write that creates it, and counts all of it as written by the process for
+ * each later append. So the zeros after a small write are written in aligned pieces. Larger writes indicate load, under
+ * which few appends share a folio and the additional calls would cost throughput.
  */
-const ZEROS_PIECE_MIN = 8 << 10;
+const ZEROS_PIECE_SIZE = 8 << 10;
+const SMALL_WRITE_MAX = 16 << 10;
 
 /**
  * Shared memory: these control words, two 64-bit floats, then the data. In a request the first float is the position;
@@ -48,7 +50,7 @@ function write(descriptor, source, length, position) {
   for (let count = 0; count < length; ) count += writeSync(descriptor, source, count, length - count, position + count);
 }
 function writeZeros(descriptor, length, position, dataLength) {
-  const piece = Math.max(2 ** (31 - Math.clz32(dataLength)), ${ZEROS_PIECE_MIN});
+  const piece = dataLength <= ${SMALL_WRITE_MAX} ? ${ZEROS_PIECE_SIZE} : zeros.length;
   for (let at = position, end = position + length; at < end; ) {
     at += writeSync(descriptor, zeros, 0, Math.min(piece - (at % piece), end - at), at);
   }
