@@ -59,6 +59,8 @@ const host = [
   "client/tools/snapshot-download.ts",
   // Waits for pending promises between simulated events.
   "platform/virtual/scheduler.ts",
+  // Finds a test hook on globalThis.
+  "base/counter.ts",
   // Finds WebAssembly on globalThis.
   "base/crc32c-kernel.ts",
   // Holds released buffers weakly; their contents are arbitrary, so no result depends on a collection.

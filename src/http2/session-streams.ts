@@ -2,6 +2,7 @@
  * The stream states of a connection: open, recently closed, or idle (RFC 9113 section 5.1.1). Clients open odd
  * identifiers in increasing order. Even identifiers are never used, because there is no server push.
  */
+import { createCounter } from "../base/counter.ts";
 import { maxStreamId } from "./frame.ts";
 import { ClosedStreams } from "./closed-streams.ts";
 import type { Http2Stream } from "./stream.ts";
@@ -17,7 +18,7 @@ export class SessionStreams {
   /** The last stream identifier of the GOAWAY that was sent. Higher streams are ignored. */
   acceptUpTo = maxStreamId;
   readonly #isServer: boolean;
-  #nextId = 1;
+  readonly #ids = createCounter("streamId", 1);
 
   constructor({ isServer }: { isServer: boolean }) {
     this.#isServer = isServer;
@@ -25,13 +26,13 @@ export class SessionStreams {
 
   /** False when a client has used up its identifiers. */
   get hasIds(): boolean {
-    return this.#nextId < maxStreamId;
+    return this.#ids.next < maxStreamId;
   }
 
   /** The identifier for a client's next stream. */
   takeId(): number {
-    const id = this.#nextId;
-    this.#nextId += 2;
+    const id = this.#ids.next;
+    this.#ids.next += 2;
     this.openedCount++;
     return id;
   }
@@ -40,7 +41,7 @@ export class SessionStreams {
   isIdle(id: number): boolean {
     const isClientInitiated = id % 2 === 1;
     if (this.#isServer) return isClientInitiated ? id > this.lastPeerId : true;
-    return isClientInitiated ? id >= this.#nextId : id > this.lastPeerId;
+    return isClientInitiated ? id >= this.#ids.next : id > this.lastPeerId;
   }
 
   /** @param reset - this endpoint reset the stream, so frames in flight for it are ignored. */

@@ -12,6 +12,7 @@
  * Sources: etcd server/etcdserver/api/membership/member.go and cluster.go, pkg/idutil/id.go.
  */
 import { createHash } from "node:crypto";
+import { createCounter } from "../../base/counter.ts";
 import type { Random } from "../../platform/random.ts";
 import { highOf, lowOf, toUint64 } from "../../wire/hot/words.ts";
 
@@ -41,13 +42,12 @@ const SEQUENCES = 0x1_0000_0000_0000;
 export class RequestIds {
   readonly #memberBits: number;
   readonly #first: number;
-  #next: number;
+  readonly #sequences = createCounter("requestSequence", 0);
 
   /** @param first - the first value of the counter, below 2^48. */
   constructor(memberId: bigint, first: number) {
     this.#memberBits = Number(memberId & 0xffffn);
     this.#first = first;
-    this.#next = first;
   }
 
   /** For proposals and ReadIndex requests, whose responses are matched by ID. */
@@ -62,7 +62,7 @@ export class RequestIds {
 
   /** Allocates the next sequence. Sequences are consecutive and start at 0. */
   next(): number {
-    return this.#next++ - this.#first;
+    return this.#sequences.next++;
   }
 
   /** Upper 32 bits of the id of a sequence. */
@@ -89,6 +89,6 @@ export class RequestIds {
     if (high >>> 16 !== this.#memberBits) return -1;
     // The counter wraps around at 2^48.
     const sequence = ((high & 0xffff) * WORD + low - this.#first + SEQUENCES) % SEQUENCES;
-    return sequence < this.#next - this.#first ? sequence : -1;
+    return sequence < this.#sequences.next ? sequence : -1;
   }
 }
