@@ -61,6 +61,8 @@ async function runOne(options: Options): Promise<number> {
       `${operations} operations (${unknown} of unknown outcome), ${watchMessages} watch messages, ${holds} locks held, ${boots} starts, ` +
       `${hashComparisons} hashes compared, ${backupsChecked} backups checked, trace ${traceHash}${isUndecided ? ", linearizability UNDECIDED" : ""}`,
   );
+  if (result.uncrossed !== undefined)
+    print(`started old; boundaries not crossed: ${result.uncrossed.join(", ") || "none"}`);
   if (options.twice) {
     const again = await runPlan(plan, mutation);
     if (again.traceHash !== traceHash) {
@@ -124,6 +126,9 @@ async function runMany(options: Options): Promise<number> {
       `${sum(summaries, "operations")} operations, ${sum(summaries, "boots")} starts, ` +
       `${summaries.filter(({ isUndecided }) => isUndecided).length} undecided, ${failures.length + lost.length} failed`,
   );
+  const old = summaries.filter(({ uncrossed }) => uncrossed !== undefined);
+  const crossed = old.filter(({ uncrossed }) => uncrossed?.length === 0);
+  if (old.length > 0) print(`${old.length} seeds started old, and ${crossed.length} of them crossed every boundary`);
   for (const { seed, violations } of failures) {
     print(`seed ${seed}: ${violations[0] ?? "the linearizability search is undecided"}`);
     print(

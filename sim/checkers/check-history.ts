@@ -14,6 +14,8 @@ export interface HistoryRules {
   /** The events that the members applied. They only guide the search: an order must still explain every response. */
   readonly hints?: Revisions | undefined;
   readonly hasOvertaken?: HasOvertaken | undefined;
+  /** The store begins without keys at this revision, and is compacted there. If omitted, it is new. */
+  readonly compactedAt?: number | undefined;
   readonly searchSteps?: number | undefined;
 }
 
@@ -30,9 +32,9 @@ export function checkHistory({ operations, watches }: History, rules: HistoryRul
   const steps = rules.searchSteps ?? searchStepsMax;
   // If watch events or stale reads are wrong, no order may agree with them. Search again with fewer constraints, and
   // let their own checkers report the violation.
-  let result = checkLinearizability(operations, { ...seen, complete: rules.hints }, steps);
+  let result = checkLinearizability(operations, { ...seen, complete: rules.hints }, steps, rules.compactedAt);
   if (result.kind !== "linearizable")
-    result = checkLinearizability(operations, { ...noObservations, events: seen.events }, steps);
+    result = checkLinearizability(operations, { ...noObservations, events: seen.events }, steps, rules.compactedAt);
   if (result.kind === "undecided") {
     return { violations: checkDurability(operations, Infinity), isUndecided: true, undecided: result.details };
   }
@@ -44,7 +46,7 @@ export function checkHistory({ operations, watches }: History, rules: HistoryRul
     violations: [
       ...checkDurability(operations, linearization.finalRevision),
       ...checkWatches(watches, linearization),
-      ...checkStaleReads(operations, linearization),
+      ...checkStaleReads(operations, linearization, rules.compactedAt),
       ...(rules.leases === undefined ? [] : checkLeases(operations, watches, linearization, rules.leases)),
       ...checkWriteOrder(operations, linearization, rules.hasOvertaken),
     ],

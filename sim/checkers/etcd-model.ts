@@ -33,12 +33,18 @@ export type StepOrRejection = Step | { readonly rejected: readonly FailureReason
 const historicalRange: RangeResult = { kind: "range", revision: 0, pairs: [], count: -1 };
 
 export class EtcdModel {
-  revision = 1;
-  compactRevision = 0;
+  revision: number;
+  compactRevision: number;
   readonly pairs = new Map<string, Pair>();
   readonly leases = new Set<string>();
   /** Hash of `pairs` and `leases`. */
   readonly #hash: Hash = { high: 0, low: 0 };
+
+  /** @param compactedAt - the initial revision of a store that is not new. */
+  constructor(compactedAt = 0) {
+    this.revision = Math.max(1, compactedAt);
+    this.compactRevision = compactedAt;
+  }
 
   /** Equal for equal states. */
   get fingerprint(): string {

@@ -41,7 +41,7 @@ export interface OrderedOperation {
 export interface Linearization {
   /** An order that explains all responses. It includes lease expiries: see {@link expiryClient}. */
   readonly order: readonly OrderedOperation[];
-  /** The events of every revision from 2 on. */
+  /** The events of every revision after the initial one. */
   readonly effects: ReadonlyMap<number, readonly WatchEvent[]>;
   readonly finalRevision: number;
 }
@@ -80,8 +80,9 @@ export function checkLinearizability(
   operations: readonly Operation[],
   seen: Observations = noObservations,
   stepsMax = searchStepsMax,
+  compactedAt = 0,
 ): LinearizabilityResult {
-  return new Search(operations, seen).run(stepsMax);
+  return new Search(operations, seen, new EtcdModel(compactedAt)).run(stepsMax);
 }
 
 /** Whether an operation must have a position in the linearization. */
@@ -93,7 +94,8 @@ function isOrdered({ request, outcome }: Operation): boolean {
 }
 
 class Search {
-  readonly #model = new EtcdModel();
+  readonly #model: EtcdModel;
+  readonly #firstRevision: number;
   readonly #seen: Observations;
   /** Sorted by call time. */
   readonly #known: readonly Candidate[];
@@ -112,7 +114,9 @@ class Search {
   #deepest = -1;
   #deepestDetails: string[] = [];
 
-  constructor(operations: readonly Operation[], seen: Observations) {
+  constructor(operations: readonly Operation[], seen: Observations, model: EtcdModel) {
+    this.#model = model;
+    this.#firstRevision = model.revision;
     this.#seen = seen;
     const all = [...operations.filter(isOrdered), ...expirations(operations)].map(toCandidate);
     const byCall = (a: Candidate, b: Candidate): number => a.call - b.call;
@@ -357,7 +361,7 @@ class Search {
   #linearization(): Linearization {
     const effects = new Map<number, readonly WatchEvent[]>();
     const order: OrderedOperation[] = [];
-    let revision = 1;
+    let revision = this.#firstRevision;
     for (const { taken, step } of this.#frames) {
       if (taken === undefined || step === undefined) continue;
       const { events } = step;

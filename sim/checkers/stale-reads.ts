@@ -12,15 +12,16 @@ import { snapshotReadsOf } from "./snapshot-reads.ts";
 export function checkStaleReads(
   operations: readonly Operation[],
   { effects, finalRevision }: Pick<Linearization, "effects" | "finalRevision">,
+  compactedAt = 0,
 ): Violation[] {
   const reads = operations
     .flatMap(snapshotReadsOf)
     .filter(({ request }) => request.isSerializable === true || (request.revision ?? 0) > 0);
   reads.sort((a, b) => a.at - b.at);
-  const violations = falselyCompacted(operations);
+  const violations = falselyCompacted(operations, compactedAt);
   // The reads are sorted by revision, so one pass over the revisions suffices.
   const pairs = new Map<string, Omit<Pair, "lease">>();
-  let revision = 1;
+  let revision = Math.max(1, compactedAt);
   for (const { operation, request, result, at } of reads) {
     if (at > finalRevision) {
       violations.push(violationOf(operation, `revision ${at} never existed`, []));
@@ -45,7 +46,7 @@ export function checkStaleReads(
 }
 
 /** Reads that failed as compacted although no such compaction was requested. */
-function falselyCompacted(operations: readonly Operation[]): Violation[] {
+function falselyCompacted(operations: readonly Operation[], compactedAt: number): Violation[] {
   const compactions = operations.flatMap(({ request, outcome, call }) =>
     request.kind === "compact" && outcome.kind !== "failed" ? [{ revision: request.revision, call }] : [],
   );
@@ -54,7 +55,7 @@ function falselyCompacted(operations: readonly Operation[]): Violation[] {
     if (request.kind !== "range" || outcome.kind !== "failed" || outcome.reason !== "compacted") return [];
     const at = request.revision ?? 0;
     const isCompacted = compactions.some(({ revision, call }) => revision > at && call < (end ?? Infinity));
-    return isCompacted
+    return isCompacted || at < compactedAt
       ? []
       : [violationOf(operation, `revision ${at} is rejected as compacted, but no compaction reached it`, [])];
   });

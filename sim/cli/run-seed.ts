@@ -20,6 +20,7 @@ export interface Summary extends Task {
   readonly unknown: number;
   readonly boots: number;
   readonly isUndecided: boolean;
+  readonly uncrossed: SimulationResult["uncrossed"];
   /** Each violation as `checker: message`. */
   readonly violations: readonly string[];
 }
@@ -34,6 +35,7 @@ export function planOf({ seed, minutes, members, mutation }: Task): Plan {
     failovers: definition && [],
     locks: definition && false,
     ordering: definition && false,
+    old: definition && false,
     ...definition?.hints,
     seed,
     minutes,
@@ -56,10 +58,10 @@ export async function runPlan(
 }
 
 export async function runTask(task: Task): Promise<Summary> {
-  const { traceHash, virtualMs, operations, unknown, boots, isUndecided, violations } = await runPlan(
+  const { traceHash, virtualMs, operations, unknown, boots, isUndecided, uncrossed, violations } = await runPlan(
     planOf(task),
     task.mutation,
   );
   const found = violations.map(({ checker, message }) => `${checker}: ${message}`);
-  return { ...task, traceHash, virtualMs, operations, unknown, boots, isUndecided, violations: found };
+  return { ...task, traceHash, virtualMs, operations, unknown, boots, isUndecided, uncrossed, violations: found };
 }

@@ -15,6 +15,14 @@ import { every, type Mutation, onConsistentIndex, restarts } from "./mutation.ts
 const slicedApplies = { faults: ["slicedApply"], pace: { meanMs: 400, longestMs: 2_000 } } as const;
 
 export const stateMutations = {
+  "revision-in-32-bits": {
+    description: "a row is stored under the low 32 bits of its revision",
+    hints: { faults: ["kill"], old: true },
+    install: () =>
+      wrap(Backend.prototype, "putRow", function (this: Backend, putRow, main, ...rest) {
+        return putRow.call(this, main >>> 0, ...rest);
+      }),
+  },
   "commit-inside-entry": {
     description: "the backend commits while an entry is partly applied",
     hints: slicedApplies,

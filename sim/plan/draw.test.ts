@@ -42,3 +42,14 @@ test("some plans use version 3.7, and in some the IDs of the first two members c
   const [first, second] = ["m1", "m2"].map((name) => deriveMemberId([world.addMachine(name).peerUrl], token));
   expect(first & 0xffffn).toBe(second & 0xffffn);
 });
+
+test("only seeds from 1,000 on start old, and that changes nothing else in their plans", () => {
+  expect(plans.filter(({ age }) => age !== undefined)).toEqual([]);
+  const options = Array.from({ length: 6 }, (_, offset) => ({
+    seed: 1_000 + offset,
+    minutes: 0.3,
+    members: undefined,
+  }));
+  expect(options.filter((each) => drawPlan(each).age !== undefined).length).toBeGreaterThan(2);
+  for (const each of options) expect({ ...drawPlan(each), age: undefined }).toEqual(drawPlan({ ...each, old: false }));
+});

@@ -32,6 +32,8 @@ export interface DrawOptions {
   readonly locks?: boolean | undefined;
   /** Whether clients pipeline puts and probe the terms in response headers; drawn when left out. */
   readonly ordering?: boolean | undefined;
+  /** Whether the cluster starts old; drawn when left out. */
+  readonly old?: boolean | undefined;
   /** Member flags that override the generated flags. */
   readonly flags?: readonly string[] | undefined;
 }
@@ -141,6 +143,8 @@ const faultMeansMs = [700, 1_500, 2_500];
 const targetsMin = 3;
 /** No fault starts before this time. */
 const firstFaultMs = 1_500;
+/** Tests and CI steps name lower seeds for what their runs contain, which an old start would change. */
+const firstOldSeed = 1_000;
 
 export function drawPlan(options: DrawOptions): Plan {
   const { seed, minutes, members, flags = [] } = options;
@@ -184,6 +188,26 @@ export function drawPlan(options: DrawOptions): Plan {
     reserveUser: filling.reserveUser,
     ...locks,
     ...ordering,
+    ...drawAge(seed, durationMs, options.old),
+  };
+}
+
+/** One run in three starts old. It uses a separate random stream, so the rest of the plan is unaffected. */
+function drawAge(seed: number, durationMs: number, requested: boolean | undefined): Pick<Plan, "age"> {
+  const random = new SeededRandom(seed ^ 0xa6ed);
+  const isDrawn = random.below(3) === 0 && seed >= firstOldSeed;
+  if (!(requested ?? isDrawn)) return {};
+  const below = (distanceMax: number): number => pick(random, [2 ** 31, 2 ** 32]) - 1 - random.below(distanceMax);
+  // Few enough that a cluster with frequent outages still makes them.
+  const writes = Math.ceil(durationMs / 200);
+  return {
+    age: {
+      revision: below(writes),
+      index: below(writes),
+      requestSequence: below(50),
+      streamId: 2 ** 31 - 1 - 2 * (5 + random.below(20)),
+      monotonicMs: below(durationMs),
+    },
   };
 }
 

@@ -4,6 +4,7 @@
  */
 import type { FailpointName } from "../../src/base/failpoints.ts";
 import type { MemoryBudget } from "../../src/server/contract/memory-budget.ts";
+import type { Age } from "../age/age.ts";
 import type { StoreFault } from "../world/backup-store.ts";
 
 /** The machine that a fault affects: an index (modulo the number of machines), or its current role. */
@@ -179,6 +180,8 @@ export interface Plan {
   readonly flags: readonly string[];
   /** Parts of the memory budget that are so small that pages are read from disk and backpressure applies. */
   readonly memory?: Partial<MemoryBudget> | undefined;
+  /** The initial members start from this state instead of bootstrapping. */
+  readonly age?: Age | undefined;
   /** Bytes of a WAL segment. */
   readonly segmentSize: number;
 }

@@ -23,6 +23,8 @@ export interface SimulationResult {
   readonly watchMessages: number;
   readonly boots: number;
   readonly isUndecided: boolean;
+  /** After an old start: the quantities that stayed below their boundary. */
+  readonly uncrossed?: readonly string[] | undefined;
   /** When the first violation was detected. */
   readonly failedAtMs: number | undefined;
   /** The faults, operator jobs and process exits, in order. */

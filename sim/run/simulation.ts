@@ -11,6 +11,7 @@
 import { setPoisoning } from "../../src/base/buffer-pool.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
 import { SeededRandom } from "../../src/platform/virtual/index.ts";
+import { OldStart } from "../age/old-start.ts";
 import { checkHistory } from "../checkers/check-history.ts";
 import { checkHeaderTerms } from "../checkers/header-terms.ts";
 import { checkLocks } from "../checkers/locks.ts";
@@ -83,6 +84,7 @@ class Simulation {
   readonly #overtaking = new OvertakingObserver();
   readonly #waiters: Waiter[] = [];
   readonly #overQuota = new OverQuotaApplies();
+  readonly #oldStart: OldStart | undefined;
   #isUndecided = false;
 
   constructor(plan: Plan, options: SimulationOptions) {
@@ -118,6 +120,7 @@ class Simulation {
     const random = new SeededRandom(plan.seed ^ 0x0dd5);
     this.supervisor = new Supervisor({ world, state, operator, random });
     this.#plan = plan;
+    this.#oldStart = plan.age && new OldStart(plan.age);
     this.#options = options;
     this.#world = world;
     this.#state = state;
@@ -145,12 +148,14 @@ class Simulation {
       observeWaitQueues({ operations, waiters: this.#waiters, proposals, now }),
       this.#overQuota.observe(now),
       this.#collideIds(),
+      ...(this.#oldStart?.install() ?? []),
     ];
   }
 
   async run(): Promise<SimulationResult> {
     const world = this.#world;
     const state = this.#state;
+    for (const machine of this.#operator.machines) await this.#oldStart?.fillDrive(machine);
     for (const machine of this.#operator.machines) void machine.boot();
     this.#nemesis.schedule(this.#plan.faults);
     const work = this.#clients.start();
@@ -181,6 +186,7 @@ class Simulation {
     this.#options.onHistory?.(recording);
     const { violations, isUndecided, undecided } = checkHistory(recording, {
       leases: { clockDrift, quietSince: state.quietSinceMs, slackMs: leaseSlackMs },
+      compactedAt: this.#plan.age?.revision,
       hints: this.#revisions,
       hasOvertaken: (later, earlier) => this.#overtaking.hasOvertaken(later, earlier),
     });
@@ -208,6 +214,7 @@ class Simulation {
       watchMessages: watches.reduce((sum, { messages }) => sum + messages.length, 0),
       boots: machines.reduce((sum, { boots }) => sum + boots, 0),
       isUndecided: this.#isUndecided,
+      uncrossed: this.#oldStart?.uncrossed([...this.#revisions.keys()].at(-1) ?? 0),
       failedAtMs,
       eventLog,
       logs: new Map(machines.map(({ name, log }) => [name, log.lines(fromMs)])),
