@@ -19,6 +19,7 @@ const programs = {
   "migration-delay-line": "migration/delay-line.ts",
   "faults-trial": "faults/trial.ts",
   "nodes-load": "nodes/load.ts",
+  "soak-probe": "soak/probe.ts",
   "stalls-probe": "stalls/probe.ts",
   "stalls-slow-file": "stalls/slow-file-server.ts",
 };

@@ -1,6 +1,6 @@
 /**
  * An open-loop mixed load at a fixed rate: a control plane's operations, and those that tend to leak when repeated
- * often: opening and closing watches, expiring leases, short-lived connections and tokens.
+ * often: short-lived keys, watches, leases, connections and tokens.
  */
 import { messageOf } from "../../src/base/errors.ts";
 import type { Client } from "../../src/client/tools/client.ts";
@@ -12,6 +12,7 @@ import {
   PutRequest,
   type WatchCreateRequest,
 } from "../../src/wire/gen/etcdserverpb/rpc.ts";
+import { forEach } from "../database.ts";
 import { Latencies } from "../latencies.ts";
 
 export interface SoakClients {
@@ -34,8 +35,11 @@ export interface Measured {
 }
 
 const prefix = "/soak/";
-const keyCount = 5_000;
-const listLimit = 500;
+const valueBytesMean = 2_100;
+const putsPerFillTxn = 100;
+/** A short-lived key is deleted when this many more have been created. */
+const shortLivedKeys = 500;
+const listLimit = 100;
 const outstandingMax = 1_000;
 const watchesMax = 200;
 const leasesMax = 200;
@@ -45,33 +49,36 @@ const timeoutMs = 60_000;
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const randomBelow = (count: number): number => Math.floor(Math.random() * count);
 const keyOf = (index: number): Uint8Array => Buffer.from(`${prefix}keys/${String(index).padStart(9, "0")}`);
-const randomKey = (): Uint8Array => keyOf(randomBelow(keyCount));
-const randomValue = (): Uint8Array => Buffer.alloc(100 + randomBelow(2_000), randomBelow(256));
+/** The multiplication scatters consecutive keys over the key index. */
+const shortLivedKeyOf = (serial: number): Uint8Array =>
+  Buffer.from(`${prefix}pods/${Math.imul(serial, 0x9e37_79b1) >>> 0}`);
+const randomValue = (): Uint8Array => Buffer.alloc(100 + randomBelow(2 * (valueBytesMean - 100)), randomBelow(256));
 const prefixEnd = Buffer.from("/soak0");
 
-type Kind = "put" | "txn" | "range" | "list" | "remove" | "watch" | "lease" | "session";
+type Kind = "put" | "txn" | "range" | "list" | "churn" | "watch" | "lease" | "session";
 
 /** The share of each kind, per thousand operations. */
 const shares: Readonly<Record<Kind, number>> = {
-  put: 400,
-  txn: 200,
-  range: 260,
-  list: 40,
-  remove: 40,
-  watch: 30,
-  lease: 25,
-  session: 5,
+  put: 300,
+  txn: 150,
+  range: 360,
+  list: 15,
+  churn: 100,
+  watch: 15,
+  lease: 20,
+  session: 40,
 };
 
 export class SoakLoad {
-  /** Counts by error message. */
+  /** Counts by kind of operation and error message. */
   readonly failures = new Map<string, number>();
   /** Highest revision seen, for compactions. */
   revision = 0n;
   readonly #clients: SoakClients;
-  readonly #perTick: number;
+  readonly #rate: number;
+  readonly #keyCount: number;
   readonly #kinds: readonly Kind[];
-  #due = 0;
+  #churned = 0;
   #outstanding = 0;
   #watches = 0;
   #leases = 0;
@@ -82,16 +89,30 @@ export class SoakLoad {
   #ranges = new Latencies();
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param rate - operations per second. */
-  constructor(clients: SoakClients, rate: number) {
+  /** @param rate - operations per second. @param dataBytes - the size of the long-lived values. */
+  constructor(clients: SoakClients, rate: number, dataBytes: number) {
     this.#clients = clients;
-    this.#perTick = (rate * tickMs) / 1000;
+    this.#rate = rate;
+    this.#keyCount = Math.ceil(dataBytes / valueBytesMean / putsPerFillTxn) * putsPerFillTxn;
     this.#kinds = (Object.keys(shares) as Kind[]).flatMap((kind) => Array.from({ length: shares[kind] }, () => kind));
   }
 
+  /** Creates the long-lived keys. */
+  async fill(client: Client): Promise<void> {
+    await forEach(this.#keyCount / putsPerFillTxn, 4, (txn) => {
+      const success = Array.from({ length: putsPerFillTxn }, (_, put) => ({
+        requestPut: PutRequest.create({ key: keyOf(txn * putsPerFillTxn + put), value: randomValue() }),
+      }));
+      return client.call(methods.txn, { success }, { timeoutMs });
+    });
+  }
+
   start(): void {
+    const startMs = performance.now();
+    let begun = 0;
     this.#timer = setInterval(() => {
-      for (this.#due += this.#perTick; this.#due >= 1; this.#due--) this.#begin();
+      // A late timer must not lower the rate.
+      for (const due = ((performance.now() - startMs) * this.#rate) / 1000; begun < due; begun++) this.#begin();
     }, tickMs);
   }
 
@@ -119,14 +140,14 @@ export class SoakLoad {
   }
 
   /** Runs an operation and counts it, and its failure if it fails. */
-  async count(work: () => Promise<void>): Promise<void> {
+  async count(kind: string, work: () => Promise<void>): Promise<void> {
     this.#operations++;
     this.#outstanding++;
     try {
       await work();
     } catch (error) {
       this.#failed++;
-      const text = messageOf(error);
+      const text = `${kind}: ${messageOf(error)}`;
       this.failures.set(text, (this.failures.get(text) ?? 0) + 1);
     } finally {
       this.#outstanding--;
@@ -140,7 +161,7 @@ export class SoakLoad {
     }
     const client = this.#clients.users[randomBelow(this.#clients.users.length)];
     const kind = this.#kinds[randomBelow(this.#kinds.length)];
-    void this.count(() => this.#execute(kind, client));
+    void this.count(kind, () => this.#execute(kind, client));
   }
 
   async #execute(kind: Kind, client: Client): Promise<void> {
@@ -148,14 +169,13 @@ export class SoakLoad {
       case "put":
         return this.#put(client);
       case "txn":
-        return guardedUpdate(client);
+        return guardedUpdate(client, this.#randomKey());
       case "range":
         return this.#range(client);
       case "list":
-        return list(client);
-      case "remove":
-        await client.call(methods.deleteRange, { key: randomKey(), prevKv: randomBelow(2) === 0 }, { timeoutMs });
-        return;
+        return list(client, this.#randomKey());
+      case "churn":
+        return this.#churn(client);
       case "watch":
         return this.#watch(client);
       case "lease":
@@ -165,16 +185,28 @@ export class SoakLoad {
     }
   }
 
+  #randomKey(): Uint8Array {
+    return keyOf(randomBelow(this.#keyCount));
+  }
+
+  /** Creates a key whose name is never used again, and deletes the oldest such key. */
+  async #churn(client: Client): Promise<void> {
+    const serial = this.#churned++;
+    const oldest = { key: shortLivedKeyOf(serial - shortLivedKeys), prevKv: randomBelow(2) === 0 };
+    await client.call(methods.deleteRange, oldest, { timeoutMs });
+    await client.call(methods.put, { key: shortLivedKeyOf(serial), value: randomValue() }, { timeoutMs });
+  }
+
   async #put(client: Client): Promise<void> {
     const started = performance.now();
-    const { header } = await client.call(methods.put, { key: randomKey(), value: randomValue() }, { timeoutMs });
+    const { header } = await client.call(methods.put, { key: this.#randomKey(), value: randomValue() }, { timeoutMs });
     this.#puts.record(performance.now() - started);
     if (header !== undefined && header.revision > this.revision) this.revision = header.revision;
   }
 
   async #range(client: Client): Promise<void> {
     const started = performance.now();
-    await client.call(methods.range, { key: randomKey(), serializable: randomBelow(4) === 0 }, { timeoutMs });
+    await client.call(methods.range, { key: this.#randomKey(), serializable: randomBelow(4) === 0 }, { timeoutMs });
     this.#ranges.record(performance.now() - started);
   }
 
@@ -188,10 +220,11 @@ export class SoakLoad {
     try {
       const stream = await client.open(methods.watch);
       const watchesAllKeys = randomBelow(10) === 0;
-      const from = randomBelow(keyCount - keyCount / 10);
+      const watchedKeys = this.#keyCount / 10;
+      const from = randomBelow(this.#keyCount - watchedKeys);
       const createRequest: WatchCreateRequest = {
         key: watchesAllKeys ? Buffer.from(prefix) : keyOf(from),
-        rangeEnd: watchesAllKeys ? prefixEnd : keyOf(from + keyCount / 10),
+        rangeEnd: watchesAllKeys ? prefixEnd : keyOf(from + watchedKeys),
         startRevision: randomBelow(4) === 0 && this.revision > 500n ? this.revision - 500n : 0n,
         progressNotify: randomBelow(2) === 0,
         filters: [],
@@ -247,7 +280,7 @@ export class SoakLoad {
     const client = await this.#clients.connect();
     try {
       await this.#put(client);
-      await list(client);
+      await this.#range(client);
     } finally {
       client.close();
     }
@@ -255,8 +288,7 @@ export class SoakLoad {
 }
 
 /** Reads a key, then writes it if its mod revision is unchanged, as an API server does. */
-async function guardedUpdate(client: Client): Promise<void> {
-  const key = randomKey();
+async function guardedUpdate(client: Client, key: Uint8Array): Promise<void> {
   const { kvs } = await client.call(methods.range, { key }, { timeoutMs });
   const compare = {
     result: Compare_CompareResult.EQUAL,
@@ -270,8 +302,8 @@ async function guardedUpdate(client: Client): Promise<void> {
 }
 
 /** Lists up to four pages. */
-async function list(client: Client): Promise<void> {
-  let key: Uint8Array = Buffer.from(prefix);
+async function list(client: Client, from: Uint8Array): Promise<void> {
+  let key = from;
   for (let page = 0; page < 4; page++) {
     const limit = BigInt(listLimit);
     const { kvs, more } = await client.call(methods.range, { key, rangeEnd: prefixEnd, limit }, { timeoutMs });

@@ -3,7 +3,7 @@ import { methods } from "../../src/client/methods.ts";
 import type { Client } from "../../src/client/tools/client.ts";
 import type { Action } from "./elections.ts";
 import type { SoakLoad } from "./load.ts";
-import type { SoakMember } from "./member.ts";
+import type { SoakProcess } from "./process.ts";
 
 const timeoutMs = 120_000;
 const scrapeEveryMs = 1_000;
@@ -11,7 +11,7 @@ const scrapeEveryMs = 1_000;
 const retainedRevisions = 2_000n;
 
 export interface OperatedMember {
-  readonly member: SoakMember;
+  readonly member: SoakProcess;
   /** Connected to this member only, as root. */
   readonly client: Client;
 }
@@ -39,7 +39,7 @@ export class Operator {
   start(): void {
     const { runSeconds, hasAuth } = this.#options;
     // A short run also includes each task.
-    const every = (seconds: number): number => Math.min(seconds, runSeconds / 6) * 1000;
+    const every = (seconds: number): number => Math.min(seconds, runSeconds / 3) * 1000;
     this.#repeat(every(20), () => this.#compact());
     this.#repeat(every(60), () => this.#defragment());
     this.#repeat(every(45), () => this.#snapshot());
@@ -71,7 +71,7 @@ export class Operator {
     const once = async (): Promise<void> => {
       if (isBusy) return;
       isBusy = true;
-      await this.#load.count(work);
+      await this.#load.count("maintenance", work);
       isBusy = false;
     };
     this.#timers.push(setInterval(() => void once(), everyMs));

@@ -1,16 +1,17 @@
 /** Prints the samples of a soak run and evaluates their growth. */
+import { growthOf, periods } from "./leak.ts";
 import type { Measured } from "./load.ts";
-import type { MemberSample, SoakMember } from "./member.ts";
+import type { ProcessSample, SoakProcess } from "./process.ts";
 import { growsBeyond, trendOf, type GrowthLimit } from "./trend.ts";
 
 const MiB = 2 ** 20;
-/** The share of operations that may fail: a leadership transfer or a kill drops some. */
+/** The share of operations that may fail or be skipped: a leadership transfer or a kill drops some. */
 const failureShareMax = 0.01;
-/** The page cache and the allocator take minutes to settle, so a shorter run checks neither RSS nor off-heap memory. */
+/** The page cache and the allocator take minutes to settle, so a shorter run does not check anonymous memory. */
 const settledAfterMinutes = 10;
 
 export interface Limits {
-  readonly heapMiBPerHour: number;
+  readonly anonymousMiBPerHour: number;
   readonly descriptorsPerHour: number;
   readonly latencyRatio: number;
 }
@@ -18,19 +19,20 @@ export interface Limits {
 export interface Row {
   readonly hours: number;
   readonly load: Measured;
-  readonly members: readonly MemberSample[];
+  /** The members, then the proxy. */
+  readonly processes: readonly ProcessSample[];
   readonly cpuMicros: number;
 }
 
 const mebibytes = (bytes: number): string => (bytes / MiB).toFixed(1);
 
-export function printRow(row: Row, members: readonly SoakMember[]): void {
+export function printRow(row: Row, processes: readonly SoakProcess[]): void {
   const { load } = row;
-  for (const [number, sample] of row.members.entries()) {
+  for (const [number, sample] of row.processes.entries()) {
     const cells = [
       number === 0 ? (row.hours * 60).toFixed(2) : "",
-      members[number].name,
-      ...[sample.rss, sample.anonymous, sample.heapTotal, sample.heapUsed, sample.external].map(mebibytes),
+      processes[number].name,
+      ...[sample.anonymous, sample.heap, sample.buffers, sample.native].map(mebibytes),
       String(sample.descriptors),
       ...[sample.delayP99, sample.delayMax].map((ms) => ms.toFixed(0)),
       mebibytes(sample.databaseBytes),
@@ -50,12 +52,11 @@ export function printRow(row: Row, members: readonly SoakMember[]): void {
 
 const columns = [
   "minute",
-  "member",
-  "RSS",
+  "process",
   "anon",
-  "V8",
   "heap",
-  "external",
+  "buffers",
+  "native",
   "fds",
   "lag p99",
   "lag max",
@@ -70,28 +71,58 @@ export function printHeader(): void {
   console.log([...columns, ...latencyColumns].map((name) => name.padStart(9)).join(""));
 }
 
-/** Prints the growth of every figure. @returns the names of the figures that exceed their limit. */
-export function checkGrowth(rows: readonly Row[], members: readonly SoakMember[], limits: Limits): string[] {
-  const evaluated = rows.slice(Math.floor(rows.length / 3));
-  const heapLimit: GrowthLimit = { perHour: limits.heapMiBPerHour * MiB, atLeast: 4 * MiB };
+function afterWarmUp(rows: readonly Row[]): readonly Row[] {
+  return rows.slice(Math.floor(rows.length / 3));
+}
+
+/** A restarted process warms up again, so its memory shows no trend. */
+function wasRestarted(rows: readonly Row[], number: number): boolean {
+  return rows.some(({ processes }) => processes[number].pid !== rows[0].processes[number].pid);
+}
+
+/** Prints the growth of each part of the live memory. @returns the parts that leak. */
+export function checkLiveMemory(rows: readonly Row[], processes: readonly SoakProcess[]): string[] {
+  const evaluated = afterWarmUp(rows);
+  if (evaluated.length < periods) return ["too few samples"];
+  let total = 0;
+  const counts = evaluated.map(({ load }) => (total += load.operations));
+  const leaks: string[] = [];
+  console.log(
+    `\n${"live bytes per operation".padEnd(26)}${["growth", "noise", "limit"].map((text) => text.padStart(12)).join("")}`,
+  );
+  for (const [number, { name }] of processes.entries()) {
+    if (wasRestarted(rows, number)) continue;
+    for (const part of ["heap", "buffers", "native"] as const) {
+      const samples = evaluated.map((row, index) => ({
+        operations: counts[index],
+        bytes: row.processes[number][part],
+      }));
+      const { growth, noise, limit, isLeak } = growthOf(samples);
+      const cells = [growth, noise, limit].map((figure) => figure.toFixed(2).padStart(12));
+      console.log(`${`${name} ${part}`.padEnd(26)}${cells.join("")}${isLeak ? "  GROWS" : ""}`);
+      if (isLeak) leaks.push(`${name} ${part} memory`);
+    }
+  }
+  return leaks;
+}
+
+/** Prints the growth of the other figures. @returns the names of the figures that exceed their limit. */
+export function checkGrowth(rows: readonly Row[], processes: readonly SoakProcess[], limits: Limits): string[] {
+  const evaluated = afterWarmUp(rows);
   const violations: string[] = [];
   console.log(`\n${"figure".padEnd(26)}${["mean", "per hour", "± (1σ)"].map((text) => text.padStart(12)).join("")}`);
   const check = (name: string, limit: GrowthLimit | undefined, unit: number, value: (row: Row) => number): void => {
-    const trend = trendOf(evaluated.map((row) => ({ hours: row.hours, value: value(row) })));
+    const trend = trendOf(evaluated.map((row) => ({ at: row.hours, value: value(row) })));
     const exceedsLimit = limit !== undefined && growsBeyond(trend, limit);
     const cells = [trend.mean, trend.slope, trend.error].map((figure) => (figure / unit).toFixed(2).padStart(12));
     console.log(`${name.padEnd(26)}${cells.join("")}${exceedsLimit ? "  GROWS" : ""}`);
     if (exceedsLimit) violations.push(name);
   };
-  for (const [number, { name }] of members.entries()) {
-    const of = (figure: keyof MemberSample) => (row: Row) => row.members[number][figure];
-    check(`${name} heap used, MB`, heapLimit, MiB, of("heapUsed"));
-    const offHeapLimit = { perHour: 4 * heapLimit.perHour, atLeast: 8 * heapLimit.atLeast };
-    const settled = (rows.at(-1)?.hours ?? 0) * 60 < settledAfterMinutes ? undefined : offHeapLimit;
-    check(`${name} heap total, MB`, undefined, MiB, of("heapTotal"));
-    check(`${name} off-heap, MB`, settled, MiB, of("external"));
-    check(`${name} RSS, MB`, settled, MiB, of("rss"));
-    check(`${name} anonymous, MB`, settled, MiB, of("anonymous"));
+  for (const [number, { name }] of processes.entries()) {
+    const of = (figure: keyof ProcessSample) => (row: Row) => row.processes[number][figure];
+    const anonymousLimit = { perHour: limits.anonymousMiBPerHour * MiB, atLeast: 16 * MiB };
+    const isSettled = !wasRestarted(rows, number) && rows[rows.length - 1].hours * 60 >= settledAfterMinutes;
+    check(`${name} anonymous, MB`, isSettled ? anonymousLimit : undefined, MiB, of("anonymous"));
     const descriptorLimit = limits.descriptorsPerHour;
     check(`${name} descriptors`, { perHour: descriptorLimit, atLeast: descriptorLimit }, 1, of("descriptors"));
     check(`${name} loop delay p99, ms`, undefined, 1, of("delayP99"));
@@ -111,6 +142,6 @@ export function checkGrowth(rows: readonly Row[], members: readonly SoakMember[]
   const failed = rows.reduce((sum, { load }) => sum + load.failed, 0);
   const skipped = rows.reduce((sum, { load }) => sum + load.skipped, 0);
   console.log(`${total} operations, ${failed} failed, ${skipped} skipped because too many were in flight`);
-  if (failed > total * failureShareMax) violations.push("failures");
+  if (failed + skipped > total * failureShareMax) violations.push("failures");
   return violations;
 }

@@ -3,7 +3,7 @@ import { growsBeyond, trendOf } from "./trend.ts";
 
 const minutes = Array.from({ length: 40 }, (_, minute) => minute);
 const series = (value: (minute: number) => number) =>
-  minutes.map((minute) => ({ hours: minute / 60, value: value(minute) }));
+  minutes.map((minute) => ({ at: minute / 60, value: value(minute) }));
 const limit = { perHour: 5, atLeast: 2 };
 
 test("a straight line yields its slope with zero standard error", () => {

@@ -1,14 +1,14 @@
 /** Detects growth in a series of samples: a least-squares fit, with the standard error of the slope. */
 
 export interface Point {
-  /** Hours since the start. */
-  readonly hours: number;
+  /** The hours or operations since the start. */
+  readonly at: number;
   readonly value: number;
 }
 
 export interface Trend {
   readonly mean: number;
-  /** Growth per hour. */
+  /** Growth per unit of `at`. */
   readonly slope: number;
   /** Standard error of the slope. */
   readonly error: number;
@@ -19,19 +19,19 @@ export interface Trend {
 /** @param points - at least three. */
 export function trendOf(points: readonly Point[]): Trend {
   const count = points.length;
-  const meanHours = points.reduce((sum, { hours }) => sum + hours, 0) / count;
+  const meanAt = points.reduce((sum, { at }) => sum + at, 0) / count;
   const mean = points.reduce((sum, { value }) => sum + value, 0) / count;
   let sumOfSquares = 0;
   let sumOfProducts = 0;
-  for (const { hours, value } of points) {
-    sumOfSquares += (hours - meanHours) ** 2;
-    sumOfProducts += (hours - meanHours) * (value - mean);
+  for (const { at, value } of points) {
+    sumOfSquares += (at - meanAt) ** 2;
+    sumOfProducts += (at - meanAt) * (value - mean);
   }
   const slope = sumOfProducts / sumOfSquares;
   let residuals = 0;
-  for (const { hours, value } of points) residuals += (value - mean - slope * (hours - meanHours)) ** 2;
+  for (const { at, value } of points) residuals += (value - mean - slope * (at - meanAt)) ** 2;
   const error = Math.sqrt(residuals / (count - 2) / sumOfSquares);
-  return { mean, slope, error, grown: slope * (points[count - 1].hours - points[0].hours) };
+  return { mean, slope, error, grown: slope * (points[count - 1].at - points[0].at) };
 }
 
 export interface GrowthLimit {

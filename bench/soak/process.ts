@@ -1,25 +1,18 @@
-/** A member of a soak run. A probe in its process reports the memory after a full garbage collection, and the event loop delay. */
+/** A member or the proxy of a soak run, with `probe.ts` in its process. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { inheritedEnv, memberFlags, ServerProcess } from "../../test/support/process.ts";
-import { mutualTlsFlags, type TlsFiles } from "../servers.ts";
+import { inheritedEnv, ServerProcess } from "../../test/support/process.ts";
+import { eventually } from "../../test/support/eventually.ts";
+import { programPath } from "../drive.ts";
 import { usageOf } from "../usage.ts";
+import type { Chain } from "./certificates.ts";
+import type { ProbeResult } from "./probe.ts";
 
-/** The probe's response, in bytes and milliseconds. */
-interface ProbeResult {
-  readonly heapUsed: number;
-  /** Memory that V8 has allocated for its heap, including unused space. */
-  readonly heapTotal: number;
-  readonly external: number;
-  readonly delayP99: number;
-  readonly delayMax: number;
-}
-
-export interface MemberSample extends ProbeResult {
-  readonly rss: number;
+export interface ProcessSample extends ProbeResult {
+  readonly pid: number;
   readonly anonymous: number;
   readonly descriptors: number;
   /** Includes the processes that were killed. */
@@ -28,72 +21,56 @@ export interface MemberSample extends ProbeResult {
   readonly segments: number;
 }
 
-export interface SoakMemberConfig {
+export interface SoakProcessConfig {
+  /** The built checkout. */
+  readonly root: string;
+  /** The compiled `malloc-in-use.c`. */
+  readonly addon: string;
   readonly name: string;
-  readonly port: number;
-  readonly peerUrl: string;
-  readonly initialCluster: string;
-  readonly folder: string;
+  readonly url: string;
+  /** The arguments of `etcd`. */
+  readonly args: readonly string[];
+  /** Undefined for the proxy. */
+  readonly dataDir: string | undefined;
   readonly logFile: string;
-  readonly tls: TlsFiles | undefined;
+  readonly tls: Chain | undefined;
+  readonly limitMiB: number;
 }
 
 /** A busy machine can delay a member for a long time. */
 const probeTimeoutMs = 300_000;
 
-/**
- * Runs in the member's process. Its source text is passed to `--import`, so it must be self-contained. It collects garbage
- * first, so that only live memory is reported.
- */
-async function probe(): Promise<void> {
-  const { monitorEventLoopDelay } = await import("node:perf_hooks");
-  const { setFlagsFromString } = await import("node:v8");
-  const { runInNewContext } = await import("node:vm");
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as () => void;
-  const delay = monitorEventLoopDelay({ resolution: 10 });
-  delay.enable();
-  process.on("message", () => {
-    const delayP99 = delay.percentile(99) / 1e6;
-    const delayMax = delay.max / 1e6;
-    collect();
-    const { heapUsed, heapTotal, external } = process.memoryUsage();
-    delay.reset();
-    process.send?.({ heapUsed, heapTotal, external, delayP99, delayMax });
-  });
-  process.channel?.unref();
-}
-
-export class SoakMember {
+export class SoakProcess {
   readonly url: string;
   readonly name: string;
   readonly logFile: string;
   /** Of all its processes, up to the last sample or kill. Without file mappings, which the kernel can reclaim. */
   peakBytes = 0;
-  readonly #config: SoakMemberConfig;
+  readonly #config: SoakProcessConfig;
   readonly #spawn: () => ServerProcess;
   readonly #agent: http.Agent;
   #process: ServerProcess;
   #killedCpuSeconds = 0;
 
   /** Starts the process. */
-  constructor(root: string, config: SoakMemberConfig, flags: readonly string[]) {
-    const { tls, folder, port, peerUrl, logFile } = config;
+  constructor(config: SoakProcessConfig) {
+    const { tls, url, logFile } = config;
     this.#config = config;
-    this.url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
+    this.url = url;
     this.name = config.name;
     this.logFile = logFile;
-    const args = [
-      `--import=data:text/javascript,${encodeURIComponent(`(${probe.toString()})()`)}`,
-      join(root, "bin", "etcd"),
-      ...memberFlags({ ...config, dataDir: folder, clientUrl: this.url }),
-      ...(tls === undefined ? [] : [`--cert-file=${tls.cert}`, `--key-file=${tls.key}`, ...mutualTlsFlags(tls)]),
-      ...flags,
-    ];
-    const options = { env: inheritedEnv, port, peerUrl, logFile, ipc: true };
-    this.#spawn = () => ServerProcess.spawn({ command: process.execPath, flags: args, ...options });
+    const flags = [`--import=${programPath("soak-probe.mjs")}`, join(config.root, "bin", "etcd"), ...config.args];
+    // Node.js skips the launcher's shell lines, which set MALLOC_ARENA_MAX.
+    const env = {
+      MALLOC_ARENA_MAX: "1",
+      ...inheritedEnv,
+      GOMEMLIMIT: `${config.limitMiB}MiB`,
+      QUORATE_SOAK_ADDON: config.addon,
+    };
+    const options = { flags, env, port: Number(new URL(url).port), peerUrl: "", logFile, ipc: true };
+    this.#spawn = () => ServerProcess.spawn({ command: process.execPath, ...options });
     this.#process = this.#spawn();
-    const pem = tls && { ca: readFileSync(tls.cert), cert: readFileSync(tls.cert), key: readFileSync(tls.key) };
+    const pem = tls && { ca: readFileSync(tls.ca), cert: readFileSync(tls.cert), key: readFileSync(tls.key) };
     this.#agent =
       pem === undefined ? new http.Agent({ keepAlive: true }) : new https.Agent({ keepAlive: true, ...pem });
   }
@@ -105,10 +82,13 @@ export class SoakMember {
     await this.#process.kill();
     await pause(downMs);
     this.#process = this.#spawn();
-    while ((await this.request("/health").catch(() => 0)) !== 200) {
-      if (this.#process.hasExited) throw new Error(`member ${this.name} did not restart: see ${this.logFile}`);
-      await pause(100);
-    }
+    await this.waitUntilHealthy();
+  }
+
+  async waitUntilHealthy(): Promise<void> {
+    const isSettled = async () => this.#process.hasExited || (await this.request("/health")) === 200;
+    await eventually(`${this.name} is healthy`, isSettled, { pauseMs: 100, limitMs: probeTimeoutMs });
+    if (this.#process.hasExited) throw new Error(`${this.name} did not start: see ${this.logFile}`);
   }
 
   /** A GET, or a POST if there is a body. Resolves with the status once the response is read. */
@@ -125,20 +105,23 @@ export class SoakMember {
     });
   }
 
-  async sample(): Promise<MemberSample> {
+  async sample(): Promise<ProcessSample> {
     const { pid } = this.#process;
     const probed = await this.#queryProbe();
-    const { residentBytes, anonymousBytes } = usageOf(pid);
-    const { folder } = this.#config;
+    const { anonymousBytes } = usageOf(pid);
+    const { dataDir } = this.#config;
     this.#recordPeak();
     return {
       ...probed,
-      rss: residentBytes,
+      pid,
       anonymous: anonymousBytes,
       descriptors: readdirSync(`/proc/${pid}/fd`).length,
       cpuSeconds: this.#cpuSeconds(),
-      databaseBytes: statSync(join(folder, "member", "snap", "db")).size,
-      segments: readdirSync(join(folder, "member", "wal")).filter((name) => name.endsWith(".wal")).length,
+      databaseBytes: dataDir === undefined ? 0 : statSync(join(dataDir, "member", "snap", "db")).size,
+      segments:
+        dataDir === undefined
+          ? 0
+          : readdirSync(join(dataDir, "member", "wal")).filter((name) => name.endsWith(".wal")).length,
     };
   }
 
@@ -170,11 +153,11 @@ export class SoakMember {
       };
       const onExit = (): void => {
         settle();
-        reject(new Error(`member ${this.name} has exited: see ${this.logFile}`));
+        reject(new Error(`${this.name} has exited: see ${this.logFile}`));
       };
       const timer = setTimeout(() => {
         settle();
-        reject(new Error(`member ${this.name} does not respond`));
+        reject(new Error(`${this.name} does not respond`));
       }, probeTimeoutMs);
       child.on("message", onMessage);
       child.once("exit", onExit);

@@ -1,0 +1,39 @@
+/** Decides whether a part of a process's live memory grows with the operations that the cluster serves. */
+import { trendOf } from "./trend.ts";
+
+export interface MemorySample {
+  /** Since the start of the run. */
+  readonly operations: number;
+  readonly bytes: number;
+}
+
+/** The figures are in bytes per operation. */
+export interface Growth {
+  readonly growth: number;
+  readonly noise: number;
+  readonly limit: number;
+  readonly isLeak: boolean;
+}
+
+export const periods = 8;
+/** With eight periods, random noise exceeds this once in 800 fits. */
+const standardErrors = 5;
+/** V8's compiler still allocates this much after a short warm-up. From about a million operations on, it has no effect. */
+const allowedBytes = 2 ** 20;
+
+/**
+ * Fits a line to the lowest sample of each period, because work in flight only adds memory, and because neighbouring samples
+ * are correlated, which would understate the noise.
+ *
+ * @param samples - after the warm-up; at least one for each period.
+ */
+export function growthOf(samples: readonly MemorySample[]): Growth {
+  const startOf = (period: number): number => Math.floor((period * samples.length) / periods);
+  const lowest = Array.from({ length: periods }, (_, period) =>
+    samples.slice(startOf(period), startOf(period + 1)).reduce((one, other) => (other.bytes < one.bytes ? other : one)),
+  );
+  const { slope, error } = trendOf(lowest.map(({ operations, bytes }) => ({ at: operations, value: bytes })));
+  const noise = standardErrors * error;
+  const limit = Math.max(1, allowedBytes / (samples[samples.length - 1].operations - samples[0].operations));
+  return { growth: slope, noise, limit, isLeak: slope >= Math.max(limit, noise) };
+}
