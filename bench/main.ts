@@ -25,6 +25,7 @@ import { reads } from "./reads.ts";
 import type { OptionsOf, ScenarioName } from "./scenarios.ts";
 import { size } from "./size/compare.ts";
 import { large } from "./size/large.ts";
+import { slowDisks } from "./slow-disks/compare.ts";
 import { soak } from "./soak/run.ts";
 import { stalls } from "./stalls/run.ts";
 import { start } from "./start.ts";
@@ -40,6 +41,7 @@ const implementations: { [Name in ScenarioName]: (options: OptionsOf<Name>) => P
   stalls,
   bursts,
   faults,
+  "slow-disks": slowDisks,
   growth,
   lists,
   heartbeats,

@@ -132,6 +132,21 @@ export const scenarios = {
       json,
     },
   },
+  "slow-disks": {
+    summary: "Latency with delayed fsyncs and peer traffic, and with one slow disk; needs Go and strace",
+    options: {
+      "fsync-ms": withDefault(count, 5),
+      "slow-fsync-ms": withDefault(count, 100),
+      "round-trip-ms": withDefault(nonNegative, 2),
+      rate: withDefault(positive, 200),
+      seconds: withDefault(positive, 15, 5),
+      rounds,
+      quick: flag,
+      ...servers,
+      baseline,
+      json,
+    },
+  },
   growth: {
     summary: "Cost by number of keys, watchers and members",
     options: {

@@ -82,7 +82,7 @@ export class RunningServer {
   static async startAt(
     contender: Contender,
     folder: string,
-    addresses: MemberAddresses,
+    addresses: MemberAddresses & { readonly listenPeerUrl?: string },
     { tls, isSplit, isMutual = false }: ListenerOptions,
     onSpawned?: (server: RunningServer) => void,
   ): Promise<RunningServer> {

@@ -15,14 +15,23 @@ const clockTicksPerSecond = 100;
 const sampleMs = 10;
 
 export function usageOf(pid: number): Usage {
-  const stat = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1].split(" ");
   const status = readFileSync(`/proc/${pid}/status`, "latin1");
   return {
-    cpuSeconds: (Number(stat[11]) + Number(stat[12])) / clockTicksPerSecond,
+    cpuSeconds: cpuSecondsIn(`/proc/${pid}/stat`),
     residentBytes: field(status, "VmRSS") * 1024,
     residentPeakBytes: field(status, "VmHWM") * 1024,
     anonymousBytes: field(status, "RssAnon") * 1024,
   };
+}
+
+/** User and system time of the first thread, which runs the event loop in Node.js. */
+export function mainThreadSecondsOf(pid: number): number {
+  return cpuSecondsIn(`/proc/${pid}/task/${pid}/stat`);
+}
+
+function cpuSecondsIn(path: string): number {
+  const stat = readFileSync(path, "latin1").split(") ")[1].split(" ");
+  return (Number(stat[11]) + Number(stat[12])) / clockTicksPerSecond;
 }
 
 /** Bytes read from the disk, as opposed to the kernel's page cache. */

@@ -7,9 +7,10 @@ import { median, percentile } from "../quantiles.ts";
 import { alternate, type Sample, type Server } from "../samples.ts";
 import type { OptionsOf } from "../scenarios.ts";
 import { makeCertificate } from "../servers.ts";
+import { mainThreadSecondsOf, usageOf } from "../usage.ts";
 import { buildGenerator, Generator } from "./generator.ts";
 import { loadsFor, objectCounts } from "./loads.ts";
-import { comparisonTable } from "./table.ts";
+import { ceilingTable, comparisonTable } from "./table.ts";
 
 const compactionPollMs = 250;
 const compactionTimeoutMs = 1_800_000;
@@ -27,6 +28,11 @@ export async function kubernetes(options: OptionsOf<"kubernetes">): Promise<Samp
   for (const { server, load, values } of samples) {
     if ("retries" in values) console.log(`${server}, ${load}: ${values["retries"]} requests failed and were retried.`);
   }
+  if (samples.some(({ server }) => server === "quorate")) {
+    console.log(
+      `\n${ceilingTable(samples)}\n\nCPU time per request at the busiest member. The estimates are not measured.`,
+    );
+  }
   return samples;
 }
 
@@ -41,6 +47,8 @@ async function* runRound(
   try {
     for (const load of loadsFor(megabytes)) {
       const cpuBefore = cluster.cpuSeconds();
+      const memberSeconds = meterBusiest(cluster.pids, (pid) => usageOf(pid).cpuSeconds);
+      const loopSeconds = meterBusiest(cluster.pids, mainThreadSecondsOf);
       const { seconds, latenciesMs, retries } = await generator.run(load);
       if (load.operation === "compact") await Promise.all(cluster.metricsPorts.map(waitForCompaction));
       const cpuSeconds = cluster.cpuSeconds() - cpuBefore;
@@ -51,6 +59,8 @@ async function* runRound(
         "p99 ms": percentile(latenciesMs, 0.99),
         "CPU s": cpuSeconds,
         "CPU µs/request": (cpuSeconds * 1e6) / load.total,
+        "member µs/request": (memberSeconds() * 1e6) / load.total,
+        ...(contender.name === "quorate" && { "event loop µs/request": (loopSeconds() * 1e6) / load.total }),
         "resident MiB": memory.now / 2 ** 20,
         "anonymous MiB": memory.anonymous / 2 ** 20,
         ...(retries > 0 && { retries }),
@@ -61,6 +71,12 @@ async function* runRound(
     generator.stop();
     await cluster.stop("SIGKILL");
   }
+}
+
+/** @returns a function that returns the largest increase among the processes. */
+function meterBusiest(pids: readonly number[], secondsOf: (pid: number) => number): () => number {
+  const before = pids.map(secondsOf);
+  return () => Math.max(...pids.map((pid, index) => secondsOf(pid) - before[index]));
 }
 
 /** The response to a physical compaction waits only for the member that received the request. */

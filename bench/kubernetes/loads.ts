@@ -1,8 +1,11 @@
 /** The objects and loads of the kubernetes scenario. */
 export interface Load {
   readonly name: string;
-  /** `mixed` is 30 % gets of pods, and updates of node leases (50 %), pods (15 %) and nodes (5 %). */
-  readonly operation: "create" | "get" | "update" | "mixed" | "list" | "replay" | "compact";
+  /**
+   * `mixed` is 30 % gets of pods, and updates of node leases (50 %), pods (15 %) and nodes (5 %). In `interleaved`, the first
+   * three of every ten requests get a pod and the others update one. The members receive the requests in turn.
+   */
+  readonly operation: "create" | "get" | "update" | "mixed" | "interleaved" | "list" | "replay" | "compact";
   readonly total: number;
   /** A closed loop: each client waits for its response. */
   readonly clients?: number;

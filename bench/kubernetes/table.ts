@@ -1,4 +1,4 @@
-/** The Markdown table of the kubernetes scenario. */
+/** The Markdown tables of the kubernetes scenario. */
 import { median } from "../quantiles.ts";
 import { format, markdownTable } from "../report.ts";
 import { type Sample, summary, valuesOf } from "../samples.ts";
@@ -35,4 +35,21 @@ export function comparisonTable(samples: readonly Sample[]): string {
     return [title, ...servers.map((server) => summary(values(server))), ...ratios];
   });
   return markdownTable([["", ...servers, ...compared.map((server) => `${server} / etcd`)], ...lines]);
+}
+
+/** The rate at which quorate's busiest event loop would fill a core, and the cores that etcd's busiest member would fill at that rate. */
+export function ceilingTable(samples: readonly Sample[]): string {
+  const loads = { Create: "create-100", Get: "get-100", Update: "update-100" };
+  const lines = Object.entries(loads).map(([title, load]) => {
+    const loop = median(valuesOf(samples, "quorate", load, "event loop µs/request"));
+    const [quorate, etcd] = ["quorate", "etcd"].map((server) =>
+      median(valuesOf(samples, server, load, "member µs/request")),
+    );
+    return [title, ...[loop, quorate, etcd, Number((1e6 / loop).toPrecision(2)), etcd / loop].map(format)];
+  });
+  const measured = ["quorate's event loop, µs", "quorate's threads together, µs", "etcd's threads together, µs"];
+  return markdownTable([
+    ["100 clients", ...measured, "Estimated ceiling per second", "Estimated cores for etcd to match it"],
+    ...lines,
+  ]);
 }

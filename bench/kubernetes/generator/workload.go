@@ -91,6 +91,13 @@ func (w *workload) perform(operation string, number int, random *rand.Rand) {
 		default:
 			w.compareAndSwap(client, oneOf(w.leases))
 		}
+	case "interleaved":
+		if number%10 < 3 {
+			w.get(client, oneOf(w.pods))
+		} else {
+			// In turn, so that no update waits for another update of its pod.
+			w.compareAndSwap(client, w.pods[number%len(w.pods)])
+		}
 	case "list":
 		w.listPods(client)
 	case "replay":

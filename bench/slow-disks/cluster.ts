@@ -1,0 +1,112 @@
+/** Three members with mutual TLS. strace delays their fsyncs, and they reach each other only through a relay that delays the traffic. */
+import assert from "node:assert/strict";
+import { mkdtempSync } from "node:fs";
+import { join } from "node:path";
+import { methods } from "../../src/client/methods.ts";
+import type { Client } from "../../src/client/tools/client.ts";
+import { eventually } from "../../test/support/eventually.ts";
+import { freePorts, ServerProcess } from "../../test/support/process.ts";
+import { connect } from "../connect.ts";
+import { type Contender, RunningServer, type TlsFiles } from "../servers.ts";
+
+interface DelayedClusterOptions {
+  readonly contender: Contender;
+  readonly work: string;
+  readonly tls: TlsFiles;
+  /** The load generator, which is also the relay. */
+  readonly executable: string;
+  /** By member. */
+  readonly fsyncsMs: readonly number[];
+  readonly roundTripMs: number;
+}
+
+export interface DelayedCluster {
+  readonly ports: readonly number[];
+  /** Runs `measure` while this member leads. @throws if an election happened, or if the fsyncs were not delayed. */
+  withLeader<Result>(member: number, measure: () => Promise<Result>): Promise<Result>;
+  stop(): Promise<void>;
+}
+
+const callOptions = { timeoutMs: 10_000 };
+const urlOf = (port: number): string => `https://127.0.0.1:${port}`;
+
+/** A status has the term of the last applied entry, so a linearizable read must precede it. */
+async function statusOf(client: Client) {
+  await client.call(methods.range, { key: Buffer.from("/") }, callOptions);
+  return client.call(methods.status, {}, callOptions);
+}
+
+export async function startDelayedCluster(options: DelayedClusterOptions): Promise<DelayedCluster> {
+  const { contender, work, tls, executable, fsyncsMs, roundTripMs } = options;
+  const free = await freePorts(4 * fsyncsMs.length);
+  const [ports, metricsPorts, peerPorts, relayPorts] = Array.from({ length: 4 }, () => free.splice(0, fsyncsMs.length));
+  const relays = relayPorts.map((port, member) => ({ port, targetPort: peerPorts[member], roundTripMs }));
+  const relay = ServerProcess.spawn({
+    command: executable,
+    flags: [JSON.stringify({ relays })],
+    env: {},
+    port: relayPorts[0],
+    peerUrl: "",
+  });
+  const initialCluster = relayPorts.map((port, member) => `m${member}=${urlOf(port)}`).join(",");
+  const servers = await Promise.all(
+    fsyncsMs.map((fsyncMs, member) => {
+      const folder = mkdtempSync(join(work, "member-"));
+      const addresses = {
+        name: `m${member}`,
+        port: ports[member],
+        metricsPort: metricsPorts[member],
+        peerUrl: urlOf(relayPorts[member]),
+        listenPeerUrl: urlOf(peerPorts[member]),
+        initialCluster,
+      };
+      const delayed = withDelayedFsyncs(contender, fsyncMs, join(folder, "trace"));
+      return RunningServer.startAt(delayed, folder, addresses, { tls, isMutual: true, isSplit: false });
+    }),
+  );
+  const clients = ports.map((port) => connect(port, { tls }));
+  return {
+    ports,
+    async withLeader(member, measure) {
+      const term = await moveLeader(clients, member);
+      const result = await measure();
+      assert.equal((await statusOf(clients[member])).raftTerm, term, "an election disturbed the measurement");
+      for (const [each, port] of metricsPorts.entries())
+        assert.ok((await meanFsyncMs(port)) >= fsyncsMs[each], `the fsyncs of m${each} were not delayed`);
+      return result;
+    },
+    async stop() {
+      for (const client of clients) client.close();
+      await Promise.all([relay.kill(), ...servers.map((server) => server.stop({ signal: "SIGKILL" }))]);
+    },
+  };
+}
+
+/** With the seccomp filter, no other system call stops the process. With -D, the member is the child and strace exits with it. */
+function withDelayedFsyncs(contender: Contender, ms: number, traceFile: string): Contender {
+  const calls = "fsync,fdatasync";
+  const filter = ["--seccomp-bpf", `--trace=${calls}`, "--signal=none", `--inject=${calls}:delay_exit=${ms * 1000}`];
+  const args = ["-D", "-f", "-qq", "-o", traceFile, ...filter, contender.command, ...contender.args];
+  return { ...contender, command: "strace", args };
+}
+
+/** @returns the term in which the member leads. */
+function moveLeader(clients: readonly Client[], member: number): Promise<bigint> {
+  return eventually(`m${member} leads`, async () => {
+    const statuses = await Promise.all(clients.map(statusOf));
+    const current = statuses.findIndex(({ header, leader }) => header?.memberId === leader);
+    const { header } = statuses[member];
+    if (current === member) return (await statusOf(clients[member])).raftTerm;
+    if (current >= 0)
+      await clients[current].call(methods.moveLeader, { targetID: header?.memberId ?? 0n }, callOptions);
+    return false;
+  });
+}
+
+async function meanFsyncMs(metricsPort: number): Promise<number> {
+  const metrics = await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
+  const [sum, count] = ["sum", "count"].map((suffix) =>
+    Number(new RegExp(`^etcd_disk_wal_fsync_duration_seconds_${suffix} (.+)`, "m").exec(metrics)?.[1]),
+  );
+  return (1000 * sum) / count;
+}

@@ -1,0 +1,90 @@
+/** `slow-disks`: latency when the disks and the network are the limit, at a rate that leaves the cores mostly idle. */
+import { spawnSync } from "node:child_process";
+import { serversOf } from "../contenders.ts";
+import { buildGenerator, Generator } from "../kubernetes/generator.ts";
+import { median, percentile } from "../quantiles.ts";
+import { markdownTable } from "../report.ts";
+import { alternate, type Sample, type Server, valuesOf } from "../samples.ts";
+import type { OptionsOf } from "../scenarios.ts";
+import { makeCertificate } from "../servers.ts";
+import { UsageError } from "../usage-error.ts";
+import { startDelayedCluster } from "./cluster.ts";
+
+/** Member 0 has the slow disk, if any. Each row of the table covers the clients of some members. */
+const cases: readonly { isSlow: boolean; leader: number; rows: Record<string, number[]> }[] = [
+  { isSlow: false, leader: 0, rows: { "Healthy disks, at the leader": [0], "Healthy disks, at a follower": [1, 2] } },
+  { isSlow: true, leader: 0, rows: { "Slow leader, at the leader": [0], "Slow leader, at a follower": [1, 2] } },
+  {
+    isSlow: true,
+    leader: 1,
+    rows: {
+      "Slow follower, at the leader": [1],
+      "Slow follower, at the other follower": [2],
+      "Slow follower, at that follower": [0],
+    },
+  },
+];
+const objects = { pods: 2_000, nodes: 0 };
+/** Lets V8 compile the hot code. */
+const warmUp = { name: "warm-up", operation: "interleaved", total: 7_200, rate: 600 } as const;
+
+export async function slowDisks(options: OptionsOf<"slow-disks">): Promise<Sample[]> {
+  if (spawnSync("strace", ["--version"]).status !== 0) throw new UsageError("slow-disks needs strace");
+  const servers = serversOf(options);
+  const executable = buildGenerator();
+  const samples = await alternate(servers, options.rounds, async function* (server) {
+    for (const isSlow of [false, true]) yield* runCluster(options, executable, server, isSlow);
+  });
+  const names = servers.map(([name]) => name);
+  const figures = Object.keys(samples[0].values);
+  const cell = (row: string, figure: string): string =>
+    names.map((name) => median(valuesOf(samples, name, row, figure)).toFixed(0)).join(" / ");
+  const lines = cases
+    .flatMap(({ rows }) => Object.keys(rows))
+    .map((row) => [row, ...figures.map((figure) => cell(row, figure))]);
+  console.log(`\n${markdownTable([["Disks and client", ...figures], ...lines])}\n`);
+  console.log(
+    `Each cell is ${names.join(" / ")} in ms, as the median of the rounds. Node.js ${process.versions.node}.`,
+  );
+  return samples;
+}
+
+async function* runCluster(
+  options: OptionsOf<"slow-disks">,
+  executable: string,
+  [server, contender]: Server,
+  isSlow: boolean,
+): AsyncGenerator<Sample> {
+  const { work, rate, seconds, "fsync-ms": fsyncMs, "round-trip-ms": roundTripMs } = options;
+  const tls = makeCertificate(work);
+  const fsyncsMs = [isSlow ? options["slow-fsync-ms"] : fsyncMs, fsyncMs, fsyncMs];
+  const cluster = await startDelayedCluster({ contender, work, tls, executable, fsyncsMs, roundTripMs });
+  const generator = new Generator(executable, cluster.ports, tls, objects);
+  const load = { ...warmUp, name: "measurement", total: Math.ceil(rate * seconds), rate, isPoisson: true };
+  try {
+    await generator.run({ name: "create", operation: "create", total: objects.pods, clients: 100 });
+    await cluster.withLeader(0, () => generator.run(warmUp));
+    for (const { leader, rows } of cases.filter((each) => each.isSlow === isSlow)) {
+      const { latenciesMs, retries } = await cluster.withLeader(leader, () => generator.run(load));
+      if (retries > 0) console.log(`${server}: ${retries} requests failed and were retried.`);
+      for (const [row, members] of Object.entries(rows))
+        yield { load: row, server, values: figuresAt(members, latenciesMs) };
+    }
+  } finally {
+    generator.stop();
+    await cluster.stop();
+  }
+}
+
+/** @param latenciesMs - of an `interleaved` load, by the number of the request. */
+function figuresAt(members: readonly number[], latenciesMs: readonly number[]): Sample["values"] {
+  const [gets, updates] = [true, false].map((isGet) =>
+    latenciesMs.filter((_, number) => members.includes(number % 3) && number % 10 < 3 === isGet),
+  );
+  return {
+    "Update p50": median(updates),
+    "Update p99": percentile(updates, 0.99),
+    "Get p50": median(gets),
+    "Get p99": percentile(gets, 0.99),
+  };
+}
