@@ -146,11 +146,12 @@ function findLostLearner({ members }: ClusterReport, { old, peerUrls }: Replacem
 /** A new member copies the leader's database. @returns the members that must not be its source. */
 async function checkSources(
   { members }: ClusterReport,
-  { access, print }: ReplacementJob,
+  { access, print, replacement: { old } }: ReplacementJob,
   check: SourceCheck,
 ): Promise<readonly bigint[]> {
   try {
-    const corruptIds = await findCorruptVoters(access, check);
+    const replacedId = members.find((member) => old !== undefined && matchesNameOrId(member, old))?.id;
+    const corruptIds = await findCorruptVoters(access, { ...check, replacedId });
     for (const member of members) {
       if (corruptIds.includes(member.id))
         print(`Warning: the data of ${nameOf(member)} differs from the majority's; it will not be copied.`);

@@ -28,6 +28,8 @@ export interface SourceCheck {
    * also covers corruption since the last compaction.
    */
   readonly verdict: "current" | "cached" | "optional";
+  /** The member that the operator replaces. Upstream copies may outvote it, because that is the operator's intent. */
+  readonly replacedId?: bigint | undefined;
   /** Reports such a scan, or that the current data was not compared. */
   readonly print?: (line: string) => void;
 }
@@ -46,7 +48,10 @@ export async function findCorruptVoters(access: ClusterAccess, check: SourceChec
   }
 }
 
-async function compareVoters(access: ClusterAccess, { verdict, print }: SourceCheck): Promise<readonly bigint[]> {
+async function compareVoters(
+  access: ClusterAccess,
+  { verdict, print, replacedId }: SourceCheck,
+): Promise<readonly bigint[]> {
   const collector = new HashCollector(access.clock);
   const reports = (await inspectCluster(access)).members.filter(({ isUp, isLearner }) => isUp && !isLearner);
   if (reports.length < 2) return [];
@@ -55,16 +60,16 @@ async function compareVoters(access: ClusterAccess, { verdict, print }: SourceCh
     if ((await Promise.all(voters.map(isCostlyToScan))).includes(true))
       print?.("Comparing the voters one at a time. An upstream member applies no write while it hashes its database.");
     const [current] = await compareMembers(collector, voters, { mayScan: true, needsAll: true });
-    return outvoted(voters, current);
+    return outvoted(voters, current, replacedId);
   };
   if (verdict === "current" || voters.some(({ hasCorruptAlarm }) => hasCorruptAlarm)) return scan();
   const [current, ...cached] = await compareMembers(collector, voters, { mayScan: false, needsAll: true });
-  if (cached.length === 0) return outvoted(voters, current);
+  if (cached.length === 0) return outvoted(voters, current, replacedId);
   if (current.absent("corrupt").length > 0) return scan();
   const found = decisive([current, ...cached]);
   if (found.hashes.size === voters.length) {
     print?.(`Compared the voters up to revision ${found.revision}, by the hashes of their compactions.`);
-    return outvoted(voters, found);
+    return outvoted(voters, found, replacedId);
   }
   if (verdict === "optional" && !found.differs) {
     print?.("The voters were not compared, because some have no cached hash. See `quorate doctor --scan-upstream`.");
@@ -73,14 +78,15 @@ async function compareVoters(access: ClusterAccess, { verdict, print }: SourceCh
   return scan();
 }
 
-async function outvoted(voters: readonly ClientTarget[], found: Comparison): Promise<bigint[]> {
+async function outvoted(voters: readonly ClientTarget[], found: Comparison, replacedId?: bigint): Promise<bigint[]> {
   const failure = [...found.missing.values()].find(({ reason }) => reason !== "corrupt");
   if (failure !== undefined) throw failure.error ?? new Error("their compact revisions differ");
   const unreadable = found.absent("corrupt");
   if (unreadable.length > 0 && found.hashes.size === 0) throw new DisagreementError("no database is readable");
   if (!found.differs) return unreadable;
   const compared = voters.filter(({ id }) => found.hashes.has(id));
-  const isCopy = await Promise.all(compared.map((voter) => voter.mayBeCopy()));
+  const isIntended = found.sides.some((ids) => ids.length === 1 && ids[0] === replacedId);
+  const isCopy = await Promise.all(compared.map((voter) => (isIntended ? voter.isUnverified() : voter.mayBeCopy())));
   const independentOf = (ids: bigint[]): number =>
     compared.filter(({ id }, at) => ids.includes(id) && !isCopy[at]).length;
   const majority = sourceVerdict(found.sides.map((ids) => ({ ids, independent: independentOf(ids) })));

@@ -87,7 +87,8 @@ class CellRun {
   async event(): Promise<void> {
     const cluster = this.#cluster;
     const { event, history } = this.#cell;
-    if (event === "backup") expect(await this.#deployment.backUp("m1")).toBeUndefined();
+    if (event === "backup" || this.#cell.corrupt === "leader")
+      expect(await this.#deployment.backUp("m1")).toBeUndefined();
     for (const name of this.#corrupt) cluster.corrupt(name);
     if (event === "backup") await this.#backUp();
     if (history === "compacted") await cluster.compact(this.#running);
@@ -102,7 +103,7 @@ class CellRun {
     for (let count = 0; count < 2; count++) {
       await this.#cluster.put("filler", "x");
       const error = await this.#deployment.backUp("m1");
-      expect(error ?? "saved").toMatch(this.#cell.corrupt === "leader" ? /saved|is corrupt/ : /^saved$/);
+      expect(error ?? "saved").toMatch(this.#cell.corrupt === "leader" ? /saved|(is|may be) corrupt/ : /^saved$/);
     }
     const names = backups.disk.list(backups.path).filter((name) => name.endsWith(".db"));
     expect(
@@ -139,6 +140,9 @@ class CellRun {
     if (runsUpstream(this.#cell, receiver) || !cluster.holds(receiver, wrongValue)) return;
     expect(event === "new member" || row === "new", "the receiver had the row, and now has a wrong one").toBe(true);
     expect(await this.#isUnverified(receiver), "a wrong copy is unverified").toBe(true);
+    const { disk, path } = this.#deployment.snapDir(receiver);
+    if (event === "snapshot" && (await cluster.metric(receiver, deferred)) === 0)
+      expect(disk.list(path).join()).toContain(".replaced");
   }
 
   /** The quorum depends on the receiver, and nothing shows which side of a conflict is right. */
@@ -187,7 +191,7 @@ class CellRun {
 
   /** The corrupt leader and its copy outvote neither an intact source nor its backup. */
   async #expectBackupStays(): Promise<void> {
-    expect(await this.#deployment.backUp("m2")).toBeUndefined();
+    expect((await this.#deployment.backUp("m2")) ?? "saved").toMatch(/saved|may be corrupt/);
     await this.#backUp();
   }
 

@@ -75,6 +75,9 @@ export class SnapshotVerifier {
         const name = judgement.verdict === "tied" ? index : undefined;
         if (isContradicted) this.#keepLocalFile(senderId, "error", "contradicts the local database", name);
         else if (isDoubtful) this.#keepLocalFile(senderId, "warn", "may belong to another history");
+        // A row that the sender has lost looks like a compacted one.
+        else if (judgement.verdict === "tied" && judgement.rows?.hasEqual === true)
+          this.#keepLocalFile(senderId, "warn", "a witness disputes");
       }
     } finally {
       await copy.close();
@@ -100,18 +103,19 @@ export class SnapshotVerifier {
       compareRows: () => this.#compareLocal(copy, "all"),
     });
     const { verdict, found, rows } = judgement;
-    const fields = mismatchFields(this.#parts, senderId, found);
+    const fields = {
+      ...mismatchFields(this.#parts, senderId, found),
+      "differing-revisions": [...(rows?.differing ?? [])],
+    };
     if (verdict === "rejected") {
       if (found.hashes.size > 1 && rows?.differing.size !== 0) this.#suspect = { id: senderId, index };
       const other = found.differs ? "the data of other members" : "the local database and that no witness can confirm";
-      base.log.error(`rejected a snapshot that differs from ${other}`, {
-        ...fields,
-        "differing-revisions": [...(rows?.differing ?? [])],
-      });
+      base.log.error(`rejected a snapshot that differs from ${other}`, fields);
     } else if (found.differs && verdict === "confirmed") {
       base.log.error("accepted a snapshot that differs from the data of a minority", fields);
-    } else if (found.differs) {
-      const confirmed = rows?.hasEqual === true && database.isVerified ? state.store.currentRevision : 0;
+    } else if (verdict === "tied") {
+      const confirmed =
+        found.differs && rows?.hasEqual === true && database.isVerified ? state.store.currentRevision : 0;
       base.log.error("accepted a snapshot although the members differ without a majority", {
         ...fields,
         "confirmed-up-to-revision": confirmed,

@@ -90,17 +90,21 @@ export class BackupComparison {
     const first = decisive([scanned, ...cached.filter(hasPeer)]);
     // The copy equals its source, which can still be compared after a compaction. That cannot clear the copy, because the
     // compaction may have removed the corrupt value from the source.
-    const isInterrupted = scanned.absent("compacted").length > 0 && (await verdictOf(peers, first)) === "none";
+    const isInterrupted = scanned.absent("compacted").length > 0 && verdictOf(peers, first) === "none";
     const later = isInterrupted ? await compareMembers(this.#collector, members, { mayScan: this.#mayScan }) : [];
     const results = [first, ...later].filter(hasPeer);
     let isDisputed = false;
     for (const found of results.filter(({ differs }) => differs)) {
-      const verdict = await verdictOf(peers, found);
+      const verdict = verdictOf(peers, found, await possibleCopies(members));
       isDisputed ||= verdict === "none";
-      if (verdict === "peers")
+      if (verdictOf(peers, found) === "peers") {
+        const difference = `its HashKV at revision ${found.revision} differs from that of a majority`;
         throw new Error(
-          `${this.#source.endpoint} is corrupt: its HashKV at revision ${found.revision} differs from that of a majority; back up another member, and ${advice}`,
+          verdict === "peers"
+            ? `${this.#source.endpoint} is corrupt: ${difference}; back up another member, and ${advice}`
+            : `${this.#source.endpoint} may be corrupt: ${difference}, which includes an unverified copy; run \`quorate doctor\``,
         );
+      }
       this.#log.warn("the members' data differs", { revision: found.revision, advice });
     }
     if (isInterrupted && results.length === 0)
@@ -175,13 +179,17 @@ export class BackupComparison {
   }
 }
 
-async function verdictOf(
-  { source, reachable, count }: Peers,
-  found: Comparison,
-): Promise<ReturnType<typeof memberVerdict>> {
-  const members = found.differs ? [source, ...reachable] : [];
+async function possibleCopies(members: readonly ClientTarget[]): Promise<bigint[]> {
   const areCopies = await Promise.all(members.map((member) => member.mayBeCopy().catch(() => false)));
-  const isIndependent = (id: bigint): boolean => !members.some((member, at) => member.id === id && areCopies[at]);
+  return members.filter((_, at) => areCopies[at]).map(({ id }) => id);
+}
+
+function verdictOf(
+  { source, count }: Peers,
+  found: Comparison,
+  copies: readonly bigint[] = [],
+): ReturnType<typeof memberVerdict> {
+  const isIndependent = (id: bigint): boolean => !copies.includes(id);
   const { agreeing, differing } = found.against(source.id);
   return memberVerdict({
     members: count + 1,
