@@ -14,8 +14,6 @@ test.each([1, 2, 3, 4, 5])("a full run detects two bytes per operation, but acce
   expect(run(seed, (operations) => operations / 2).isLeak).toBe(false);
 });
 
-test("a table that doubles once is within the noise", () => {
-  const { growth, isLeak } = run(1, (operations) => (operations < 1e6 ? 8e6 : 16e6));
-  expect(growth).toBeGreaterThan(1);
-  expect(isLeak).toBe(false);
+test.each([0.3e6, 0.7e6, 1.2e6])("an array that doubles after %i operations is no noise", (at) => {
+  expect(run(1, (operations) => (operations < at ? 16e6 : 32e6)).isLeak).toBe(true);
 });

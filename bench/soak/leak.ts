@@ -1,4 +1,5 @@
 /** Decides whether a part of a process's live memory grows with the operations that the cluster serves. */
+import { median } from "../quantiles.ts";
 import { trendOf } from "./trend.ts";
 
 export interface MemorySample {
@@ -33,7 +34,10 @@ export function growthOf(samples: readonly MemorySample[]): Growth {
     samples.slice(startOf(period), startOf(period + 1)).reduce((one, other) => (other.bytes < one.bytes ? other : one)),
   );
   const { slope, error } = trendOf(lowest.map(({ operations, bytes }) => ({ at: operations, value: bytes })));
-  const noise = standardErrors * error;
-  const limit = Math.max(1, allowedBytes / (samples[samples.length - 1].operations - samples[0].operations));
+  const span = samples[samples.length - 1].operations - samples[0].operations;
+  // Growth in steps inflates the error of the fit, but not the usual change between two samples.
+  const change = median(samples.slice(1).map(({ bytes }, at) => Math.abs(bytes - samples[at].bytes)));
+  const noise = standardErrors * Math.min(error, change / span);
+  const limit = Math.max(1, allowedBytes / span);
   return { growth: slope, noise, limit, isLeak: slope >= Math.max(limit, noise) };
 }

@@ -78,6 +78,9 @@ export class SoakLoad {
   readonly #rate: number;
   readonly #keyCount: number;
   readonly #kinds: readonly Kind[];
+  /** Successes minus failures, by kind. */
+  readonly #balances = new Map<string, number>();
+  #events = 0;
   #churned = 0;
   #outstanding = 0;
   #watches = 0;
@@ -143,15 +146,24 @@ export class SoakLoad {
   async count(kind: string, work: () => Promise<void>): Promise<void> {
     this.#operations++;
     this.#outstanding++;
+    let balance = 1;
     try {
       await work();
     } catch (error) {
+      balance = -1;
       this.#failed++;
       const text = `${kind}: ${messageOf(error)}`;
       this.failures.set(text, (this.failures.get(text) ?? 0) + 1);
     } finally {
       this.#outstanding--;
+      this.#balances.set(kind, (this.#balances.get(kind) ?? 0) + balance);
     }
+  }
+
+  /** What failed more often than not. A rare task would not show in the share of all failures. */
+  get broken(): string[] {
+    const kinds = [...this.#balances].filter(([, balance]) => balance < 0).map(([kind]) => kind);
+    return this.#events > 0 ? kinds : [...kinds, "the delivery of events"];
   }
 
   #begin(): void {
@@ -233,18 +245,20 @@ export class SoakLoad {
         fragment: false,
       };
       await stream.send({ createRequest });
-      const end = setTimeout(() => stream.cancel(), 100 + randomBelow(10_000));
+      const end = AbortSignal.timeout(100 + randomBelow(10_000));
+      end.addEventListener("abort", () => stream.cancel());
       let received = 0;
       try {
         for await (const response of stream) {
           received += response.events.length;
+          this.#events += response.events.length;
           if (response.canceled) break;
           if (received > 3_000) await stream.send({ cancelRequest: { watchId: response.watchId } });
         }
-      } catch {
+      } catch (error) {
         // Cancelling the stream makes the iteration throw.
+        if (!end.aborted) throw error;
       }
-      clearTimeout(end);
       stream.cancel();
     } finally {
       this.#watches--;

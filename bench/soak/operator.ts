@@ -40,12 +40,12 @@ export class Operator {
     const { runSeconds, hasAuth } = this.#options;
     // A short run also includes each task.
     const every = (seconds: number): number => Math.min(seconds, runSeconds / 3) * 1000;
-    this.#repeat(every(20), () => this.#compact());
-    this.#repeat(every(60), () => this.#defragment());
-    this.#repeat(every(45), () => this.#snapshot());
-    this.#repeat(scrapeEveryMs, () => this.#scrape());
-    if (hasAuth) this.#repeat(every(30), () => this.#user());
-    if (this.#members.length > 1) this.#repeat(every(90), () => this.#moveLeader());
+    this.#repeat("compact", every(20), () => this.#compact());
+    this.#repeat("defragment", every(60), () => this.#defragment());
+    this.#repeat("snapshot", every(45), () => this.#snapshot());
+    this.#repeat("scrape", scrapeEveryMs, () => this.#scrape());
+    if (hasAuth) this.#repeat("user", every(30), () => this.#user());
+    if (this.#members.length > 1) this.#repeat("moveLeader", every(90), () => this.#moveLeader());
   }
 
   /**
@@ -66,12 +66,12 @@ export class Operator {
     for (const timer of this.#timers) clearInterval(timer);
   }
 
-  #repeat(everyMs: number, work: () => Promise<void>): void {
+  #repeat(task: string, everyMs: number, work: () => Promise<void>): void {
     let isBusy = false;
     const once = async (): Promise<void> => {
       if (isBusy) return;
       isBusy = true;
-      await this.#load.count("maintenance", work);
+      await this.#load.count(task, work);
       isBusy = false;
     };
     this.#timers.push(setInterval(() => void once(), everyMs));
@@ -101,7 +101,10 @@ export class Operator {
 
   async #scrape(): Promise<void> {
     const { member } = this.#members[this.#counter++ % this.#members.length];
-    for (const path of ["/metrics", "/health", "/version"]) await member.request(path);
+    for (const path of ["/metrics", "/health", "/version"]) {
+      const status = await member.request(path);
+      if (status !== 200) throw new Error(`${path} has the status ${status}`);
+    }
     const key = Buffer.from("/soak/keys/000000001").toString("base64");
     await member.request("/v3/kv/range", JSON.stringify({ key }));
   }

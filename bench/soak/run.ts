@@ -178,6 +178,7 @@ export async function soak(options: OptionsOf<"soak">): Promise<Row[]> {
     latencyRatio: options["latency-limit"],
   });
   for (const [text, times] of load.failures) console.log(`  ${times} × ${text}`);
+  violations.push(...load.broken.map((kind) => `${kind} fails`));
   violations.push(...checkLiveMemory(rows, processes));
   if (!checkPeaks(processes, options["memory-limit"])) violations.push("the memory limit");
   if (!checkElections(members, [bootstrap, ...operator.actions])) violations.push("an election without a cause");
