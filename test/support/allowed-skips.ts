@@ -61,6 +61,11 @@ export const allowedSkips: readonly AllowedSkip[] = [
     ],
   },
   {
+    reason: "the system does not count the I/O of a process",
+    applies: () => !existsSync("/proc/self/io"),
+    files: ["src/platform/node/disk.integration.test.ts"],
+  },
+  {
     reason: "user namespaces are not available",
     applies: () => fails("unshare", "--user", "--map-root-user", "--pid", "--fork", "--mount-proc", "true"),
     files: ["test/process/signals.test.ts"],
