@@ -76,7 +76,7 @@ export class SnapshotVerifier {
         if (isContradicted) this.#keepLocalFile(senderId, "error", "contradicts the local database", name);
         else if (isDoubtful) this.#keepLocalFile(senderId, "warn", "may belong to another history");
         // A row that the sender has lost looks like a compacted one.
-        else if (judgement.verdict === "tied" && judgement.rows?.hasEqual === true)
+        else if (judgement.verdict === "tied" && this.#parts.state.store.currentRevision > 1)
           this.#keepLocalFile(senderId, "warn", "a witness disputes");
       }
     } finally {
