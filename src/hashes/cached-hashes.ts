@@ -30,7 +30,7 @@ interface Compactions {
   readonly hasReceivedSnapshot: boolean;
 }
 
-/** @returns the comparison of the latest compaction, followed by that of the one before if a member lacks the latest. */
+/** @returns comparisons for the latest compaction and, if a member lacks its hash, for the previous compaction. */
 export async function compareCachedHashes(
   collector: HashCollector,
   members: readonly ClientTarget[],
