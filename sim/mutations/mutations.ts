@@ -7,7 +7,7 @@ import { EtcdMember } from "../../src/server/etcd-member.ts";
 import { LeaderLease } from "../../src/server/consensus/leader-lease.ts";
 import { Applier } from "../../src/server/apply/applier.ts";
 import { Lessor } from "../../src/lease/lessor.ts";
-import { KeyIndex } from "../../src/mvcc/index/key-index.ts";
+import { KeptRevisions } from "../../src/mvcc/index/kept-revisions.ts";
 import { RowHasher } from "../../src/mvcc/hash.ts";
 import { Store } from "../../src/mvcc/store.ts";
 import { WatchHub } from "../../src/mvcc/watch/watch-hub.ts";
@@ -185,8 +185,8 @@ export const mutations = {
     description: "compactions delete rows that are still needed",
     install: () => {
       const shouldTrigger = every(7);
-      return wrap(KeyIndex.prototype, "isOldest", function (this: KeyIndex, isOldest, slot, main, sub) {
-        return isOldest.call(this, slot, main, sub) && !shouldTrigger();
+      return wrap(KeptRevisions.prototype, "has", function (this: KeptRevisions, has, main, sub) {
+        return has.call(this, main, sub) && !shouldTrigger();
       });
     },
   },

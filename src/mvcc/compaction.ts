@@ -22,6 +22,7 @@ import { DeletionCost } from "../storage/backend/deletion-cost.ts";
 import { type RowScan, scanRows } from "../storage/backend/scan-bucket.ts";
 import type { Core } from "./core.ts";
 import { type CompactionHashes, RowHasher } from "./hash.ts";
+import { KeptRevisions } from "./index/kept-revisions.ts";
 import { PairReader } from "./stored-pair.ts";
 
 /** What to do after a step of background work. */
@@ -78,7 +79,8 @@ export class Compaction {
   #skipped: Job[] = [];
   #nextSlot = 0;
   #slabsLeft = 0;
-  #keepsAnything = false;
+  /** Defined while a job runs. */
+  #kept: KeptRevisions | undefined;
   #nextRow: RowPosition = { main: 0, sub: 0 };
   #batchRowsLeft = 0;
   #batchBytes = 0;
@@ -188,7 +190,7 @@ export class Compaction {
     this.#skipQueued();
     this.#phase = "index";
     this.#nextSlot = 0;
-    this.#keepsAnything = false;
+    this.#kept = new KeptRevisions(this.#core.index);
     this.#nextRow = { main: 0, sub: 0 };
     this.#batchRowsLeft = this.#batchRows;
     this.#cost = new DeletionCost();
@@ -202,7 +204,7 @@ export class Compaction {
     const end = Math.min(this.#nextSlot + maxUnits, index.slotCount);
     this.workBytes += (end - this.#nextSlot) * rowWorkBytes;
     for (; this.#nextSlot < end; this.#nextSlot++) {
-      if (index.compactSlot(this.#nextSlot, job.revision)) this.#keepsAnything = true;
+      if (index.compactSlot(this.#nextSlot, job.revision)) this.#kept!.addOldest(this.#nextSlot);
     }
     if (end < index.slotCount) return;
     this.#slabsLeft = index.slabCount;
@@ -243,7 +245,7 @@ export class Compaction {
       bytes += value.length;
       last = main;
       lastSub = sub;
-      const isKept = this.#isKept(main, sub, value);
+      const isKept = this.#kept!.has(main, sub);
       this.#batchBytes += this.#cost.add(leaf, value.length, isKept);
       if (!isKept) dropped.push({ main, sub, isTombstone });
       if (this.#isHashed(job, main, isTombstone, isKept)) this.#hasher.add(main, sub, isTombstone, value);
@@ -286,16 +288,9 @@ export class Compaction {
     }
   }
 
-  /** After index compaction, a key's retained row at or below the revision is its oldest. */
-  #isKept(main: number, sub: number, value: Uint8Array): boolean {
-    const { index } = this.#core;
-    const slot = index.find(this.#pair.read(value).key);
-    return slot >= 0 && index.isOldest(slot, main, sub);
-  }
-
   #isHashed(job: Job, main: number, isTombstone: boolean, isKept: boolean): boolean {
     if (isTombstone && main === job.previousRevision) return false;
-    return main > job.previousRevision || isKept || !this.#keepsAnything;
+    return main > job.previousRevision || isKept || this.#kept!.isEmpty;
   }
 
   #finish(job: Job): StepResult {
@@ -311,6 +306,7 @@ export class Compaction {
       this.#hashes.remember({ hash: this.#hasher.sum, revision, compactRevision: previousRevision });
     }
     this.#queue.shift();
+    this.#kept = undefined;
     this.#phase = "waiting";
     const done = [...this.#skipped.splice(0), job];
     for (const { revision } of done) this.#core.onCompacted?.(revision);

@@ -262,6 +262,31 @@ test("a compaction makes older revisions unreadable immediately, and commits its
   expect(backend.rows.map(({ main }) => main)).toEqual([4]);
 });
 
+test("a compaction keeps the same revisions, and has another hash, if a bit in a row's key has flipped", () => {
+  const transactions = fc.array(fc.uniqueArray(fc.nat(30), { minLength: 1 }), { minLength: 1, maxLength: 40 });
+  const compacted = (writes: number[][], corruptRow?: number) => {
+    const backend = new MemoryBackend();
+    const store = Store.open(backend);
+    for (const keys of writes) {
+      runToCompletion(store.applyTxn(txnOf(keys.map((key) => putOp(`key${key}`, "value"))), true));
+    }
+    if (corruptRow !== undefined)
+      new PairReader().read(backend.rows[corruptRow % backend.rows.length].value).key[0] ^= 1;
+    store.compact(store.currentRevision);
+    runCompactions(store, 7);
+    return { rows: backend.rows.map(({ main, sub }) => [main, sub]), hash: store.compactionHashes[0].hash };
+  };
+  fc.assert(
+    fc.property(transactions, fc.nat(), (writes, row) => {
+      const [intact, corrupt] = [compacted(writes), compacted(writes, row)];
+      expect(intact.rows).toHaveLength(new Set(writes.flat()).size);
+      expect(corrupt.rows).toEqual(intact.rows);
+      expect(corrupt.hash).not.toBe(intact.hash);
+    }),
+    { seed: 84 },
+  );
+});
+
 test("an interrupted compaction at revision 0 is still in force after a restart", () => {
   const backend = new MemoryBackend();
   Store.open(backend).compact(0);

@@ -50,7 +50,7 @@ export class KeyIndex {
 
   observer: UsageObserver | undefined = undefined;
 
-  /** The results of {@link findAt}, kept in fields to avoid an allocation. */
+  /** The results of {@link findAt} and {@link findOldest}, kept in fields to avoid an allocation. */
   foundMain = 0;
   foundSub = 0;
 
@@ -246,13 +246,13 @@ export class KeyIndex {
     return page.main[at] === main && (page.words[2 * at] & subMask) === sub;
   }
 
-  /** Whether the key's oldest revision is `main.sub`. After compaction at c, no other revision has main <= c. */
-  isOldest(slot: number, main: number, sub: number): boolean {
+  /** Puts the key's oldest revision in {@link foundMain} and {@link foundSub}. */
+  findOldest(slot: number): void {
     const page = this.#columns.page(slot);
     const at = this.#columns.at(slot);
     const history = page.history[at];
-    if (history === noHistory) return this.isNewest(slot, main, sub);
-    return this.#pool.main(history, 0) === main && (this.#pool.sub(history, 0) & subMask) === sub;
+    this.foundMain = history === noHistory ? page.main[at] : this.#pool.main(history, 0);
+    this.foundSub = (history === noHistory ? page.words[2 * at] : this.#pool.sub(history, 0)) & subMask;
   }
 
   /**
