@@ -51,11 +51,11 @@ test("branches beyond their reserve count toward the limit", () => {
   expect(ids.filter((id) => cache.peek(id) !== undefined)).toHaveLength(15);
 });
 
-test("a reserved branch does not keep the buffer of its commit alive", () => {
+test.each(["branch", "leaf"] as const)("a %s does not keep the buffer of its commit alive", (kind) => {
   const cache = new PageCache(20_000);
   cache.branchReserveBytes = 20_000;
   const buffer = new ArrayBuffer(16 * 1024);
-  writePageHeader(new Uint32Array(buffer), 0, 2, PageFlag.branch, 0, 0);
+  writePageHeader(new Uint32Array(buffer), 0, 2, PageFlag[kind], 0, 0);
   cache.add(new Page(2, new Uint8Array(buffer, 0, 1024)));
   expect(cache.peek(2)?.bytes.buffer.byteLength).toBe(1024);
 });

@@ -53,8 +53,8 @@ export class PageCache {
 
   /** Adds a page, replacing any cached page with the same ID, whose place in the file was reused. */
   add(added: Page): void {
-    // A reserved branch stays for long, and would keep the rest of a shared buffer alive.
-    const page = added.isLeaf || this.branchReserveBytes === 0 ? added : withOwnMemory(added);
+    // A shared buffer would keep memory alive that the limit does not count.
+    const page = withOwnMemory(added);
     this.remove(page.id);
     this.#bytes += costOf(page);
     if (!page.isLeaf) this.#branchBytes += costOf(page);
@@ -94,19 +94,9 @@ export class PageCache {
       this.#hand++;
       if (page === undefined) continue;
       const isReserved = !page.isLeaf && this.#branchBytes <= this.branchReserveBytes;
-      if (page.referenced || isReserved) this.#spare(page);
+      if (page.referenced || isReserved) page.referenced = false;
       else this.remove(page.id);
     }
-  }
-
-  /** Clears the mark. A page that shares its buffer is copied, or it would keep the memory of evicted pages alive. */
-  #spare(page: Page): void {
-    page.referenced = false;
-    const moved = withOwnMemory(page);
-    if (moved === page) return;
-    moved.cacheSlot = page.cacheSlot;
-    this.#ring[page.cacheSlot] = moved;
-    this.#pages.set(page.id, moved);
   }
 }
 

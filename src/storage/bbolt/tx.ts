@@ -10,7 +10,6 @@
  */
 import { Arena } from "../../base/arena.ts";
 import { assert } from "../../base/assert.ts";
-import { Slab } from "../../base/slab.ts";
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import { attempt, reading, type Wait } from "../../base/waits.ts";
 import type { Pace } from "../../platform/slicer.ts";
@@ -30,8 +29,6 @@ const cachedBytesMax = 64 << 10;
 const writeBuffersMax = 512;
 const writeBytesMax = 4 << 20;
 
-/** The page cache copies out a page that outlives its neighbours, so a slab is not pinned for long. */
-const cachedLeaves = new Slab();
 const headerBytes = new Uint8Array(pageHeaderSize);
 const headerWords = new Uint32Array(headerBytes.buffer);
 
@@ -419,15 +416,9 @@ export class Tx {
     for (const page of pages) {
       runs.set(page.id, page.bytes.length / this.pageSize);
       const isCacheable = (page.words[2] & PageFlag.freelist) === 0 && page.bytes.length <= cachedBytesMax;
-      if (isCacheable && !this.#cold.has(page.id)) cache.add(copyOf(page));
+      if (isCacheable && !this.#cold.has(page.id)) cache.add(new Page(page.id, new Uint8Array(page.bytes)));
       else cache.remove(page.id);
       if (pace?.due() === true) await pace.nextSlice();
     }
   }
-}
-
-function copyOf({ id, bytes, isLeaf }: Page): Page {
-  const copy = isLeaf ? cachedLeaves.allocate(bytes.length) : new Uint8Array(bytes.length);
-  copy.set(bytes);
-  return new Page(id, copy);
 }
