@@ -13,18 +13,21 @@ export function backoffMs({ first, max }: BackoffRange, earlierFailures: number)
 
 export class Backoff {
   readonly #range: BackoffRange;
-  #failures = 0;
+  #delayMs: number;
 
   constructor(range: BackoffRange) {
     this.#range = range;
+    this.#delayMs = range.first;
   }
 
   /** Counts a failure. @returns the delay before the next attempt. */
-  nextMs(): number {
-    return backoffMs(this.#range, this.#failures++);
+  nextMs(max = this.#range.max): number {
+    const delayMs = Math.min(this.#delayMs, max);
+    this.#delayMs = 2 * delayMs;
+    return delayMs;
   }
 
   reset(): void {
-    this.#failures = 0;
+    this.#delayMs = this.#range.first;
   }
 }

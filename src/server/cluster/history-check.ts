@@ -3,6 +3,7 @@
  * forever, which a lost volume or a restore breaks. Members with different histories isolate each other; neither stops, raises
  * an alarm or changes data. The rules and their argument are in docs/decisions/0015-member-identity.md.
  */
+import { Backoff } from "../../base/backoff.ts";
 import { formatId, isPublished } from "../../membership/member.ts";
 import type { HistoryReport } from "../../peer/history-handler.ts";
 import type { PeerLink } from "../../peer/peer.ts";
@@ -296,13 +297,13 @@ export class HistoryCheck {
       running.mayLackOwnHistory = mayLackOwnHistory;
       return;
     }
-    let delayMs = config.heartbeatIntervalMs;
+    const backoff = new Backoff({ first: config.heartbeatIntervalMs, max: RETRY_MS_MAX });
     let wake: (() => void) | undefined;
     const resetBackoff = (): void => {
-      delayMs = config.heartbeatIntervalMs;
-      if (wake !== undefined) lifecycle.after(delayMs, wake);
+      backoff.reset();
+      if (wake !== undefined) lifecycle.after(config.heartbeatIntervalMs, wake);
     };
-    const pause = (): Promise<void> =>
+    const pause = (delayMs: number): Promise<void> =>
       new Promise((resolve) => {
         wake = resolve;
         lifecycle.after(delayMs, resolve);
@@ -311,9 +312,8 @@ export class HistoryCheck {
     this.#pending.set(peerId, pending);
     this.#logger.info("started comparing the data of a peer", { "remote-peer-id": formatId(peerId) });
     for (;;) {
-      await pause();
       // While requests are withheld, an attempt needs no hash, and a long delay would be an outage.
-      delayMs = Math.min(2 * delayMs, pending.mayLackOwnHistory ? config.electionTimeoutMs : RETRY_MS_MAX);
+      await pause(backoff.nextMs(pending.mayLackOwnHistory ? config.electionTimeoutMs : RETRY_MS_MAX));
       if (lifecycle.isStopping || this.gate.isIsolated(peerId) || this.#parts.urlsOf(peerId).length === 0) break;
       if (!this.gate.isOpen(peerId)) continue;
       try {
