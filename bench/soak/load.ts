@@ -40,6 +40,7 @@ const putsPerFillTxn = 100;
 /** A short-lived key is deleted when this many more have been created. */
 const shortLivedKeys = 500;
 const listLimit = 100;
+const listPages = 4;
 const outstandingMax = 1_000;
 const watchesMax = 200;
 const leasesMax = 200;
@@ -100,7 +101,7 @@ export class SoakLoad {
     this.#kinds = (Object.keys(shares) as Kind[]).flatMap((kind) => Array.from({ length: shares[kind] }, () => kind));
   }
 
-  /** Creates the long-lived keys. */
+  /** Creates the long-lived keys, and reads them to fill the caches of the client's member. */
   async fill(client: Client): Promise<void> {
     await forEach(this.#keyCount / putsPerFillTxn, 4, (txn) => {
       const success = Array.from({ length: putsPerFillTxn }, (_, put) => ({
@@ -108,6 +109,7 @@ export class SoakLoad {
       }));
       return client.call(methods.txn, { success }, { timeoutMs });
     });
+    for (let at = 0; at < this.#keyCount; at += listLimit * listPages) await list(client, keyOf(at));
   }
 
   start(): void {
@@ -315,10 +317,9 @@ async function guardedUpdate(client: Client, key: Uint8Array): Promise<void> {
   await client.call(methods.txn, { compare: [compare], success: [{ requestPut }], failure: [] }, { timeoutMs });
 }
 
-/** Lists up to four pages. */
 async function list(client: Client, from: Uint8Array): Promise<void> {
   let key = from;
-  for (let page = 0; page < 4; page++) {
+  for (let page = 0; page < listPages; page++) {
     const limit = BigInt(listLimit);
     const { kvs, more } = await client.call(methods.range, { key, rangeEnd: prefixEnd, limit }, { timeoutMs });
     const last = kvs.at(-1);

@@ -29,6 +29,7 @@ export class Operator {
   readonly #options: OperatorOptions;
   #counter = 0;
   #kills = 0;
+  #defragmentations = 0;
 
   constructor(members: readonly OperatedMember[], load: SoakLoad, options: OperatorOptions) {
     this.#members = members;
@@ -41,7 +42,7 @@ export class Operator {
     // A short run also includes each task.
     const every = (seconds: number): number => Math.min(seconds, runSeconds / 3) * 1000;
     this.#repeat("compact", every(20), () => this.#compact());
-    this.#repeat("defragment", every(60), () => this.#defragment());
+    if (this.#members.length > 1) this.#repeat("defragment", every(60), () => this.#defragment());
     this.#repeat("snapshot", every(45), () => this.#snapshot());
     this.#repeat("scrape", scrapeEveryMs, () => this.#scrape());
     if (hasAuth) this.#repeat("user", every(30), () => this.#user());
@@ -86,8 +87,10 @@ export class Operator {
     if (revision > 0n) await this.#next().call(methods.compact, { revision, physical: true }, { timeoutMs });
   }
 
+  /** Skips the first member. A defragmentation discards all state of the old file, which would hide its growth. */
   async #defragment(): Promise<void> {
-    await this.#next().call(methods.defragment, {}, { timeoutMs });
+    const others = this.#members.slice(1);
+    await others[this.#defragmentations++ % others.length].client.call(methods.defragment, {}, { timeoutMs });
   }
 
   async #snapshot(): Promise<void> {

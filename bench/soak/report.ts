@@ -90,8 +90,9 @@ export function checkLiveMemory(rows: readonly Row[], processes: readonly SoakPr
   console.log(
     `\n${"live bytes per operation".padEnd(26)}${["growth", "noise", "limit"].map((text) => text.padStart(12)).join("")}`,
   );
-  for (const [number, { name }] of processes.entries()) {
-    if (wasRestarted(rows, number)) continue;
+  // The first member and the proxy. The page caches of the others refill for minutes after each defragmentation.
+  for (const number of [0, processes.length - 1]) {
+    const { name } = processes[number];
     for (const part of ["heap", "buffers", "native"] as const) {
       const samples = evaluated.map((row, index) => ({
         operations: counts[index],
